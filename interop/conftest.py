@@ -159,9 +159,9 @@ def server(new_server, pytestconfig, against_kafka):
 
 
 @pytest.fixture
-def network_threads(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The servers that the story starts after this fixture have network threads."""
-    monkeypatch.setenv(servers.THREADS_VARIABLE, os.environ.get(servers.THREADS_VARIABLE, "2"))
+def network_threads(monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> None:
+    """The servers that the story starts after this fixture have network threads, or as many as its parameter says."""
+    monkeypatch.setenv(servers.THREADS_VARIABLE, getattr(request, "param", os.environ.get(servers.THREADS_VARIABLE, "2")))
 
 
 @pytest.fixture

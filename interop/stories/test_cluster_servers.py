@@ -12,14 +12,15 @@ from harness.member import Clients
 from harness.patience import wait_until
 from harness.server import Milepost
 
-pytestmark = [pytest.mark.own_binary, pytest.mark.usefixtures("network_threads")]
+pytestmark = pytest.mark.own_binary
 
 LIST_GROUPS = 16
 Started = tuple[Cluster, Operator]
+WITH_AND_WITHOUT_THREADS = pytest.mark.parametrize("network_threads", ["0", "2"], indirect=True)
 
 
 @pytest.fixture
-def started(pytestconfig: pytest.Config, new_server: Callable[..., Milepost], tmp_path: pathlib.Path, name: str) -> Iterator[Started]:
+def started(pytestconfig: pytest.Config, new_server: Callable[..., Milepost], tmp_path: pathlib.Path, name: str, network_threads: None) -> Iterator[Started]:
     """A cluster with one topic and one group, whose owner is `a`. No server takes a busy machine for a failure."""
     program = pytestconfig.getoption("--store-server")
     if not program:
@@ -54,6 +55,7 @@ def ports(server: Milepost, topics: list[str]) -> set[int]:
     return {port for _, _, port, _ in reader.array(lambda: (reader.i32(), reader.text(), reader.i32(), reader.text()))}
 
 
+@WITH_AND_WITHOUT_THREADS
 def test_only_the_owner_lists_a_group_also_on_connections_that_outlast_a_hand_over(started: Started, name: str) -> None:
     cluster, operator = started
     with cluster.servers["a"].connect() as a, cluster.servers["b"].connect() as b, cluster.servers["c"].connect() as c:
@@ -62,6 +64,7 @@ def test_only_the_owner_lists_a_group_also_on_connections_that_outlast_a_hand_ov
             assert [groups(one) for one in (a, b, c)] == [[name] * (one == owner) for one in "abc"]
 
 
+@WITH_AND_WITHOUT_THREADS
 def test_an_idle_connection_to_another_server_outlasts_a_killed_owner(started: Started, name: str) -> None:
     """librdkafka drops all brokers if it loses all connections, and then its transactions hang."""
     cluster, operator = started

@@ -1,8 +1,8 @@
 //! Record batches with every codec, as they come from clients, segment files and Kafka's folders.
 
 use milepost_batch::{
-    AppendRules, BatchView, Codec, KeyRule, TimestampRange, TimestampType, recompress, set_max_timestamp,
-    validate_client_batch_within,
+    AppendRules, BatchView, Codec, KeyRule, RecordsSummary, TimestampRange, TimestampType, recompress,
+    set_max_timestamp, validate_client_batch_within,
 };
 use milepost_model::Timestamp;
 
@@ -10,6 +10,8 @@ use crate::{Memory, Target};
 
 /// The most bytes that the records of one batch may decompress to here.
 const BUDGET_BYTES: usize = 256 << 10;
+/// The estimated time for a summary, which bounds its memory too.
+const SUMMARY_BUDGET_NS: usize = 200_000;
 const TIME: Timestamp = Timestamp(1_750_000_000_000);
 
 pub(crate) const TARGET: Target = Target {
@@ -42,7 +44,11 @@ fn parse_batch(batch: &BatchView<'_>) {
         timestamps: TimestampRange::default(),
         now: TIME,
     };
-    let _ = validate_client_batch_within(batch, &rules, &mut { BUDGET_BYTES });
+    let valid = validate_client_batch_within(batch, &rules, &mut { BUDGET_BYTES });
+    let summary = RecordsSummary::of_short(batch, &mut { SUMMARY_BUDGET_NS });
+    if let Some(accepted) = summary.and_then(|summary| summary.validate(batch, &rules, BUDGET_BYTES)) {
+        assert_eq!(valid, Ok(accepted), "a summary accepts only what the whole check accepts");
+    }
     let Ok(records) = batch.records_within(&mut { BUDGET_BYTES }) else { return };
     let headers = records.iter().map_while(Result::ok).map(|record| record.headers.count()).sum::<usize>();
     assert!(headers <= records.size_bytes(), "each header has at least two bytes");

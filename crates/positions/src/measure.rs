@@ -40,6 +40,8 @@ pub enum Quality {
     AtMost,
     /// The true one may be larger.
     AtLeast,
+    /// The true one may be smaller or larger. Only margins have this.
+    About,
 }
 
 /// An amount with its unit.
@@ -72,6 +74,12 @@ impl Measure {
         Self { amount, unit, quality: Quality::AtLeast }
     }
 
+    /// An estimate.
+    #[must_use]
+    pub const fn about(amount: u64, unit: Unit) -> Self {
+        Self { amount, unit, quality: Quality::About }
+    }
+
     /// The amount in two lanes together: the longer time, or the sum. `None` for different units or opposite bounds.
     #[must_use]
     pub fn with(self, other: Self) -> Option<Self> {
@@ -93,6 +101,7 @@ impl fmt::Display for Measure {
             Quality::Exact => "",
             Quality::AtMost => "up to ",
             Quality::AtLeast => "at least ",
+            Quality::About => "about ",
         })?;
         let scaled = |f: &mut fmt::Formatter<'_>, steps: &[(u64, &str)], smallest: &str| match steps
             .iter()

@@ -70,6 +70,8 @@ pub struct Checks {
     pub unseen: Vec<String>,
     /// Whether a server did not answer, so that any finding may be missing.
     pub is_partial: bool,
+    /// The first thing that a server has refused to tell.
+    pub refusal: Option<String>,
     /// Whether the findings that need the history may be missing.
     pub lacks_history: bool,
 }

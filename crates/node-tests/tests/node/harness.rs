@@ -90,6 +90,8 @@ impl Random for Bytes {
 
 /// A broker and the world around it.
 pub(crate) struct Broker {
+    /// The time for which it opens batches first, as a network thread does.
+    pub(crate) summary_budget_ns: usize,
     pub(crate) disk: MemoryDisk,
     node: Option<Node>,
     settings: BrokerSettings,
@@ -146,6 +148,7 @@ impl Broker {
             loader.flag(pair).expect("a known setting");
         }
         Self {
+            summary_budget_ns: 0,
             disk: MemoryDisk::new(),
             node: None,
             settings: loader.finish().expect("settings that fit"),
@@ -236,6 +239,10 @@ impl Broker {
     pub(crate) fn admit(&mut self, client: Client, frame: &[u8]) -> Admission {
         if self.node().accepts(client.0, frame.len()) {
             let now = self.now;
+            if self.summary_budget_ns > 0 {
+                let summaries = milepost_node::summarize_batches(frame, &mut self.summary_budget_ns);
+                return self.node().admit_summarized(now, client.0, frame, &summaries);
+            }
             return self.node().admit(now, client.0, frame);
         }
         self.lines.get_mut(&client.0).expect("an open connection").unread.push_back(frame.to_vec());

@@ -91,6 +91,19 @@ fn the_node_does_not_open_a_large_batch_behind_a_change_of_settings() {
 }
 
 #[test]
+fn a_batch_with_a_summary_needs_no_further_check() {
+    let mut broker = Broker::start(&[]);
+    broker.create_topic("t", 1);
+    broker.hold_checks();
+    let (client, large) = (broker.connect(), compressed(LARGE_BYTES));
+    broker.summary_budget_ns = 1_000_000_000;
+    broker.send(client, 9, &produce_request("t", 0, &large));
+    broker.settle();
+    assert!(broker.take_checks().is_empty());
+    assert_eq!(produced(&mut broker, client), [Ok(0)]);
+}
+
+#[test]
 fn a_check_by_settings_that_changed_meanwhile_is_run_again_elsewhere() {
     let mut broker = Broker::start(&[]);
     broker.create_topic("t", 1);

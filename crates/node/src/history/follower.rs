@@ -201,6 +201,11 @@ impl History {
         self.due.is_some_and(|due| due <= now)
     }
 
+    /// Whether further waiting would leave events without their client.
+    pub(crate) fn cannot_wait(&self) -> bool {
+        self.notes.causes.is_filling()
+    }
+
     /// Leaves what is due to a later step.
     pub(crate) fn postpone(&mut self, now: Instant) {
         self.due = Some(now.plus_ms(FOLLOW_MS));

@@ -218,7 +218,7 @@ fn behind(measure: &model::Measure) -> Lag {
     let bound = match measure.quality {
         Quality::Exact => Bound::Exact,
         Quality::AtMost => Bound::AtMost,
-        Quality::AtLeast => Bound::AtLeast,
+        Quality::AtLeast | Quality::About => Bound::AtLeast,
     };
     Lag::Behind { amount: measure.amount, unit: measure.unit.name(), bound }
 }

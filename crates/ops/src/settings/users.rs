@@ -27,12 +27,20 @@ pub fn users(path: &Path) -> Result<BTreeMap<String, Password>, Error> {
     let mut all = properties::parse(&bytes).map_err(wrong)?;
     let mut hashed = BTreeMap::new();
     if all.get(HASHED).is_some_and(String::is_empty) {
-        all.remove(HASHED);
         let whole = text::marked(&bytes).transpose().map_err(wrong)?;
         let whole = whole.unwrap_or_else(|| bytes.iter().copied().map(char::from).collect());
-        let below: Vec<&str> =
-            whole.split(['\n', '\r']).skip_while(|line| line.trim() != HASHED).skip(1).collect();
-        hashed = milepost_properties::properties::parse(&below.join("\n"), |_| None).map_err(wrong)?;
+        let lines: Vec<&str> = whole.lines().flat_map(|line| line.split('\r')).collect();
+        let mark = lines.iter().position(|line| line.trim() == HASHED).unwrap_or(lines.len());
+        // `htpasswd` escapes nothing, so a space or a backslash is a part of the name.
+        let of_htpasswd = |line: &str| {
+            let (name, hash) = line.split_once(':').filter(|(_, hash)| hash.starts_with('$'))?;
+            Some((name.trim().to_owned(), hash.trim().to_owned()))
+        };
+        let below = lines.get(mark + 1..).unwrap_or_default().join("\n");
+        hashed = milepost_properties::properties::parse(&below, of_htpasswd).map_err(wrong)?;
+        all = milepost_properties::properties::parse(&lines[..mark].join("\n"), |_| None).map_err(wrong)?;
+        all.extend(hashed.clone());
+        all.values_mut().for_each(|value| value.truncate(value.trim_end().len()));
         if hashed.is_empty() {
             return Err(wrong(format!("expected {HASHED} alone on its line, and a line NAME:HASH below it")));
         }

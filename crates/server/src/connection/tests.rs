@@ -136,7 +136,7 @@ async fn a_large_request_is_received_in_parts_and_not_copied() {
         assert_eq!(
             admit_frames(&shared, &sender, (&mut stream.unread, &mut Summaries::default()), 0),
             Ok(frames.len())
-        )
+        );
     };
     assert!(allocation_counter::measure(admit).bytes_total < 1 << 20);
     assert_eq!(stream.unread, [7, 7]);

@@ -140,6 +140,8 @@ pub(super) struct StreamState {
     pub last_seq: u64,
     #[serde(default)]
     pub consumer_count: u64,
+    #[serde(default)]
+    pub num_subjects: u64,
 }
 
 #[derive(Debug, Deserialize)]

@@ -8,7 +8,7 @@ use super::answers::{Delivery, Retention, Stream, StreamConfig, Time, limit, lim
 use super::reader::{Log, next_of};
 
 /// A stream is about to delete for its size when less than this part is free.
-pub(super) const FULL_DIVISOR: u64 = 10;
+const FULL_DIVISOR: u64 = 10;
 
 /// Whether a newer message is meant to replace older ones, as in a key-value bucket.
 pub(super) fn keeps_latest(config: &StreamConfig) -> bool {
@@ -43,6 +43,11 @@ pub(super) fn may_have_cut(stream: &Stream, now: Timestamp) -> bool {
         && config.discard != "new"
         && (config.max_bytes > 0 || limit(config.max_msgs).is_some_and(|most| stream.state.last_seq > most));
     is_full(stream) || was_full || limit_ms(config.max_age).is_some_and(|most| age_ms >= most)
+}
+
+/// The most messages of one subject, if the stream deletes older ones that a consumer still needs.
+pub(super) fn per_subject(config: &StreamConfig) -> Option<u64> {
+    limit(config.max_msgs_per_subject).filter(|_| !config.discard_new_per_subject && !keeps_latest(config))
 }
 
 /// Those that delete in the middle of the stream.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::answers::{
     Consumer, Delivery, Message, Named, Retention, Stream, StreamConfig, Time, limit, limit_ms,
 };
-use super::limits::{self, FULL_DIVISOR};
+use super::limits;
 
 /// A client counts as working on open messages for `ack_wait`, but no longer than this.
 const WORKING_MS_MAX: u64 = 30_000;
@@ -273,7 +273,8 @@ pub(super) fn reader(
         tally: Some(tally(&stream.config, &log, consumer)),
         lag: vec![Measure::exact(lag, Unit::Messages)],
         margins,
-        has_unknown_margin: lag > 0 && stream.config.max_age > 0 && unread.is_none(),
+        has_unknown_margin: lag > 0
+            && ((stream.config.max_age > 0 && unread.is_none()) || may_fill_a_subject(stream, consumer)),
         kept_bytes: keeps_all.then_some(stream.state.bytes),
         native: Native::of(&log),
         ..Lane::new(stream.name(), position(stream, &log, consumer))
@@ -380,6 +381,9 @@ fn record_margins(
             max_ms,
         );
     }
+    if let Some(max) = limits::per_subject(config).filter(|_| reads_one_subject(stream, consumer)) {
+        add("max_msgs_per_subject", Measure::exact(max.saturating_sub(lag(consumer)), Unit::Messages), max);
+    }
     if config.discard != "old" {
         return margins;
     }
@@ -387,21 +391,33 @@ fn record_margins(
     let first =
         unread.map(|unread| unread.seq).or((!log.is_filtered).then(|| next(consumer).max(log.start())));
     let from_first = first.map_or(0, |first| log.end().saturating_sub(first).saturating_sub(log.gaps()));
-    let measure = if first.is_some() && log.gaps() == 0 { Measure::exact } else { Measure::at_most };
-    let left_of = |most: u64| measure(most.saturating_sub(from_first.max(lag(consumer))), Unit::Messages);
+    let kept = from_first.max(lag(consumer));
     if let Some(max) = limit(config.max_msgs) {
-        add("max_msgs", left_of(max), max);
+        let measure = if first.is_some() && log.gaps() == 0 { Measure::exact } else { Measure::at_most };
+        add("max_msgs", measure(max.saturating_sub(kept), Unit::Messages), max);
     }
     if let Some(max) = limit(config.max_bytes) {
-        let free = max.saturating_sub(stream.state.bytes);
-        if first == Some(log.start()) {
-            add("max_bytes", Measure::exact(free, Unit::Bytes), max);
-        } else if free < max / FULL_DIVISOR {
-            // The server tells how many messages it would delete first, but not their size.
-            add("max_bytes", left_of(log.messages), log.messages);
-        }
+        let left = if first == Some(log.start()) {
+            Measure::exact(max.saturating_sub(stream.state.bytes), Unit::Bytes)
+        } else {
+            // The server tells only the size of all messages together.
+            let part = (kept as f64 / log.messages.max(1) as f64).min(1.0);
+            Measure::about(max.saturating_sub((stream.state.bytes as f64 * part) as u64), Unit::Bytes)
+        };
+        add("max_bytes", left, max);
     }
     margins
+}
+
+fn reads_one_subject(stream: &Stream, consumer: &Consumer) -> bool {
+    let is_literal = |filter: &str| filter.split('.').all(|token| !["*", ">"].contains(&token));
+    stream.state.num_subjects == 1 || matches!(consumer.config.filters()[..], [filter] if is_literal(filter))
+}
+
+/// The server does not tell how the lag is spread over the subjects. With this much, one may soon be at its limit.
+fn may_fill_a_subject(stream: &Stream, consumer: &Consumer) -> bool {
+    limits::per_subject(&stream.config).is_some_and(|max| lag(consumer) >= max.div_ceil(2))
+        && !reads_one_subject(stream, consumer)
 }
 
 /// A request that finds no message also counts as activity, but leaves no trace: a consumer that has outlived its limit gets those.

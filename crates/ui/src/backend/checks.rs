@@ -110,8 +110,10 @@ pub(super) fn of_readers(checked: &Checked, base: &Address) -> Checks {
 
 /// One check covers several addresses, and each of its gaps begins with its own.
 fn without_findings(checked: &Checked, address: &str) -> Checks {
-    let mut gaps = checked.examined.unseen.iter().filter(|reason| reason.message.starts_with(address));
-    let is_partial = gaps.any(|reason| reason.cause == Cause::Unreachable);
+    let gaps = || checked.examined.unseen.iter().filter(|reason| reason.message.starts_with(address));
+    let is_partial = gaps().any(|reason| reason.cause == Cause::Unreachable);
+    let refusal =
+        gaps().find(|reason| matches!(reason.cause, Cause::Refused(name) if name.contains("AUTHORIZATION")));
     let unseen = checked
         .examined
         .unseen
@@ -121,6 +123,7 @@ fn without_findings(checked: &Checked, address: &str) -> Checks {
     Checks {
         unseen: unseen.collect(),
         is_partial,
+        refusal: refusal.map(|reason| reason.message.clone()),
         lacks_history: checked.examined.lacks_history,
         ..Checks::default()
     }

@@ -51,7 +51,7 @@ pub struct Setup {
 /// What one recorder records.
 pub enum Recorded {
     /// A Kafka cluster, with its name.
-    Cluster(String, Session),
+    Cluster(String, Box<Session>),
     /// The other systems of a profile.
     Others(Box<Pipeline>),
 }
@@ -204,7 +204,7 @@ impl Setup {
                         }
                         folders.push(folder);
                     }
-                    Recorded::Cluster(place.name.clone(), Session::clone(session))
+                    Recorded::Cluster(place.name.clone(), Box::new(Session::clone(session)))
                 }
                 Origin::Other { pipeline, .. } => {
                     let mut pipeline = self.pipelines[*pipeline].clone();

@@ -1,6 +1,6 @@
 //! What is worth a message: the findings and dangers that the page shows, and what milepost cannot see. Pure.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milepost_doctor::RULES;
@@ -8,16 +8,14 @@ use milepost_ops::monitor::NEAR_MS;
 use serde::{Deserialize, Serialize};
 
 use crate::collector::Board;
-use crate::model::{
-    Acknowledged, Check, Finding, Lag, Lane, ReaderStatus, SKIPPED, Severity, When, Why, by_rule,
-};
+use crate::model::{Check, Finding, Lag, Lane, Point, ReaderStatus, SKIPPED, Severity, When, Why, by_rule};
 use crate::stable_hash;
 use crate::views::words;
 
 /// What the monitor sees of a reader. The first two have the ids of the rules with which `doctor` reports the same.
 const NEAR_LOSS: &str = "near-loss";
 const LOST: &str = "below-log-start";
-const LOSS_UNKNOWN: &str = "loss-unknown";
+pub(super) const LOSS_UNKNOWN: &str = "loss-unknown";
 /// A loss within this time is critical, as in the rules for Prometheus.
 const CRITICAL_MS: i64 = 3_600_000;
 /// The most characters of a text in an alert.
@@ -33,7 +31,7 @@ struct Blindness {
 }
 
 pub(super) const POLL_FAILED: &str = "poll-failed";
-const BLINDNESSES: [Blindness; 4] = [
+const BLINDNESSES: [Blindness; 5] = [
     Blindness {
         rule: POLL_FAILED,
         severity: Severity::Critical,
@@ -59,6 +57,17 @@ const BLINDNESSES: [Blindness; 4] = [
             let partial = || board.checks.value.as_ref().filter(|checks| checks.is_partial)?.unseen.last();
             let why = board.checks.problem.as_ref().map(|problem| &problem.message).or_else(partial)?;
             Some(format!("skips and other findings may go unnoticed: {why}"))
+        },
+    },
+    Blindness {
+        rule: "check-refused",
+        severity: Severity::Warning,
+        fix: "give milepost the right that is missing",
+        find: |board| {
+            Some(format!(
+                "some findings may go unnoticed: {}",
+                board.checks.value.as_ref()?.refusal.as_ref()?
+            ))
         },
     },
     Blindness {
@@ -89,6 +98,8 @@ pub(super) struct Alert {
     /// When records may be deleted, and where.
     pub(super) loss_ms: Option<i64>,
     pub(super) lane: Option<String>,
+    /// The reader's position in that lane.
+    pub(super) position: Option<u64>,
     /// Whether it is news even if the next poll no longer shows it. A running consumer leaves a loss behind within seconds.
     pub(super) is_lasting: bool,
     /// The events that caused its skips. Another one is news, although the alert has not ended.
@@ -116,6 +127,7 @@ impl Alert {
             fix: fix.to_owned(),
             loss_ms: None,
             lane: None,
+            position: None,
             is_lasting: false,
             events: BTreeSet::new(),
         }
@@ -173,7 +185,8 @@ fn fix_in_kafka(rule: &str) -> &'static str {
 /// A loss in one lane does not hide the next one in another.
 fn danger(board: &Board, row: &ReaderStatus) -> Option<Alert> {
     let lanes = row.lanes.iter().filter(|lane| !lane.has_lost && row.lag.amount() != Some(0));
-    let (When::At(loss_ms), lane) = lanes.map(|lane| (lane.loss, &lane.name)).min()? else { return None };
+    let first = lanes.min_by_key(|lane| (lane.loss, &lane.name))?;
+    let (When::At(loss_ms), lane) = (first.loss, &first.name) else { return None };
     let left_ms = Some(loss_ms.saturating_sub(row.read_ms)).filter(|ms| *ms <= NEAR_MS)?;
     let when =
         if left_ms < 1000 { "any time now".to_owned() } else { format!("in {}", words::span(left_ms)) };
@@ -181,6 +194,7 @@ fn danger(board: &Board, row: &ReaderStatus) -> Option<Alert> {
         Lag::Behind { amount, unit: unit @ ("bytes" | "milliseconds"), .. } => {
             format!("; its lag is {}", words::amount(amount, unit))
         }
+        Lag::Behind { amount: 1, .. } => "; its lag is 1".to_owned(),
         Lag::Behind { amount, unit, .. } => format!("; its lag is {} {unit}", words::number(amount)),
         _ => String::new(),
     };
@@ -192,7 +206,16 @@ fn danger(board: &Board, row: &ReaderStatus) -> Option<Alert> {
         "let the reader read, or raise the limits of retention"
     };
     let alert = Alert::new(&board.place.name, Some(&row.name), NEAR_LOSS, severity, &cost, fix);
-    Some(Alert { loss_ms: Some(loss_ms), lane: Some(lane.clone()), ..alert })
+    Some(Alert {
+        loss_ms: Some(loss_ms),
+        lane: Some(lane.clone()),
+        position: number(first.position.as_ref()),
+        ..alert
+    })
+}
+
+pub(super) fn number(point: Option<&Point>) -> Option<u64> {
+    point?.number
 }
 
 /// `doctor` runs too rarely to see each of these. If it has, its finding says more.
@@ -208,9 +231,9 @@ fn lost(board: &Board, row: &ReaderStatus) -> Option<Alert> {
         return None;
     }
     let (position, start) = (lane.position.as_ref()?.number?, lane.start.as_ref()?.number?);
-    let count = words::number(start.saturating_sub(position));
+    let count = words::counted(start.saturating_sub(position).try_into().unwrap_or(usize::MAX), "offset");
     let cost = format!(
-        "the log of {} begins {count} offsets after the committed one, so unread records may be deleted",
+        "the log of {} begins {count} after the committed one, so unread records may be deleted",
         lane.name
     );
     let alert =
@@ -229,7 +252,7 @@ fn unknown(board: &Board, row: &ReaderStatus) -> Option<Alert> {
         let (severity, fix) = match why {
             Why::NoLimits => (
                 Severity::Warning,
-                "let milepost read the limits of retention; in Kafka that needs DescribeConfigs on the topic",
+                "let the reader catch up, or let milepost read the limits of retention; in Kafka that needs DescribeConfigs on the topic",
             ),
             Why::NoRecord => (
                 Severity::Warning,
@@ -251,6 +274,10 @@ fn unknown(board: &Board, row: &ReaderStatus) -> Option<Alert> {
     Some(Alert::new(&board.place.name, Some(&row.name), LOSS_UNKNOWN, severity, &cost, fix))
 }
 
+pub(super) fn is_blindness(alert: &Alert) -> bool {
+    alert.reader.is_none() && BLINDNESSES.iter().any(|one| one.rule == alert.rule)
+}
+
 /// Why the alerts of a place may be incomplete. A failed poll explains all the rest.
 pub(super) fn of_blindness(board: &Board) -> Vec<Arc<Alert>> {
     let alert = |one: &Blindness| {
@@ -266,85 +293,4 @@ pub(super) fn of_blindness(board: &Board) -> Vec<Arc<Alert>> {
     let has_polled = board.poll.value.is_some();
     let possible = if board.poll.problem.is_some() || !has_polled { &BLINDNESSES[..1] } else { &BLINDNESSES };
     possible.iter().filter_map(alert).collect()
-}
-
-/// What the boards say about an alert that is not among their alerts.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Evidence {
-    /// It may be there.
-    None,
-    /// A poll or check at this time would have shown it.
-    Absent(i64, Outcome),
-    Acknowledged(Acknowledged),
-}
-
-/// How an alert has ended, the best first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum Outcome {
-    /// Its reader or cluster no longer has it.
-    Cleared,
-    /// Its reader no longer exists, or milepost may no longer see it.
-    Gone,
-    /// The danger has become a loss.
-    Lost,
-}
-
-/// Finds that out for many alerts.
-pub(super) struct Witness<'a> {
-    boards: &'a [Board],
-    /// By place, filled when the first alert needs it.
-    rows: Vec<std::cell::OnceCell<HashMap<&'a str, &'a ReaderStatus>>>,
-}
-
-impl<'a> Witness<'a> {
-    pub(super) fn new(boards: &'a [Board]) -> Self {
-        Self { boards, rows: boards.iter().map(|_| Default::default()).collect() }
-    }
-
-    pub(super) fn about(&self, alert: &Alert) -> Evidence {
-        self.absence(alert).unwrap_or(Evidence::None)
-    }
-
-    fn absence(&self, alert: &Alert) -> Option<Evidence> {
-        let (source, board) =
-            self.boards.iter().enumerate().find(|(_, board)| board.place.name == alert.cluster)?;
-        let poll = board.poll.value.as_ref().filter(|_| board.poll.problem.is_none())?;
-        let reader = alert.reader.as_deref();
-        if reader.is_none() && BLINDNESSES.iter().any(|one| one.rule == alert.rule) {
-            return Some(Evidence::Absent(board.poll.time_ms, Outcome::Cleared));
-        }
-        let rows =
-            || self.rows[source].get_or_init(|| poll.rows.iter().map(|row| (&*row.name, row)).collect());
-        let row = reader.and_then(|reader| rows().get(reader));
-        if row.map_or(!poll.problems.is_empty(), |row| row.unknown.is_some()) {
-            return None;
-        }
-        let polled = |outcome| Some(Evidence::Absent(board.poll.time_ms, outcome));
-        match (row, reader) {
-            (None, Some(_)) => return polled(Outcome::Gone),
-            (Some(_), _) if alert.rule == LOSS_UNKNOWN => return polled(Outcome::Cleared),
-            (Some(row), _) if alert.lane.is_some() => {
-                return match row.lanes.iter().find(|lane| Some(&lane.name) == alert.lane.as_ref()) {
-                    Some(lane) if lane.has_lost => polled(Outcome::Lost),
-                    Some(lane)
-                        if lane.loss.why().or(lane.unknown_limit).is_some()
-                            && lane.lag.amount() != Some(0) =>
-                    {
-                        None
-                    }
-                    _ => polled(Outcome::Cleared),
-                };
-            }
-            _ => {}
-        }
-        let checks = board.checks.value.as_ref().filter(|_| board.checks.problem.is_none())?;
-        // Open findings come first. One may be too mild to be an alert.
-        match checks.findings(reader).iter().find(|one| one.rule == alert.rule) {
-            Some(finding) => finding.acknowledged.as_deref().cloned().map(Evidence::Acknowledged),
-            None => checks
-                .can_tell(reader, &alert.rule)
-                .then_some(Evidence::Absent(board.checks.time_ms, Outcome::Cleared)),
-        }
-    }
 }

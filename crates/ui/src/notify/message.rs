@@ -6,8 +6,9 @@ use milepost_ops::quote::is_hidden;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::alerts::{Alert, Outcome};
+use super::alerts::Alert;
 use super::tracker::{Kind, News};
+use super::witness::Outcome;
 use crate::query::Query;
 use crate::views::words;
 
@@ -49,6 +50,7 @@ const fn status(kind: &Kind) -> &'static str {
 const fn verb(kind: &Kind) -> &'static str {
     match kind {
         Kind::Ends(Outcome::Gone) => "ends because the reader is gone",
+        Kind::Ends(Outcome::Unknown) => "ends, perhaps in a loss,",
         Kind::Ends(Outcome::Lost) => "ends in a loss",
         Kind::Acknowledged(_) => "is acknowledged",
         other => status(other),
@@ -150,6 +152,10 @@ impl Message<'_> {
                 Kind::Ends(outcome) => {
                     let (title, now) = match outcome {
                         Outcome::Cleared => ("ENDED", "milepost no longer finds it."),
+                        Outcome::Unknown => (
+                            "ENDED",
+                            "The danger is over, but the reader may not have read the records. Check its history.",
+                        ),
                         Outcome::Gone => (
                             "GONE",
                             "The reader has expired, was deleted, or is hidden from milepost. Its history can bring it back.",

@@ -7,6 +7,7 @@ mod message;
 mod tests;
 mod tracker;
 mod webhook;
+mod witness;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -24,10 +25,11 @@ use crate::collector::{Board, Collector, Version};
 use crate::model::{Place, Severity};
 use crate::state::{Files, Unread};
 use crate::{Log, Proxy, lock, now_ms};
-use alerts::{Alert, Witness};
+use alerts::Alert;
 use message::{JSON_BYTES_MAX, Message};
 use tracker::{Heard, Timing, Tracker};
 use webhook::{TOO_LARGE, Webhook};
+use witness::Witness;
 
 pub(crate) use deliveries::Deliveries;
 
@@ -38,8 +40,8 @@ const TICK: Duration = Duration::from_millis(500);
 /// The pauses after failures double within this range. Slack takes one message a second.
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
 
-/// The least to which a receiver can reduce messages. It has room for a few alerts.
-const JSON_BYTES_MIN: usize = 16_000;
+/// The least to which a receiver can reduce messages. It has room for the summary.
+const JSON_BYTES_MIN: usize = 2_000;
 
 /// The file of `--notify`.
 #[derive(Deserialize)]
@@ -272,7 +274,7 @@ impl Route {
         self.tracker.observe(
             alerts.iter().flat_map(|part| part.iter()).filter(|alert| webhook.takes(alert)),
             |alert| alert.severity >= webhook.severity,
-            |alert| witness.about(alert),
+            &witness,
             now_ms(),
         );
     }

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::message::Format;
 use super::tracker::{Kind, News};
+use super::witness::Outcome;
 use super::*;
 use crate::Problem;
 use crate::model::{Acknowledged, Checks, Finding, Lane, Point, ReaderStatus, Skip, Statuses, When, Why};
@@ -61,7 +62,7 @@ impl World {
             let boards = [Board { place: place(), poll, checks: seen(self.checks.clone(), self.now_ms) }];
             let alerts = Judge { least: Severity::Warning, last: Mutex::default() }.alerts(&boards);
             let (alerts, witness) = (alerts.iter().flat_map(|part| part.iter()), Witness::new(&boards));
-            self.tracker.observe(alerts, |_| true, |alert| witness.about(alert), self.now_ms);
+            self.tracker.observe(alerts, |_| true, &witness, self.now_ms);
             let due = self.tracker.due(self.now_ms);
             if !due.is_empty() && !self.is_receiver_dead {
                 self.tracker.delivered(&due);
@@ -181,6 +182,63 @@ fn a_bad_end_is_no_good_news() {
 }
 
 #[test]
+fn a_danger_is_cleared_only_if_the_reader_was_seen_to_pass_records_that_were_still_there() {
+    type Change = fn(&mut World);
+    fn stand(world: &mut World, left_ms: Option<i64>, [start, position, end]: [u64; 3]) {
+        let point = |number| Some(Point { text: None, number: Some(number) });
+        world.lose_in(left_ms);
+        let lane = &mut world.rows[0].lanes[0];
+        (lane.start, lane.position, lane.end) = (point(start), point(position), point(end));
+    }
+    let ends: [(Change, Outcome); 5] = [
+        (|world| stand(world, None, [15, 100, 100]), Outcome::Cleared),
+        // Retention has deleted them, and the reader has jumped, both between two polls.
+        (|world| stand(world, None, [100, 100, 100]), Outcome::Unknown),
+        // The topic was deleted, or also created again.
+        (|world| world.rows[0].lanes.clear(), Outcome::Unknown),
+        (|world| stand(world, None, [0, 0, 0]), Outcome::Unknown),
+        (
+            |world| {
+                stand(world, None, [15, 100, 100]);
+                world.find("g", vec![finding("skipped-records", Severity::Critical)]);
+            },
+            Outcome::Unknown,
+        ),
+    ];
+    for (index, (end, expected)) in ends.into_iter().enumerate() {
+        let mut world = World::new();
+        for (start, position) in [(0, 10), (5, 20)] {
+            stand(&mut world, Some(HOUR_MS), [start, position, 100]);
+            world.messages(100);
+        }
+        end(&mut world);
+        world.messages(10);
+        stand(&mut world, None, [100, 100, 100]);
+        let lines = world.messages(600).concat();
+        let kinds: Vec<_> =
+            lines.iter().filter(|one| one.alert.rule == "near-loss").map(|one| &one.kind).collect();
+        assert_eq!(kinds, [&Kind::Ends(expected)], "{index}");
+    }
+}
+
+#[test]
+fn a_finding_that_a_loss_replaces_is_not_cleared() {
+    let mut world = World::new();
+    world.find("g", vec![finding("skipped-records", Severity::Critical)]);
+    world.messages(100);
+    world.find("g", Vec::new());
+    world.rows[0].has_lost = true;
+    assert_eq!(world.hears(600), "skipped-records ends in a loss for 1 reader in eu");
+}
+
+#[test]
+fn a_check_that_is_refused_is_news() {
+    let mut world = World::new();
+    world.checks.refusal = Some("not authorized".to_owned());
+    assert_eq!(world.hears(600), "check-refused begins in eu");
+}
+
+#[test]
 fn a_loss_that_cannot_be_foreseen_is_news() {
     for (why, expected) in [(Why::NoLimits, 1), (Why::NoRecord, 1), (Why::NoRates, 0)] {
         let mut world = World::new();
@@ -207,17 +265,24 @@ fn another_skip_and_an_acknowledgement_are_news() {
         world.find("g", vec![finding("skipped-records", Severity::Critical)]);
         let skips = &mut world.checks.readers.get_mut("g").unwrap().skips;
         skips.push(Skip { lane: "t:0".to_owned(), from: 0, until: 1, event: event.map(str::to_owned) });
-        world.hears(100)
+        world.hears(150)
     };
-    let heard = [Some("1"), Some("1"), None, Some("2")].map(&mut skip);
+    let heard = [Some("1"), Some("1"), None, Some("2"), Some("3")].map(&mut skip);
     assert_eq!(
         heard,
-        ["skipped-records begins for 1 reader in eu", "", "", "skipped-records worsens for 1 reader in eu"]
+        [
+            "skipped-records begins for 1 reader in eu",
+            "",
+            "",
+            "skipped-records worsens for 1 reader in eu",
+            ""
+        ]
     );
     let (mut paused, by) = (
         finding("paused", Severity::Warning),
         Acknowledged { user: None, reason: String::new(), time_ms: 0 },
     );
+    assert_eq!(world.hears(300), "skipped-records worsens for 1 reader in eu");
     world.find("other", vec![paused.clone()]);
     assert_eq!(world.hears(100), "paused begins for 1 reader in eu");
     paused.acknowledged = Some(Box::new(by));
@@ -287,6 +352,7 @@ fn no_error_repeats_the_address_of_a_webhook() {
         ("[webhooks.ops]\nurl = 'https://h.test/SECRET'\nseverity = 'high'", "unknown variant `high`"),
         ("[webhooks.ops]\nurl = 'https://h.test/SECRET'\nclusters = ['us']", "no cluster is named"),
         ("[webhooks.ops]\nurl = 'https://h.test/SECRET${env:MILEPOST_TEST_UNSET}'", "cannot resolve"),
+        ("[webhooks.ops]\nurl = 'https://u:p%40SECRET@h.test/'", "give the login as `authorization"),
         ("", "it has 0 webhooks"),
     ] {
         let file = tempfile::NamedTempFile::new().unwrap();

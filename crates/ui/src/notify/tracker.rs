@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::alerts::{Alert, Evidence, Outcome};
+use super::alerts::Alert;
+use super::witness::{Evidence, Outcome, Witness};
 use crate::model::Acknowledged;
 
 /// How long an alert must last, and stay away, before that is news.
@@ -22,6 +23,10 @@ pub(super) struct Timing {
 pub(super) struct Heard {
     pub(super) alert: Alert,
     pub(super) since_ms: i64,
+    /// When it was last sent.
+    told_ms: i64,
+    /// The worst that has become of its records since it began.
+    fate: Outcome,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,19 +78,29 @@ impl Tracker {
         self.heard.values().collect()
     }
 
-    /// Takes the present alerts. `is_wanted` says which are severe enough to begin, and `evidence` explains those that are missing.
+    /// Takes the present alerts. `is_wanted` says which are severe enough to begin, and `witness` explains those that are missing.
     pub(super) fn observe<'a>(
         &mut self,
         alerts: impl Iterator<Item = &'a Arc<Alert>>,
         is_wanted: impl Fn(&Alert) -> bool,
-        evidence: impl Fn(&Alert) -> Evidence,
+        witness: &Witness<'_>,
         now_ms: i64,
     ) {
+        for heard in self.heard.values_mut() {
+            if let Some(fate) = witness.fate(&heard.alert) {
+                // The log may go on to delete what the reader has passed by now.
+                (heard.fate, heard.alert.position) = (heard.fate.max(fate), None);
+            }
+        }
         let (mut before, mut present) = (std::mem::take(&mut self.news), BTreeSet::new());
         let lasting = before.values().filter(|one| one.alert.is_lasting && one.kind == Kind::Begins);
         let lasting: Vec<Arc<Alert>> = lasting.map(|one| Arc::clone(&one.alert)).collect();
         let milder_before = std::mem::take(&mut self.milder_since);
         for alert in alerts.cloned().chain(lasting).filter(|alert| present.insert(alert.id)) {
+            if let Some(heard) = self.heard.get_mut(&alert.id).filter(|_| alert.position.is_some()) {
+                heard.alert.lane.clone_from(&alert.lane);
+                heard.alert.position = alert.position;
+            }
             // After a time at a lower severity, a return to the higher one is news again.
             if let Some(heard) =
                 self.heard.get_mut(&alert.id).filter(|heard| alert.severity < heard.alert.severity)
@@ -102,7 +117,9 @@ impl Tracker {
                 None if is_wanted(&alert) => (Kind::Begins, None),
                 Some(heard)
                     if alert.severity > heard.alert.severity
-                        || !alert.events.is_subset(&heard.alert.events) =>
+                        // A reader that keeps losing records has a skip every few seconds.
+                        || (!alert.events.is_subset(&heard.alert.events)
+                            && now_ms - heard.told_ms >= self.timing.end_after_ms) =>
                 {
                     (Kind::Worsens, Some(heard.since_ms))
                 }
@@ -115,12 +132,12 @@ impl Tracker {
         }
         let mut absent_since = BTreeMap::new();
         for (id, heard) in self.heard.iter().filter(|(id, _)| !present.contains(id)) {
-            let kind = match evidence(&heard.alert) {
+            let kind = match witness.about(&heard.alert) {
                 Evidence::None => continue,
                 Evidence::Acknowledged(by) => Kind::Acknowledged(by),
                 Evidence::Absent(time_ms, outcome) => {
                     let (first_ms, earlier) =
-                        self.absent_since.get(id).copied().unwrap_or((time_ms, outcome));
+                        self.absent_since.get(id).copied().unwrap_or((time_ms, heard.fate));
                     absent_since.insert(*id, (first_ms, outcome.max(earlier)));
                     if time_ms - first_ms < self.timing.end_after_ms {
                         continue;
@@ -169,14 +186,15 @@ impl Tracker {
 
     /// The receiver has accepted these lines.
     pub(super) fn delivered(&mut self, lines: &[News]) {
-        for News { kind, alert, since_ms, .. } in lines {
+        for News { kind, alert, since_ms, seen_ms } in lines {
             self.news.remove(&alert.id);
             let before = self.heard.remove(&alert.id);
             if matches!(kind, Kind::Begins | Kind::Worsens) {
                 let mut alert = Alert::clone(alert);
+                let fate = before.as_ref().map_or(Outcome::Cleared, |before| before.fate);
                 alert.severity =
                     before.map_or(alert.severity, |before| before.alert.severity.max(alert.severity));
-                self.heard.insert(alert.id, Heard { alert, since_ms: *since_ms });
+                self.heard.insert(alert.id, Heard { alert, since_ms: *since_ms, told_ms: seen_ms.1, fate });
             }
         }
     }

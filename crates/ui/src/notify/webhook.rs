@@ -63,6 +63,13 @@ impl Webhook {
         if !self.url.parse().is_ok_and(is_http) {
             return Err("url: expected https://HOST/PATH or http://HOST/PATH".to_owned());
         }
+        // The client would send it without decoding it.
+        let has_escaped_login = |host: &str| host.contains('@') && host.contains('%');
+        if self.url.split('/').nth(2).is_some_and(has_escaped_login) {
+            return Err(
+                "url: its login has a `%`; give the login as `authorization = \"Basic …\"`".to_owned()
+            );
+        }
         if self
             .authorization
             .as_ref()

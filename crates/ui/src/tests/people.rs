@@ -210,14 +210,21 @@ fn mistakes_in_roles_are_named() {
 fn only_the_passwords_below_the_mark_are_hashes() {
     let hash = bcrypt::hash_with_result("päss", 4).unwrap().format_for_version(bcrypt::Version::TwoY);
     let read = |text: &str| in_file(text, |path, log| Access::of_file(path, counting(&[]), log));
-    let (Ok(Access::Login(log_in)), notes) =
-        read(&format!("old={hash}\r\nplain=x\r\n[hashed]\r\nann:{hash}\r\n\r\nzoë={hash}\r\n"))
-    else {
+    let (Ok(Access::Login(log_in)), notes) = read(&format!(
+        "old={hash}\r\nplain=x\r\n[hashed]\r\nann:{hash}\r\n\r\nzoë={hash}\r\nAnn Lee:{hash}\nCORP\\joe:{hash}"
+    )) else {
         panic!("the file is refused");
     };
-    let accepted = [("old", &*hash), ("plain", "x"), ("ann", "päss"), ("zoë", "päss")];
+    let accepted = [
+        ("old", &*hash),
+        ("plain", "x"),
+        ("ann", "päss"),
+        ("zoë", "päss"),
+        ("Ann Lee", "päss"),
+        ("CORP\\joe", "päss"),
+    ];
     let refused = [("old", "päss"), ("ann", &*hash), ("ann", ""), ("nobody", "päss"), ("[hashed]", "")];
-    assert_eq!(accepted.map(|(name, password)| log_in(name, password).is_ok()), [true; 4]);
+    assert_eq!(accepted.map(|(name, password)| log_in(name, password).is_ok()), [true; 6]);
     assert_eq!(refused.map(|(name, password)| log_in(name, password).is_ok()), [false; 5]);
     assert!(notes.contains("\"old\" looks like a hash") && !notes.contains(&hash));
     for text in [

@@ -56,10 +56,13 @@ impl Measure for Restarting {
             wait_for_answer(&mut client, group, begin)?;
             first.get_or_insert_with(|| begin.elapsed());
         }
+        let all = begin.elapsed();
+        // The history loads after the groups.
+        server.wait_until_idle()?;
         let ms = |time: Duration| time.as_secs_f64() * 1000.0;
         let figures = BTreeMap::from([
             (Metric::FirstAnswerMs, ms(first.unwrap_or_default())),
-            (Metric::AllAnswersMs, ms(begin.elapsed())),
+            (Metric::AllAnswersMs, ms(all)),
             (Metric::ServerCpuMs, ms(server.cpu_time()?)),
             (Metric::MemoryMb, server.memory_bytes()? as f64 / 1e6),
         ]);

@@ -213,13 +213,13 @@ impl Ui {
         match what {
             Recorded::Cluster(name, session) => Recorder::of_cluster(
                 &name,
-                Session { stop: stop.clone(), ..session },
+                Session { stop: stop.clone(), ..*session },
                 self.recording.clone(),
                 freshness,
             ),
             Recorded::Others(mut pipeline) => {
                 pipeline.session.stop = stop.clone();
-                Recorder::of_others(pipeline, &self.recording, freshness)
+                Recorder::of_others(*pipeline, &self.recording, freshness)
             }
         }
     }

@@ -186,15 +186,16 @@ fn release_loaded(node: &mut Node, now: Now, budget: &mut Budget<'_>) {
 /// Takes a step of the history, and wakes the readers that waited for it.
 fn continue_history(node: &mut Node, now: Now, clock: Clock<'_>, done: Done<'_>) {
     // Clients wait for a load, and the history would take half of its time.
-    if node.ownership.as_ref().is_some_and(|owned| owned.shards.has_load_work()) {
-        return;
-    }
+    let is_loading = node.ownership.as_ref().is_some_and(|owned| owned.shards.has_load_work());
     // A hand-over waits until nothing is written any more. The next owner reads the rest.
     let is_paused = node.membership.is_paused() && node.phase == Phase::Running;
     let Some((history, logs, known)) = node.history().filter(|(history, ..)| history.is_due(now.monotonic))
     else {
         return;
     };
+    if is_loading && !history.cannot_wait() {
+        return;
+    }
     if is_paused {
         return history.postpone(now.monotonic);
     }

@@ -106,7 +106,7 @@ pub struct Measure {
     pub amount: u64,
     /// `offsets`, `messages`, `entries`, `bytes` or `milliseconds`.
     pub unit: &'static str,
-    /// `exact`, `at-most` or `at-least`.
+    /// `exact`, `at-most` or `at-least`; for a margin also `about`.
     pub quality: &'static str,
     /// The same for a table.
     #[serde(skip)]
@@ -214,6 +214,7 @@ impl From<model::Measure> for Measure {
             model::Quality::Exact => "exact",
             model::Quality::AtMost => "at-most",
             model::Quality::AtLeast => "at-least",
+            model::Quality::About => "about",
         };
         Self { amount: measure.amount, unit: measure.unit.name(), quality, message: measure.to_string() }
     }

@@ -117,10 +117,24 @@ fn each_limit_has_its_margin() {
     assert_eq!(left(json!({ "max_age": 70 * SECOND_NS }), 0), ["10.0 s"]);
     assert_eq!(left(json!({ "max_msgs": 20 }), 3), ["3 messages"]);
     assert_eq!(left(json!({ "max_bytes": 700 }), 0), ["20 bytes"]);
-    assert_eq!(left(json!({ "max_bytes": 700 }), 3), ["3 messages"]);
-    assert!(left(json!({ "max_bytes": 7000 }), 3).is_empty());
+    assert_eq!(left(json!({ "max_bytes": 700 }), 3), ["about 122 bytes"]);
+    assert_eq!(left(json!({ "max_bytes": 7000 }), 3), ["about 6.3 KiB"]);
     assert!(left(json!({ "max_msgs": 20 }), 20).is_empty());
     assert!(left(json!({ "max_msgs": 20, "discard": "new" }), 3).is_empty());
+}
+
+#[test]
+fn the_limit_of_a_subject_has_a_margin_or_is_said_to_be_unknown() {
+    let with = |most: u64, subjects: u64, filter: &str| {
+        let stream =
+            json!({ "config": { "max_msgs_per_subject": most }, "state": { "num_subjects": subjects } });
+        let reader = read(&stream, &done(3, &json!({ "config": { "filter_subject": filter } })));
+        let lane = &reader.lanes[0];
+        (lane.margins.first().map(|margin| margin.left.amount), lane.has_unknown_margin)
+    };
+    assert_eq!([with(20, 1, ""), with(20, 5, "A.x")], [(Some(3), false); 2]);
+    assert_eq!([with(20, 5, ""), with(20, 5, "A.*")], [(None, true); 2]);
+    assert_eq!([with(100, 5, ""), with(1, 20, "")], [(None, false); 2]);
 }
 
 #[test]

@@ -1,0 +1,121 @@
+//! Whether an alert has ended, and how. Pure.
+
+use std::collections::HashMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::alerts::{Alert, LOSS_UNKNOWN, is_blindness, number};
+use crate::collector::Board;
+use crate::model::{Acknowledged, ReaderStatus, SKIPPED};
+
+/// What the boards say about an alert that is not among their alerts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Evidence {
+    /// It may be there.
+    None,
+    /// A poll or check at this time would have shown it.
+    Absent(i64, Outcome),
+    Acknowledged(Acknowledged),
+}
+
+/// How an alert has ended, the best first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Outcome {
+    /// Its reader or cluster no longer has it.
+    Cleared,
+    /// The danger is over, but the reader may not have read the records.
+    Unknown,
+    /// Its reader no longer exists, or milepost may no longer see it.
+    Gone,
+    /// The danger has become a loss.
+    Lost,
+}
+
+/// Finds that out for many alerts.
+pub(super) struct Witness<'a> {
+    boards: &'a [Board],
+    /// By place, filled when the first alert needs it.
+    rows: Vec<std::cell::OnceCell<HashMap<&'a str, &'a ReaderStatus>>>,
+}
+
+impl<'a> Witness<'a> {
+    pub(super) fn new(boards: &'a [Board]) -> Self {
+        Self { boards, rows: boards.iter().map(|_| Default::default()).collect() }
+    }
+
+    pub(super) fn about(&self, alert: &Alert) -> Evidence {
+        self.absence(alert).unwrap_or(Evidence::None)
+    }
+
+    /// What has become of the records at which the reader of this alert stood. `None`: the poll does not tell.
+    pub(super) fn fate(&self, alert: &Alert) -> Option<Outcome> {
+        let (position, (_, row)) = (alert.position?, self.find(alert)?);
+        let row = row.filter(|row| row.unknown.is_none())?;
+        let Some(lane) = row.lanes.iter().find(|lane| Some(&lane.name) == alert.lane.as_ref()) else {
+            return Some(Outcome::Unknown);
+        };
+        let (start, end) = (number(lane.start.as_ref())?, number(lane.end.as_ref())?);
+        // Between two polls, a reader that jumps over deleted records looks like one that reads them just in time.
+        Some(match (start..=end).contains(&position) {
+            _ if lane.has_lost => Outcome::Lost,
+            true => Outcome::Cleared,
+            false => Outcome::Unknown,
+        })
+    }
+
+    /// The alert's board if its last poll has succeeded, and its reader there.
+    fn find(&self, alert: &Alert) -> Option<(&'a Board, Option<&'a ReaderStatus>)> {
+        let (source, board) =
+            self.boards.iter().enumerate().find(|(_, board)| board.place.name == alert.cluster)?;
+        let poll = board.poll.value.as_ref().filter(|_| board.poll.problem.is_none())?;
+        let rows =
+            || self.rows[source].get_or_init(|| poll.rows.iter().map(|row| (&*row.name, row)).collect());
+        Some((board, alert.reader.as_deref().and_then(|reader| rows().get(reader).copied())))
+    }
+
+    fn absence(&self, alert: &Alert) -> Option<Evidence> {
+        let (board, row) = self.find(alert)?;
+        let (poll, reader) = (board.poll.value.as_ref()?, alert.reader.as_deref());
+        if is_blindness(alert) {
+            return Some(Evidence::Absent(board.poll.time_ms, Outcome::Cleared));
+        }
+        // A worse finding can replace a finding.
+        let otherwise = if row.is_some_and(|row| row.has_lost) { Outcome::Lost } else { Outcome::Cleared };
+        if row.map_or(!poll.problems.is_empty(), |row| row.unknown.is_some()) {
+            return None;
+        }
+        let polled = |outcome| Some(Evidence::Absent(board.poll.time_ms, outcome));
+        match (row, reader) {
+            (None, Some(_)) => return polled(Outcome::Gone),
+            (Some(_), _) if alert.rule == LOSS_UNKNOWN => return polled(otherwise),
+            (Some(row), _) if alert.lane.is_some() => {
+                return match row.lanes.iter().find(|lane| Some(&lane.name) == alert.lane.as_ref()) {
+                    Some(lane) if lane.has_lost => polled(Outcome::Lost),
+                    Some(lane)
+                        if lane.loss.why().or(lane.unknown_limit).is_some()
+                            && lane.lag.amount() != Some(0) =>
+                    {
+                        None
+                    }
+                    Some(_) if !has_skips(board, reader) => polled(Outcome::Cleared),
+                    _ => polled(Outcome::Unknown),
+                };
+            }
+            _ => {}
+        }
+        let checks = board.checks.value.as_ref().filter(|_| board.checks.problem.is_none())?;
+        // Open findings come first. One may be too mild to be an alert.
+        match checks.findings(reader).iter().find(|one| one.rule == alert.rule) {
+            Some(finding) => finding.acknowledged.as_deref().cloned().map(Evidence::Acknowledged),
+            None => checks
+                .can_tell(reader, &alert.rule)
+                .then_some(Evidence::Absent(board.checks.time_ms, otherwise)),
+        }
+    }
+}
+
+/// A skip ends a danger too, without a read.
+fn has_skips(board: &Board, reader: Option<&str>) -> bool {
+    board.checks.value.iter().flat_map(|checks| checks.findings(reader)).any(|one| one.rule == SKIPPED)
+}
