@@ -7,6 +7,7 @@ mod groups;
 mod readers;
 mod retentions;
 mod status;
+mod swings;
 #[cfg(test)]
 mod tests;
 mod timeline;

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use milepost_kafka_admin::watch;
 use milepost_positions::{
-    self as model, Activity, Holes, Known, Loss, Margin, Place, Position, PositionStatus, Quality, Reader,
-    Unit, keeper,
+    self as model, Activity, Address, Holes, Known, Loss, Margin, Place, Position, PositionStatus, Quality,
+    Reader, Unit, keeper,
 };
 
+use super::swings::Swings;
 use super::{name_of, sums};
 use crate::addresses::is_kafka;
 use crate::monitor::status::{Bound, CatchUp, Lag, Lane, Measured, Member, Point, ReaderStatus, When, Why};
@@ -19,24 +20,37 @@ const PART_MS: i64 = 15_000;
 /// The most ranges that the note of a lane names.
 const RANGES_MAX: usize = 5;
 
-/// At most two polls, the older first.
 #[derive(Default)]
-pub(super) struct EarlierPolls(Vec<Arc<Poll>>);
+pub(super) struct EarlierPolls {
+    /// At most two, the older first.
+    polls: Vec<Arc<Poll>>,
+    swings: BTreeMap<Address, Swings>,
+}
 
 impl EarlierPolls {
     pub(super) fn statuses(&mut self, poll: &Arc<Poll>) -> Vec<ReaderStatus> {
         let now_ms = poll.time.0;
-        self.0.retain(|earlier| earlier.time.0 < now_ms);
-        let then = self.0.first();
+        self.polls.retain(|earlier| earlier.time.0 < now_ms);
+        let mut swings = std::mem::take(&mut self.swings);
+        for (_, reader) in poll.readers() {
+            let mut own = swings.remove(&reader.address).unwrap_or_default();
+            own.note(reader, now_ms);
+            self.swings.insert(reader.address.clone(), own);
+        }
+        let then = self.polls.first();
         let before: BTreeMap<_, _> =
             then.iter().flat_map(|then| then.readers()).map(|(_, one)| (&one.address, one)).collect();
         let earlier = |reader: &Reader| {
-            Some(Earlier { reader: before.get(&reader.address)?, ms: now_ms - then?.time.0 })
+            Some(Earlier {
+                reader: before.get(&reader.address)?,
+                ms: now_ms - then?.time.0,
+                swings: self.swings.get(&reader.address),
+            })
         };
         let statuses = poll.readers().map(|(_, reader)| status(reader, earlier(reader), now_ms)).collect();
-        if self.0.last().is_none_or(|last| now_ms - last.time.0 >= PART_MS) {
-            self.0.drain(..self.0.len().saturating_sub(1));
-            self.0.push(Arc::clone(poll));
+        if self.polls.last().is_none_or(|last| now_ms - last.time.0 >= PART_MS) {
+            self.polls.drain(..self.polls.len().saturating_sub(1));
+            self.polls.push(Arc::clone(poll));
         }
         statuses
     }
@@ -47,6 +61,7 @@ impl EarlierPolls {
 struct Earlier<'a> {
     reader: &'a Reader,
     ms: i64,
+    swings: Option<&'a Swings>,
 }
 
 fn status(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderStatus {
@@ -96,7 +111,7 @@ fn status(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderS
 /// Rates need places that are numbers. Without them, the trend of the lag still tells when it will be 0.
 fn add_rates(status: &mut ReaderStatus, earlier: Option<Earlier<'_>>) {
     let (mut rates, mut trend) = ((None, None), (None, None));
-    if let Some(Earlier { reader, ms }) = earlier {
+    if let Some(Earlier { reader, ms, .. }) = earlier {
         let rate =
             |then: Option<u64>, now: Option<u64>| Some(now?.checked_sub(then?)? as f64 * 1000.0 / ms as f64);
         let then: Vec<Lane> = reader.lanes.iter().map(|one| lane(reader, one, None, 0)).collect();
@@ -182,6 +197,10 @@ fn reaches(
     let has_stalled = loss == Loss::Records && before.is_some_and(|(then, _)| then.position == lane.position);
     let stands = has_stalled || matches!(reader.activity, Activity::Idle | Activity::SeemsIdle);
     let of_margin = |margin: &Margin| {
+        let swings = earlier.and_then(|earlier| earlier.swings).filter(|_| loss == Loss::Records);
+        if swings.is_some_and(|swings| swings.is_usual(lane, margin.setting)) {
+            return When::Never;
+        }
         let left = margin.left.amount;
         if left == 0 || (margin.left.unit == Unit::Milliseconds && stands) {
             return after(left as f64);
@@ -226,7 +245,7 @@ fn behind(measure: &model::Measure) -> Lag {
 #[cfg(test)]
 mod tests {
 
-    use milepost_positions::{Address, Measure, Side};
+    use milepost_positions::{Measure, Side};
 
     use super::*;
 
@@ -249,14 +268,42 @@ mod tests {
         };
         let (then, now) = (at((100, 0), 500), at((200, 200), 400));
         assert_eq!(status(&now, None, 0).loss, When::Unknown(Why::NoRates));
-        let falling = status(&now, Some(Earlier { reader: &then, ms: 10_000 }), 0);
+        let falling = status(&now, Some(Earlier { reader: &then, ms: 10_000, swings: None }), 0);
         assert_eq!((falling.loss, falling.catch_up), (When::At(40_000), CatchUp::Never));
         assert_eq!(
             (falling.consumed_per_second, falling.produced_per_second),
             (Measured::Is(10.0), Measured::Is(20.0))
         );
-        let gaining = status(&at((400, 0), 800), Some(Earlier { reader: &then, ms: 10_000 }), 0);
+        let gaining =
+            status(&at((400, 0), 800), Some(Earlier { reader: &then, ms: 10_000, swings: None }), 0);
         assert_eq!((gaining.loss, gaining.catch_up), (When::Never, CatchUp::After(20_000)));
+    }
+
+    /// The losses at polls two seconds apart, with this many of a million messages left at each.
+    fn losses(left: impl Fn(u64) -> u64, polls: u64) -> Vec<When> {
+        let at = |poll| reader(Activity::SeemsIdle, (100, 0), Measure::exact(left(poll), Unit::Messages));
+        let mut swings = Swings::default();
+        let loss = |poll: u64| {
+            let (now, then) = (at(poll), at(poll.saturating_sub(8)));
+            swings.note(&now, poll.cast_signed() * 2000);
+            status(&now, Some(Earlier { reader: &then, ms: 16_000, swings: Some(&swings) }), 0).loss
+        };
+        (0..polls).map(loss).collect()
+    }
+
+    #[test]
+    fn a_reader_that_acknowledges_in_batches_is_in_no_danger_until_it_stops_or_falls_behind() {
+        let is_warned = |losses: &[When]| losses.iter().any(|loss| matches!(loss, When::At(_)));
+        for period in [3, 5, 30, 140] {
+            let keeps_up = losses(|poll| 1_000_000 - poll % period * 100, 1000);
+            assert!(!is_warned(&keeps_up[usize::try_from(period).unwrap()..]), "{period}");
+        }
+        let stops = losses(|poll| 1_000_000 - if poll < 100 { poll % 5 } else { poll - 100 } * 100, 120);
+        assert!(!is_warned(&stops[5..105]) && stops[110..].iter().all(|loss| is_warned(&[*loss])));
+        let falls_behind = losses(|poll| 1_000_000 - poll % 5 * 100 - poll * 20, 100);
+        assert!(is_warned(&falls_behind[90..]));
+        let swings_near_the_limit = losses(|poll| 1_000 - poll % 5 * 200, 100);
+        assert!(is_warned(&swings_near_the_limit[90..]));
     }
 
     #[test]
@@ -271,13 +318,16 @@ mod tests {
     fn time_runs_out_for_a_stalled_reader_also_if_its_system_repeats_an_answer() {
         let stalled =
             reader(Activity::Active(String::new()), (100, 0), Measure::exact(5000, Unit::Milliseconds));
-        assert_eq!(status(&stalled, Some(Earlier { reader: &stalled, ms: 2000 }), 1000).loss, When::At(6000));
+        assert_eq!(
+            status(&stalled, Some(Earlier { reader: &stalled, ms: 2000, swings: None }), 1000).loss,
+            When::At(6000)
+        );
     }
 
     #[test]
     fn a_limit_that_was_not_measured_leaves_the_loss_unknown() {
         let mut steady = reader(Activity::Idle, (100, 0), Measure::exact(500, Unit::Messages));
-        let loss = |one: &Reader| status(one, Some(Earlier { reader: one, ms: 2000 }), 0).loss;
+        let loss = |one: &Reader| status(one, Some(Earlier { reader: one, ms: 2000, swings: None }), 0).loss;
         assert_eq!(loss(&steady), When::Never);
         steady.lanes[0].has_unknown_margin = true;
         assert_eq!(loss(&steady), When::Unknown(Why::NoLimits));

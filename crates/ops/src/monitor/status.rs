@@ -116,7 +116,7 @@ impl Why {
     pub const fn texts(self) -> (&'static str, &'static str) {
         match self {
             Self::NotRead => ("not-read", "a position or a log could not be read"),
-            Self::NoLimits => ("no-limits", "the limits of retention could not be read"),
+            Self::NoLimits => ("no-limits", "the limits of retention could not be read or measured"),
             Self::NoRecord => ("no-record", "the next record was not fetched"),
             Self::TooMany => ("too-many", "too many partitions are watched"),
             Self::Tombstones => ("tombstones", "compaction may remove unread tombstones"),

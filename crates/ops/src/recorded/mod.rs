@@ -66,6 +66,8 @@ pub struct Found {
     pub sources: Vec<Source>,
     /// Whether it has each event until the command began, or a gap. Otherwise nobody may call it complete.
     pub is_current: bool,
+    /// Whether the server records, but has not read the newest commits yet.
+    is_server_behind: bool,
     /// Sentences for standard error.
     pub notes: Vec<String>,
     /// Those of the notes that are about damage.

@@ -42,6 +42,17 @@ pub(crate) fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) ->
     Ok(found)
 }
 
+/// For a change that takes the last event: an earlier one in its place would leave the newest skip as it is.
+pub(crate) fn require_last_event(found: &Found, group: &str) -> Result<(), Error> {
+    if found.is_current || !found.is_server_behind {
+        return Ok(());
+    }
+    Err(Error::Failed(format!(
+        "{}: nothing was changed, because the server's history may lack the last change; try again in a moment",
+        shown_name(group)
+    )))
+}
+
 /// Says the last gap of a group, if it ends after this time. It may hide the event that the user means.
 pub(crate) fn note_gap_after(session: &Session, history: &History, group: &str, time: Option<Timestamp>) {
     if let Some(gap) = history.gaps_of(group).filter(|gap| Some(gap.until) > time).last() {
@@ -153,4 +164,17 @@ pub(crate) fn note_departures(session: &Session, history: &History, groups: &BTr
 pub(crate) fn undo_command(session: &Session, event: &Event) -> String {
     let flags = format!(" --event {}{}{}", event.id(), session.history_flag(), session.cluster_flags());
     quote::command("group undo", [&*event.group], &flags)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_event_is_unknown_while_the_server_is_behind_and_no_other_source_has_the_rest() {
+        let allows = |is_server_behind, is_current| {
+            require_last_event(&Found { is_current, is_server_behind, ..Found::default() }, "g").is_ok()
+        };
+        assert_eq!([allows(true, false), allows(true, true), allows(false, false)], [false, true, true]);
+    }
 }

@@ -43,6 +43,7 @@ impl Loading<'_> {
         }
         match first.state {
             State::Recording if !first.is_current => {
+                self.found.is_server_behind = true;
                 self.note("the server has not recorded the newest commits yet".to_owned());
             }
             State::BelowFormatLevel => {

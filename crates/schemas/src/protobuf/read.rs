@@ -27,18 +27,50 @@ impl Schema {
     pub(crate) fn write(&self, mut data: &[u8], out: &mut Writer) -> Result<(), String> {
         let count = zigzag(varint(&mut data)?);
         let mut index = || Ok::<_, String>(usize::try_from(zigzag(varint(&mut data)?)).unwrap_or(usize::MAX));
-        let mut found = match count {
+        let first = match count {
             ..0 => None,
             0 => self.0.messages().next(),
             _ => self.0.messages().nth(index()?),
         };
+        // Confluent's serializer for Java counts only declared messages. That for Python also counts the entry of each map.
+        let (mut of_java, mut of_python) = (first.clone(), first);
         for _ in 1..count {
-            let Some(outer) = found.take() else { break };
-            // As in Confluent's Java serializer, only declared messages count.
-            found = outer.child_messages().filter(|inner| !inner.is_map_entry()).nth(index()?);
+            if of_java.is_none() && of_python.is_none() {
+                break;
+            }
+            let index = index()?;
+            of_java = of_java.and_then(|outer| outer.child_messages().filter(is_declared).nth(index));
+            of_python = of_python.and_then(|outer| outer.child_messages().nth(index)).filter(is_declared);
         }
-        let found = found.ok_or("the data names a message that the schema does not have")?;
-        message(&found, &[(0, Raw::Sized(data))], out)
+        let parts = [(0, Raw::Sized(data))];
+        let found = match (of_java, of_python) {
+            (Some(one), Some(other)) if one != other => the_fitting(one, other, &fields(&parts)?)?,
+            (one, other) => one.or(other).ok_or("the data names a message that the schema does not have")?,
+        };
+        message(&found, &parts, out)
+    }
+}
+
+fn is_declared(message: &MessageDescriptor) -> bool {
+    !message.is_map_entry()
+}
+
+/// The only one of two messages that has all these fields.
+fn the_fitting(
+    one: MessageDescriptor,
+    other: MessageDescriptor,
+    fields: &[Field<'_>],
+) -> Result<MessageDescriptor, String> {
+    let fits =
+        |message: &MessageDescriptor| fields.iter().all(|(number, _)| described(message, *number).is_some());
+    match (fits(&one), fits(&other)) {
+        (true, false) => Ok(one),
+        (false, true) => Ok(other),
+        _ => Err(format!(
+            "the data is a {} if Java wrote it, and a {} if Python did",
+            one.full_name(),
+            other.full_name()
+        )),
     }
 }
 

@@ -98,8 +98,8 @@ pub(super) struct Alert {
     /// When records may be deleted, and where.
     pub(super) loss_ms: Option<i64>,
     pub(super) lane: Option<String>,
-    /// The reader's position in that lane.
-    pub(super) position: Option<u64>,
+    /// The reader's positions in all lanes that are in danger, sorted by [`lane_id`].
+    pub(super) positions: Vec<(u64, u64)>,
     /// Whether it is news even if the next poll no longer shows it. A running consumer leaves a loss behind within seconds.
     pub(super) is_lasting: bool,
     /// The events that caused its skips. Another one is news, although the alert has not ended.
@@ -127,7 +127,7 @@ impl Alert {
             fix: fix.to_owned(),
             loss_ms: None,
             lane: None,
-            position: None,
+            positions: Vec::new(),
             is_lasting: false,
             events: BTreeSet::new(),
         }
@@ -185,7 +185,7 @@ fn fix_in_kafka(rule: &str) -> &'static str {
 /// A loss in one lane does not hide the next one in another.
 fn danger(board: &Board, row: &ReaderStatus) -> Option<Alert> {
     let lanes = row.lanes.iter().filter(|lane| !lane.has_lost && row.lag.amount() != Some(0));
-    let first = lanes.min_by_key(|lane| (lane.loss, &lane.name))?;
+    let first = lanes.clone().min_by_key(|lane| (lane.loss, &lane.name))?;
     let (When::At(loss_ms), lane) = (first.loss, &first.name) else { return None };
     let left_ms = Some(loss_ms.saturating_sub(row.read_ms)).filter(|ms| *ms <= NEAR_MS)?;
     let when =
@@ -206,12 +206,15 @@ fn danger(board: &Board, row: &ReaderStatus) -> Option<Alert> {
         "let the reader read, or raise the limits of retention"
     };
     let alert = Alert::new(&board.place.name, Some(&row.name), NEAR_LOSS, severity, &cost, fix);
-    Some(Alert {
-        loss_ms: Some(loss_ms),
-        lane: Some(lane.clone()),
-        position: number(first.position.as_ref()),
-        ..alert
-    })
+    let in_danger = lanes.filter(|lane| lane.loss != When::Never && lane.lag.amount() != Some(0));
+    let mut positions: Vec<_> =
+        in_danger.filter_map(|lane| Some((lane_id(lane), number(lane.position.as_ref())?))).collect();
+    positions.sort_unstable();
+    Some(Alert { loss_ms: Some(loss_ms), lane: Some(lane.clone()), positions, ..alert })
+}
+
+pub(super) fn lane_id(lane: &Lane) -> u64 {
+    stable_hash([lane.name.as_str()])
 }
 
 pub(super) fn number(point: Option<&Point>) -> Option<u64> {
@@ -220,7 +223,10 @@ pub(super) fn number(point: Option<&Point>) -> Option<u64> {
 
 /// `doctor` runs too rarely to see each of these. If it has, its finding says more.
 fn lost(board: &Board, row: &ReaderStatus) -> Option<Alert> {
-    let lane = row.lanes.iter().find(|lane| lane.has_lost && board.place.is_kafka())?;
+    let gap = |lane: &Lane| number(lane.start.as_ref())?.checked_sub(number(lane.position.as_ref())?);
+    // A single offset may have been the marker of a transaction. `doctor` looks closer.
+    let lane =
+        row.lanes.iter().find(|lane| lane.has_lost && board.place.is_kafka() && gap(lane) > Some(1))?;
     if board
         .checks
         .value
@@ -230,10 +236,9 @@ fn lost(board: &Board, row: &ReaderStatus) -> Option<Alert> {
     {
         return None;
     }
-    let (position, start) = (lane.position.as_ref()?.number?, lane.start.as_ref()?.number?);
-    let count = words::counted(start.saturating_sub(position).try_into().unwrap_or(usize::MAX), "offset");
+    let count = words::number(gap(lane)?);
     let cost = format!(
-        "the log of {} begins {count} after the committed one, so unread records may be deleted",
+        "the log of {} begins {count} offsets after the committed one, so unread records may be deleted",
         lane.name
     );
     let alert =
@@ -259,8 +264,11 @@ fn unknown(board: &Board, row: &ReaderStatus) -> Option<Alert> {
                 "let milepost fetch the next record; in Kafka that needs Read on the topic",
             ),
             Why::NoPosition => (Severity::Notice, "let the reader commit"),
+            Why::Tombstones => {
+                (Severity::Notice, "let the group read, or raise delete.retention.ms of the topic")
+            }
             // The reader's own reason covers the first. The others pass by themselves, or nobody can mend them.
-            Why::NotRead | Why::NoRates | Why::NotTold | Why::Tombstones | Why::TooMany => return None,
+            Why::NotRead | Why::NoRates | Why::NotTold | Why::TooMany => return None,
         };
         Some((severity, format!("{}: {}", lane.name, why.texts().1), fix))
     };

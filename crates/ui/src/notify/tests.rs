@@ -189,13 +189,16 @@ fn a_danger_is_cleared_only_if_the_reader_was_seen_to_pass_records_that_were_sti
         world.lose_in(left_ms);
         let lane = &mut world.rows[0].lanes[0];
         (lane.start, lane.position, lane.end) = (point(start), point(position), point(end));
+        // The alert names another lane, whose records stay.
+        let first = Lane { name: "A:0".to_owned(), start: point(0), end: point(100), ..lane.clone() };
+        world.rows[0].lanes.push(first);
     }
     let ends: [(Change, Outcome); 5] = [
         (|world| stand(world, None, [15, 100, 100]), Outcome::Cleared),
         // Retention has deleted them, and the reader has jumped, both between two polls.
         (|world| stand(world, None, [100, 100, 100]), Outcome::Unknown),
         // The topic was deleted, or also created again.
-        (|world| world.rows[0].lanes.clear(), Outcome::Unknown),
+        (|world| drop(world.rows[0].lanes.remove(0)), Outcome::Unknown),
         (|world| stand(world, None, [0, 0, 0]), Outcome::Unknown),
         (
             |world| {
@@ -219,6 +222,15 @@ fn a_danger_is_cleared_only_if_the_reader_was_seen_to_pass_records_that_were_sti
             lines.iter().filter(|one| one.alert.rule == "near-loss").map(|one| &one.kind).collect();
         assert_eq!(kinds, [&Kind::Ends(expected)], "{index}");
     }
+}
+
+#[test]
+fn a_deleted_marker_is_no_loss() {
+    let mut world = World::new();
+    world.lose_in(None);
+    let lane = &mut world.rows[0].lanes[0];
+    (lane.has_lost, lane.start) = (true, Some(Point { text: None, number: Some(1) }));
+    assert_eq!(world.hears(600), "");
 }
 
 #[test]

@@ -89,7 +89,8 @@ impl Tracker {
         for heard in self.heard.values_mut() {
             if let Some(fate) = witness.fate(&heard.alert) {
                 // The log may go on to delete what the reader has passed by now.
-                (heard.fate, heard.alert.position) = (heard.fate.max(fate), None);
+                heard.alert.positions.clear();
+                heard.fate = heard.fate.max(fate);
             }
         }
         let (mut before, mut present) = (std::mem::take(&mut self.news), BTreeSet::new());
@@ -97,9 +98,9 @@ impl Tracker {
         let lasting: Vec<Arc<Alert>> = lasting.map(|one| Arc::clone(&one.alert)).collect();
         let milder_before = std::mem::take(&mut self.milder_since);
         for alert in alerts.cloned().chain(lasting).filter(|alert| present.insert(alert.id)) {
-            if let Some(heard) = self.heard.get_mut(&alert.id).filter(|_| alert.position.is_some()) {
+            if let Some(heard) = self.heard.get_mut(&alert.id).filter(|_| alert.lane.is_some()) {
                 heard.alert.lane.clone_from(&alert.lane);
-                heard.alert.position = alert.position;
+                heard.alert.positions.clone_from(&alert.positions);
             }
             // After a time at a lower severity, a return to the higher one is news again.
             if let Some(heard) =

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::alerts::{Alert, LOSS_UNKNOWN, is_blindness, number};
+use super::alerts::{Alert, LOSS_UNKNOWN, is_blindness, lane_id, number};
 use crate::collector::Board;
-use crate::model::{Acknowledged, ReaderStatus, SKIPPED};
+use crate::model::{Acknowledged, ReaderStatus, SKIPPED, When};
 
 /// What the boards say about an alert that is not among their alerts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,18 +50,25 @@ impl<'a> Witness<'a> {
 
     /// What has become of the records at which the reader of this alert stood. `None`: the poll does not tell.
     pub(super) fn fate(&self, alert: &Alert) -> Option<Outcome> {
-        let (position, (_, row)) = (alert.position?, self.find(alert)?);
+        let (board, row) = self.find(alert).filter(|_| !alert.positions.is_empty())?;
         let row = row.filter(|row| row.unknown.is_none())?;
-        let Some(lane) = row.lanes.iter().find(|lane| Some(&lane.name) == alert.lane.as_ref()) else {
-            return Some(Outcome::Unknown);
-        };
-        let (start, end) = (number(lane.start.as_ref())?, number(lane.end.as_ref())?);
-        // Between two polls, a reader that jumps over deleted records looks like one that reads them just in time.
-        Some(match (start..=end).contains(&position) {
-            _ if lane.has_lost => Outcome::Lost,
-            true => Outcome::Cleared,
-            false => Outcome::Unknown,
-        })
+        let (mut worst, mut found) = (Outcome::Cleared, 0);
+        for lane in &row.lanes {
+            let Ok(index) = alert.positions.binary_search_by_key(&lane_id(lane), |(id, _)| *id) else {
+                continue;
+            };
+            let kept = number(lane.start.as_ref())?..=number(lane.end.as_ref())?;
+            // Other systems also delete from the middle of a log.
+            let is_at_limit = !board.place.is_kafka() && lane.loss <= When::At(row.read_ms);
+            // Between two polls, a reader that jumps over deleted records looks like one that reads them just in time.
+            if lane.has_lost {
+                return Some(Outcome::Lost);
+            } else if is_at_limit || !kept.contains(&alert.positions[index].1) {
+                worst = Outcome::Unknown;
+            }
+            found += 1;
+        }
+        Some(if found < alert.positions.len() { Outcome::Unknown } else { worst })
     }
 
     /// The alert's board if its last poll has succeeded, and its reader there.
@@ -88,7 +95,14 @@ impl<'a> Witness<'a> {
         let polled = |outcome| Some(Evidence::Absent(board.poll.time_ms, outcome));
         match (row, reader) {
             (None, Some(_)) => return polled(Outcome::Gone),
-            (Some(_), _) if alert.rule == LOSS_UNKNOWN => return polled(otherwise),
+            (Some(_), _) if alert.rule == LOSS_UNKNOWN => {
+                // In Kafka, each poll would have seen a loss.
+                return polled(if board.place.is_kafka() {
+                    otherwise
+                } else {
+                    otherwise.max(Outcome::Unknown)
+                });
+            }
             (Some(row), _) if alert.lane.is_some() => {
                 return match row.lanes.iter().find(|lane| Some(&lane.name) == alert.lane.as_ref()) {
                     Some(lane) if lane.has_lost => polled(Outcome::Lost),

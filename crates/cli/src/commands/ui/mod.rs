@@ -63,7 +63,7 @@ pub(crate) struct Ui {
     /// address: `--metrics 0.0.0.0:9308`.
     #[arg(long, value_name = "[HOST:]PORT", value_parser = parse_metrics_address, help_heading = TEAM)]
     metrics: Option<Endpoint>,
-    /// Maximum number of time series about the groups and topics of one cluster
+    /// Maximum number of time series for each cluster
     #[arg(long, value_name = "NUMBER", default_value_t = SERIES_MAX, requires = "metrics", help_heading = TEAM, hide_short_help = true)]
     series_max: usize,
     /// Keep a history of positions, as `milepost record` does

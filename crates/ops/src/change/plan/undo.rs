@@ -126,6 +126,9 @@ fn of_group(
         note_last_change(session, &mut cluster, name, None)?;
     }
     let found = found?;
+    if id.is_none() {
+        past::require_last_event(&found, name)?;
+    }
     let causes = Causes::read(session, &mut cluster, &found.history)?;
     let chosen = undo::choose(&found.history, name, id, &options.topics, |event| {
         event.is_own() || causes.of(event).is_some()
@@ -237,6 +240,7 @@ pub(super) fn plan_undelete(session: &Session, name: &str, options: &Options) ->
     let mut cluster = session.connect()?;
     let wanted = past::events_of(name);
     let found = past::load(session, &mut cluster, &wanted)?;
+    past::require_last_event(&found, name)?;
     let group = gather::group_to_write(&mut cluster, name)?.map_err(Error::from)?;
     let mut removed = removed::of_group(&found.history, &group, &options.topics);
     let name = shown_name(name);
