@@ -43,7 +43,8 @@ class Ui:
 
     def __init__(self, cli: Cli, *flags: str) -> None:
         self.command = [cli.binary, "ui", *flags]
-        self.environment = cli.environment
+        # As in the files of packages/team.
+        self.environment = {**cli.environment, "MALLOC_ARENA_MAX": "2"}
         self.log_path = pathlib.Path(cli.folder.name, "ui.log")
         cli.running.append(self)
         self.start()

@@ -193,15 +193,15 @@ def test_bad_records_and_schemas_cost_only_their_decoding(cli, registry, write, 
         framed(1, b"\0"): "more than 100 references",
         framed(register("orphan", '"long"', "gone"), b"\0"): 'has no version 1 of the subject "gone"',
         framed(register("huge", '"long"' + " " * 1_500_000), b"\0"): "more than 1048576 bytes",
-        framed(register("nulls", '{"type": "array", "items": "null"}'), b"\x80\xa8\xd6\xb9\x07"): "would have more than",
-        framed(register("endless", record("R", r="R")), b""): "more than 100 levels",
+        framed(register("nulls", '{"type": "array", "items": "null"}'), b"\x80\xa8\xd6\xb9\x07"): "Unable to allocate",
+        framed(register("endless", record("R", r="R")), b""): "recursion depth",
         framed(9999, b""): "has no schema 9999",
     }
     write(*[(None, value) for value in bad], (None, framed(register("good", '"long"'), b"\x0e")))
     ran = consume(cli, name, "--schema-registry", registry.url, "--timeout", str(PATIENCE_SECONDS))
     assert ran.lines() == [*(f"0x{value.hex()}" for value in bad), "7"]
     for reason, note in zip(bad.values(), ran.err.splitlines(), strict=True):
-        assert reason in note
+        assert reason in note and "apache_avro" not in note
 
 
 def test_a_dead_registry_costs_one_timeout_and_the_next_address_helps(cli, registry, write, name):

@@ -70,6 +70,9 @@ spec:
               value: /etc
             - name: XDG_DATA_HOME
               value: /data
+            # Otherwise glibc keeps free memory for each thread.
+            - name: MALLOC_ARENA_MAX
+              value: "2"
           envFrom:
             - secretRef:
                 name: milepost-ui

@@ -41,7 +41,10 @@ const SECOND_NS: i128 = 1_000_000_000;
 pub(crate) struct Schema(Type);
 
 fn described(error: impl Display) -> String {
-    error.to_string().chars().take(ERROR_CHARS_MAX).collect()
+    let text = error.to_string();
+    // The rest is advice for programmers.
+    let (reason, _) = text.split_once(". Change the limit").unwrap_or((&text, ""));
+    reason.chars().take(ERROR_CHARS_MAX).collect()
 }
 
 impl Schema {

@@ -96,7 +96,7 @@ impl Collector {
     pub(crate) fn new(source: Arc<dyn Source>, interval: Duration) -> Self {
         // `doctor` reads `__consumer_offsets`, so it runs for at most a fiftieth of the time.
         let checks = Pace { interval: slow_interval(interval), rest: 50, cpu_rest: 0, wait: WAIT };
-        let polls = Pace { interval, rest: 2, cpu_rest: 12, wait: WAIT };
+        let polls = Pace { interval, rest: 2, cpu_rest: 20, wait: WAIT };
         let watch = |place| Watch { place, poll: Shared::new(polls), checks: Shared::new(checks) };
         let watches = source.places().into_iter().map(watch).collect();
         Self {
