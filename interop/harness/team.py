@@ -193,7 +193,9 @@ def commit(connection: wire.Connection, group: str, offsets: Mapping[tuple[str, 
 
 def long_name(number: int) -> str:
     """Names differ in the middle or at the end, never in their first 24 characters."""
-    return f"prod.eu-central-1.commerce.{DOMAINS[number % 5]}.order-lifecycle-{number // 10:04}.projector-{('blue', 'green')[number // 5 % 2]}"
+    return (
+        f"prod.eu-central-1.commerce.{DOMAINS[number % 5]}.order-lifecycle-{number // 10:04}.projector-{('blue', 'green')[number // 5 % 2]}"
+    )
 
 
 def add_groups(server: Server, count: int) -> None:
@@ -211,7 +213,9 @@ def add_big_group(server: Server) -> None:
     with server.connect() as connection:
         for topic, partitions in BIG_TOPICS.items():
             fill(connection, topic, partitions, 100, *((2_700_000, 3_600_000) if topic == URGENT else ()))
-        offsets = {(topic, index): 100 - (index * 7 + at) % 40 for at, (topic, count) in enumerate(BIG_TOPICS.items()) for index in range(count)}
+        offsets = {
+            (topic, index): 100 - (index * 7 + at) % 40 for at, (topic, count) in enumerate(BIG_TOPICS.items()) for index in range(count)
+        }
         commit(connection, BIG, offsets)
 
 

@@ -20,7 +20,9 @@ WITH_AND_WITHOUT_THREADS = pytest.mark.parametrize("network_threads", ["0", "2"]
 
 
 @pytest.fixture
-def started(pytestconfig: pytest.Config, new_server: Callable[..., Milepost], tmp_path: pathlib.Path, name: str, network_threads: None) -> Iterator[Started]:
+def started(
+    pytestconfig: pytest.Config, new_server: Callable[..., Milepost], tmp_path: pathlib.Path, name: str, network_threads: None
+) -> Iterator[Started]:
     """A cluster with one topic and one group, whose owner is `a`. No server takes a busy machine for a failure."""
     program = pytestconfig.getoption("--store-server")
     if not program:

@@ -48,7 +48,9 @@ def log_start(server, topic):
         return wire_admin.list_offset(connection, topic, 0, -2)[2]
 
 
-@pytest.mark.parametrize("own_server", [{"settings": {"log.retention.check.interval.ms": "500", "log.initial.task.delay.ms": "0"}}], indirect=True)
+@pytest.mark.parametrize(
+    "own_server", [{"settings": {"log.retention.check.interval.ms": "500", "log.initial.task.delay.ms": "0"}}], indirect=True
+)
 def test_a_staged_loss_reaches_the_webhook_before_it_happens_and_once(cli, own_server, receiver):
     def stage(group):
         with own_server.connect() as connection:
@@ -96,7 +98,10 @@ def test_a_staged_loss_reaches_the_webhook_before_it_happens_and_once(cli, own_s
     [lost] = wait_until(lambda: receiver.alerts("/all", "below-log-start"))
     assert lost["reader"] == "payments.billing" and "90" in lost["cost"] and lost["fix"]
     wait_until(lambda: len(receiver.alerts("/all", "near-loss")) == 4)
-    assert {alert["reader"]: alert["outcome"] for alert in receiver.alerts("/all", "near-loss")[2:]} == {"audit": "cleared", "payments.billing": "lost"}
+    assert {alert["reader"]: alert["outcome"] for alert in receiver.alerts("/all", "near-loss")[2:]} == {
+        "audit": "cleared",
+        "payments.billing": "lost",
+    }
     assert ui.stop() == 0
 
 
@@ -120,7 +125,9 @@ def test_it_outlasts_a_cluster_and_records_and_exports_both(cli, own_server, new
     assert (away["cluster"], away["reader"], away["severity"]) == ("eu", None, "critical")
 
     own_server.start()
-    wait_until(lambda: [ui.metrics().get(f'milepost_exporter_recorder_current{{cluster_name="{name}"}}') for name in ("eu", "us")] == [1, 1])
+    wait_until(
+        lambda: [ui.metrics().get(f'milepost_exporter_recorder_current{{cluster_name="{name}"}}') for name in ("eu", "us")] == [1, 1]
+    )
     wait_until(lambda: [alert["status"] for alert in receiver.alerts("/all", "poll-failed")] == ["begins", "ends"])
     assert ui.log().count("recording into") == 1, "the other server has its own history"
     assert len(cli.run("consume", "orders", "--group", "billing", "-n", "1").lines()) == 1
@@ -164,7 +171,10 @@ def test_two_processes_do_not_send_the_same(cli, receiver):
 def test_invalid_names_and_profiles_are_refused(cli, own_server):
     team.write_profiles(cli, eu=own_server, us=own_server)
     with pathlib.Path(cli.folder.name, "milepost", "config.toml").open("a") as config:
-        config.write('[profiles.deep]\ninclude = ["team"]\n[profiles.none]\ninclude = []\n[profiles.empty]\n[profiles.lacking]\ninclude = ["empty"]\n')
+        config.write(
+            '[profiles.deep]\ninclude = ["team"]\n[profiles.none]\ninclude = []\n'
+            '[profiles.empty]\n[profiles.lacking]\ninclude = ["empty"]\n'
+        )
     for arguments, words in (
         (["ui", "a=kafka://127.0.0.1:1", "a=kafka://127.0.0.1:2"], 'two clusters have the name "a"'),
         (["ui", "a b=kafka://127.0.0.1:1"], 'invalid name "a b"'),
@@ -184,7 +194,11 @@ def command_lines():
     folder = SOURCES / "team"
     unit = (folder / "milepost-ui.service").read_text().replace("\\\n", "")
     service = yaml.safe_load((folder / "compose.yaml").read_text())["services"]["milepost"]
-    [pod] = [one["spec"]["template"]["spec"] for one in yaml.safe_load_all((folder / "kubernetes.yaml").read_text()) if one["kind"] == "Deployment"]
+    [pod] = [
+        one["spec"]["template"]["spec"]
+        for one in yaml.safe_load_all((folder / "kubernetes.yaml").read_text())
+        if one["kind"] == "Deployment"
+    ]
     return {
         "systemd": (re.search("ExecStart=(.*)", unit)[1].split()[2:], "127.0.0.1"),
         "compose": (service["command"], None),

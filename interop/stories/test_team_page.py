@@ -200,7 +200,11 @@ def test_two_clusters_with_real_sizes_behind_nginx(pytestconfig, new_server, tmp
         move_a_topic(ann, world)
         ann.goto("about:blank")
         acknowledge_a_warning(pat, world)
-        assert re.findall(r' login user="(\w+)" from="127.0.0.2" roles="(\w*)"', world.ui.log()) == [("vic", ""), ("ann", "payments"), ("pat", "platform")]
+        assert re.findall(r' login user="(\w+)" from="127.0.0.2" roles="(\w*)"', world.ui.log()) == [
+            ("vic", ""),
+            ("ann", "payments"),
+            ("pat", "platform"),
+        ]
 
 
 def usage(process):
@@ -256,7 +260,11 @@ def test_fifty_viewers(pytestconfig, new_server, tmp_path):
                 seconds, size, peak = usage(world.ui.process)
                 sizes.append(size)
             share = seconds / (time.monotonic() - begun)
-            print(f"minute {minute}: {statistics.mean(sizes[-12:]):.0f} MB, at most {peak:.0f} MB; {share:.1%} of a core so far; {len(views)} views", flush=True)
+            print(
+                f"minute {minute}: {statistics.mean(sizes[-12:]):.0f} MB, at most {peak:.0f} MB; "
+                f"{share:.1%} of a core so far; {len(views)} views",
+                flush=True,
+            )
         done.set()
         [job.result() for job in jobs]
         listed = world.ui.request("GET /api/list", {"X-Forwarded-Email": "vic"}, source=team.PROXY_ADDRESS)[1]
