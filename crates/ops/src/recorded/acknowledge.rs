@@ -31,6 +31,7 @@ pub fn acknowledge(
         return Err(absence.into());
     }
     let (found, now) = (past::load(session, &mut cluster, &past::events_of(group))?, clock::now());
+    past::require_last_event(&found, group)?;
     let metadata = cluster.metadata(Some(&[]))?;
     let mut skips = unconfirmed_skips(session, &found.history, metadata.cluster_id.as_deref())?;
     skips.retain(|skip| topics.is_empty() || topics.iter().any(|topic| topic.takes(&partition(skip.place))));

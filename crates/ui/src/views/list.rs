@@ -219,7 +219,12 @@ fn general(frame: &Frame<'_>, board: &Board) -> Markup {
                     @if !checks.general.is_empty() { ": " (words::counted(checks.general.len(), "general finding")) }
                     @if !checks.unseen.is_empty() { ", with gaps" }
                 }
-                @if !checks.general.is_empty() { div.card { (findings::all(frame, &board.place, None, &Check::default(), &checks.general)) } }
+                @if !checks.general.is_empty() {
+                    div.card {
+                        header { h2 { "Findings about " (board.place.name) } }
+                        (findings::all(frame, &board.place, None, &Check::default(), &checks.general))
+                    }
+                }
                 @for words in checks.unseen.iter().take(PROBLEMS_MAX) { p { "Not checked: " (words) } }
                 @if checks.general.is_empty() && checks.unseen.is_empty() { p { "It found nothing about the server itself." } }
             }

@@ -55,7 +55,7 @@ impl Replay {
             session.fail(skipped.missing.clone())?;
         }
         if !skipped.is_current {
-            return Err(Error::Failed("a replay needs a current history, to see whether others move the group; start `milepost record`".to_owned()));
+            return Err(Error::Failed("a replay needs a current history, to see whether others move the group; start `milepost record`, or wait until the history has caught up".to_owned()));
         }
         let at = |offset| Committed { offset, leader_epoch: None, metadata: String::new() };
         let starts = skipped.ranges.iter().map(|(one, ranges)| (one.clone(), at(ranges[0].start)));
