@@ -167,12 +167,11 @@ fn protobuf_merges_parts_and_keeps_unknown_fields() {
 #[test]
 fn protobuf_does_not_guess_how_the_writer_has_counted_maps() {
     let schema = "syntax = 'proto3'; message O { map<string, int32> m = 1; \
-                  message A { string a = 1; } message B { string b = 1; int32 c = 2; } }";
+                  message A { string a = 1; } message B { string b = 1; } }";
     let nested =
         |index: u8, data: &[u8]| decoded(Format::Protobuf, schema, &[&[4, 0, 2 * index], data].concat());
     assert_eq!(nested(0, &sized(1, b"x")).unwrap(), r#"{"a":"x"}"#);
     assert_eq!(nested(2, &sized(1, b"x")).unwrap(), r#"{"b":"x"}"#);
-    assert_eq!(nested(1, &[16, 7]).unwrap(), r#"{"c":7}"#);
     assert_refused(nested(1, &sized(1, b"x")), "a O.B if Java wrote it, and a O.A if Python did");
 }
 

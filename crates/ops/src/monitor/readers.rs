@@ -9,7 +9,7 @@ use milepost_positions::{
     Reader, Unit, keeper,
 };
 
-use super::swings::Swings;
+use super::swings::{Swings, is_caught_up};
 use super::{name_of, sums};
 use crate::addresses::is_kafka;
 use crate::monitor::status::{Bound, CatchUp, Lag, Lane, Measured, Member, Point, ReaderStatus, When, Why};
@@ -206,8 +206,11 @@ fn reaches(
             return after(left as f64);
         }
         let is_same = |other: &&Margin| (other.loses, other.setting) == (loss, margin.setting);
-        let then = before.and_then(|(then, ms)| Some((then.margins.iter().find(is_same)?, ms)));
-        match then.map(|(then, ms)| (then.left.amount.saturating_sub(left), ms)) {
+        let left_then = |then: &model::Lane| match then.margins.iter().find(is_same) {
+            Some(margin) => Some(margin.left.amount),
+            None => (loss == Loss::Records && is_caught_up(then)).then_some(margin.limit),
+        };
+        match before.and_then(|(then, ms)| Some((left_then(then)?.saturating_sub(left), ms))) {
             None => When::Unknown(Why::NoRates),
             Some((0, _)) => When::Never,
             Some((used, ms)) => after(left as f64 / used as f64 * ms as f64),
@@ -298,12 +301,24 @@ mod tests {
             let keeps_up = losses(|poll| 1_000_000 - poll % period * 100, 1000);
             assert!(!is_warned(&keeps_up[usize::try_from(period).unwrap()..]), "{period}");
         }
+        let drains_slowly = losses(|poll| 1_000_000 - (poll % 40 * 100).min((40 - poll % 40) * 300), 400);
+        assert!(!is_warned(&drains_slowly[41..]));
         let stops = losses(|poll| 1_000_000 - if poll < 100 { poll % 5 } else { poll - 100 } * 100, 120);
         assert!(!is_warned(&stops[5..105]) && stops[110..].iter().all(|loss| is_warned(&[*loss])));
         let falls_behind = losses(|poll| 1_000_000 - poll % 5 * 100 - poll * 20, 100);
         assert!(is_warned(&falls_behind[90..]));
         let swings_near_the_limit = losses(|poll| 1_000 - poll % 5 * 200, 100);
         assert!(is_warned(&swings_near_the_limit[90..]));
+    }
+
+    #[test]
+    fn a_burst_has_a_forecast_at_once_although_a_reader_without_lag_has_no_margin() {
+        let at =
+            |grown| reader(Activity::Idle, (1000, grown), Measure::exact((1 << 20) - grown, Unit::Messages));
+        let mut then = at(0);
+        then.lanes[0].margins.clear();
+        let earlier = Earlier { reader: &then, ms: 2000, swings: None };
+        assert_eq!(status(&at(1 << 19), Some(earlier), 0).loss, When::At(2000));
     }
 
     #[test]

@@ -19,6 +19,8 @@ pub(super) struct Swings(BTreeMap<String, BTreeMap<&'static str, Swing>>);
 struct Swing {
     limit: u64,
     left: u64,
+    /// What was left after its last fall.
+    trough: u64,
     /// The earlier part of the time, and the present one.
     parts: [Part; 2],
     part_began_ms: i64,
@@ -27,8 +29,13 @@ struct Swing {
 #[derive(Clone, Copy, Debug)]
 struct Part {
     left_max: u64,
-    /// From one poll to the next.
+    /// Without a fall in between.
     rise_max: u64,
+}
+
+/// Such a lane has no margins for records: all of each limit is left.
+pub(super) fn is_caught_up(lane: &Lane) -> bool {
+    lane.lag.first().is_some_and(|lag| lag.amount == 0)
 }
 
 impl Swings {
@@ -36,8 +43,7 @@ impl Swings {
         let mut before = std::mem::take(&mut self.0);
         for lane in &reader.lanes {
             let mut swings = before.remove(&lane.name).unwrap_or_default();
-            if lane.lag.first().is_some_and(|lag| lag.amount == 0) {
-                // A reader without lag has no margins.
+            if is_caught_up(lane) {
                 swings.values_mut().for_each(|swing| swing.note(swing.limit, now_ms));
             }
             for margin in lane.margins.iter().filter(|margin| margin.loses == Loss::Records) {
@@ -69,7 +75,13 @@ impl Swings {
 
 impl Swing {
     const fn new(limit: u64, left: u64, now_ms: i64) -> Self {
-        Self { limit, left, parts: [Part { left_max: left, rise_max: 0 }; 2], part_began_ms: now_ms }
+        Self {
+            limit,
+            left,
+            trough: left,
+            parts: [Part { left_max: left, rise_max: 0 }; 2],
+            part_began_ms: now_ms,
+        }
     }
 
     fn note(&mut self, left: u64, now_ms: i64) {
@@ -79,7 +91,11 @@ impl Swing {
         }
         let present = &mut self.parts[1];
         present.left_max = present.left_max.max(left);
-        present.rise_max = present.rise_max.max(left.saturating_sub(self.left));
+        if left < self.left {
+            self.trough = left;
+        } else if left > self.left {
+            present.rise_max = present.rise_max.max(left - self.trough);
+        }
         self.left = left;
     }
 }

@@ -42,36 +42,19 @@ impl Schema {
             of_java = of_java.and_then(|outer| outer.child_messages().filter(is_declared).nth(index));
             of_python = of_python.and_then(|outer| outer.child_messages().nth(index)).filter(is_declared);
         }
-        let parts = [(0, Raw::Sized(data))];
         let found = match (of_java, of_python) {
-            (Some(one), Some(other)) if one != other => the_fitting(one, other, &fields(&parts)?)?,
+            (Some(one), Some(other)) if one != other => {
+                let (one, other) = (one.full_name(), other.full_name());
+                return Err(format!("the data is a {one} if Java wrote it, and a {other} if Python did"));
+            }
             (one, other) => one.or(other).ok_or("the data names a message that the schema does not have")?,
         };
-        message(&found, &parts, out)
+        message(&found, &[(0, Raw::Sized(data))], out)
     }
 }
 
 fn is_declared(message: &MessageDescriptor) -> bool {
     !message.is_map_entry()
-}
-
-/// The only one of two messages that has all these fields.
-fn the_fitting(
-    one: MessageDescriptor,
-    other: MessageDescriptor,
-    fields: &[Field<'_>],
-) -> Result<MessageDescriptor, String> {
-    let fits =
-        |message: &MessageDescriptor| fields.iter().all(|(number, _)| described(message, *number).is_some());
-    match (fits(&one), fits(&other)) {
-        (true, false) => Ok(one),
-        (false, true) => Ok(other),
-        _ => Err(format!(
-            "the data is a {} if Java wrote it, and a {} if Python did",
-            one.full_name(),
-            other.full_name()
-        )),
-    }
 }
 
 fn raw<'a>(wire_type: u64, data: &mut &'a [u8]) -> Result<Raw<'a>, String> {

@@ -16,6 +16,7 @@ use crate::views::words;
 const NEAR_LOSS: &str = "near-loss";
 const LOST: &str = "below-log-start";
 pub(super) const LOSS_UNKNOWN: &str = "loss-unknown";
+const LET_IT_READ: &str = "let the reader read, or raise the limits of retention";
 /// A loss within this time is critical, as in the rules for Prometheus.
 const CRITICAL_MS: i64 = 3_600_000;
 /// The most characters of a text in an alert.
@@ -200,11 +201,7 @@ fn danger(board: &Board, row: &ReaderStatus) -> Option<Alert> {
     };
     let cost = format!("if it goes on as now, retention may delete unread records of {lane} {when}{lag}");
     let severity = if left_ms <= CRITICAL_MS { Severity::Critical } else { Severity::Warning };
-    let fix = if board.place.is_kafka() {
-        fix_in_kafka(NEAR_LOSS)
-    } else {
-        "let the reader read, or raise the limits of retention"
-    };
+    let fix = if board.place.is_kafka() { fix_in_kafka(NEAR_LOSS) } else { LET_IT_READ };
     let alert = Alert::new(&board.place.name, Some(&row.name), NEAR_LOSS, severity, &cost, fix);
     let in_danger = lanes.filter(|lane| lane.loss != When::Never && lane.lag.amount() != Some(0));
     let mut positions: Vec<_> =
@@ -224,9 +221,9 @@ pub(super) fn number(point: Option<&Point>) -> Option<u64> {
 /// `doctor` runs too rarely to see each of these. If it has, its finding says more.
 fn lost(board: &Board, row: &ReaderStatus) -> Option<Alert> {
     let gap = |lane: &Lane| number(lane.start.as_ref())?.checked_sub(number(lane.position.as_ref())?);
-    // A single offset may have been the marker of a transaction. `doctor` looks closer.
-    let lane =
-        row.lanes.iter().find(|lane| lane.has_lost && board.place.is_kafka() && gap(lane) > Some(1))?;
+    // In Kafka, a single offset may have been the marker of a transaction. `doctor` looks closer.
+    let harmless = u64::from(board.place.is_kafka());
+    let lane = row.lanes.iter().find(|lane| lane.has_lost && gap(lane) > Some(harmless))?;
     if board
         .checks
         .value
@@ -236,13 +233,16 @@ fn lost(board: &Board, row: &ReaderStatus) -> Option<Alert> {
     {
         return None;
     }
-    let count = words::number(gap(lane)?);
-    let cost = format!(
-        "the log of {} begins {count} offsets after the committed one, so unread records may be deleted",
-        lane.name
-    );
-    let alert =
-        Alert::new(&board.place.name, Some(&row.name), LOST, Severity::Critical, &cost, fix_in_kafka(LOST));
+    let (name, count) = (&lane.name, words::number(gap(lane)?));
+    // Elsewhere, a filter may leave out all that was deleted. `doctor` raises the severity if it cannot.
+    let (severity, cost, fix) = if board.place.is_kafka() {
+        let cost = format!("the log of {name} begins {count} offsets after the committed one");
+        (Severity::Critical, cost, fix_in_kafka(LOST))
+    } else {
+        (Severity::Warning, format!("{name} begins after the position, by {count}"), LET_IT_READ)
+    };
+    let cost = cost + ", so unread records may be deleted";
+    let alert = Alert::new(&board.place.name, Some(&row.name), LOST, severity, &cost, fix);
     Some(Alert { is_lasting: true, ..alert })
 }
 

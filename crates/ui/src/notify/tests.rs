@@ -19,6 +19,7 @@ struct World {
     rows: Vec<ReaderStatus>,
     checks: Checks,
     is_away: bool,
+    system: &'static str,
     is_receiver_dead: bool,
 }
 
@@ -31,6 +32,7 @@ impl World {
             rows: Vec::new(),
             checks: Checks::default(),
             is_away: false,
+            system: place().system,
             is_receiver_dead: false,
         }
     }
@@ -59,7 +61,8 @@ impl World {
             self.rows.iter_mut().for_each(|row| row.read_ms = self.now_ms);
             let mut poll = seen(Statuses { rows: self.rows.clone(), problems: Vec::new() }, self.now_ms);
             poll.problem = self.is_away.then(|| Problem::new("no answer"));
-            let boards = [Board { place: place(), poll, checks: seen(self.checks.clone(), self.now_ms) }];
+            let place = Place { system: self.system, ..place() };
+            let boards = [Board { place, poll, checks: seen(self.checks.clone(), self.now_ms) }];
             let alerts = Judge { least: Severity::Warning, last: Mutex::default() }.alerts(&boards);
             let (alerts, witness) = (alerts.iter().flat_map(|part| part.iter()), Witness::new(&boards));
             self.tracker.observe(alerts, |_| true, &witness, self.now_ms);
@@ -222,6 +225,20 @@ fn a_danger_is_cleared_only_if_the_reader_was_seen_to_pass_records_that_were_sti
             lines.iter().filter(|one| one.alert.rule == "near-loss").map(|one| &one.kind).collect();
         assert_eq!(kinds, [&Kind::Ends(expected)], "{index}");
     }
+}
+
+#[test]
+fn in_another_system_a_brief_loss_is_news_and_no_danger_is_called_cleared() {
+    let mut world = World { system: "nats", ..World::new() };
+    world.lose_in(Some(HOUR_MS));
+    world.messages(100);
+    world.lose_in(None);
+    assert_eq!(world.hears(600), "near-loss ends, perhaps in a loss, for 1 reader in eu");
+    let lane = &mut world.rows[0].lanes[0];
+    (lane.has_lost, lane.start) = (true, Some(Point { text: None, number: Some(1) }));
+    world.messages(2);
+    world.lose_in(None);
+    assert_eq!(world.hears(100), "below-log-start begins for 1 reader in eu");
 }
 
 #[test]

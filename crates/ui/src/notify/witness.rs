@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::alerts::{Alert, LOSS_UNKNOWN, is_blindness, lane_id, number};
 use crate::collector::Board;
-use crate::model::{Acknowledged, ReaderStatus, SKIPPED, When};
+use crate::model::{Acknowledged, ReaderStatus, SKIPPED};
 
 /// What the boards say about an alert that is not among their alerts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl<'a> Witness<'a> {
 
     /// What has become of the records at which the reader of this alert stood. `None`: the poll does not tell.
     pub(super) fn fate(&self, alert: &Alert) -> Option<Outcome> {
-        let (board, row) = self.find(alert).filter(|_| !alert.positions.is_empty())?;
+        let (_, row) = self.find(alert).filter(|_| !alert.positions.is_empty())?;
         let row = row.filter(|row| row.unknown.is_none())?;
         let (mut worst, mut found) = (Outcome::Cleared, 0);
         for lane in &row.lanes {
@@ -58,12 +58,10 @@ impl<'a> Witness<'a> {
                 continue;
             };
             let kept = number(lane.start.as_ref())?..=number(lane.end.as_ref())?;
-            // Other systems also delete from the middle of a log.
-            let is_at_limit = !board.place.is_kafka() && lane.loss <= When::At(row.read_ms);
             // Between two polls, a reader that jumps over deleted records looks like one that reads them just in time.
             if lane.has_lost {
                 return Some(Outcome::Lost);
-            } else if is_at_limit || !kept.contains(&alert.positions[index].1) {
+            } else if !kept.contains(&alert.positions[index].1) {
                 worst = Outcome::Unknown;
             }
             found += 1;
@@ -92,17 +90,12 @@ impl<'a> Witness<'a> {
         if row.map_or(!poll.problems.is_empty(), |row| row.unknown.is_some()) {
             return None;
         }
+        // Other systems can delete from the middle of a log, or replace a reader, and no poll shows it.
+        let at_best = if board.place.is_kafka() { Outcome::Cleared } else { Outcome::Unknown };
         let polled = |outcome| Some(Evidence::Absent(board.poll.time_ms, outcome));
         match (row, reader) {
             (None, Some(_)) => return polled(Outcome::Gone),
-            (Some(_), _) if alert.rule == LOSS_UNKNOWN => {
-                // In Kafka, each poll would have seen a loss.
-                return polled(if board.place.is_kafka() {
-                    otherwise
-                } else {
-                    otherwise.max(Outcome::Unknown)
-                });
-            }
+            (Some(_), _) if alert.rule == LOSS_UNKNOWN => return polled(otherwise.max(at_best)),
             (Some(row), _) if alert.lane.is_some() => {
                 return match row.lanes.iter().find(|lane| Some(&lane.name) == alert.lane.as_ref()) {
                     Some(lane) if lane.has_lost => polled(Outcome::Lost),
@@ -112,7 +105,7 @@ impl<'a> Witness<'a> {
                     {
                         None
                     }
-                    Some(_) if !has_skips(board, reader) => polled(Outcome::Cleared),
+                    Some(_) if !has_skips(board, reader) => polled(at_best),
                     _ => polled(Outcome::Unknown),
                 };
             }
