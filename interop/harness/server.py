@@ -18,7 +18,7 @@ SETTINGS = {
 }
 
 
-# With this variable, every server of the stories and of the faults has so many network threads, unless its story sets the number.
+# This variable sets the number of network threads for every server of the stories and the faults, unless a story sets its own.
 THREADS_VARIABLE = "INTEROP_NETWORK_THREADS"
 THREADS_SETTING = "milepost.network.threads"
 

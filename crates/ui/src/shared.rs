@@ -189,7 +189,7 @@ impl<T: Send + Sync + 'static> Shared<T> {
         lock(&self.state).is_outdated = true;
     }
 
-    /// Notes that a request wants it, as one of so many values.
+    /// Notes that a request wants it. `sharers` is the number of values that share the budget.
     pub(crate) fn ask(&self, sharers: u32) {
         let mut state = lock(&self.state);
         (state.asked, state.sharers) = (Instant::now(), sharers);

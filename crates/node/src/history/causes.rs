@@ -131,7 +131,7 @@ impl Causes {
         self.is_filling() || matches!(key.api, ApiKey::DeleteGroups | ApiKey::OffsetDelete)
     }
 
-    /// Whether so many requests wait that events would soon name nobody.
+    /// Whether the queue of requests is filling up. Once it is full, new events lack their client.
     #[inline]
     pub(super) fn is_filling(&self) -> bool {
         self.requests >= REQUESTS_URGENT

@@ -17,7 +17,7 @@ use crate::topics;
 
 /// About how many bytes are read at once. Between two reads a step can end.
 const READ_BYTES: usize = 32 << 10;
-/// Large records count as one for each so many bytes.
+/// The budget counts at least one record for this number of bytes.
 const RECORD_BYTES: usize = 1 << 10;
 /// How many records or partitions cost as much as one entry of a budget.
 const RECORDS_PER_ENTRY: usize = 32;

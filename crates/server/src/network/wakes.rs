@@ -1,4 +1,4 @@
-//! Wakes the tasks of another thread in batches. To wake a thread takes longer than to handle a commit, so many requests share that.
+//! Wakes the tasks of another thread in batches. A wake-up costs more than a commit, so requests share one.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -61,7 +61,7 @@ pub struct Webhooks {
     page: Option<String>,
 }
 
-/// Webhooks with what each has heard in earlier runs.
+/// The webhooks, each with the open alerts that it has accepted.
 pub struct Notifications {
     routes: Vec<Route>,
 }

@@ -219,7 +219,7 @@ pub(crate) fn rule(id: &str) -> String {
     sentence(&id.replace('-', " "))
 }
 
-/// Up to so many characters.
+/// Cuts the text to at most `chars_max` characters.
 pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
     text.char_indices()
         .nth(chars_max)
