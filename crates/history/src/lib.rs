@@ -11,6 +11,7 @@ mod confirmed;
 mod delivery;
 mod event;
 mod format;
+mod optional_time;
 mod planted_bug;
 mod position;
 mod reader;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use milepost_model::{Timestamp, TopicId};
 
+use crate::optional_time::OptionalTime;
 use crate::slots::Slots;
 use crate::{Members, Place, Position, RecordId};
 
@@ -54,13 +55,13 @@ pub(crate) struct Membership {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Chain {
     /// When the whole sample was written.
-    pub(crate) begun: Option<Timestamp>,
-    /// The number of differences. `None`: the next sample must be whole.
-    pub(crate) length: Option<u32>,
+    pub(crate) begun: OptionalTime,
+    /// The number of samples. With 0, the next one must be whole.
+    pub(crate) length: u32,
     /// In a reader: the recorder that wrote it.
     pub(crate) writer: u32,
     /// The time of the first change that no sample has.
-    pub(crate) unsampled_since: Option<Timestamp>,
+    pub(crate) unsampled_since: OptionalTime,
 }
 
 impl Membership {
@@ -110,7 +111,7 @@ impl Series {
     /// Notes a change that needs a whole sample, such as a new partition.
     pub(crate) fn note_new_shape(&mut self) {
         self.note_change();
-        self.chains.iter_mut().for_each(|chain| chain.length = None);
+        self.chains.iter_mut().for_each(|chain| chain.length = 0);
     }
 
     /// All positions, in order.

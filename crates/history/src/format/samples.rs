@@ -12,7 +12,9 @@ use super::bytes::{Input, narrow, put_bytes, put_count, put_signed, put_unsigned
 use super::events::{detail, flags, put_detail, put_flags, put_record, put_topic_id, record, topic_id};
 use super::{ChunkHeader, FormatError, KAFKA_NOTATION, check_notation};
 use crate::RecordId;
+use crate::optional_time::OptionalTime;
 use crate::series::{Chain, List, Membership, Series};
+use crate::slots::insert_tightly;
 use crate::tier::Rate;
 
 const JUMPS: u128 = 1;
@@ -31,9 +33,9 @@ struct Head {
 /// Writes a sample, and notes in the series that it is sampled. `now` is the time of its chunk.
 pub(crate) fn encode(series: &mut Series, rate: Rate, now: Timestamp, out: &mut Vec<u8>) {
     let chain = &mut series.chains[rate as usize];
-    let number = chain.length.filter(|_| !is_old(chain, rate, now)).map_or(0, |length| length + 1);
-    let begun = if number == 0 { Some(now) } else { chain.begun };
-    *chain = Chain { begun, length: Some(number), ..Chain::default() };
+    let number = if is_old(chain, rate, now) { 0 } else { chain.length };
+    let begun = if number == 0 { OptionalTime::some(now) } else { chain.begun };
+    *chain = Chain { begun, length: number.wrapping_add(1), ..Chain::default() };
     put_unsigned(out, number);
     put_signed(out, series.time.0.wrapping_sub(now.0));
     put_record(out, series.record);
@@ -56,7 +58,7 @@ pub(crate) fn encode(series: &mut Series, rate: Rate, now: Timestamp, out: &mut 
 
 /// Whether the next sample must be whole because of its age. A clock that was set back counts too.
 pub(crate) fn is_old(chain: &Chain, rate: Rate, now: Timestamp) -> bool {
-    chain.begun.is_none_or(|begun| now.0.abs_diff(begun.0) >= rate.chain_ms().unsigned_abs())
+    chain.begun.get().is_none_or(|begun| now.0.abs_diff(begun.0) >= rate.chain_ms().unsigned_abs())
 }
 
 fn encode_list(list: &mut List, rate: Rate, is_whole: bool, out: &mut Vec<u8>) {
@@ -109,23 +111,25 @@ pub(crate) fn apply(series: &mut Series, chunk: &ChunkHeader, body: &[u8]) -> Re
     let Head { number, time, record, mut membership } = head(input, base)?;
     let chain = &mut series.chains[rate as usize];
     if number == 0 {
-        (chain.begun, chain.writer) = (Some(base), chunk.writer);
+        (chain.begun, chain.writer) = (OptionalTime::some(base), chunk.writer);
         series.lists.clear();
     } else if chain.writer != chunk.writer {
         return Ok(false);
-    } else if chain.length.is_some_and(|length| length == number - 1) {
+    } else if chain.length == number {
         membership.consumers = std::mem::take(&mut series.membership.consumers);
     } else {
-        chain.length = chain.length.filter(|length| number <= *length);
+        if number > chain.length {
+            chain.length = 0;
+        }
         return Ok(false);
     }
-    chain.length = Some(number);
+    chain.length = number.wrapping_add(1);
     (series.time, series.record, series.membership) = (time, record, membership);
     while !input.is_empty() {
         let (name, bytes) = (input.text()?, Input(input.bytes()?));
         match (series.find(name), number) {
             (Err(index), 0) if index == series.lists.len() => {
-                series.lists.push(whole_list(name.into(), time, bytes)?);
+                insert_tightly(&mut series.lists, index, whole_list(name.into(), time, bytes)?);
             }
             (Ok(index), 1..) => apply_difference(&mut series.lists[index], time, bytes)?,
             // The reader got the right to this topic after the whole sample.

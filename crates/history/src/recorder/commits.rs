@@ -15,6 +15,7 @@ use super::runs::{Change, Committer, Run};
 use super::source::Source;
 use super::{Context, Recorder, Settings};
 use crate::delivery::Advance;
+use crate::optional_time::OptionalTime;
 use crate::series::{List, Membership};
 use crate::settled::{Open, Written};
 use crate::slots::{Slots, insert_tightly};
@@ -188,8 +189,8 @@ impl Applier<'_> {
     #[inline]
     fn group_of(&mut self, at: At, name: &str) -> Option<usize> {
         let index = self.settings.records(name).then(|| self.groups.find_or_add(name, at.time))??;
-        let restored_until = self.groups.at(index).restored_until;
-        at.record.is_none_or(|record| Some(record.offset) > restored_until).then_some(index)
+        let restored_end = self.groups.at(index).restored_end;
+        at.record.is_none_or(|record| record.offset >= restored_end).then_some(index)
     }
 
     pub(super) fn change_members(&mut self, at: At, name: &str, change: impl FnOnce(&mut Membership)) {
@@ -203,7 +204,7 @@ impl Applier<'_> {
         series.record = at.record.or(series.record);
         let after = facts(&series.membership);
         if series.membership.members() == Members::Active {
-            (series.membership.is_self_assigned, group.streak_since) = (false, None);
+            (series.membership.is_self_assigned, group.streak_since) = (false, OptionalTime::NONE);
         }
         if after.0 == Some(false) && before.0 != after.0 {
             group.emptied = at.time;
@@ -214,7 +215,9 @@ impl Applier<'_> {
         for chain in series.chains.iter_mut().filter(|_| before != after) {
             chain.unsampled_since.get_or_insert(at.time);
             // Only a whole sample has the ids of members.
-            chain.length = chain.length.filter(|_| before.2 == after.2);
+            if before.2 != after.2 {
+                chain.length = 0;
+            }
         }
         self.groups.note_if_gone(index);
     }
@@ -293,7 +296,7 @@ impl Applier<'_> {
     /// Asks the driver about the offsets that a commit passes. Where a new group begins is its own choice.
     fn add_evidence(&mut self, index: usize, at: At, commit: Commit<'_>, moved: &mut Move) {
         let group = self.groups.at(index);
-        let since = *group.since.get_or_insert(at.time);
+        let since = group.since.get_or_insert(at.time);
         let from = match &moved.before {
             Some(before) => before.offset.max(Offset::ZERO),
             None if since < at.time

@@ -9,13 +9,15 @@ use hashbrown::HashTable;
 use milepost_model::{KeyedHash, Offset, PartitionIndex, Timestamp};
 
 use super::Settings;
+use super::quotas::Quotas;
+use crate::optional_time::OptionalTime;
 use crate::series::Series;
 use crate::{CHUNK_BYTES_MAX, Gap, GapReason};
 
 /// The most memory for the positions of one group, so that its sample fits a chunk: 180,000 partitions, or 1,500 with 4 KB of metadata.
 const GROUP_BYTES_MAX: usize = CHUNK_BYTES_MAX / 5 * 2;
 /// With its entry in the index, and the room that the table keeps.
-const GROUP_BYTES: usize = size_of::<Group>() + 64;
+const GROUP_BYTES: usize = size_of::<Group>() + Quotas::BOXED_BYTES + 64;
 
 #[derive(Debug)]
 pub(super) struct Group {
@@ -23,29 +25,19 @@ pub(super) struct Group {
     pub(super) series: Series,
     /// The memory of its lists and slots.
     pub(super) bytes: usize,
-    /// The restored state includes the records up to this one.
-    pub(super) restored_until: Option<Offset>,
+    /// The restored state includes the records before this one.
+    pub(super) restored_end: Offset,
     /// The last tombstone of one of its offsets.
     pub(super) last_removal: Offset,
     /// When its classic group last became empty. Expiry counts from there.
     pub(super) emptied: Timestamp,
     /// A time at which it had an offset already.
-    pub(super) since: Option<Timestamp>,
+    pub(super) since: OptionalTime,
     /// Whether a tool has committed since its consumers last did.
     pub(super) is_after_tool: bool,
     /// When the current commits from outside began.
-    pub(super) streak_since: Option<Timestamp>,
-    /// For most events, for those of consumers, and for acknowledgements. A consumer that rewinds all day must not hide a deletion.
-    pub(super) quotas: [Quota; 3],
-}
-
-/// The bytes of events that a group has used, as the time at which they are paid off.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Quota {
-    /// The time of the last event.
-    pub(super) used: Timestamp,
-    pub(super) paid_at: Timestamp,
-    pub(super) blocked_until: Timestamp,
+    pub(super) streak_since: OptionalTime,
+    pub(super) quotas: Quotas,
 }
 
 #[derive(Debug)]
@@ -127,13 +119,13 @@ impl Groups {
             name: name.into(),
             series: Series::default(),
             bytes: 0,
-            restored_until: None,
+            restored_end: Offset::ZERO,
             last_removal: Offset::ZERO,
             emptied: Timestamp::default(),
-            streak_since: None,
-            since: None,
+            streak_since: OptionalTime::NONE,
+            since: OptionalTime::NONE,
             is_after_tool: false,
-            quotas: Default::default(),
+            quotas: Quotas::default(),
         });
         let hash = self.hash.hash_one(name.as_bytes());
         self.index.insert_unique(hash, (hash, index), |(hash, _)| *hash);

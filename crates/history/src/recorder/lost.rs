@@ -5,7 +5,7 @@ use std::sync::Arc;
 use milepost_model::Timestamp;
 
 use super::Recorder;
-use super::groups::Quota;
+use super::quotas::Quota;
 use crate::series::Series;
 use crate::{Actor, Event, EventKind, Move};
 

@@ -18,6 +18,7 @@ mod lost;
 mod outbox;
 mod polling;
 mod progress;
+mod quotas;
 mod restore;
 mod runs;
 mod sampling;
@@ -288,7 +289,9 @@ impl Recorder {
     pub fn acknowledge(&mut self, one: &Acknowledgement) -> bool {
         self.outbox.now = one.time;
         let index = self.groups.find(&one.group);
-        index.is_some_and(|index| self.outbox.push_acknowledgement(one, &mut self.groups.at(index).quotas[2]))
+        index.is_some_and(|index| {
+            self.outbox.push_acknowledgement(one, self.groups.at(index).quotas.of_acknowledgements())
+        })
     }
 
     /// Whether a group has an offset in a topic.

@@ -6,22 +6,18 @@ use std::hash::BuildHasher as _;
 use milepost_model::{KeyedHash, Timestamp};
 
 use super::Settings;
-use super::groups::Quota;
+use super::quotas::{Quota, Verdict};
 use crate::acknowledgement::Acknowledgement;
 use crate::format::cursor::Cursor;
 use crate::format::{self, Entry, Kind, events, samples};
 use crate::series::Series;
-use crate::tier::{DAY_MS, HOUR_MS, MINUTE_MS, Rate};
+use crate::tier::{MINUTE_MS, Rate};
 use crate::{Chunk, Event, Gap, GapReason, Tier};
 
 /// A chunk ends after this many bytes of entries. Larger ones compress hardly better, and take longer to open.
 const ENTRIES_BYTES: usize = 128 << 10;
 /// The driver must store chunks when this many bytes wait.
 const WAITING_BYTES_MAX: usize = 4 << 20;
-/// The events of a group may take this many bytes each day, about 3,000 rewinds. That is 23 MB in 90 days.
-const QUOTA_BYTES_PER_DAY: i64 = 256 << 10;
-/// A group may use the quota of this many days at once.
-const QUOTA_BURST_MS: i64 = 4 * DAY_MS;
 
 #[derive(Debug)]
 pub(super) struct Outbox {
@@ -87,42 +83,29 @@ impl Outbox {
     /// Adds an event, or a gap if its group has used its quota. Returns whether it added the event.
     pub(super) fn push_event(&mut self, event: &Event, quota: &mut Quota) -> bool {
         let time = event.time;
-        // A clock that was set back must not block the group for that long.
-        if time.plus_ms(HOUR_MS) < quota.used {
-            *quota = Quota::default();
-        }
-        quota.used = time;
-        if time < quota.blocked_until {
-            return false;
-        }
-        if quota.paid_at > time.plus_ms(QUOTA_BURST_MS) {
-            // An hour longer than necessary, so that the gaps are few.
-            let until = quota.paid_at.plus_ms(HOUR_MS - QUOTA_BURST_MS);
-            quota.blocked_until = until;
-            let group = Some(event.group.clone());
-            self.push_gap(&Gap {
-                reason: GapReason::NoisyGroup,
-                from: Some(time),
-                until,
-                source: None,
-                group,
-            });
-            return false;
+        match quota.admit(time) {
+            Verdict::Allowed => {}
+            Verdict::StillBlocked => return false,
+            Verdict::BlocksUntil(until) => {
+                let (reason, group) = (GapReason::NoisyGroup, Some(event.group.clone()));
+                self.push_gap(&Gap { reason, from: Some(time), until, source: None, group });
+                return false;
+            }
         }
         let bytes =
             self.push(Tier::Events, Kind::Event, &event.group, |_, body| events::encode_event(event, body));
-        charge(quota, bytes + event.group.len(), time);
+        quota.charge(bytes + event.group.len(), time);
         true
     }
 
     /// Adds an acknowledgement, unless its group has used its quota.
     pub(super) fn push_acknowledgement(&mut self, one: &Acknowledgement, quota: &mut Quota) -> bool {
-        let has_room = quota.paid_at <= one.time.plus_ms(QUOTA_BURST_MS);
+        let has_room = quota.has_room(one.time);
         if has_room {
             let bytes = self.push(Tier::Events, Kind::Note, &one.group, |_, body| {
                 format::acknowledgements::encode(one, body);
             });
-            charge(quota, bytes + one.group.len(), one.time);
+            quota.charge(bytes + one.group.len(), one.time);
         }
         has_room
     }
@@ -175,8 +158,4 @@ impl Outbox {
     pub(super) fn size_bytes(&self) -> usize {
         self.sealed_bytes + self.open.iter().map(|(_, entries)| entries.capacity()).sum::<usize>()
     }
-}
-
-fn charge(quota: &mut Quota, bytes: usize, time: Timestamp) {
-    quota.paid_at = quota.paid_at.max(time).plus_ms(bytes as i64 * DAY_MS / QUOTA_BYTES_PER_DAY);
 }

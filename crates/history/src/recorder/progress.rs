@@ -23,7 +23,7 @@ impl Applier<'_> {
     pub(super) fn progress(&mut self, at: At, written: Offset, key: &[u8], value: &[u8]) -> Option<()> {
         let (group, topic, partition) = OffsetCommitKey::split(key)?;
         let index = self.groups.find_bytes(group)?;
-        if self.source.is_uncertain || self.groups.at(index).restored_until >= Some(written) {
+        if self.source.is_uncertain || written < self.groups.at(index).restored_end {
             return None;
         }
         let commit = OffsetCommitValue::decode(value).ok()?;

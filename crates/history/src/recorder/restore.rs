@@ -279,13 +279,16 @@ impl Restore {
         budget: &mut Budget<'_>,
     ) {
         let age = |series: &Option<Series>| series.as_ref().map(|series| (series.record, series.time));
-        let begun = coarse.as_ref().and_then(|series| series.chains[Rate::Coarse as usize].begun);
+        let begun = coarse.as_ref().and_then(|series| series.chains[Rate::Coarse as usize].begun.get());
         let is_in_coarse = coarse.as_ref().is_some_and(|series| !series.is_gone());
         let is_fine_newer = age(&fine) > age(&coarse);
         let Some(mut series) = (if is_fine_newer { fine } else { coarse }) else { return };
         series.chains = [Chain::default(); 2];
-        series.chains[Rate::Coarse as usize] =
-            Chain { begun, unsampled_since: is_fine_newer.then_some(series.time), ..Chain::default() };
+        series.chains[Rate::Coarse as usize] = Chain {
+            begun: begun.into(),
+            unsampled_since: is_fine_newer.then_some(series.time).into(),
+            ..Chain::default()
+        };
         budget.spend(series.lists.iter().map(|list| list.slots.len()).sum());
         if series.is_gone() {
             // The coarse log must still learn that it is gone.
@@ -299,8 +302,8 @@ impl Restore {
 
     fn set_series(&mut self, index: usize, series: Series) {
         let groups = self.groups();
-        groups.at(index).restored_until = series.record.map(|record| record.offset);
-        groups.at(index).since = (!series.lists.is_empty()).then_some(series.time);
+        groups.at(index).restored_end = series.record.map_or(Offset::ZERO, |record| record.offset.plus(1));
+        groups.at(index).since = (!series.lists.is_empty()).then_some(series.time).into();
         groups.replace_series(index, series);
         groups.note_if_gone(index);
     }

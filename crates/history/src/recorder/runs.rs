@@ -21,6 +21,7 @@ use super::commits::{Applier, At};
 use super::progress::Step;
 use crate::delivery::Delivery;
 use crate::format::Kind;
+use crate::optional_time::OptionalTime;
 use crate::tier::{HOUR_MS, Rate};
 use crate::{Event, EventKind, Members, Move, Position};
 
@@ -115,7 +116,7 @@ impl Applier<'_> {
         let series = &mut group.series;
         // While the recorder catches up, the times of the records set the pace. A sample must not have half of a transaction.
         for rate in Rate::ALL {
-            if let Some(since) = series.chains[rate as usize].unsampled_since
+            if let Some(since) = series.chains[rate as usize].unsampled_since.get()
                 && at.time >= since.plus_ms(self.settings.interval_ms(rate).cast_signed() * 3 / 2)
                 && at.record != series.record
             {
@@ -130,8 +131,8 @@ impl Applier<'_> {
             _ if series.membership.is_self_assigned => Committer::SelfAssigned,
             _ => Committer::Outsider,
         };
-        if committer == Committer::Outsider && (is_after_pause || group.streak_since.is_none()) {
-            group.streak_since = Some(at.time);
+        if committer == Committer::Outsider && (is_after_pause || !group.streak_since.is_some()) {
+            group.streak_since = OptionalTime::some(at.time);
             series.lists.iter_mut().for_each(|list| list.slots.end_streaks());
         }
         let previous = (!series.lists.is_empty()).then_some(series.time);
@@ -163,7 +164,7 @@ impl Applier<'_> {
         let moves = joined(changes.into_iter().map(|change| change.moved).collect());
         if is_removal {
             self.groups.note_if_gone(index);
-            self.groups.at(index).streak_since = None;
+            self.groups.at(index).streak_since = OptionalTime::NONE;
             self.groups.at(index).series.membership.is_self_assigned = false;
             let kind = self.kind_of_removal(index, &moves);
             return self.write(index, kind, moves);
@@ -172,6 +173,10 @@ impl Applier<'_> {
         let group = self.groups.at(index);
         let is_new = group.series.membership.members() == Members::Never
             && moves.iter().all(|one| one.before.is_none());
+        // Most groups commit all their partitions at once, and need no room for more.
+        if self.run.previous.is_none() {
+            group.series.lists.iter_mut().for_each(|list| list.slots.shrink_to_fit());
+        }
         let is_by_tool = self.run.committer == Committer::Tool;
         if (is_by_tool || self.run.committer == Committer::Outsider) && !self.source.is_uncertain && !is_new {
             let ends_streak = has_backward || is_by_tool;
@@ -189,7 +194,7 @@ impl Applier<'_> {
                         STEADY_COMMITS
                     };
             if ends_streak {
-                group.streak_since = None;
+                group.streak_since = OptionalTime::NONE;
             }
             if !is_steady {
                 return self.write(index, EventKind::Reset, moves);
@@ -286,7 +291,8 @@ impl Applier<'_> {
         }
         let is_of_consumer = matches!(kind, EventKind::Rewind | EventKind::Overtaken | EventKind::Jump)
             || (kind == EventKind::Start && event.moves.iter().all(|one| one.before.is_some()));
-        if self.outbox.push_event(&event, &mut group.quotas[usize::from(is_of_consumer)]) {
+        let quota = if is_of_consumer { group.quotas.of_consumers() } else { &mut group.quotas.general };
+        if self.outbox.push_event(&event, quota) {
             self.context.on_event(&event);
         }
     }

@@ -113,7 +113,7 @@ impl Recorder {
             pass.next_group += 1;
             let Some(group) = self.groups.get(index) else { continue };
             if self.is_obsolete(group)
-                && group.series.chains.iter().all(|chain| chain.unsampled_since.is_none())
+                && !group.series.chains.iter().any(|chain| chain.unsampled_since.is_some())
             {
                 self.groups.remove(index);
                 continue;
@@ -231,7 +231,7 @@ impl Recorder {
             actor: None,
             moves,
         };
-        if self.outbox.push_event(&event, &mut group.quotas[1]) {
+        if self.outbox.push_event(&event, group.quotas.of_consumers()) {
             context.on_event(&event);
         }
     }

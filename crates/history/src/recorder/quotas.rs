@@ -1,0 +1,82 @@
+//! How many bytes of events each group may write, so that a noisy one does not push the others out of the history.
+
+use milepost_model::Timestamp;
+
+use crate::tier::{DAY_MS, HOUR_MS};
+
+/// The events of a group may take this many bytes each day, about 3,000 rewinds. That is 23 MB in 90 days.
+const BYTES_PER_DAY: i64 = 256 << 10;
+/// A group may use the quota of this many days at once.
+const BURST_MS: i64 = 4 * DAY_MS;
+
+/// The quotas of one group. They are separate because a consumer that rewinds all day must not hide a deletion.
+#[derive(Debug, Default)]
+pub(super) struct Quotas {
+    /// For most events.
+    pub(super) general: Quota,
+    /// Most groups never use these.
+    rare: Option<Box<RareQuotas>>,
+}
+
+#[derive(Debug, Default)]
+struct RareQuotas {
+    consumers: Quota,
+    acknowledgements: Quota,
+}
+
+impl Quotas {
+    pub(super) const BOXED_BYTES: usize = size_of::<RareQuotas>();
+
+    pub(super) fn of_consumers(&mut self) -> &mut Quota {
+        &mut self.rare.get_or_insert_default().consumers
+    }
+
+    pub(super) fn of_acknowledgements(&mut self) -> &mut Quota {
+        &mut self.rare.get_or_insert_default().acknowledgements
+    }
+}
+
+/// The bytes of events that a group has used, as the time at which they are paid off.
+#[derive(Debug, Default)]
+pub(super) struct Quota {
+    /// The time of the last event.
+    used: Timestamp,
+    paid_at: Timestamp,
+    blocked_until: Timestamp,
+}
+
+/// Whether a quota allows an event.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Verdict {
+    Allowed,
+    /// This is the first event that it refuses.
+    BlocksUntil(Timestamp),
+    StillBlocked,
+}
+
+impl Quota {
+    pub(super) fn admit(&mut self, time: Timestamp) -> Verdict {
+        // A clock that was set back must not block the group for that long.
+        if time.plus_ms(HOUR_MS) < self.used {
+            *self = Self::default();
+        }
+        self.used = time;
+        if time < self.blocked_until {
+            Verdict::StillBlocked
+        } else if self.has_room(time) {
+            Verdict::Allowed
+        } else {
+            // An hour longer than necessary, so that the gaps are few.
+            self.blocked_until = self.paid_at.plus_ms(HOUR_MS - BURST_MS);
+            Verdict::BlocksUntil(self.blocked_until)
+        }
+    }
+
+    pub(super) fn has_room(&self, time: Timestamp) -> bool {
+        self.paid_at <= time.plus_ms(BURST_MS)
+    }
+
+    pub(super) fn charge(&mut self, bytes: usize, time: Timestamp) {
+        self.paid_at = self.paid_at.max(time).plus_ms(bytes as i64 * DAY_MS / BYTES_PER_DAY);
+    }
+}
