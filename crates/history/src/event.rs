@@ -179,7 +179,7 @@ pub struct Resumed {
 }
 
 /// The client that caused an event.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Actor {
     /// Its principal, such as `User:ann`, if it is known.
     pub principal: Option<String>,

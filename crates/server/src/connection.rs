@@ -445,7 +445,7 @@ async fn receive(
     };
     tokio::pin!(overdue);
     let room_bytes = if buffer.is_empty() { FIRST_READ_BYTES } else { READ_BYTES };
-    // A stranger must not make the server decompress anything.
+    // A client that must log in makes the server decompress nothing before that.
     let wish = Wish { room_bytes, summarizes: sender.before_login.get().is_none() };
     let received = loop {
         tokio::select! {

@@ -302,7 +302,8 @@ impl Restore {
 
     fn set_series(&mut self, index: usize, series: Series) {
         let groups = self.groups();
-        groups.at(index).restored_end = series.record.map_or(Offset::ZERO, |record| record.offset.plus(1));
+        groups.at(index).restored_end =
+            series.record.map_or(Offset::ZERO, |record| Offset(record.offset.0.saturating_add(1)));
         groups.at(index).since = (!series.lists.is_empty()).then_some(series.time).into();
         groups.replace_series(index, series);
         groups.note_if_gone(index);

@@ -248,9 +248,12 @@ impl History {
     ) -> Result<Option<Instant>, Unread> {
         self.notes.deliveries.forget_deleted(known.image);
         if let State::Restoring(restoring) = &mut self.state {
-            let Some(recorder) = restoring.step(logs, &mut self.notes.recent, now, budget)? else {
-                return Ok(Some(now.monotonic));
-            };
+            let was_reading_events = restoring.is_reading_events();
+            let restored = restoring.step(logs, &mut self.notes.recent, now, budget);
+            if was_reading_events && !restoring.is_reading_events() {
+                self.find_early_returns(known);
+            }
+            let Some(recorder) = restored? else { return Ok(Some(now.monotonic)) };
             self.state = State::Recording(Box::new(Recording::new(recorder, self.sources, now)));
         }
         let State::Recording(recording) = &mut self.state else { return Ok(None) };

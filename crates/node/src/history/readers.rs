@@ -21,6 +21,8 @@ use crate::history::pages::{HistoryPage, HistoryQuery};
 use crate::request::RequestKey;
 use crate::topics;
 
+const READS_FROM: &str = "reads from";
+
 impl History {
     /// A page of the history, with what the client may see.
     ///
@@ -107,11 +109,13 @@ impl History {
         if !self.is_running() {
             return;
         }
+        let may_have_lost = self.is_reading_events();
         let notes = &mut self.notes;
         notes.deliveries.note_group(notes.deliveries.name(&Client::of(key)), group);
-        let Some(group) = notes.recent.group(group) else { return };
-        for (name, index) in
-            partitions.filter(|(name, index)| notes.recent.lost(group, name, *index).is_some())
+        let group = notes.recent.group(group).cloned().or_else(|| may_have_lost.then(|| group.into()));
+        let Some(group) = &group else { return };
+        for (name, index) in partitions
+            .filter(|(name, index)| may_have_lost || notes.recent.lost(group, name, *index).is_some())
         {
             if let Some(id) = known.image.topic(name).and_then(|topic| topics::partition(topic, index.0)) {
                 notes.returns.note_told(key, group, id);
@@ -149,8 +153,29 @@ impl History {
                 });
             }
         }
-        for (group, returns) in returns {
-            lines::log_return(&group, Some(&Client::of(key).actor()), ("reads from", &returns), known.audit);
+        for (group, returns) in returns.into_iter().filter(|_| !self.is_reading_events()) {
+            lines::log_return(&group, Some(&Client::of(key).actor()), (READS_FROM, &returns), known.audit);
+        }
+    }
+
+    /// Whether the restore has yet to show which groups have lost offsets. Clients get answers meanwhile, and do not ask again.
+    pub(super) fn is_reading_events(&self) -> bool {
+        matches!(&self.state, State::Restoring(restoring) if restoring.is_reading_events())
+    }
+
+    /// The restore has read the events. Warns of the consumers that have returned meanwhile, and forgets the other clients.
+    pub(super) fn find_early_returns(&mut self, known: Known<'_>) {
+        let mut returns: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let recent = &self.notes.recent;
+        self.notes.returns.retain(|group, id, client, fetched| {
+            let Some(topic) = known.image.topic_by_id(id.topic) else { return false };
+            let Some(lost) = recent.lost(group, &topic.name, id.partition) else { return false };
+            let one = fetched.map(|offset| (Place::new(&*topic.name, id.partition), lost, offset));
+            returns.entry((group.clone(), client.actor())).or_default().extend(one);
+            true
+        });
+        for ((group, actor), returns) in returns {
+            lines::log_return(&group, Some(&actor), (READS_FROM, &returns), known.audit);
         }
     }
 }

@@ -26,6 +26,10 @@ impl Restoring {
         Self { settings, ends, restore: None, tier: Some((Tier::Events, None)) }
     }
 
+    pub(super) fn is_reading_events(&self) -> bool {
+        matches!(self.tier, Some((Tier::Events, _)))
+    }
+
     /// Continues as far as the budget allows. Returns the recorder at the end.
     pub(super) fn step(
         &mut self,

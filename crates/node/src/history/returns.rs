@@ -74,6 +74,20 @@ impl Returns {
         }
     }
 
+    /// Keeps the answers that `keeps` wants. It gets the group, the partition, the client, and the lowest offset that it has fetched.
+    pub(super) fn retain(
+        &mut self,
+        mut keeps: impl FnMut(&Arc<str>, TopicPartition, &Client, Option<Offset>) -> bool,
+    ) {
+        self.told.retain(|partition, all| {
+            all.retain(|told| {
+                keeps(&told.group, *partition, &told.client, told.fetched.map(|(_, lowest)| lowest))
+            });
+            !all.is_empty()
+        });
+        self.count = self.told.values().map(Vec::len).sum();
+    }
+
     /// The group has committed again. Returns the lowest offset that the committer has read, if that is known.
     pub(super) fn take(
         &mut self,

@@ -114,6 +114,40 @@ fn a_consumer_that_returns_after_an_expiry_and_a_restart_gets_a_warning_and_a_ce
 }
 
 #[test]
+fn a_consumer_that_returns_before_the_history_is_loaded_gets_the_same() {
+    let mut broker = started(&[SHORT_RETENTION, &["offsets.load.buffer.size=1"]].concat());
+    consume(&mut broker, "g", &[91]);
+    pass_minutes(&mut broker, 23);
+    (0..200).for_each(|number| set(&mut broker, &format!("other-{number}"), 1));
+    broker.stop();
+    broker.restart_unloaded();
+    let mut parts = Vec::new();
+    while !broker.node().is_open() {
+        parts.extend(broker.step_parts());
+    }
+    let reader = broker.connect();
+    let log = log_of(|| {
+        for group in ["g", "new"] {
+            let is_told = (0..10_000).any(|_| {
+                broker.send(reader, 5, &committed(group));
+                parts.extend(broker.step_parts());
+                broker.answer(reader).is_some_and(|answer| offset_or_code(&answer) == Ok(-1))
+            });
+            assert!(is_told, "{group}");
+        }
+        broker.send(reader, 12, &fetch(277, 0));
+        assert!(!parts.contains(&"the history of positions"), "the test needs a longer load");
+        broker.settle();
+        consume(&mut broker, "g", &[300]);
+        consume(&mut broker, "new", &[300]);
+        broker.pass_ms(100);
+    });
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains("has returned")).collect();
+    assert!(matches!(warnings[..], [one] if one.contains("t:0 was at 91, and it reads from 277")), "{log}");
+    assert_eq!(skipped(&mut broker), [("g".to_owned(), true, 186)]);
+}
+
+#[test]
 fn fetches_of_two_programs_with_one_name_prove_no_beginning() {
     let mut broker = started(&[]);
     consume(&mut broker, "g", &[91]);
