@@ -109,15 +109,18 @@ impl History {
         if !self.is_running() {
             return;
         }
-        let may_have_lost = self.is_reading_events();
+        let is_early = self.is_reading_events();
         let notes = &mut self.notes;
         notes.deliveries.note_group(notes.deliveries.name(&Client::of(key)), group);
-        let group = notes.recent.group(group).cloned().or_else(|| may_have_lost.then(|| group.into()));
+        let group = notes.recent.group(group).cloned().or_else(|| is_early.then(|| group.into()));
         let Some(group) = &group else { return };
-        for (name, index) in partitions
-            .filter(|(name, index)| may_have_lost || notes.recent.lost(group, name, *index).is_some())
-        {
-            if let Some(id) = known.image.topic(name).and_then(|topic| topics::partition(topic, index.0)) {
+        for (name, index) in partitions {
+            let Some(id) = known.image.topic(name).and_then(|topic| topics::partition(topic, index.0)) else {
+                continue;
+            };
+            if is_early {
+                notes.returns.note_told_early(key, group, id);
+            } else if notes.recent.lost(group, name, index).is_some() {
                 notes.returns.note_told(key, group, id);
             }
         }

@@ -5,8 +5,11 @@
 //! same answer, so only the client that makes the first commit counts.
 
 use std::collections::BTreeMap;
+use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
+use foldhash::fast::RandomState;
+use hashbrown::HashSet;
 use milepost_history::Actor;
 use milepost_model::{Instant, Offset, TopicPartition};
 
@@ -18,6 +21,10 @@ const TOLD_MAX: usize = 20_000;
 const TOLD_PER_PARTITION_MAX: usize = 100;
 /// After more answers, no beginning is known for this long, in milliseconds. A client that was forgotten may have read earlier records.
 const SILENCE_MS: u64 = 3_600_000;
+/// The longest name of a group in an early answer that is kept. Any client can choose it.
+const EARLY_NAME_BYTES_MAX: usize = 255;
+/// The most pairs of a group and a client whose early answers were left out.
+const LEFT_OUT_MAX: usize = 100_000;
 
 /// A client that was told that a group has no offset.
 struct Told {
@@ -33,6 +40,9 @@ pub(super) struct Returns {
     told: BTreeMap<TopicPartition, Vec<Told>>,
     count: usize,
     silent_until: Instant,
+    /// The hashes of the groups and client ids of early answers that found no room. Their beginning is unknown until the time.
+    left_out: HashSet<u64, RandomState>,
+    left_out_until: Instant,
 }
 
 impl Returns {
@@ -40,14 +50,44 @@ impl Returns {
         self.told.is_empty()
     }
 
-    pub(super) fn note_told(&mut self, key: &RequestKey, group: &Arc<str>, partition: TopicPartition) {
+    /// Whether a partition has room for another answer. `None`: it has this one.
+    fn has_room(&self, key: &RequestKey, group: &str, partition: TopicPartition) -> Option<bool> {
         let known = self.told.get(&partition).map_or(&[][..], Vec::as_slice);
-        if known.iter().any(|told| told.group == *group && told.client.has_sent(key)) {
-            return;
+        let is_new = !known.iter().any(|told| *told.group == *group && told.client.has_sent(key));
+        is_new.then_some(self.count < TOLD_MAX && known.len() < TOLD_PER_PARTITION_MAX)
+    }
+
+    /// Notes an answer about a group that has lost the offset.
+    pub(super) fn note_told(&mut self, key: &RequestKey, group: &Arc<str>, partition: TopicPartition) {
+        let Some(has_room) = self.has_room(key, group, partition) else { return };
+        if !has_room {
+            self.fall_silent(key.admitted);
         }
-        if self.count >= TOLD_MAX || known.len() >= TOLD_PER_PARTITION_MAX {
-            *self = Self { silent_until: key.admitted.plus_ms(SILENCE_MS), ..Self::default() };
+        self.add(key, group, partition);
+    }
+
+    /// Notes an answer before it is known which groups have lost offsets. Most have not, so a lack of room must not affect the others.
+    pub(super) fn note_told_early(&mut self, key: &RequestKey, group: &Arc<str>, partition: TopicPartition) {
+        let Some(has_room) = self.has_room(key, group, partition) else { return };
+        if has_room && group.len() <= EARLY_NAME_BYTES_MAX {
+            self.add(key, group, partition);
+        } else if self.left_out.len() < LEFT_OUT_MAX {
+            self.left_out.insert(self.hash(group, &key.client_id));
+            self.left_out_until = key.admitted.plus_ms(SILENCE_MS);
+        } else {
+            self.fall_silent(key.admitted);
         }
+    }
+
+    fn hash(&self, group: &str, client_id: &str) -> u64 {
+        self.left_out.hasher().hash_one((group, client_id))
+    }
+
+    fn fall_silent(&mut self, now: Instant) {
+        *self = Self { silent_until: now.plus_ms(SILENCE_MS), ..Self::default() };
+    }
+
+    fn add(&mut self, key: &RequestKey, group: &Arc<str>, partition: TopicPartition) {
         let told =
             Told { group: Arc::clone(group), client: Client::of(key), fetched: None, is_doubtful: false };
         self.told.entry(partition).or_default().push(told);
@@ -104,6 +144,8 @@ impl Returns {
         }
         let told = of_group.iter().find(|told| Some(&told.client.actor()) == committer)?;
         let (_, lowest) = told.fetched?;
-        (now >= self.silent_until && !told.is_doubtful).then_some(lowest)
+        let was_left_out =
+            now < self.left_out_until && self.left_out.contains(&self.hash(group, &committer?.client_id));
+        (now >= self.silent_until && !told.is_doubtful && !was_left_out).then_some(lowest)
     }
 }

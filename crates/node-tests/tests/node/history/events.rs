@@ -113,8 +113,9 @@ fn a_consumer_that_returns_after_an_expiry_and_a_restart_gets_a_warning_and_a_ce
     assert_eq!(skipped(&mut broker), []);
 }
 
-#[test]
-fn a_consumer_that_returns_before_the_history_is_loaded_gets_the_same() {
+/// The offset 91 of `g` has expired. After a restart, a client is told "no offset" for these groups and fetches at 277, all before the
+/// history has begun to load. For the group `new`, more monitors ask as well than a partition has room for.
+fn asked_during_the_load(groups: &[&str]) -> (Broker, Client) {
     let mut broker = started(&[SHORT_RETENTION, &["offsets.load.buffer.size=1"]].concat());
     consume(&mut broker, "g", &[91]);
     pass_minutes(&mut broker, 23);
@@ -126,17 +127,28 @@ fn a_consumer_that_returns_before_the_history_is_loaded_gets_the_same() {
         parts.extend(broker.step_parts());
     }
     let reader = broker.connect();
-    let log = log_of(|| {
-        for group in ["g", "new"] {
-            let is_told = (0..10_000).any(|_| {
-                broker.send(reader, 5, &committed(group));
-                parts.extend(broker.step_parts());
-                broker.answer(reader).is_some_and(|answer| offset_or_code(&answer) == Ok(-1))
-            });
-            assert!(is_told, "{group}");
+    for group in groups {
+        let is_told = (0..10_000).any(|_| {
+            broker.send(reader, 5, &committed(group));
+            parts.extend(broker.step_parts());
+            broker.answer(reader).is_some_and(|answer| offset_or_code(&answer) == Ok(-1))
+        });
+        assert!(is_told, "{group}");
+        for number in (0..120).filter(|_| *group == "new") {
+            let monitor = broker.connect();
+            broker.send_as(monitor, &format!("monitor-{number}"), 5, &committed(group));
         }
-        broker.send(reader, 12, &fetch(277, 0));
-        assert!(!parts.contains(&"the history of positions"), "the test needs a longer load");
+        parts.extend(broker.step_parts());
+    }
+    broker.send(reader, 12, &fetch(277, 0));
+    assert!(!parts.contains(&"the history of positions"), "the test needs a longer load");
+    (broker, reader)
+}
+
+#[test]
+fn a_consumer_that_returns_before_the_history_is_loaded_gets_the_same() {
+    let (mut broker, _) = asked_during_the_load(&["g", "new"]);
+    let log = log_of(|| {
         broker.settle();
         consume(&mut broker, "g", &[300]);
         consume(&mut broker, "new", &[300]);
@@ -145,6 +157,18 @@ fn a_consumer_that_returns_before_the_history_is_loaded_gets_the_same() {
     let warnings: Vec<_> = log.lines().filter(|line| line.contains("has returned")).collect();
     assert!(matches!(warnings[..], [one] if one.contains("t:0 was at 91, and it reads from 277")), "{log}");
     assert_eq!(skipped(&mut broker), [("g".to_owned(), true, 186)]);
+}
+
+#[test]
+fn too_many_answers_during_the_load_make_only_their_own_groups_doubtful() {
+    for (groups, expected) in [(&["new"][..], (true, 199)), (&["new", "g"], (false, 209))] {
+        let (mut broker, reader) = asked_during_the_load(groups);
+        broker.settle();
+        broker.answer(reader).expect("the answer to the fetch");
+        come_back(&mut broker, "g", &[(reader, 290)]);
+        consume(&mut broker, "g", &[300]);
+        assert_eq!(skipped(&mut broker), [("g".to_owned(), expected.0, expected.1)], "{groups:?}");
+    }
 }
 
 #[test]
