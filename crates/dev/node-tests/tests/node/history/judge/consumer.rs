@@ -39,9 +39,11 @@ pub(super) enum Cause {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Miss {
     pub(super) cause: Cause,
+    /// When that cause happened, and when the consumer jumped.
+    pub(super) caused_ms: i64,
     pub(super) time_ms: i64,
-    /// Why it was left out once more, after the group had gone back.
-    pub(super) again: Option<Cause>,
+    /// Why and when it was left out once more, after the group had gone back.
+    pub(super) again: Option<(Cause, i64)>,
 }
 
 #[derive(Default)]
@@ -58,6 +60,7 @@ pub(super) struct Lane {
     pub(super) missed: BTreeMap<i64, Miss>,
     /// What will explain its next jump.
     pub(super) cause: Option<Cause>,
+    pub(super) caused_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -126,11 +129,12 @@ impl Consumer {
 
     pub(super) fn seek(&mut self, broker: &Broker, partition: usize, to: i64, otherwise: Cause) {
         let lane = &mut self.lanes[partition];
-        let miss =
-            Miss { cause: lane.cause.take().unwrap_or(otherwise), time_ms: broker.now().wall.0, again: None };
+        let time_ms = broker.now().wall.0;
+        let caused_ms = lane.caused_ms.take().unwrap_or(time_ms);
+        let miss = Miss { cause: lane.cause.take().unwrap_or(otherwise), caused_ms, time_ms, again: None };
         lane.missed
             .range_mut(lane.last.min(to)..to)
-            .for_each(|(_, earlier)| earlier.again = Some(miss.cause));
+            .for_each(|(_, earlier)| earlier.again = Some((miss.cause, time_ms)));
         lane.missed.extend((lane.reached..to).map(|offset| (offset, miss)));
         lane.last = to;
         (lane.next, lane.reached) = (Some((to, to)), lane.reached.max(to));

@@ -14,7 +14,7 @@ use milepost_history::{Delivery, EventKind, Evidence, History, Skip};
 use milepost_model::{Offset, Timestamp};
 
 use consumer::{Cause, Consumer, Miss, Style};
-use world::World;
+use world::{STEP_MS, World};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum View {
@@ -34,12 +34,15 @@ fn is_invisible(
     (partition, offset): (usize, i64),
     miss: Miss,
 ) -> bool {
+    // A restart after the jump and its commit hides nothing.
+    let restart = world.restarts.iter().rfind(|restart| restart.time_ms <= miss.time_ms);
+    let end_at_restart = restart.and_then(|restart| restart.ends.get(partition)).copied().unwrap_or(0);
     let may_be_for_it = |one: &&Consumer| {
         one.group == consumer.group
             || one.habits.style == Style::Split
             || consumer.habits.style == Style::Split
     };
-    let may_be_delivered = offset < world.restarted_at[partition]
+    let may_be_delivered = offset < end_at_restart
         || world
             .consumers
             .iter()
@@ -50,7 +53,7 @@ fn is_invisible(
     let lane = &consumer.lanes[partition];
     let before = (0..offset).rfind(|offset| !lane.missed.contains_key(offset));
     let reads_here = before.is_some_and(|before| {
-        before >= world.restarted_at[partition]
+        before >= end_at_restart
             && lane.fetched.contains(&before)
             && !lane
                 .missed
@@ -65,7 +68,14 @@ fn is_invisible(
     {
         return false;
     }
-    let was_away = if view == View::Server { world.restarted_at != [0; 3] } else { !world.outage.is_empty() };
+    let was_away = if view == View::Server {
+        restart.is_some_and(|restart| restart.time_ms >= miss.caused_ms)
+    } else {
+        // A recorder looks once in each step.
+        !world.outage.is_empty()
+            && world.outage.start <= miss.time_ms + STEP_MS
+            && miss.caused_ms < world.outage.end
+    };
     match miss.cause {
         Cause::Seek => true,
         Cause::Retention => view == View::Server || was_away,
@@ -73,6 +83,23 @@ fn is_invisible(
         Cause::Reset => !is_member && !consumer.habits.has_epochs,
         Cause::InvalidOffset | Cause::Deletion => false,
     }
+}
+
+/// Whether a view cannot know of a miss, or says that it has a gap at that time.
+fn is_excused(
+    world: &World,
+    view: View,
+    history: &History,
+    consumer: &Consumer,
+    place: (usize, i64),
+    miss: Miss,
+) -> bool {
+    let again = miss.again.map(|(cause, time_ms)| Miss { cause, time_ms, ..miss });
+    again.into_iter().chain([miss]).any(|miss| {
+        let mut gaps = history.gaps_of(&consumer.group);
+        let is_in_gap = gaps.any(|gap| gap.overlaps(Timestamp(miss.caused_ms), Timestamp(miss.time_ms)));
+        is_in_gap || is_invisible(world, view, consumer, place, miss)
+    })
 }
 
 fn judge(world: &World, view: View, history: &History, noticed: &mut Noticed) -> Result<(), String> {
@@ -108,12 +135,7 @@ fn judge(world: &World, view: View, history: &History, noticed: &mut Noticed) ->
             for (offset, miss) in lane.missed.iter().filter(|(offset, _)| log.records.contains(offset)) {
                 if skips.iter().any(|skip| skip.offsets.contains(&Offset(*offset))) {
                     *noticed.entry((view, miss.cause)).or_default() += 1;
-                } else if !miss.again.into_iter().chain([miss.cause]).any(|cause| {
-                    is_invisible(world, view, consumer, (partition, *offset), Miss { cause, ..*miss })
-                }) && !history
-                    .gaps_of(&consumer.group)
-                    .any(|gap| gap.overlaps(Timestamp(0), Timestamp(miss.time_ms)))
-                {
+                } else if !is_excused(world, view, history, consumer, (partition, *offset), *miss) {
                     return failed(format!("not noticed: {:?} at {offset}", miss.cause));
                 }
             }

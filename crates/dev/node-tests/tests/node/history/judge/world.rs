@@ -14,7 +14,14 @@ use crate::node::history::{delete, started};
 use crate::node::transacting::find_coordinator;
 
 const STEPS: usize = 40;
-const STEP_MS: i64 = 5_000;
+pub(super) const STEP_MS: i64 = 5_000;
+
+/// The server forgets at a restart what it has delivered.
+pub(super) struct Restart {
+    pub(super) time_ms: i64,
+    /// The ends of the logs at that time.
+    pub(super) ends: Vec<i64>,
+}
 
 pub(super) struct World {
     pub(super) broker: Broker,
@@ -24,8 +31,7 @@ pub(super) struct World {
     pub(super) watchers: [Watcher; 2],
     /// When they did not run, in milliseconds since 1970.
     pub(super) outage: Range<i64>,
-    /// The ends of the logs at the last restart of the server.
-    pub(super) restarted_at: [i64; 3],
+    pub(super) restarts: Vec<Restart>,
     pub(super) trace: Vec<String>,
     random: (KeyedHash, u64),
 }
@@ -48,7 +54,7 @@ impl World {
             consumers: Vec::new(),
             watchers: [false, true].map(Watcher::new),
             outage: 0..0,
-            restarted_at: [0; 3],
+            restarts: Vec::new(),
             trace: Vec::new(),
             random: (KeyedHash::new(seed.into()), 0),
         };
@@ -153,7 +159,8 @@ impl World {
             57 => {
                 self.consumers.iter_mut().for_each(|one| one.stop(&mut self.broker));
                 self.broker.kill();
-                self.restarted_at.iter_mut().zip(&self.logs).for_each(|(end, log)| *end = log.end);
+                let ends = self.logs.iter().map(|log| log.end).collect();
+                self.restarts.push(Restart { time_ms: self.broker.now().wall.0, ends });
                 self.trace.push("server killed".to_owned());
             }
             58 if self.outage.is_empty() => {
@@ -162,7 +169,12 @@ impl World {
                 self.watchers.iter_mut().for_each(Watcher::kill);
                 self.trace.push("recorders killed".to_owned());
             }
-            _ if self.logs.len() < 3 => add_partition(&mut self.broker, &mut self.logs),
+            _ if self.logs.len() < 3 => {
+                for consumer in &mut self.consumers {
+                    consumer.lanes[self.logs.len()].caused_ms = Some(self.broker.now().wall.0);
+                }
+                add_partition(&mut self.broker, &mut self.logs);
+            }
             _ => {}
         }
     }
@@ -185,6 +197,7 @@ impl World {
         self.trace.push(format!("g{who}: {cause:?} by {tool}, end {end}"));
         let (consumer, broker) = (&mut self.consumers[who], &mut self.broker);
         consumer.lanes[0].cause = Some(cause);
+        consumer.lanes[0].caused_ms = Some(broker.now().wall.0);
         match cause {
             Cause::Seek => {
                 consumer.seek(broker, 0, end, cause);
@@ -200,7 +213,13 @@ impl World {
                 consumer.members = Members::Never;
                 consumer.lanes.iter_mut().for_each(|lane| lane.cause = lane.committed.take().map(|_| cause));
             }
-            Cause::Retention | Cause::NewPartition => self.logs[0].delete_before(broker, 0, end - 1),
+            Cause::Retention | Cause::NewPartition => {
+                self.logs[0].delete_before(broker, 0, end - 1);
+                // It can overtake the other groups too.
+                for consumer in &mut self.consumers {
+                    consumer.lanes[0].caused_ms.get_or_insert(broker.now().wall.0);
+                }
+            }
         }
     }
 }
