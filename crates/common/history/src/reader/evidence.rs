@@ -56,8 +56,12 @@ impl<'a> Row<'a> {
         // A consumer takes the leader epoch from the records that it has read.
         let may_be_consumer =
             is_epoch_added || (event.members == Members::Never && moved.delivery == Delivery::All);
+        // A job may read as a member, leave, and then commit through an admin client. Its positions never have an epoch.
+        let may_be_job = moved.delivery == Delivery::All && !event.is_own();
+        let is_tool_in_empty_group = is_named_tool && event.members == Members::Empty && !may_be_job;
         let is_whole = (drops_epoch(moved) && !may_be_consumer)
-            || (is_named_tool && (event.members == Members::Empty || has_epoch(&moved.before)));
+            || (is_named_tool && has_epoch(&moved.before))
+            || is_tool_in_empty_group;
         let is_by_tool = is_whole
             || matches!(moved.delivery, Delivery::Nothing | Delivery::Part)
             || (moved.delivery != Delivery::All && earlier.as_ref().is_some_and(|row| row.is_by_tool));
