@@ -7,6 +7,7 @@ use clap::{Args, ValueEnum};
 use milepost_client::{Cluster, Stop};
 use milepost_kafka_admin::history::kept::Location;
 use milepost_kafka_admin::snapshot::Store;
+use milepost_ops::assess::LagLimit;
 use milepost_ops::environment::{
     BOOTSTRAP_VARIABLE, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE,
 };
@@ -143,6 +144,24 @@ impl RegistryFlags {
     /// The session with this registry.
     pub(crate) fn apply(&self, session: Session) -> Session {
         Session { schema_registry: self.schema_registry.clone(), ..session }
+    }
+}
+
+/// The flag that sets a team's own limits.
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct LagLimitFlags {
+    /// How far readers may be behind, such as 'payments.*=5m'
+    ///
+    /// `*` stands for any text. Can be given several times, and the first pattern that matches counts. A profile can set this as
+    /// `lag_limits`. A reader that only stands still or is stopped has no finding within its limit.
+    #[arg(long = "lag-limit", value_name = "PATTERN=TIME", hide_short_help = true)]
+    lag_limits: Vec<LagLimit>,
+}
+
+impl LagLimitFlags {
+    /// The session with these limits.
+    pub(crate) fn apply(&self, session: Session) -> Session {
+        Session { lag_limits: self.lag_limits.clone(), ..session }
     }
 }
 

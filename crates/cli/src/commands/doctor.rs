@@ -1,14 +1,17 @@
 //! `milepost doctor`: finds problems with groups and their offsets.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use milepost_doctor::{Finding, Fix, Severity};
 use milepost_kafka_admin::{Cause, counted};
-use milepost_ops::doctor::{Query, examine};
+use milepost_ops::doctor::{Ignored, Judge, Query, examine};
 use milepost_systems::rules;
 
-use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags, parse_seconds, parse_seconds_or_none};
+use crate::cluster_flags::{
+    ClusterFlags, LagLimitFlags, RecordedFlags, StoreFlags, parse_seconds, parse_seconds_or_none,
+};
 use crate::commands::group::FilterFlags;
 use crate::documents::doctor as documents;
 use crate::failure::{Failure, say};
@@ -25,9 +28,9 @@ const HELP: &str = "\
 --format wide also shows why each finding matters.
 
 Exit codes:
-  0    no findings
+  0    no findings, or only ones below --fail-on
   1    a group that you named does not exist
-  4    no findings, but a broker did not answer
+  4    the same, but a broker did not answer
   10   the most severe finding is a notice
   11   the most severe finding is a warning
   12   the most severe finding is critical";
@@ -47,17 +50,26 @@ pub(crate) struct Doctor {
     /// within this time.
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_seconds_or_none)]
     history: Duration,
-    /// Check again after this time, and report what is stuck
+    /// Watch the groups for this long, and report what is stuck
     #[arg(long = "for", value_name = "SECONDS", value_parser = parse_seconds)]
     between: Option<Duration>,
-    /// Leave out the findings of these rules
+    /// Leave out the findings of these rules or groups
     ///
-    /// They do not count for the exit code either. Can be given several times.
-    #[arg(long, value_name = "RULE,RULE", value_delimiter = ',', value_parser = rule)]
-    ignore: Vec<String>,
+    /// RULE leaves out a rule, RULE:GROUP does that for one group, and *:GROUP leaves out all findings of a group. In GROUP, `*` stands
+    /// for any text. These findings do not count for the exit code either. Can be given several times.
+    #[arg(long, value_name = "RULE[:GROUP],...", value_delimiter = ',', value_parser = ignored)]
+    ignore: Vec<Ignored>,
+
+    /// Least severity that gives an exit code other than 0
+    #[arg(long, value_name = "SEVERITY", value_enum, default_value_t = FailOn::Notice)]
+    fail_on: FailOn,
+
     /// Explain a rule, and check nothing
     #[arg(long, value_name = "RULE", value_parser = rule, conflicts_with_all = ["groups", "ignore", "format"])]
     explain: Option<String>,
+    #[command(flatten)]
+    lag_limits: LagLimitFlags,
+
     #[command(flatten)]
     report: ReportFlags,
     #[command(flatten)]
@@ -66,6 +78,23 @@ pub(crate) struct Doctor {
     recorded: RecordedFlags,
     #[command(flatten)]
     store: StoreFlags,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum FailOn {
+    Notice,
+    Warning,
+    Critical,
+}
+
+impl FailOn {
+    const fn severity(self) -> Severity {
+        match self {
+            Self::Notice => Severity::Notice,
+            Self::Warning => Severity::Warning,
+            Self::Critical => Severity::Critical,
+        }
+    }
 }
 
 pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
@@ -78,10 +107,10 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
         history: doctor.history,
         between: doctor.between,
         ignored: doctor.ignore.clone(),
-        with_statuses: true,
+        judge: Judge::Check,
         is_for_people: doctor.report.is_for_people(),
     };
-    let session = doctor.cluster.session_with(&doctor.recorded, &doctor.store)?;
+    let session = doctor.lag_limits.apply(doctor.cluster.session_with(&doctor.recorded, &doctor.store)?);
     let examination = examine(&session, &query)?;
     let (parts, unseen) = (&examination.parts, examination.unseen());
     let missed = parts.iter().find_map(|part| part.missed.clone());
@@ -91,8 +120,9 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     let rows = examination.findings(|found| shown(doctor, found));
     doctor.report.show(&examination.document(), COLUMNS, rows, IfEmpty::Reported)?;
     if query.is_for_people {
-        session.note_few(&examination.near_losses());
-        examination.unknown_losses().iter().for_each(|note| say(note));
+        for note in examination.undecided_sentence().into_iter().chain(examination.unknown_losses()) {
+            say(&note);
+        }
     }
     if examination.ignored > 0 {
         say(&format!("ignored {}", counted(examination.ignored, "finding")));
@@ -104,6 +134,11 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
         return Err(Failure::Failed(reason.message));
     }
     match examination.worst() {
+        Some(worst) if worst >= doctor.fail_on.severity() => Err(Failure::Found(worst)),
+        Some(_) if unseen.iter().any(|reason| reason.cause == Cause::Unreachable) => {
+            Err(Failure::Unreachable("not everything could be checked".to_owned()))
+        }
+        Some(_) => Ok(()),
         None if unseen.iter().any(|reason| reason.cause == Cause::Unreachable) => {
             Err(Failure::Unreachable(format!("{none}, but not everything could be checked")))
         }
@@ -122,28 +157,53 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
             }
             Ok(())
         }
-        Some(worst) => Err(Failure::Found(worst)),
     }
 }
 
-/// The findings in a table: many findings of a rule in one group are a single line.
+/// The findings in a table. Many findings of a rule in one group are a single line, and so are all notices of a rule.
 fn shown(doctor: &Doctor, found: &[Finding]) -> Vec<Finding> {
     if !doctor.report.is_for_people() {
         return found.to_vec();
     }
-    let alike = found.chunk_by(|one, next| one.rule == next.rule && one.subject.group == next.subject.group);
-    let fold = |alike: &[Finding]| {
-        let fixes: Vec<&Fix> = alike.iter().map(|finding| &finding.fix).collect();
-        match (alike, Fix::merged(&fixes)) {
-            ([first, others @ ..], Some(fix)) if alike.len() >= FOLDED_FROM => {
-                let message =
-                    format!("{} (and {} more; --format csv shows all)", first.message, others.len());
-                vec![Finding { message, fix, ..first.clone() }]
-            }
-            _ => alike.to_vec(),
-        }
+    let serious: Vec<&Finding> = found.iter().filter(|finding| finding.severity > Severity::Notice).collect();
+    let alike =
+        serious.chunk_by(|one, next| one.rule == next.rule && one.subject.group == next.subject.group);
+    let mut lines: Vec<Finding> = alike.flat_map(folded).collect();
+
+    let mut notices: BTreeMap<&str, Vec<&Finding>> = BTreeMap::new();
+    for notice in found.iter().filter(|finding| finding.severity == Severity::Notice) {
+        notices.entry(notice.rule).or_default().push(notice);
+    }
+    lines.extend(notices.values().map(|of_rule| folded_notices(of_rule)));
+    lines
+}
+
+/// The lines for the findings of one rule about one group.
+fn folded(alike: &[&Finding]) -> Vec<Finding> {
+    let fixes: Vec<&Fix> = alike.iter().map(|finding| &finding.fix).collect();
+    let Some(fix) = Fix::merged(&fixes).filter(|_| alike.len() >= FOLDED_FROM) else {
+        return alike.iter().copied().cloned().collect();
     };
-    alike.flat_map(fold).collect()
+    let message = format!("{} (and {} more; --format csv shows all)", alike[0].message, alike.len() - 1);
+    vec![Finding { message, fix, ..alike[0].clone() }]
+}
+
+/// The line for all notices of one rule. It has the fix of the first group.
+fn folded_notices(notices: &[&Finding]) -> Finding {
+    let first = notices[0];
+    if notices.len() == 1 {
+        return first.clone();
+    }
+    let of_first_group = notices.iter().take_while(|notice| notice.subject.group == first.subject.group);
+    let fixes: Vec<&Fix> = of_first_group.map(|notice| &notice.fix).collect();
+    let groups: BTreeSet<&String> =
+        notices.iter().filter_map(|notice| notice.subject.group.as_ref()).collect();
+
+    let others =
+        if groups.len() > 1 { format!(", in {} groups in all", groups.len()) } else { String::new() };
+    let message =
+        format!("{} (and {} more{others}; --format csv shows all)", first.message, notices.len() - 1);
+    Finding { message, fix: Fix::merged(&fixes).unwrap_or_else(|| first.fix.clone()), ..first.clone() }
 }
 
 const COLUMNS: &[Column<documents::Finding>] = &[
@@ -162,6 +222,20 @@ const COLUMNS: &[Column<documents::Finding>] = &[
     Column::wide("WHY", |row| row.why.into()),
     Column::if_any("READ", |row| row.read.is_some(), |row| Cell::or_dash(row.read.as_ref())),
 ];
+
+/// A value of `--ignore`.
+fn ignored(text: &str) -> Result<Ignored, String> {
+    let Some((id, readers)) = text.split_once(':') else {
+        let rule = rule(text)
+            .map_err(|why| format!("{why}; to leave out a group of this name, write '*:{text}'"))?;
+        return Ok(Ignored { rule: Some(rule), readers: None });
+    };
+    if readers.is_empty() {
+        return Err("no group follows the colon; expected RULE, RULE:GROUP or *:GROUP".to_owned());
+    }
+    let rule = if id == "*" { None } else { Some(rule(id)?) };
+    Ok(Ignored { rule, readers: Some(readers.to_owned()) })
+}
 
 /// The id of a rule. A mistyped one would ignore nothing.
 fn rule(text: &str) -> Result<String, String> {

@@ -10,15 +10,18 @@ use milepost_config::{Endpoint, parse_metrics_address};
 use milepost_kafka_admin::exported::Exported;
 use milepost_metrics::{Health, Source, render, write_process};
 use milepost_ops::addresses::is_kafka;
-use milepost_ops::export::{self, Polled, Statuses};
-use milepost_ops::monitor::Monitor;
+use milepost_ops::assess::visibility::{self, Obstacles};
+use milepost_ops::export::{self, Checked, Checks, FindingSeries, Polled, Statuses};
+use milepost_ops::monitor::{Memory, Monitor, Owner};
 use milepost_ops::pipeline::{self, Pipeline, Poll, Poller};
-use milepost_ops::{Session, clock};
+use milepost_ops::{DEFAULT_BOOTSTRAP, Session, clock};
 use milepost_positions::Effort;
 
 use super::record::{self, RecordingFlags};
 use super::recorder::Recorder;
-use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags, parse_seconds, parse_seconds_or_none};
+use crate::cluster_flags::{
+    ClusterFlags, LagLimitFlags, RecordedFlags, StoreFlags, parse_seconds, parse_seconds_or_none,
+};
 use crate::commands::group::FilterFlags;
 use crate::failure::Failure;
 use crate::output;
@@ -47,7 +50,7 @@ pub(crate) struct Exporter {
     series_max: usize,
     /// Shortest time between two reads of __consumer_offsets; 0 for none
     ///
-    /// Only that topic tells when offsets expire. The exporter reads it for groups that have lag and no members, and do not commit.
+    /// Only that topic tells when offsets expire, and how a group has committed before the exporter started.
     #[arg(long, value_name = "SECONDS", default_value = "3600", value_parser = parse_seconds_or_none, hide_short_help = true)]
     expiry_interval: Duration,
     /// Also keep a history of positions, as `milepost record` does
@@ -55,6 +58,9 @@ pub(crate) struct Exporter {
     record: bool,
     #[command(flatten)]
     filter: FilterFlags,
+
+    #[command(flatten)]
+    lag_limits: LagLimitFlags,
     #[command(flatten)]
     recording: RecordingFlags,
     #[command(flatten)]
@@ -118,7 +124,9 @@ impl Source for PageCache {
 
 pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
     let (address, socket) = listen(&exporter.listen)?;
-    let session = exporter.cluster.session_with(&exporter.recorded, &exporter.store)?;
+    let session =
+        exporter.lag_limits.apply(exporter.cluster.session_with(&exporter.recorded, &exporter.store)?);
+    session.lag_limits()?;
     // The history is that of the profile, also for a cluster that an address names.
     let (session, stop) = (Session { recorded: session.named_history()?, ..session.clone() }, session.stop);
     let (mut kafka, mut others) = match record::addresses(&session, &exporter.addresses)? {
@@ -164,7 +172,8 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
             is_recorder_current,
         };
         record::report(&session, &mut reported, polled.reasons());
-        cache.replace(last(polled, started_at, exporter.series_max));
+        let findings = finding_series(&polled, connected, others.as_ref());
+        cache.replace(last(polled, findings, started_at, exporter.series_max));
         if !clock::pause_until(begun + exporter.interval, &stop) {
             break;
         }
@@ -181,6 +190,7 @@ struct Connected {
     cluster: Cluster,
     monitor: Monitor,
     exporter: export::Exporter,
+    checks: Checks,
     recorder: Option<Recorder>,
 }
 
@@ -194,8 +204,17 @@ impl Connected {
             session.recorded = Some(options.location.clone());
             recorder = Some(Recorder::start(&cluster, options)?);
         }
+        let selection = exporter.filter.with_names(&[]);
+        let mut owner = session.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
+        if selection.has_filters() {
+            // It must not replace the memory of a process that sees all groups.
+            owner += &format!(" {:?}", selection.filter);
+        }
+        let memory = Memory::keep(&session, Owner::Cluster(&owner), session.lag_limits()?);
+        let checks =
+            Checks::new(Checked::Cluster(Box::new(session.clone())), selection, exporter.expiry_interval);
         let exporter = export::Exporter::new(session, exporter.series_max, exporter.expiry_interval);
-        Ok(Self { cluster, monitor: Monitor::without_lags(), exporter, recorder })
+        Ok(Self { cluster, monitor: Monitor::without_lags().assessing(memory), exporter, checks, recorder })
     }
 
     /// Connects first if necessary: beside other systems, the exporter also starts while Kafka is down.
@@ -210,9 +229,12 @@ impl Connected {
             None => slot.insert(Self::open(exporter, session).map_err(Failure::into_message)?),
         };
         let filter = exporter.filter.with_names(&[]).filter;
-        this.exporter
-            .collect(&mut this.cluster, &filter, &mut this.monitor, statuses)
-            .map_err(|error| error.to_string())
+        let collected = this.exporter.collect(&mut this.cluster, &filter, &mut this.monitor, statuses);
+        match &collected {
+            Ok(_) => this.checks.step(this.monitor.memory_mut()),
+            Err(_) => this.monitor.fail_poll(),
+        }
+        collected.map_err(|error| error.to_string())
     }
 }
 
@@ -221,6 +243,7 @@ struct Others {
     pipeline: Pipeline,
     poller: Poller,
     monitor: Monitor,
+    checks: Checks,
     recorder: Option<pipeline::Recorder>,
 }
 
@@ -237,10 +260,18 @@ impl Others {
             )
             .map_err(Failure::from)
         };
+        let addresses: Vec<String> = pipeline.addresses.iter().map(ToString::to_string).collect();
+        let memory = Memory::keep(
+            &pipeline.session,
+            Owner::Addresses(&addresses.join(" ")),
+            pipeline.session.lag_limits()?,
+        );
+        let checked = Checked::Addresses(Box::new(pipeline.clone()));
         Ok(Self {
             pipeline: pipeline.clone(),
             poller: Poller::new(pipeline)?,
-            monitor: Monitor::default(),
+            monitor: Monitor::default().assessing(memory),
+            checks: Checks::new(checked, exporter.filter.with_names(&[]), exporter.expiry_interval),
             recorder: exporter.record.then(open).transpose()?,
         })
     }
@@ -261,15 +292,49 @@ impl Others {
         {
             statuses.add(system, &reader.address, &status);
         }
+        if !self.pipeline.addresses.iter().all(is_kafka) {
+            self.checks.step(self.monitor.memory_mut());
+        }
         Ok(poll)
     }
 }
 
+/// The findings of the polls, of the checks, and about the exporter's own view. They stay while a cluster does not answer.
+fn finding_series(polled: &Polled, kafka: Option<&Connected>, others: Option<&Others>) -> FindingSeries {
+    let mut series = FindingSeries::default();
+    let mut obstacles = Obstacles {
+        poll_failure: polled
+            .collected
+            .as_ref()
+            .and_then(|collected| collected.as_ref().err())
+            .map(String::as_str),
+        poll_gaps: &polled.statuses.gaps,
+        unguarded: Some(&polled.statuses.unguarded),
+        is_recorder_behind: polled.is_recorder_current == Some(false),
+        ..Obstacles::default()
+    };
+    if let Some(kafka) = kafka {
+        obstacles.check_failure = kafka.checks.failure.as_deref();
+        obstacles.check_refusal = kafka.checks.refusal.as_deref();
+        series.add_of_cluster(kafka.monitor.findings().chain(&kafka.checks.found));
+    }
+    series.add_of_cluster(&visibility::findings(&obstacles));
+
+    if let Some((others, poll)) = others.zip(polled.poll.as_ref()) {
+        series.add_of_addresses(others.monitor.findings().chain(&others.checks.found));
+        series.add_of_addresses(&visibility::of_addresses(poll));
+    }
+    series
+}
+
 /// The exporter is ready if anything has answered.
-fn last(polled: Polled, started_at: SystemTime, series_max: usize) -> Last {
+fn last(polled: Polled, findings: FindingSeries, started_at: SystemTime, series_max: usize) -> Last {
     let is_ready = polled.is_up() || polled.poll.as_ref().is_some_and(|poll| !poll.listings.is_empty());
     let problem = polled.reasons().into_iter().next().filter(|_| !is_ready);
-    let page =
-        render(move |page| write_process(page, started_at).and_then(|()| polled.write(page, series_max)));
+    let page = render(move |page| {
+        write_process(page, started_at)?;
+        polled.write(page, series_max)?;
+        findings.write(page, series_max)
+    });
     Last { page: page.into(), problem }
 }

@@ -126,7 +126,10 @@ fn metrics_keep_their_types_and_labels() {
 
 #[test]
 fn the_ids_of_rules_stay() {
-    let of_doctor = milepost_doctor::RULES.iter().map(|rule| format!("doctor {}", rule.info.id));
+    let of_doctor =
+        milepost_doctor::RULES.iter().map(|rule| rule.info).chain(milepost_doctor::over_time::ALL);
+    let of_doctor =
+        of_doctor.chain(milepost_doctor::visibility::ALL).map(|info| format!("doctor {}", info.id));
     let of_check = milepost_data_folder::check::RULES.iter().map(|rule| format!("check {}", rule.id));
     let of_systems = (milepost_systems::SYSTEMS.iter()).flat_map(|system| {
         system.rules.iter().map(|rule| format!("doctor {} {}", system.name, rule.info.id))

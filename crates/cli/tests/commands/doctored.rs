@@ -52,7 +52,12 @@ fn the_metadata_of_offsets_is_checked() {
     commit(&server, "bare", &[(0, 5, None, "")]);
     commit(&server, "full", &[(0, 5, Some(0), &"x".repeat(4000))]);
     commit(&server, "roomy", &[(0, 5, Some(0), &"x".repeat(3000))]);
-    assert_eq!(rules(&server, &["bare"]), (10, vec!["commit-without-epoch".to_owned()]));
+    // One such commit is that of a tool, and several are those of a consumer.
+    assert_eq!(rules(&server, &["bare"]), (0, Vec::new()));
+    for offset in 6..10 {
+        commit(&server, "bare", &[(0, offset, None, "")]);
+    }
+    assert_eq!(rules(&server, &["bare"]).1, ["commit-without-epoch", "reader-without-membership"]);
     assert_eq!(rules(&server, &["full"]), (11, vec!["metadata-near-limit".to_owned()]));
     assert_eq!(rules(&server, &["roomy"]), (0, Vec::new()));
 }
@@ -84,11 +89,30 @@ fn describe_doctor_and_reset_say_that_the_real_position_is_elsewhere() {
 }
 
 #[test]
-fn a_topic_that_outlives_its_offsets_is_a_warning() {
+fn a_topic_that_outlives_its_offsets_is_a_notice() {
     let server = Server::start();
     server.run(&["topic", "create", "t", "--config", "retention.ms=-1"]).ok();
     commit(&server, "g", &[(0, 0, None, "")]);
-    assert_eq!(rules(&server, &["g"]), (11, vec!["offset-retention-below-topic-retention".to_owned()]));
+    assert_eq!(rules(&server, &["g"]), (10, vec!["offset-retention-below-topic-retention".to_owned()]));
+}
+
+#[test]
+fn the_exit_code_follows_fail_on_and_the_ignored_groups() {
+    let server = server();
+    commit(&server, "advised", &[(0, -1, None, "")]);
+    commit(&server, "test-1", &[(0, 5, Some(0), &"x".repeat(4000))]);
+    for (arguments, code) in [
+        (&["--fail-on", "warning"][..], 11),
+        (&["--fail-on", "critical"], 0),
+        (&["--ignore", "*:test-*"], 10),
+        (&["--ignore", "metadata-near-limit:advised"], 11),
+        (&["--ignore", "metadata-near-limit:test-1", "--fail-on", "warning"], 0),
+        (&["--ignore", "test-1"], 2),
+        (&["--lag-limit", "5m"], 2),
+    ] {
+        let ran = server.run(&[&["doctor"], arguments].concat());
+        assert_eq!(ran.code, code, "{arguments:?}: {ran:?}");
+    }
 }
 
 #[test]
@@ -140,7 +164,7 @@ fn a_negative_offset_is_shown_and_found() {
         (&shown["standing"], &shown["offset"], &shown["waiting"]),
         (&json!("negative offset"), &Value::Null, &json!(10))
     );
-    assert_eq!(rules(&server, &["g"]), (11, vec!["negative-offset".to_owned()]));
+    assert_eq!(rules(&server, &["g"]), (10, vec!["negative-offset".to_owned()]));
     mend(&server, "g");
     assert_eq!((partitions(&server, "g")[0]["offset"].clone(), rules(&server, &["g"]).0), (json!(0), 0));
 }

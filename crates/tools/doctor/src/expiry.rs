@@ -25,7 +25,7 @@ pub(crate) fn retention_ms(facts: &Facts, group: &GroupFacts) -> Option<i64> {
 
 /// The time from which on the retention time of an offset counts, by Kafka's rules (KIP-211). `None` while the offset cannot expire,
 /// and if unknown.
-pub(crate) fn clock_start(group: &GroupFacts, one: &PartitionFacts) -> Option<Timestamp> {
+fn clock_start(group: &GroupFacts, one: &PartitionFacts) -> Option<Timestamp> {
     let commits = one.commits?;
     let (state, members) = (group.state.as_deref()?, group.members?);
     let is_subscribed = || group.subscribed.as_ref().is_none_or(|topics| topics.contains(&one.topic));

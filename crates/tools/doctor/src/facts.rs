@@ -91,8 +91,8 @@ impl Earlier {
     /// The partition in the earlier collection.
     pub(crate) fn partition(&self, group: &str, one: &PartitionFacts) -> Option<&PartitionFacts> {
         let partitions = &self.group(group)?.partitions;
-        let place = |one: &PartitionFacts| (one.topic.clone(), one.partition);
-        let found = partitions.binary_search_by_key(&place(one), place).ok()?;
+        let place = (&one.topic, one.partition);
+        let found = partitions.binary_search_by(|other| (&other.topic, other.partition).cmp(&place)).ok()?;
         partitions.get(found)
     }
 }
@@ -123,6 +123,8 @@ pub struct CommitFacts {
     pub last: Timestamp,
     /// When the offset expires, if the commit set a retention time.
     pub expires: Option<Timestamp>,
+    /// The time of the first commit of that offset.
+    pub reached: Timestamp,
     /// The number of commits in the log.
     pub commits: u32,
     /// The maximum number of commits in one minute.
@@ -145,6 +147,7 @@ impl CommitFacts {
             offset,
             last: time,
             expires: None,
+            reached: time,
             commits: 0,
             most_a_minute: 0,
             moves: 0,
@@ -247,23 +250,10 @@ pub struct GroupFacts {
     pub skips: Vec<SkipFacts>,
     /// The commits of its members that the server has found suspect. Only milepost's server looks for them.
     pub suspects: Vec<SuspectFacts>,
-    /// Where retention is about to reach it.
-    pub near_loss: Option<NearLoss>,
     /// Its hold, if it is protected.
     pub hold: Option<HoldFacts>,
     /// Where the leader epoch of a commit ends before its offset, by `TOPIC:PARTITION`.
     pub diverged: BTreeMap<String, Offset>,
-}
-
-/// The partition in which retention reaches a group first.
-#[derive(Clone, Debug)]
-pub struct NearLoss {
-    /// `TOPIC:PARTITION`.
-    pub partition: String,
-    /// The time until retention may delete the next record there.
-    pub left_ms: i64,
-    /// The group's lag in time.
-    pub waited_ms: Option<i64>,
 }
 
 /// What retention keeps for a protected group.
@@ -344,7 +334,8 @@ pub struct SkipFacts {
     pub is_overtaken: bool,
     /// Whether `group undo` takes the event back.
     pub is_undoable: bool,
-
+    /// When the group passed over them.
+    pub time: Timestamp,
     /// The id of the event that caused it.
     pub event: String,
     /// That event in words.
@@ -440,6 +431,14 @@ impl PartitionFacts {
 }
 
 impl GroupFacts {
+    /// Whether the name is one that a tool chooses for a single run, such as `console-consumer-4711`.
+    #[must_use]
+    pub fn is_name_for_one_run(name: &str) -> bool {
+        const PREFIXES: [&str; 2] = ["console-consumer-", "perf-consumer-"];
+        let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+        PREFIXES.iter().any(|prefix| name.strip_prefix(prefix).is_some_and(is_number))
+    }
+
     pub(crate) fn is_protected_in(&self, topic: &str) -> bool {
         self.hold.as_ref().is_some_and(|hold| hold.topics.contains(topic))
     }

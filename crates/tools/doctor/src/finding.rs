@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use milepost_model::PartitionIndex;
+use milepost_model::{PartitionIndex, Timestamp};
 
 /// How severe a finding is, from the least to the most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// Useful to know.
+    /// Advice.
     Notice,
-    /// It causes problems if something else happens.
+    /// Somebody should act today.
     Warning,
-    /// Records are being lost or read twice, or will be at the next start.
+    /// Somebody must act now: records are lost or skipped or soon will be, a reader is certainly stuck, commits fail, or milepost cannot
+    /// see the cluster.
     Critical,
 }
 
@@ -59,7 +60,9 @@ pub struct Command {
 }
 
 impl Command {
-    pub(crate) fn new(name: &'static str, operands: &[&str]) -> Self {
+    /// A command without flags.
+    #[must_use]
+    pub fn new(name: &'static str, operands: &[&str]) -> Self {
         let operands = operands.iter().map(|operand| (*operand).to_owned()).collect();
         Self { name, operands, flags: Vec::new() }
     }
@@ -71,13 +74,15 @@ impl Command {
     }
 
     /// Adds a flag with a value.
-    pub(crate) fn with(mut self, flag: &'static str, value: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn with(mut self, flag: &'static str, value: impl Into<String>) -> Self {
         self.flags.push((flag, Some(value.into())));
         self
     }
 
     /// Limits the command to this topic or partition.
-    pub(crate) fn of_topic(self, topic: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn of_topic(self, topic: impl Into<String>) -> Self {
         self.with(TOPIC, topic)
     }
 }
@@ -163,4 +168,17 @@ pub struct Finding {
     pub fix: Fix,
     /// The command that prints the records in question, if there are any.
     pub read: Option<Command>,
+    /// Its times and its size.
+    pub extent: Extent,
+}
+
+/// The times and the size of a problem, as far as its rule knows them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Extent {
+    /// Since when it holds.
+    pub since: Option<Timestamp>,
+    /// When the system may delete an unread record.
+    pub loss_at: Option<Timestamp>,
+    /// The number of records that the reader has missed.
+    pub missed_records: Option<u64>,
 }

@@ -1,6 +1,6 @@
 //! What a rule says about itself, in any system. `doctor --explain` and the tables of the book are made from it.
 
-use crate::finding::Severity;
+use crate::finding::{Extent, Finding, Fix, Severity, Subject};
 
 /// The id and the explanation of a rule.
 ///
@@ -24,6 +24,21 @@ pub struct RuleInfo {
 }
 
 impl RuleInfo {
+    /// A finding of this rule, with the rule's own severity and fix.
+    #[must_use]
+    pub fn finding(&self, subject: Subject, message: String) -> Finding {
+        Finding {
+            rule: self.id,
+            severity: self.severity,
+            subject,
+            message,
+            why: self.why,
+            fix: Fix::ByHand(self.fix.to_owned()),
+            read: None,
+            extent: Extent::default(),
+        }
+    }
+
     /// Whether a finding can have this severity.
     #[must_use]
     pub fn can_be(&self, severity: Severity) -> bool {
@@ -42,4 +57,6 @@ pub enum Need {
     MilepostServer,
     /// An earlier look to compare with.
     SecondLook,
+    /// How the reader has behaved before.
+    Observations,
 }

@@ -9,19 +9,22 @@ mod expiry;
 mod facts;
 mod finding;
 mod info;
+pub mod over_time;
 mod rules;
 #[cfg(test)]
 mod testing;
 mod time;
+pub mod visibility;
 mod words;
 
 pub use elsewhere::Elsewhere;
 pub use expiry::expires;
 pub use facts::{
     Blindness, ClusterFacts, CommitFacts, Earlier, Facts, GroupFacts, GroupKind, HoldFacts, Log, LogFacts,
-    NearLoss, PartitionFacts, Position, Replicas, Retention, SkipFacts, SuspectFacts, Suspicion, TopicFacts,
+    PartitionFacts, Position, Replicas, Retention, SkipFacts, SuspectFacts, Suspicion, TopicFacts,
 };
-pub use finding::{Command, Finding, Fix, Severity, Subject};
+pub use finding::{Command, Extent, Finding, Fix, Severity, Subject};
 pub use info::{Need, RuleInfo};
-pub use rules::{RULES, Rule, examine};
+pub use rules::{RULES, Rule, examine, examine_positions, is_about_position};
+pub use time::{moment, span};
 pub use words::{counted, size};

@@ -7,13 +7,15 @@ pub(crate) const HOUR_MS: i64 = 60 * MINUTE_MS;
 pub(crate) const DAY_MS: i64 = 24 * HOUR_MS;
 
 /// A time in UTC, to the second.
-pub(crate) fn moment(time: Timestamp) -> String {
+#[must_use]
+pub fn moment(time: Timestamp) -> String {
     let whole = time.0.div_euclid(1000);
     jiff::Timestamp::from_second(whole).map_or_else(|_| time.0.to_string(), |moment| moment.to_string())
 }
 
 /// A duration, in the largest unit of which it has more than one.
-pub(crate) fn span(ms: i64) -> String {
+#[must_use]
+pub fn span(ms: i64) -> String {
     match ms {
         _ if ms >= 2 * DAY_MS => format!("{} days", ms / DAY_MS),
         _ if ms >= 2 * HOUR_MS => format!("{} hours", ms / HOUR_MS),

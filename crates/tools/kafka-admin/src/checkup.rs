@@ -90,6 +90,11 @@ pub fn retention(own: Option<Retention>) -> doctor::Retention {
 impl Checkup {
     /// Notes that facts about `what` are missing.
     pub fn miss(&mut self, what: &str, reason: Reason) {
+        if let Some(code) = reason.code().filter(|_| reason.is_of_absent_coordinator()) {
+            let message = format!("their coordinator is not ready [{code}]");
+            self.unanswered.entry(message).or_default().insert(what.to_owned());
+            return;
+        }
         match reason.cause {
             Cause::Unreachable => {
                 self.unanswered.entry(reason.message).or_default().insert(what.to_owned());
@@ -223,9 +228,7 @@ impl Checkup {
                     None => {}
                 }
             }
-            let partitions = group.partitions.iter();
-            let partitions = partitions.map(|one| partition(one, pending.contains(&one.partition))).collect();
-            self.facts.groups.push(of_group(&group, partitions));
+            self.facts.groups.push(group_facts(&group, &pending));
         }
         Ok(())
     }
@@ -419,8 +422,12 @@ impl Checkup {
     }
 }
 
-fn of_group(group: &GroupFacts, partitions: Vec<doctor::PartitionFacts>) -> doctor::GroupFacts {
+/// A group as the rules take it. An open transaction is about to change its offsets in the partitions `pending`.
+#[must_use]
+pub fn group_facts(group: &GroupFacts, pending: &BTreeSet<TopicPartition>) -> doctor::GroupFacts {
     let known = group.known();
+    let partitions =
+        group.partitions.iter().map(|facts| partition(facts, pending.contains(&facts.partition))).collect();
     doctor::GroupFacts {
         group: group.group.clone(),
         state: known.map(|description| description.state.clone()),

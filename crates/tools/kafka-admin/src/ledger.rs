@@ -12,8 +12,10 @@ use milepost_doctor::{CommitFacts, LogFacts};
 use milepost_history::settled::{Open, Written};
 use milepost_model::{Generation, Offset, PartitionIndex, Timestamp};
 use milepost_records::offsets::Record;
+use milepost_records::offsets::consumer_group::ConsumerGroupPart;
 
 use crate::outside::Series;
+use crate::trace::{Trace, Traces};
 
 /// The maximum number of offsets that are kept; a million need some two hundred megabytes. Further ones are counted and dropped.
 const POSITIONS_MAX: usize = 1_000_000;
@@ -38,6 +40,7 @@ pub struct Ledger {
     rounds: BTreeMap<Arc<str>, Rounds>,
     /// A series outlives the deletion of its group, as its consumer does.
     series: BTreeMap<Arc<str>, Series>,
+    traces: Traces,
     open: Open<Entry>,
     logs: BTreeMap<PartitionIndex, LogFacts>,
 }
@@ -61,11 +64,16 @@ enum What {
     },
     Shared {
         generation: Generation,
-        has_members: bool,
+        members: Vec<Arc<str>>,
         since: Option<Timestamp>,
     },
     /// A record about the members of a consumer group (KIP-848).
     Members,
+    /// The same, if it says whether a member is there.
+    Member {
+        id: Arc<str>,
+        is_present: bool,
+    },
     Gone,
 }
 
@@ -77,6 +85,18 @@ struct Line {
 }
 
 impl Ledger {
+    /// A ledger that also keeps a [`Trace`] of these groups.
+    #[must_use]
+    pub fn tracing(groups: impl IntoIterator<Item = String>) -> Self {
+        Self { traces: Traces::of(groups), ..Self::default() }
+    }
+
+    /// The trace of a group, if it was asked for.
+    #[must_use]
+    pub fn trace(&self, group: &str) -> Option<&Trace> {
+        self.traces.get(group)
+    }
+
     /// Adds the next batch of a partition of the log.
     ///
     /// # Errors
@@ -119,6 +139,9 @@ impl Ledger {
                     self.left_out += 1;
                     return;
                 }
+                if lines.get(&partition).is_none_or(|line| line.facts.offset != offset) {
+                    self.traces.note_move(&group, &partition, place.time, offset);
+                }
                 let line = lines.entry(partition).or_insert_with(|| {
                     self.held += 1;
                     Box::new(Line { facts: CommitFacts::first(offset, place.time), minute: (0, 0) })
@@ -127,15 +150,20 @@ impl Ledger {
                 if offset >= line.facts.offset && (has_room || self.series.contains_key(&group)) {
                     self.series.entry(Arc::clone(&group)).or_default().add(place.time);
                 }
-                if line.commit(offset, place.time, expires) {
+                let is_empty = self.rounds.get(&group).is_some_and(|rounds| rounds.empty_since.is_some());
+                if line.commit(offset, place.time, expires, is_empty) {
                     self.rounds.entry(group).or_default().without_progress = 0;
                 }
             }
             What::Removed { partition } => {
                 let removed = self.positions.get_mut(&group).and_then(|lines| lines.remove(&partition));
                 self.held -= usize::from(removed.is_some());
+                self.traces.note_removal(&group, &partition);
             }
-            What::Shared { generation, has_members, since } => {
+            What::Shared { generation, members, since } => {
+                let has_members = !members.is_empty();
+                self.traces
+                    .note_members(&group, place.time, |present| *present = members.into_iter().collect());
                 self.series.remove(&group);
                 let rounds = self.rounds.entry(group).or_default();
                 if has_members && rounds.generation != Some(generation) {
@@ -145,6 +173,16 @@ impl Ledger {
                 rounds.empty_since = since.filter(|_| !has_members);
             }
             What::Members => drop(self.series.remove(&group)),
+            What::Member { id, is_present } => {
+                self.series.remove(&group);
+                self.traces.note_members(&group, place.time, |present| {
+                    if is_present {
+                        present.insert(id);
+                    } else {
+                        present.remove(&id);
+                    }
+                });
+            }
             What::Gone => drop(self.rounds.remove(&group)),
         }
     }
@@ -190,12 +228,22 @@ impl Ledger {
 
 impl Line {
     /// Adds a commit. Returns whether the offset moved forward.
-    fn commit(&mut self, offset: Offset, time: Timestamp, expires: Option<Timestamp>) -> bool {
+    fn commit(
+        &mut self,
+        offset: Offset,
+        time: Timestamp,
+        expires: Option<Timestamp>,
+        is_group_empty: bool,
+    ) -> bool {
         let facts = &mut self.facts;
         let before = facts.offset;
         facts.commits += 1;
         let moved = facts.commits > 1 && offset > before;
-        if offset < before {
+        if offset != before {
+            facts.reached = time;
+        }
+        // Whoever moves a group back while its members are away does so on purpose.
+        if offset < before && !is_group_empty {
             facts.rewinds += 1;
             facts.last_rewind = Some((before, offset, time));
         }
@@ -226,12 +274,17 @@ fn entry(place: Written, record: Record<'_>) -> Option<Entry> {
         Record::GroupMetadata { key, value } => {
             let what = value.map_or(What::Gone, |value| What::Shared {
                 generation: value.generation,
-                has_members: !value.members.is_empty(),
+                members: value.members.iter().map(|member| member.member_id.into()).collect(),
                 since: value.current_state_timestamp,
             });
             (key.group, what)
         }
-        Record::ConsumerGroup { key, .. } => (key.group, What::Members),
+        Record::ConsumerGroup { key, value } => match key.part {
+            ConsumerGroupPart::MemberMetadata(id) => {
+                (key.group, What::Member { id: id.into(), is_present: value.is_some() })
+            }
+            _ => (key.group, What::Members),
+        },
         Record::Unknown { .. } => return None,
     };
     Some(Entry { place, group: group.into(), what })

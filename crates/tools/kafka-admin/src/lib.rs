@@ -35,6 +35,7 @@ pub mod snapshot;
 pub mod target;
 pub mod time;
 mod topic_filter;
+pub mod trace;
 pub mod truncation;
 pub mod watch;
 mod words;

@@ -67,6 +67,15 @@ impl Reason {
         matches!(self.code(), Some("LEADER_NOT_AVAILABLE" | "KAFKA_STORAGE_ERROR"))
     }
 
+    /// Whether the coordinator of a group is loading or moving, so that it answers for none of its groups.
+    #[must_use]
+    pub fn is_of_absent_coordinator(&self) -> bool {
+        matches!(
+            self.code(),
+            Some("COORDINATOR_LOAD_IN_PROGRESS" | "COORDINATOR_NOT_AVAILABLE" | "NOT_COORDINATOR")
+        )
+    }
+
     /// Whether the topic or partition does not exist.
     #[must_use]
     pub fn is_gone(&self) -> bool {

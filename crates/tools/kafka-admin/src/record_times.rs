@@ -16,6 +16,8 @@ use crate::reason::Reason;
 const UNASKED_MAX: usize = 500;
 /// The positions that one refresh of a watch looks up.
 const PER_REFRESH_MAX: usize = 100;
+/// How many further fetches a watch makes to get past aborted records.
+const ABORTED_FETCHES_MAX: usize = 16;
 /// For how long a watch leaves a topic alone that it may not read.
 const FORBIDDEN_MS: i64 = 900_000;
 /// The most positions that are remembered.
@@ -89,10 +91,63 @@ impl RecordTimes {
         now: Timestamp,
     ) -> Result<(), ClientError> {
         let wanted = self.wanted(groups, now);
-        self.learn(stamps::next_at_each(cluster, wanted, Isolation::ReadUncommitted)?);
+        if self.ends.is_some() {
+            self.look_up_readable(cluster, wanted, groups)?;
+        } else {
+            self.learn(stamps::next_at_each(cluster, wanted, Isolation::ReadUncommitted)?);
+        }
         for one in groups.iter_mut().flat_map(|group| &mut group.partitions) {
             one.next_record = self.next_record(one, now);
         }
+        Ok(())
+    }
+
+    /// A watch judges readers by these records, so an aborted one must not count as waiting.
+    fn look_up_readable(
+        &mut self,
+        cluster: &mut Cluster,
+        mut wanted: BTreeMap<TopicPartition, BTreeSet<Offset>>,
+        groups: &[GroupFacts],
+    ) -> Result<(), ClientError> {
+        if wanted.is_empty() {
+            return Ok(());
+        }
+        let partitions = groups
+            .iter()
+            .flat_map(|group| &group.partitions)
+            .filter(|facts| wanted.contains_key(&facts.partition));
+        let stable_ends: BTreeMap<TopicPartition, Offset> = partitions
+            .filter_map(|facts| Some((facts.partition.clone(), facts.log.as_ref().ok()?.stable_end?)))
+            .collect();
+
+        // Only a reader of uncommitted records gets those of an open transaction.
+        let mut unstable = BTreeMap::new();
+        for (partition, offsets) in &mut wanted {
+            let stable_end = stable_ends.get(partition).copied().unwrap_or(Offset::ZERO);
+            unstable.insert(partition.clone(), offsets.split_off(&stable_end));
+        }
+        self.learn(stamps::next_at_each(cluster, unstable, Isolation::ReadUncommitted)?);
+
+        let mut found = stamps::next_at_each(cluster, wanted, Isolation::ReadCommitted)?;
+        for _ in 0..ABORTED_FETCHES_MAX {
+            let mut further: BTreeMap<TopicPartition, BTreeSet<Offset>> = BTreeMap::new();
+            for ((partition, _), next) in &found {
+                if let Next::NoneBefore(until) = next
+                    && stable_ends.get(partition).is_some_and(|end| until < end)
+                {
+                    further.entry(partition.clone()).or_default().insert(*until);
+                }
+            }
+            let after_aborted = stamps::next_at_each(cluster, further, Isolation::ReadCommitted)?;
+            for ((partition, _), next) in &mut found {
+                if let Next::NoneBefore(until) = next
+                    && let Some(later) = after_aborted.get(&(partition.clone(), *until))
+                {
+                    *next = later.clone();
+                }
+            }
+        }
+        self.learn(found);
         Ok(())
     }
 

@@ -41,15 +41,16 @@ pub(crate) fn read(
     partitions: &BTreeSet<PartitionIndex>,
     time: Option<Duration>,
 ) -> Result<History, ClientError> {
-    read_with(session, cluster, partitions, time, None)
+    read_with(session, cluster, partitions, time, Ledger::default(), None)
 }
 
-/// As [`read`], and a witness also gets each batch.
+/// As [`read`], into this ledger. A witness also gets each batch.
 pub(crate) fn read_with(
     session: &Session,
     cluster: &mut Cluster,
     partitions: &BTreeSet<PartitionIndex>,
     time: Option<Duration>,
+    ledger: Ledger,
     witness: Option<&mut Witness>,
 ) -> Result<History, ClientError> {
     let mut history = History::default();
@@ -70,7 +71,7 @@ pub(crate) fn read_with(
     let progress = session
         .reporter
         .progress("reading __consumer_offsets", usize::try_from(offsets.sum::<i64>()).unwrap_or_default());
-    let mut reading = Reading { witness, progress: Some(progress), ..Reading::default() };
+    let mut reading = Reading { ledger, witness, progress: Some(progress), ..Reading::default() };
     let readable: Vec<TopicPartition> = ends.keys().cloned().collect();
     for part in readable.chunks(PARTITIONS_AT_ONCE) {
         let from = part.iter().map(|one| (one.clone(), starts[one])).collect();

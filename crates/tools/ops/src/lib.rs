@@ -4,6 +4,7 @@
 //! sessions of one process can have different logins. `clippy.toml` checks it.
 
 pub mod addresses;
+pub mod assess;
 pub mod change;
 pub mod clock;
 mod credentials;
@@ -19,6 +20,7 @@ pub mod ledger;
 pub mod log;
 pub mod monitor;
 pub mod offsets_log;
+pub mod pattern;
 pub mod pipeline;
 pub mod quote;
 pub mod recorded;
@@ -30,6 +32,7 @@ pub mod settings;
 pub mod silent;
 mod similar;
 pub mod snapshots;
+pub mod state;
 pub mod targets;
 
 pub use error::Error;

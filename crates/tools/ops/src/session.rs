@@ -13,12 +13,13 @@ use milepost_systems::{Context, Opened, System};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::addresses::{is_other_system, only_kafka};
+use crate::assess::{LagLimit, LagLimits};
 use crate::environment::{
     BOOTSTRAP_VARIABLE, Environment, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE,
 };
 use crate::registries::Registries;
 use crate::reporter::{Notes, Reporter};
-use crate::settings::{self, ADDRESSES, ClientSettings, INCLUDE, Properties};
+use crate::settings::{self, ADDRESSES, ClientSettings, INCLUDE, LAG_LIMITS, Properties};
 use crate::{Error, quote};
 
 /// The brokers if nothing names any.
@@ -59,6 +60,8 @@ pub struct Session {
     pub recorded: Option<Location>,
     /// The folder of snapshots and operations.
     pub snapshots: Option<PathBuf>,
+    /// Limits on the lags of readers. They come before those of the profile.
+    pub lag_limits: Vec<LagLimit>,
     /// The addresses of the schema registry.
     pub schema_registry: Option<String>,
     /// The registries in use, with their schemas.
@@ -85,6 +88,7 @@ impl Session {
             timeout: None,
             recorded: None,
             snapshots: None,
+            lag_limits: Vec::new(),
             schema_registry: None,
             registries: Registries::default(),
             identity: Identity::default(),
@@ -298,6 +302,17 @@ impl Session {
         folder.map(Store::at).ok_or_else(|| {
             Error::Usage("cannot find the folder of snapshots: HOME is not set; use --snapshots".to_owned())
         })
+    }
+
+    /// The limits on lags that the session and the profile set.
+    pub fn lag_limits(&self) -> Result<LagLimits, Error> {
+        let mut limits = self.lag_limits.clone();
+        for line in self.profile_settings()?.get(LAG_LIMITS).into_iter().flat_map(|all| all.lines()) {
+            limits.push(
+                line.parse().map_err(|why| Error::Usage(format!("{LAG_LIMITS} in the profile: {why}")))?,
+            );
+        }
+        Ok(LagLimits(limits))
     }
 
     /// The history that the session, the profile or the variable names, in this order.

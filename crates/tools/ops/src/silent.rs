@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use milepost_kafka_admin::{Cause, GroupFacts, Reason};
+use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::{Cause, GroupFacts, Reason, counted, shown_name};
 
 /// By error: the first group or partition that is not known because of it, and the number of others.
 #[derive(Debug, Default)]
@@ -47,6 +48,84 @@ impl Silent {
             },
             cause: Cause::Unreachable,
         })
+    }
+}
+
+/// The brokers that hide groups from a poll, for one finding each.
+#[derive(Debug, Default)]
+pub struct Outages {
+    by_cause: BTreeMap<String, Outage>,
+}
+
+#[derive(Debug, Default)]
+struct Outage {
+    /// The first group that it hides wholly or in part, and their number.
+    example: Option<String>,
+    groups: usize,
+    has_failed_to_list: bool,
+}
+
+impl Outages {
+    /// Notes a broker that has not listed its groups.
+    pub fn note_unlisted(&mut self, error: &ClientError) {
+        self.by_cause.entry(error.to_string()).or_default().has_failed_to_list = true;
+    }
+
+    /// Notes anything else that a poll lacks.
+    pub fn note_other(&mut self, reason: &Reason) {
+        self.by_cause.entry(reason.message.clone()).or_default();
+    }
+
+    /// Notes the groups that are not known, wholly or in part, because of a broker.
+    pub fn note_groups(&mut self, cluster: &mut Cluster, groups: &[GroupFacts]) {
+        let of_whole_group =
+            |group: &GroupFacts| group.unknown.clone().or_else(|| group.description.clone()?.err());
+        let unready = groups.iter().filter(|group| group.known().is_none() || group.unknown.is_some());
+        let unready: Vec<&str> = unready
+            .filter(|group| of_whole_group(group).is_some_and(|reason| reason.is_of_absent_coordinator()))
+            .map(|group| group.group.as_str())
+            .collect();
+        // Without an answer, the finding only lacks the address.
+        let coordinators = cluster.coordinators(&unready, cluster.deadline()).unwrap_or_default();
+
+        for group in groups {
+            let cause = if unready.contains(&group.group.as_str()) {
+                match coordinators.get(&group.group) {
+                    Some(Ok(address)) => {
+                        format!("the coordinator {address} is loading its groups, or has just lost them")
+                    }
+                    _ => "a coordinator is not available".to_owned(),
+                }
+            } else {
+                let described = group.description.as_ref().and_then(|description| description.as_ref().err());
+                let of_logs = group.partitions.iter().filter_map(|partition| partition.log.as_ref().err());
+                let mut reasons = group.unknown.iter().chain(described).chain(of_logs);
+                let Some(reason) = reasons.find(|reason| reason.cause == Cause::Unreachable) else {
+                    continue;
+                };
+                reason.message.clone()
+            };
+
+            let outage = self.by_cause.entry(cause).or_default();
+            outage.groups += 1;
+            outage.example.get_or_insert_with(|| shown_name(&group.group).into_owned());
+        }
+    }
+
+    /// A sentence for each cause. `unlisted` is the number of groups that earlier polls have shown and this one lacks, if that is known.
+    pub fn sentences(self, unlisted: usize) -> Vec<String> {
+        let sentence = |(mut cause, outage): (String, Outage)| {
+            if let Some(example) = outage.example {
+                cause += &format!("; it hides {}, such as {example}", counted(outage.groups, "group"));
+            }
+            if outage.has_failed_to_list && unlisted > 0 {
+                cause += &format!("; the list lacks {}", counted(unlisted, "group"));
+            } else if outage.has_failed_to_list {
+                cause += "; the list lacks its groups";
+            }
+            cause
+        };
+        self.by_cause.into_iter().map(sentence).collect()
     }
 }
 

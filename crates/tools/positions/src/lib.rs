@@ -26,7 +26,7 @@ pub use place::{Place, Position, Side, Start};
 pub use plan::{Consent, Effect, Plan, Room, Step, Target, Undo};
 pub use problem::{Cause, Problem};
 pub use reader::{
-    Activity, Holes, Known, Lane, Listing, Loss, Margin, Native, PositionStatus, Reader, Tally,
+    Activity, Due, Holes, Known, Lane, Listing, Loss, Margin, Native, PositionStatus, Reader, Tally,
 };
 pub use record::{Excerpt, Progress, Record, Skip, SkipMethod, Window};
 pub use saved::{Difference, Saved, SavedLane, differences};

@@ -128,6 +128,12 @@ pub struct Lane {
     pub standing: PositionStatus,
     /// What waits, in each unit that the system tells; the most useful first. Empty if it is unknown.
     pub lag: Vec<Measure>,
+    /// Whether the reader should take what waits.
+    pub due: Due,
+    /// A number that rises each time the reader fails and tries again, if the system shows that.
+    pub failure_count: Option<i64>,
+    /// For [`Due::Perhaps`]: a number that rises each time the system has work for the reader, if it shows that.
+    pub offered_count: Option<i64>,
     /// The limits that would cost the reader something.
     pub margins: Vec<Margin>,
     /// Whether a limit that this look has not measured may cost it records.
@@ -152,6 +158,9 @@ impl Lane {
             end: Known::NotInThisSystem,
             standing: PositionStatus::Unchecked,
             lag: Vec::new(),
+            due: Due::Now,
+            failure_count: None,
+            offered_count: None,
             margins: Vec::new(),
             has_unknown_margin: false,
             kept_bytes: None,
@@ -171,6 +180,17 @@ impl Lane {
     pub fn has_lag(&self) -> bool {
         self.lag.first().is_some_and(|lag| lag.amount > 0)
     }
+}
+
+/// Whether a lag is work for its reader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Due {
+    /// It is.
+    Now,
+    /// The lag may have nothing for this reader, and not every reader passes such data.
+    Perhaps,
+    /// The system holds it back on purpose, as in a pause or a delay.
+    Later,
 }
 
 /// What tells a reader from an earlier one of its name, and reading from skipping. Each place of the lane is the number of a record.

@@ -9,10 +9,11 @@ use milepost_client::Stop;
 use milepost_ops::documents::group_peek::GroupPeek;
 use serde_json::Value;
 
+use crate::findings::Findings;
 use crate::listing::Index;
 use crate::model::{Checks, Key, Place, Statuses, Story};
 use crate::shared::{Pace, Seen, Shared};
-use crate::{Document, Problem, Source, lock, now_ms};
+use crate::{Document, Marks, Problem, Source, lock, now_ms};
 
 /// The most histories, and the most documents, that are kept.
 const DETAILS_MAX: usize = 64;
@@ -29,6 +30,11 @@ const DOCUMENTS: Pace = Pace { wait: Duration::from_secs(60), cpu_rest: 0, ..DET
 /// How often a watching thread looks whether a refresh is due.
 const TICK: Duration = Duration::from_millis(50);
 
+/// The history is asked for new events this many times between two checks, and for at most this part of the time.
+const NEWS_PER_CHECK: u32 = 5;
+const NEWS_REST: u32 = 10;
+const NEWS_PAUSE_MAX: Duration = Duration::from_secs(60);
+
 /// The oldest list that a program gets without waiting.
 const STALE_MS: i64 = 10_000;
 
@@ -42,35 +48,53 @@ pub(crate) struct Board {
     pub(crate) place: Place,
     pub(crate) poll: Seen<Statuses>,
     pub(crate) checks: Seen<Checks>,
+    /// The findings of both, with what people have said about them.
+    pub(crate) findings: Arc<Findings>,
 }
 
 impl Board {
     pub(crate) fn version(&self) -> Version {
-        Version {
-            poll: self.poll.value.as_ref().map(Arc::downgrade).unwrap_or_default(),
-            checks: self.checks.value.as_ref().map(Arc::downgrade).unwrap_or_default(),
-            has_failed: self.poll.problem.is_some(),
-        }
+        Version(Arc::downgrade(&self.findings))
     }
 }
 
 /// Tells whether a board has changed, without keeping its values in memory.
 #[derive(Clone)]
-pub(crate) struct Version {
-    poll: Weak<Statuses>,
-    checks: Weak<Checks>,
-    has_failed: bool,
-}
-
-impl Version {
-    pub(crate) fn has_checks_of(&self, other: &Self) -> bool {
-        self.checks.ptr_eq(&other.checks)
-    }
-}
+pub(crate) struct Version(Weak<Findings>);
 
 impl PartialEq for Version {
     fn eq(&self, other: &Self) -> bool {
-        self.poll.ptr_eq(&other.poll) && self.has_checks_of(other) && self.has_failed == other.has_failed
+        self.0.ptr_eq(&other.0)
+    }
+}
+
+/// All that a list of findings is made of.
+struct Inputs {
+    poll: Weak<Statuses>,
+    checks: Weak<Checks>,
+    marks: Weak<Marks>,
+    problems: [Option<Problem>; 2],
+    /// A silence ends, and a recorder falls behind, also while no poll ends.
+    minute: i64,
+}
+
+impl Inputs {
+    fn of(poll: &Seen<Statuses>, checks: &Seen<Checks>, marks: &Arc<Marks>, now_ms: i64) -> Self {
+        Self {
+            poll: poll.value.as_ref().map(Arc::downgrade).unwrap_or_default(),
+            checks: checks.value.as_ref().map(Arc::downgrade).unwrap_or_default(),
+            marks: Arc::downgrade(marks),
+            problems: [poll.problem.clone(), checks.problem.clone()],
+            minute: now_ms / 60_000,
+        }
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        self.poll.ptr_eq(&other.poll)
+            && self.checks.ptr_eq(&other.checks)
+            && self.marks.ptr_eq(&other.marks)
+            && self.problems == other.problems
+            && self.minute == other.minute
     }
 }
 
@@ -78,6 +102,22 @@ struct Watch {
     place: Place,
     poll: Arc<Shared<Statuses>>,
     checks: Arc<Shared<Checks>>,
+    findings: Mutex<(Option<Inputs>, Arc<Findings>)>,
+}
+
+impl Watch {
+    fn board(&self, poll: Seen<Statuses>, checks: Seen<Checks>, marks: &Arc<Marks>) -> Board {
+        let now_ms = now_ms();
+        let inputs = Inputs::of(&poll, &checks, marks, now_ms);
+        let (last_inputs, last) = &mut *lock(&self.findings);
+        if !last_inputs.as_ref().is_some_and(|last_inputs| last_inputs.is_same(&inputs)) {
+            let mut findings = Findings::new(&self.place, &poll, &checks, marks, now_ms);
+            findings.continue_from(last, now_ms);
+            *last = Arc::new(findings);
+            *last_inputs = Some(inputs);
+        }
+        Board { place: self.place.clone(), poll, checks, findings: Arc::clone(last) }
+    }
 }
 
 type Details<K, T> = Mutex<BTreeMap<K, Arc<Shared<T>>>>;
@@ -97,7 +137,12 @@ impl Collector {
         // `doctor` reads `__consumer_offsets`, so it runs for at most a fiftieth of the time.
         let checks = Pace { interval: slow_interval(interval), rest: 50, cpu_rest: 0, wait: WAIT };
         let polls = Pace { interval, rest: 2, cpu_rest: 20, wait: WAIT };
-        let watch = |place| Watch { place, poll: Shared::new(polls), checks: Shared::new(checks) };
+        let watch = |place| Watch {
+            place,
+            poll: Shared::new(polls),
+            checks: Shared::new(checks),
+            findings: Mutex::default(),
+        };
         let watches = source.places().into_iter().map(watch).collect();
         Self {
             source,
@@ -116,15 +161,19 @@ impl Collector {
 
     /// Polls and checks all places until `stop`, whether or not anybody looks. Each has its own threads, so a slow one delays no other.
     pub(crate) fn watch(self: &Arc<Self>, stop: &Stop) -> io::Result<()> {
-        let steps: [fn(&Self, usize); 2] = [
-            |this, index| this.watches[index].poll.watch(|| this.source.poll(index)),
-            |this, index| this.watches[index].checks.watch(|| this.source.check(index)),
+        let steps: [fn(&Self, usize, &mut Instant); 2] = [
+            |this, index, _| this.watches[index].poll.watch(|| this.source.poll(index)),
+            |this, index, news_due| {
+                this.check_news(index, news_due);
+                this.watches[index].checks.watch(|| this.source.check(index));
+            },
         ];
         for (index, step) in (0..self.watches.len()).flat_map(|index| steps.map(|step| (index, step))) {
             let (this, stop) = (Arc::clone(self), stop.clone());
             thread::Builder::new().name("watch".to_owned()).spawn(move || {
+                let mut news_due = Instant::now();
                 while !stop.is_set() {
-                    step(&this, index);
+                    step(&this, index, &mut news_due);
                     thread::sleep(TICK);
                 }
             })?;
@@ -132,21 +181,40 @@ impl Collector {
         Ok(())
     }
 
+    /// On a large cluster, the check of all groups comes only every few minutes. So a group with a new event gets its own at once.
+    fn check_news(&self, index: usize, due: &mut Instant) {
+        let begun = Instant::now();
+        if begun < *due {
+            return;
+        }
+        let interval = slow_interval(self.interval);
+        // The check of all groups meets the same error, and reports it.
+        let Ok(Some(checked)) = self.source.check_news(index) else {
+            *due = Instant::now() + interval;
+            return;
+        };
+        *due = begun + (interval / NEWS_PER_CHECK).max((begun.elapsed() * NEWS_REST).min(NEWS_PAUSE_MAX));
+
+        if !checked.is_empty() {
+            self.watches[index].checks.amend(|before| {
+                let mut checks = before.clone();
+                checks.readers.extend(checked);
+                checks
+            });
+        }
+    }
+
     /// All places as they were last read.
     pub(crate) fn peek(&self) -> Vec<Board> {
-        let board = |watch: &Watch| Board {
-            place: watch.place.clone(),
-            poll: watch.poll.peek(),
-            checks: watch.checks.peek(),
-        };
-        self.watches.iter().map(board).collect()
+        let marks = self.source.marks();
+        self.watches.iter().map(|watch| watch.board(watch.poll.peek(), watch.checks.peek(), &marks)).collect()
     }
 
     /// The index of these boards. All requests between two polls share it.
     pub(crate) fn index(&self, boards: &[Board]) -> Arc<Index> {
         let mut index = lock(&self.index);
         if !index.is_of(boards) {
-            *index = Arc::new(Index::new(boards, now_ms()));
+            *index = Arc::new(Index::new(boards));
         }
         Arc::clone(&index)
     }
@@ -158,12 +226,8 @@ impl Collector {
             let source = Arc::clone(&self.source);
             watch.checks.refresh(move || source.check(index));
         }
-        let board = |watch: &Watch| Board {
-            place: watch.place.clone(),
-            poll: watch.poll.get(),
-            checks: watch.checks.get(),
-        };
-        self.watches.iter().map(board).collect()
+        let marks = self.source.marks();
+        self.watches.iter().map(|watch| watch.board(watch.poll.get(), watch.checks.get(), &marks)).collect()
     }
 
     /// A program asks once, so it waits for the refresh of values from an earlier visit.

@@ -5,9 +5,11 @@
 
 mod backend;
 mod collector;
+mod findings;
 mod guard;
 mod listing;
 mod log;
+mod marks;
 mod metrics;
 pub mod model;
 mod notify;
@@ -21,14 +23,16 @@ mod server;
 mod shared;
 mod site;
 mod source;
-mod state;
 #[cfg(test)]
 mod tests;
 mod views;
 
+use milepost_ops::state::stable_hash;
+
 pub use backend::{MECHANISMS, Recorded, Setup};
 pub use guard::Proxy;
 pub use log::Log;
+pub use marks::{Marks, Silence};
 pub use notify::{Notifications, Webhooks};
 pub use people::{Network, Roles, SignOn};
 pub use rustls::sign::CertifiedKey;
@@ -44,10 +48,4 @@ fn now_ms() -> i64 {
 /// Locks a mutex. No holder leaves its value half changed.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}
-
-/// A hash of texts that is the same in every run and release.
-fn stable_hash<'a>(parts: impl IntoIterator<Item = &'a str>) -> u64 {
-    let text: String = parts.into_iter().map(|part| format!("{}:{part}", part.len())).collect();
-    twox_hash::XxHash3_64::oneshot(text.as_bytes())
 }

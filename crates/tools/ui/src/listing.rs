@@ -4,7 +4,7 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use milepost_ops::monitor::{Lag, NEAR_MS, Why};
+use milepost_ops::monitor::{Lag, Why};
 use serde::Serialize;
 
 use crate::collector::{Board, Version};
@@ -27,7 +27,7 @@ pub(crate) struct Line<'a> {
     /// Whether its values are from before a failed poll, or incomplete.
     pub(crate) is_grey: bool,
     pub(crate) expiry: When,
-    /// `None` until `doctor` has seen it.
+    /// `None` until it has been judged.
     pub(crate) findings: Option<&'a [Finding]>,
     pub(crate) skips: &'a [Skip],
 }
@@ -46,11 +46,11 @@ impl<'a> Line<'a> {
         (source, place): (usize, &'a Place),
         row: &'a ReaderStatus,
         check: Option<&'a Check>,
+        findings: Option<&'a [Finding]>,
         has_failed: bool,
     ) -> Self {
         let expiry =
             if row.expiry.why().is_some() { check.map_or(row.expiry, |one| one.expiry) } else { row.expiry };
-        let findings = check.map(|check| &check.findings[..]);
         Self {
             source,
             cluster: &place.name,
@@ -66,7 +66,13 @@ impl<'a> Line<'a> {
         let board = &boards[entry.source];
         let row = entry.row(boards);
         let check = board.checks.value.as_ref().and_then(|checks| checks.readers.get(&row.name));
-        Self::new((entry.source, &board.place), row, check, board.poll.problem.is_some())
+        Self::new(
+            (entry.source, &board.place),
+            row,
+            check,
+            board.findings.of(Some(&row.name)),
+            board.poll.problem.is_some(),
+        )
     }
 
     /// The findings that nobody has acknowledged, the most severe first.
@@ -86,8 +92,28 @@ impl<'a> Line<'a> {
         self.open_findings().any(|one| one.rule == SKIPPED)
     }
 
+    /// Whether it has an open warning or critical finding.
+    pub(crate) fn needs_action(&self) -> bool {
+        self.severity().is_some_and(|severity| severity > Severity::Notice)
+    }
+
+    pub(crate) fn has_lost(&self) -> bool {
+        let is_loss = |finding: &Finding| {
+            finding.severity > Severity::Notice && finding.rule != SKIPPED && finding.missed_records.is_some()
+        };
+        self.open_findings().any(is_loss) || (self.row.has_lost && self.needs_action())
+    }
+
+    /// Whether it moves, and retention deletes records before it at the same time.
+    pub(crate) fn is_being_overtaken(&self) -> bool {
+        let is_at_the_limit =
+            |finding: &Finding| finding.loss_ms.is_some_and(|loss_ms| loss_ms <= self.row.read_ms);
+        let is_moving = self.row.consumed_per_second.get().is_some_and(|rate| rate > 0.0);
+        is_moving && (self.has_lost() || (self.has_skipped() && self.open_findings().any(is_at_the_limit)))
+    }
+
     fn is_losing(&self) -> bool {
-        self.row.has_lost || self.has_skipped()
+        self.has_lost() || self.has_skipped()
     }
 
     /// When it loses records or its position. An unknown expiry does not hide that it keeps up.
@@ -100,34 +126,36 @@ impl<'a> Line<'a> {
         self.row.unknown_loss().is_some()
     }
 
-    fn is_at_risk(&self, now_ms: i64) -> bool {
-        !self.is_losing() && self.trouble() <= When::At(now_ms + NEAR_MS)
-    }
-
-    pub(crate) fn health(&self, now_ms: i64) -> Health {
-        if self.is_losing() || self.severity() == Some(Severity::Critical) {
-            Health::Critical
-        } else if self.is_at_risk(now_ms) || self.severity() == Some(Severity::Warning) {
-            Health::AtRisk
-        } else if self.is(Show::Unknown, now_ms) {
-            Health::Unknown
-        } else {
-            Health::Well
+    /// Only findings colour a line.
+    pub(crate) fn health(&self) -> Health {
+        match self.severity() {
+            Some(Severity::Critical) => Health::Critical,
+            Some(Severity::Warning) => Health::AtRisk,
+            Some(Severity::Notice) | None if self.is(Show::Unknown) => Health::Unknown,
+            Some(Severity::Notice) | None => Health::Well,
         }
     }
 
-    fn is(&self, show: Show, now_ms: i64) -> bool {
+    fn is(&self, show: Show) -> bool {
         match show {
             Show::Losing => self.is_losing(),
-            Show::AtRisk => self.is_at_risk(now_ms),
+            Show::AtRisk => self.needs_action() && !self.is_losing(),
             Show::Behind => self.row.catch_up == CatchUp::Never,
             Show::Unknown => {
                 self.is_grey
                     || matches!(self.row.lag, Lag::Unknown(_) | Lag::BeyondEnd)
-                    || (self.may_be_sooner() && self.row.lag.amount() > Some(0))
-                    || self.row.lanes.iter().any(|lane| lane.loss == When::Unknown(Why::NoPosition))
+                    || self.has_unguarded_lane()
             }
         }
+    }
+
+    /// Whether records wait, and no warning could precede their loss. A near loss needs no rates.
+    fn has_unguarded_lane(&self) -> bool {
+        self.row.lanes.iter().any(|lane| match lane.loss.why().or(lane.unknown_limit) {
+            None | Some(Why::NoRates | Why::FarAhead) => false,
+            Some(Why::NoPosition) => true,
+            Some(_) => lane.lag.amount() != Some(0),
+        })
     }
 
     /// All that the filter finds, in lower case, a line each.
@@ -148,13 +176,8 @@ impl<'a> Line<'a> {
             |one: Option<f64>, other: Option<f64>| other.unwrap_or(-1.0).total_cmp(&one.unwrap_or(-1.0));
         let (own, theirs) = (self.row, other.row);
         let urgency = |line: &Self| {
-            let severity = line.severity();
-            (
-                !line.is_losing(),
-                severity != Some(Severity::Critical),
-                to_the_minute(line.trouble()),
-                Reverse(severity),
-            )
+            let severity = line.severity().filter(|severity| *severity > Severity::Notice);
+            (!line.is_losing(), Reverse(severity), to_the_minute(line.trouble()))
         };
         let first = match sort {
             Sort::Trouble => urgency(self).cmp(&urgency(other)),
@@ -207,13 +230,13 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    pub(crate) fn new(boards: &[Board], now_ms: i64) -> Self {
+    pub(crate) fn new(boards: &[Board]) -> Self {
         let mut entries = Vec::new();
         for (source, board) in boards.iter().enumerate() {
             for row in 0..board.poll.value.as_ref().map_or(0, |poll| poll.rows.len()) {
                 let entry = Entry { source, row, shows: Default::default() };
                 let line = Line::of(boards, &entry);
-                entries.push(Entry { shows: SHOWS.map(|show| line.is(show, now_ms)), ..entry });
+                entries.push(Entry { shows: SHOWS.map(|show| line.is(show)), ..entry });
             }
         }
         Self { versions: boards.iter().map(Board::version).collect(), entries, ..Self::default() }

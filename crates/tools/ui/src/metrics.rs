@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use milepost_metrics::{Health, Parts, Source, write_process};
+use milepost_ops::export::FindingSeries;
 
-use crate::collector::Collector;
+use crate::collector::{Board, Collector};
 use crate::notify::Deliveries;
 
 /// Many installations of Prometheus add a label `cluster` of their own.
@@ -28,13 +29,25 @@ impl Metrics {
         let mut parts = Parts::default();
         parts.add(None, move |page| write_process(page, started));
         parts.add(None, move |page| deliveries.write(page));
-        for (index, place) in self.collector.places().enumerate() {
+        for (index, board) in self.collector.peek().iter().enumerate() {
+            let label = Some((CLUSTER_LABEL, board.place.name.as_str()));
             if let Some(polled) = self.collector.source.metrics(index) {
-                parts.add(Some((CLUSTER_LABEL, &place.name)), move |page| polled.write(page, series_max));
+                parts.add(label, move |page| polled.write(page, series_max));
             }
+            let findings = finding_series(board);
+            parts.add(label, move |page| findings.write(page, series_max));
         }
         parts
     }
+}
+
+pub(crate) fn finding_series(board: &Board) -> FindingSeries {
+    let mut series = FindingSeries::default();
+    for finding in board.findings.all().flat_map(|(_, findings)| findings) {
+        let reader = finding.subject.as_deref().unwrap_or_default();
+        series.add(board.place.system, reader, finding.rule, finding.severity.into(), finding.is_open());
+    }
+    series
 }
 
 impl Source for Metrics {

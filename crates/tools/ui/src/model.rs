@@ -1,8 +1,10 @@
 //! What a [`crate::Source`] tells about readers, in the same form for every system. Times are milliseconds since 1970.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use milepost_doctor::{Need, RULES};
+use milepost_ops::assess::visibility::Unguarded;
 use milepost_ops::recorded::Freshness;
 use serde::{Deserialize, Serialize};
 
@@ -57,9 +59,13 @@ pub struct Statuses {
     pub rows: Vec<ReaderStatus>,
     /// Why readers or facts are missing.
     pub problems: Vec<String>,
+    /// The findings about how the readers behave, by [`Key::name`].
+    pub findings: Arc<BTreeMap<String, Vec<Finding>>>,
+    /// The readers for which no warning can precede a loss.
+    pub unguarded: Unguarded,
 }
 
-/// What `doctor` has found in one place.
+/// What the check of settings and histories has found in one place.
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
     /// By [`Key::name`].
@@ -68,8 +74,8 @@ pub struct Checks {
     pub general: Vec<Finding>,
     /// What it could not check.
     pub unseen: Vec<String>,
-    /// Whether a server did not answer, so that any finding may be missing.
-    pub is_partial: bool,
+    /// The first server that did not answer. Any finding may then be missing.
+    pub unreachable: Option<String>,
     /// The first thing that a server has refused to tell.
     pub refusal: Option<String>,
     /// Whether the findings that need the history may be missing.
@@ -96,14 +102,14 @@ impl Checks {
             Some(Need::History) => self.lacks_history,
             _ => false,
         };
-        !self.is_partial && !lacks_facts
+        self.unreachable.is_none() && !lacks_facts
     }
 }
 
 /// What `doctor` knows about one reader.
 #[derive(Clone, Debug, Serialize)]
 pub struct Check {
-    /// The most severe first, and the acknowledged ones last.
+    /// The most severe first.
     pub findings: Vec<Finding>,
     /// When its first position expires.
     pub expiry: When,
@@ -129,15 +135,14 @@ impl Default for Check {
     }
 }
 
-impl Check {
-    /// The fix for all these findings of one rule; `None` if each needs its own.
-    pub(crate) fn fix_of<'a>(&'a self, alike: &[&'a Finding]) -> Option<&'a str> {
-        let first = alike.first()?;
-        if alike.iter().all(|one| one.fix == first.fix) {
-            return Some(&first.fix);
-        }
-        self.merged_fixes.iter().find(|(rule, _)| *rule == first.rule).map(|(_, fix)| fix.as_str())
+/// The fix for all these findings of one rule; `None` if each needs its own.
+pub(crate) fn fix_of<'a>(check: Option<&'a Check>, alike: &[&'a Finding]) -> Option<&'a str> {
+    let first = alike.first()?;
+    if alike.iter().all(|one| one.fix == first.fix) {
+        return Some(&first.fix);
     }
+    let merged = check?.merged_fixes.iter().find(|(rule, _)| *rule == first.rule);
+    merged.map(|(_, fix)| fix.as_str())
 }
 
 /// The findings of each rule, in the order of their first ones. Acknowledged findings stand apart.
@@ -170,13 +175,29 @@ pub struct Finding {
     pub fix: String,
     /// Whether that is a command.
     pub is_command: bool,
-    /// The same as a change that the page can plan.
+    /// The command that shows the records in question.
+    pub read: Option<String>,
+    /// Since when it holds.
+    pub since_ms: Option<i64>,
+    /// When the system may delete an unread record.
+    #[serde(skip)]
+    pub loss_ms: Option<i64>,
+    /// The number of records that the reader has missed.
+    #[serde(skip)]
+    pub missed_records: Option<u64>,
+    /// The id of its group, or the whole address that it is about.
+    #[serde(skip)]
+    pub subject: Option<String>,
+    /// See [`Lane::name`].
+    #[serde(skip)]
+    pub lane: Option<String>,
+    /// The fix as a change that the page can plan.
     #[serde(skip)]
     pub request: Option<Box<crate::ChangeRequest>>,
     /// Tells it from the other findings of its rule and reader.
     #[serde(skip)]
     pub identity: u64,
-    /// Who has accepted it.
+    /// Who has accepted or silenced it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Box<Acknowledged>>,
 }
@@ -196,18 +217,41 @@ pub struct Acknowledged {
     pub reason: String,
     /// When.
     pub time_ms: i64,
+    /// For a silence: when it ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_ms: Option<i64>,
 }
 
 /// How bad a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
-    /// Worth knowing.
+    /// Advice.
     Notice,
-    /// Something may be lost.
+    /// Somebody should act today.
     Warning,
-    /// Something is being lost.
+    /// Somebody must act now.
     Critical,
+}
+
+impl From<milepost_doctor::Severity> for Severity {
+    fn from(severity: milepost_doctor::Severity) -> Self {
+        match severity {
+            milepost_doctor::Severity::Notice => Self::Notice,
+            milepost_doctor::Severity::Warning => Self::Warning,
+            milepost_doctor::Severity::Critical => Self::Critical,
+        }
+    }
+}
+
+impl From<Severity> for milepost_doctor::Severity {
+    fn from(severity: Severity) -> Self {
+        match severity {
+            Severity::Notice => Self::Notice,
+            Severity::Warning => Self::Warning,
+            Severity::Critical => Self::Critical,
+        }
+    }
 }
 
 /// Records that a reader has passed without reading them.
@@ -227,7 +271,7 @@ pub struct Skip {
 /// What happened to a reader.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Story {
-    /// What `doctor` says now.
+    /// What a check of this reader alone says now.
     pub check: Check,
     /// The oldest first.
     pub events: Vec<Event>,

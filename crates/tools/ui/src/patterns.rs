@@ -1,5 +1,6 @@
 //! Patterns of names, in roles and in the routes of notifications.
 
+use milepost_ops::pattern::matches;
 use serde::Deserialize;
 
 use crate::model::Place;
@@ -40,39 +41,39 @@ impl Patterns {
     }
 }
 
-fn matches(pattern: &str, name: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
-    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let between = name.strip_prefix(first).and_then(|name| name.strip_suffix(last));
-    between.is_some_and(|between| {
-        middle
-            .split('*')
-            .try_fold(between, |left, part| Some(&left[left.find(part)? + part.len()..]))
-            .is_some()
-    })
+/// Patterns of which those with a leading `!` exclude names. Exclusions alone leave all other names.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(from = "Vec<String>")]
+pub(crate) struct Selector {
+    pub(crate) included: Patterns,
+    excluded: Patterns,
 }
 
-#[cfg(test)]
-mod tests {
-    use super::matches;
+impl From<Vec<String>> for Selector {
+    fn from(patterns: Vec<String>) -> Self {
+        let excluded: Vec<String> =
+            patterns.iter().filter_map(|pattern| pattern.strip_prefix('!')).map(str::to_owned).collect();
+        let included: Vec<String> =
+            patterns.into_iter().filter(|pattern| !pattern.starts_with('!')).collect();
+        let included =
+            if included.is_empty() && !excluded.is_empty() { Patterns::all() } else { Patterns(included) };
+        Self { included, excluded: Patterns(excluded) }
+    }
+}
 
-    #[test]
-    fn a_pattern_matches_whole_names() {
-        for (pattern, name, expected) in [
-            ("pay", "pay", true),
-            ("pay", "payroll", false),
-            ("pay.*", "pay.eu", true),
-            ("pay.*", "payroll", false),
-            ("pay.*", "x.pay.eu", false),
-            ("*", "", true),
-            ("*", "line\nend", true),
-            ("a*a", "a", false),
-            ("*.eu.*.ü", "x.eu.y.ü", true),
-            ("*b*a*", "ab", false),
-            ("**", "x", true),
-            ("?", "x", false),
-        ] {
-            assert_eq!(matches(pattern, name), expected, "{pattern} {name}");
-        }
+impl Selector {
+    pub(crate) fn all() -> Self {
+        Self { included: Patterns::all(), excluded: Patterns::default() }
+    }
+
+    /// `None` stands for the cluster itself, which no exclusion of a name removes.
+    pub(crate) fn takes(&self, name: Option<&str>) -> bool {
+        self.included.covers(name) && !name.is_some_and(|name| self.excluded.matches(name))
+    }
+
+    /// The first pattern that matches none of these names.
+    pub(crate) fn unused<'a>(&self, names: impl Iterator<Item = &'a str> + Clone) -> Option<&str> {
+        let mut patterns = self.included.0.iter().chain(&self.excluded.0);
+        patterns.find(|pattern| !names.clone().any(|name| matches(pattern, name))).map(String::as_str)
     }
 }

@@ -23,12 +23,13 @@ pub(crate) struct Query {
     /// The topic whose partitions a reader shows.
     pub(crate) topic: Option<String>,
     pub(crate) lane: Option<String>,
-    /// The rule whose findings to acknowledge.
+    /// The rule whose findings to acknowledge or silence.
     pub(crate) rule: Option<String>,
     pub(crate) span: Option<Span>,
     pub(crate) to: Option<String>,
     pub(crate) event: Option<String>,
     pub(crate) snapshot: Option<String>,
+    pub(crate) skip: Option<String>,
     pub(crate) drastic: Option<bool>,
     pub(crate) live: Option<bool>,
 }
@@ -91,11 +92,12 @@ impl Query {
     }
 
     pub(crate) fn of_request(key: &Key, request: ChangeRequest) -> Self {
-        let ChangeRequest { target, event, snapshot, lane, force, live } = request;
+        let ChangeRequest { target, event, snapshot, skip, lane, force, live } = request;
         Self {
             to: target,
             event,
             snapshot,
+            skip,
             lane,
             drastic: force.then_some(true),
             live: live.then_some(true),
@@ -111,6 +113,7 @@ impl Query {
             target: given(&self.to),
             event: given(&self.event),
             snapshot: given(&self.snapshot),
+            skip: given(&self.skip),
             lane: self.lane.clone().filter(|lane| !lane.is_empty()),
             force: self.drastic == Some(true),
             live: self.live == Some(true),

@@ -159,6 +159,13 @@ impl<T: Send + Sync + 'static> Shared<T> {
         drop(replaced);
     }
 
+    /// Replaces the value between two refreshes, if there is one. Only the thread that watches it may do that.
+    pub(crate) fn amend(&self, change: impl FnOnce(&T) -> T) {
+        let Some(value) = self.peek().value else { return };
+        let amended = Arc::new(change(&value));
+        lock(&self.state).seen.value = Some(amended);
+    }
+
     /// The value, without a wait.
     pub(crate) fn peek(&self) -> Seen<T> {
         lock(&self.state).seen.clone()

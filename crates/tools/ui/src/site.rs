@@ -179,7 +179,8 @@ impl Site {
                 let roles = Rights::of(self.roles.as_ref(), Some(&form.user), &[]).names();
                 self.log.event("login", &[person[0], person[1], ("roles", roles.as_deref())]);
                 // Only views of this page, so that no link leads from the login to another site.
-                let is_view = ["/?", "/reader?", "/plan?"].iter().any(|view| form.next.starts_with(view));
+                let is_view =
+                    ["/?", "/reader?", "/plan?", "/findings"].iter().any(|view| form.next.starts_with(view));
                 let next = if is_view { format!(".{}", form.next) } else { "./".to_owned() };
                 Ok(self.with_cookie(redirect(&next), &id, LIFETIME))
             }

@@ -1,5 +1,6 @@
 //! What the views need. `backend` provides it, and tests count what they ask.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milepost_ops::Error;
@@ -9,8 +10,8 @@ use milepost_ops::export::Polled;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::SignOn;
-use crate::model::{Acknowledged, Checks, Finding, Key, Place, Statuses, Story};
+use crate::model::{Acknowledged, Check, Checks, Finding, Key, Place, Statuses, Story};
+use crate::{Marks, SignOn, Silence};
 
 /// Why something could not be read or done.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +57,12 @@ pub trait Source: Send + Sync {
     /// If nothing could be read.
     fn check(&self, source: usize) -> Result<Checks, Problem>;
 
+    /// Checks the groups of a place whose skips have changed in its history since the last call. `None` if it has no such history.
+    ///
+    /// # Errors
+    /// If nothing could be read.
+    fn check_news(&self, source: usize) -> Result<Option<BTreeMap<String, Check>>, Problem>;
+
     /// The findings and the history of a reader, with samples of the last `span_ms`.
     ///
     /// # Errors
@@ -100,6 +107,21 @@ pub trait Source: Send + Sync {
     /// # Errors
     /// If that cannot be stored.
     fn withdraw(&self, source: usize, reader: Option<&Key>, rule: &str) -> Result<(), Problem>;
+
+    /// The acknowledgements and silences of all places.
+    fn marks(&self) -> Arc<Marks>;
+
+    /// Stores a silence.
+    ///
+    /// # Errors
+    /// If that fails, or there are too many.
+    fn add_silence(&self, silence: &Silence) -> Result<(), Problem>;
+
+    /// Removes it.
+    ///
+    /// # Errors
+    /// If that fails.
+    fn end_silence(&self, silence: &Silence) -> Result<(), Problem>;
 
     /// The metrics that the polls of a place have collected.
     fn metrics(&self, source: usize) -> Option<Arc<Polled>>;
@@ -156,6 +178,8 @@ pub struct ChangeRequest {
     pub event: Option<String>,
     /// Or a snapshot to restore.
     pub snapshot: Option<String>,
+    /// Or the offset of a record for `group skip`.
+    pub skip: Option<String>,
     /// Only this lane.
     pub lane: Option<String>,
     /// Whether it may be impossible to undo, or recreate the reader.

@@ -20,7 +20,9 @@ use milepost_ui::{CertifiedKey, Log, Options, Page, Proxy, Recorded, Setup, Webh
 use super::exporter::{self, SERIES_MAX};
 use super::record::RecordingFlags;
 use super::recorder::Recorder;
-use crate::cluster_flags::{ClusterFlags, RecordedFlags, RegistryFlags, StoreFlags, parse_seconds};
+use crate::cluster_flags::{
+    ClusterFlags, LagLimitFlags, RecordedFlags, RegistryFlags, StoreFlags, parse_seconds,
+};
 use crate::failure::Failure;
 use crate::help_topics::ADDRESS_POINTER;
 use crate::{output, visible};
@@ -69,12 +71,15 @@ pub(crate) struct Ui {
     /// Keep a history of positions, as `milepost record` does
     #[arg(long, help_heading = TEAM)]
     record: bool,
-    /// Tell the webhooks in this file of findings and dangers
+    /// Tell the webhooks in this file of findings
     #[arg(long, value_name = "FILE", help_heading = TEAM)]
     notify: Option<PathBuf>,
     /// Send a test message to each webhook, and exit
     #[arg(long, requires = "notify", help_heading = TEAM, hide_short_help = true)]
     notify_test: bool,
+    #[command(flatten)]
+    lag_limits: LagLimitFlags,
+
     #[command(flatten)]
     people: PeopleFlags,
     /// Serve HTTPS with the certificate chain in this PEM file
@@ -105,7 +110,8 @@ pub(crate) struct Ui {
 
 /// Serves the page until a signal comes.
 pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
-    let mut session = ui.registry.apply(ui.cluster.session_with(&ui.recorded, &ui.store)?);
+    let mut session =
+        ui.lag_limits.apply(ui.registry.apply(ui.cluster.session_with(&ui.recorded, &ui.store)?));
     // A signal ends the page, but must not cut a change short.
     let stop = std::mem::take(&mut session.stop);
     let (address, log) = (ui.address()?, Log(Arc::clone(&session.reporter)));
@@ -120,6 +126,9 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     }
     if ui.metrics.is_some() {
         setup.export(ui.series_max, ui.interval);
+    }
+    if ui.metrics.is_some() || webhooks.is_some() {
+        setup.watch();
     }
     let recorded = if ui.record { setup.record()? } else { Vec::new() };
     let (setup, certificate) = (Arc::new(setup), ui.certificate()?);

@@ -5,13 +5,16 @@ use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
 
+/// A tool moves an offset less often than this.
+const MOVES_MIN: u32 = 3;
+
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "commit-without-epoch",
         severity: Severity::Notice,
         exceptions: &[],
         needs: None,
-        finds: "an offset after the start of the log was committed without its leader epoch",
+        finds: "a consumer has committed an offset after the start of the log without its leader epoch",
         why: "without the leader epoch a consumer cannot detect that the log was truncated below its position",
         fix: "use a client that commits leader epochs (KIP-320); if the application commits offsets itself, pass the epoch",
     },
@@ -32,6 +35,11 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     };
     // The leader epoch is that of the last record before the offset. At the log start there is none. Nobody starts from a copy.
     if *offset <= start || group.elsewhere.is_some() {
+        return None;
+    }
+    // Tools commit without an epoch, which says nothing about the group's client.
+    let has_consumer = one.has_reader || one.commits.is_some_and(|commits| commits.moves >= MOVES_MIN);
+    if !has_consumer {
         return None;
     }
     let fix = format!(

@@ -11,7 +11,7 @@ const UNMOVED_MIN: u32 = 20;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "commits-without-progress",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: Some(Need::OffsetsTopic),
         finds: "the same offset was committed twenty times or more while records wait",

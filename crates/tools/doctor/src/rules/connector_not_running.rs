@@ -11,7 +11,7 @@ const PREFIX: &str = "connect-";
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "connector-not-running",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: None,
         finds: "records wait for a sink connector of Kafka Connect, workers are running, and no task of the connector reads",

@@ -5,8 +5,6 @@ use crate::facts::{Facts, GroupFacts};
 use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
 
-/// The group ids of Kafka's console consumer and similar tools begin with these, followed by a number.
-const PREFIXES: [&str; 2] = ["console-consumer-", "perf-consumer-"];
 /// The minimum number of such groups.
 const GROUPS_MIN: usize = 10;
 
@@ -25,12 +23,7 @@ pub(super) const RULE: Rule = Rule {
 
 fn check(facts: &Facts) -> Vec<Hit> {
     let is_litter = |group: &&GroupFacts| {
-        let is_empty = group.state.as_deref() == Some("Empty");
-        is_empty
-            && PREFIXES.iter().any(|prefix| {
-                let rest = group.group.strip_prefix(prefix);
-                rest.is_some_and(|rest| !rest.is_empty() && rest.bytes().all(|byte| byte.is_ascii_digit()))
-            })
+        group.state.as_deref() == Some("Empty") && GroupFacts::is_name_for_one_run(&group.group)
     };
     let litter: Vec<&str> = facts.groups.iter().filter(is_litter).map(|group| group.group.as_str()).collect();
     if litter.len() < GROUPS_MIN {

@@ -9,7 +9,7 @@ use crate::time::{moment, span};
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "explicit-expiry",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: Some(Need::OffsetsTopic),
         finds: "a client committed offsets with an expiry time of their own",

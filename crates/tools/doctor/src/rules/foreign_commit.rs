@@ -9,7 +9,7 @@ pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "foreign-commit",
         severity: Severity::Warning,
-        exceptions: &[],
+        exceptions: &[(Severity::Notice, "if the server refused the commit")],
         needs: Some(Need::MilepostServer),
         finds: "in the last day a member committed for a partition that another member owned",
         why: "a member that commits after it has lost a partition overwrites the position of the new owner, so records are read again or skipped",
@@ -19,30 +19,37 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    super::suspects(facts, hit)
+    let refused = super::suspects(facts, refused).into_iter();
+    let refused = refused.map(|hit| Hit { severity: Some(Severity::Notice), ..hit });
+    super::suspects(facts, stored).into_iter().chain(refused).collect()
 }
 
-fn hit(group: &GroupFacts, one: &SuspectFacts) -> Option<(String, Fix)> {
-    let (outcome, fix) = match (one.suspicion, one.before) {
-        (Suspicion::Rewind, _) => return None,
-        (Suspicion::ForeignRefused, _) => (
-            "the server refused it".to_owned(),
-            Fix::ByHand("drop the pending commits of a partition when the consumer loses it".to_owned()),
-        ),
-        (Suspicion::ForeignStored, before) => (
-            before.map_or_else(|| "it was stored".to_owned(), |before| format!("it replaced {before}")),
-            Fix::group_setting(&group.group, "milepost.commit.guard.enable=true"),
-        ),
-    };
-    let message = format!(
+fn stored(group: &GroupFacts, suspect: &SuspectFacts) -> Option<(String, Fix)> {
+    if suspect.suspicion != Suspicion::ForeignStored {
+        return None;
+    }
+    let outcome =
+        suspect.before.map_or_else(|| "it was stored".to_owned(), |before| format!("it replaced {before}"));
+    Some((message(suspect, &outcome), Fix::group_setting(&group.group, "milepost.commit.guard.enable=true")))
+}
+
+fn refused(_: &GroupFacts, suspect: &SuspectFacts) -> Option<(String, Fix)> {
+    if suspect.suspicion != Suspicion::ForeignRefused {
+        return None;
+    }
+    let fix = "drop the pending commits of a partition when the consumer loses it";
+    Some((message(suspect, "the server refused it"), Fix::ByHand(fix.to_owned())))
+}
+
+fn message(suspect: &SuspectFacts, outcome: &str) -> String {
+    format!(
         "member {} committed {} for {}:{}, which another member owned, and {outcome} ({})",
-        one.member_id,
-        one.offset,
-        one.topic,
-        one.partition,
-        one.how_often()
-    );
-    Some((message, fix))
+        suspect.member_id,
+        suspect.offset,
+        suspect.topic,
+        suspect.partition,
+        suspect.how_often()
+    )
 }
 
 #[cfg(test)]

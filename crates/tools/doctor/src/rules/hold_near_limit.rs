@@ -1,7 +1,7 @@
 //! The hold of a protected group may soon give records up.
 
 use super::{Hit, Rule};
-use crate::facts::Facts;
+use crate::facts::{Facts, GroupFacts};
 use crate::finding::{Command, Fix, Severity};
 use crate::info::{Need, RuleInfo};
 use crate::words::{counted, size};
@@ -10,7 +10,7 @@ pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "hold-near-limit",
         severity: Severity::Warning,
-        exceptions: &[],
+        exceptions: &[(Severity::Critical, "once it has given records up")],
         needs: Some(Need::MilepostServer),
         finds: "retention waits for a [protected group](../protection.md), and its unread segments have 80% of the limit, or the disk is nearly full; or the hold has given records up where the group had no offset",
         why: "at its limit a hold gives records up, and a consumer whose next record is gone may skip all others too",
@@ -20,19 +20,27 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
+    let losses = super::groups(facts, given_up).into_iter();
+    let losses = losses.map(|hit| Hit { severity: Some(Severity::Critical), ..hit });
+    losses.chain(near_limit(facts)).collect()
+}
+
+fn given_up(group: &GroupFacts) -> Option<(String, Fix)> {
+    let hold = group.hold.as_ref().filter(|hold| hold.given_up_offsets > 0)?;
+    let message = format!(
+        "its hold of {} has given up as many as {} in partitions without a committed offset",
+        size(hold.max_bytes),
+        counted(hold.given_up_offsets, "record")
+    );
+    let fix =
+        "get those records from their origin; a new --max-bytes of milepost group protect ends this finding";
+    Some((message, Fix::ByHand(fix.to_owned())))
+}
+
+fn near_limit(facts: &Facts) -> Vec<Hit> {
     super::groups(facts, |group| {
-        let hold = group.hold.as_ref().filter(|hold| hold.held_bytes > 0 || hold.given_up_offsets > 0)?;
+        let hold = group.hold.as_ref().filter(|hold| hold.held_bytes > 0 && hold.given_up_offsets == 0)?;
         let (held, unread, limit) = (size(hold.held_bytes), size(hold.unread_bytes), size(hold.max_bytes));
-        if hold.given_up_offsets > 0 {
-            let lost = counted(hold.given_up_offsets, "record");
-            let fix = "get those records from their origin; a new --max-bytes of milepost group protect ends this finding";
-            return Some((
-                format!(
-                    "its hold of {limit} has given up as many as {lost} in partitions without a committed offset"
-                ),
-                Fix::ByHand(fix.to_owned()),
-            ));
-        }
         if hold.is_disk_low {
             return Some((
                 format!("it holds {held} past retention, but the disk is nearly full"),

@@ -12,7 +12,7 @@ const BETWEEN_MIN_MS: i64 = 5_000;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "member-behind",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: Some(Need::SecondLook),
         finds: "a member did not follow its group to a new epoch between looks at least five seconds apart (`group.protocol=consumer`)",

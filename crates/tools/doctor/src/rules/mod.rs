@@ -20,7 +20,6 @@ mod member_rewind;
 mod metadata_near_limit;
 mod more_members_than_partitions;
 mod near_expiry;
-mod near_loss;
 mod negative_offset;
 mod never_committed;
 mod offset_retention_below_topic_retention;
@@ -49,8 +48,10 @@ mod undecodable_records;
 mod unmoved_between_looks;
 mod unread_topic;
 
+use std::collections::BTreeSet;
+
 use crate::facts::{Facts, GroupFacts, PartitionFacts, SuspectFacts};
-use crate::finding::{Command, Finding, Fix, Severity, Subject};
+use crate::finding::{Command, Extent, Finding, Fix, Severity, Subject};
 use crate::info::RuleInfo;
 use crate::time::DAY_MS;
 
@@ -81,7 +82,6 @@ pub const RULES: &[Rule] = &[
     below_log_start::RULE,
     skipped_records::RULE,
     blind_history::RULE,
-    near_loss::RULE,
     hold_near_limit::RULE,
     shrinking_margin::RULE,
     beyond_log_end::RULE,
@@ -137,30 +137,55 @@ const NOT_IN_A_PAUSE: [&str; 7] = [
     unread_topic::RULE.info.id,
 ];
 
+/// The rules that compare a position with its log. Those are two answers of the cluster, so `ops::assess` confirms each finding.
+const ABOUT_POSITIONS: [Rule; 2] = [below_log_start::RULE, beyond_log_end::RULE];
+
 /// Applies all rules. The most severe findings come first, then the order is that of the rules.
 #[must_use]
 pub fn examine(facts: &Facts) -> Vec<Finding> {
     let applies = |rule: &&Rule| !(facts.cluster.is_redpanda && NOT_FOR_REDPANDA.contains(&rule.info.id));
     let mut found: Vec<Finding> = RULES.iter().filter(applies).flat_map(|rule| rule.find(facts)).collect();
-    for paused in facts.groups.iter().filter(|group| group.guest.is_some()) {
-        found.retain(|one| {
-            one.subject.group.as_ref() != Some(&paused.group) || !NOT_IN_A_PAUSE.contains(&one.rule)
-        });
-    }
+
+    let paused: BTreeSet<&String> =
+        facts.groups.iter().filter(|group| group.guest.is_some()).map(|group| &group.group).collect();
+    found.retain(|finding| {
+        let is_paused = finding.subject.group.as_ref().is_some_and(|group| paused.contains(group));
+        !is_paused || !NOT_IN_A_PAUSE.contains(&finding.rule)
+    });
+
     found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     found
 }
 
+/// Applies only the rules about a position outside its log.
+#[must_use]
+pub fn examine_positions(group: GroupFacts) -> Vec<Finding> {
+    let facts = Facts { groups: vec![group], ..Facts::default() };
+    ABOUT_POSITIONS.iter().flat_map(|rule| rule.find(&facts)).collect()
+}
+
+/// Whether [`examine_positions`] applies the rule with this id.
+#[must_use]
+pub fn is_about_position(id: &str) -> bool {
+    ABOUT_POSITIONS.iter().any(|rule| rule.info.id == id)
+}
+
 impl Rule {
     pub(crate) fn find(&self, facts: &Facts) -> Vec<Finding> {
-        let finding = |hit: Hit| Finding {
-            rule: self.info.id,
-            severity: hit.severity.unwrap_or(self.info.severity),
-            subject: hit.subject,
-            message: hit.message,
-            why: self.info.why,
-            fix: hit.fix,
-            read: hit.read,
+        let finding = |hit: Hit| {
+            // Nobody returns to a group that a tool has made for one run.
+            let is_for_one_run = hit.subject.group.as_deref().is_some_and(GroupFacts::is_name_for_one_run);
+            let severity = hit.severity.unwrap_or(self.info.severity);
+            Finding {
+                rule: self.info.id,
+                severity: if is_for_one_run { Severity::Notice } else { severity },
+                subject: hit.subject,
+                message: hit.message,
+                why: self.info.why,
+                fix: hit.fix,
+                read: hit.read,
+                extent: hit.extent,
+            }
         };
         (self.check)(facts).into_iter().map(finding).collect()
     }
@@ -174,21 +199,20 @@ pub(crate) struct Hit {
     read: Option<Command>,
     /// If it is not that of the rule.
     severity: Option<Severity>,
+    extent: Extent,
 }
 
 impl Hit {
+    fn new(subject: Subject, message: String, fix: Fix) -> Self {
+        Self { subject, message, fix, read: None, severity: None, extent: Extent::default() }
+    }
+
     fn cluster(message: String, fix: Fix) -> Self {
-        Self { subject: Subject::default(), message, fix, read: None, severity: None }
+        Self::new(Subject::default(), message, fix)
     }
 
     fn topic(topic: &str, message: String, fix: Fix) -> Self {
-        Self {
-            subject: Subject { topic: Some(topic.to_owned()), ..Subject::default() },
-            message,
-            fix,
-            read: None,
-            severity: None,
-        }
+        Self::new(Subject { topic: Some(topic.to_owned()), ..Subject::default() }, message, fix)
     }
 
     fn offsets_topic(message: String, fix: Fix) -> Self {
@@ -205,13 +229,7 @@ fn moving(group: &GroupFacts, reset: Command) -> Fix {
 fn groups(facts: &Facts, hit: impl Fn(&GroupFacts) -> Option<(String, Fix)>) -> Vec<Hit> {
     let of_one = |group: &GroupFacts| {
         let (message, fix) = hit(group)?;
-        Some(Hit {
-            subject: Subject { group: Some(group.group.clone()), ..Subject::default() },
-            message,
-            fix,
-            read: None,
-            severity: None,
-        })
+        Some(Hit::new(Subject { group: Some(group.group.clone()), ..Subject::default() }, message, fix))
     };
     facts.groups.iter().filter_map(of_one).collect()
 }
@@ -230,7 +248,7 @@ fn partitions(
                 topic: Some(one.topic.clone()),
                 partition: Some(one.partition),
             };
-            Some(Hit { subject, message, fix, read: None, severity: None })
+            Some(Hit::new(subject, message, fix))
         };
         group.partitions.iter().filter_map(of_one)
     };
@@ -244,13 +262,7 @@ fn suspects(facts: &Facts, hit: fn(&GroupFacts, &SuspectFacts) -> Option<(String
     let of_one = |(group, one): (&GroupFacts, &SuspectFacts)| {
         let (message, fix) = hit(group, one)?;
         let (topic, partition) = (Some(one.topic.clone()), Some(one.partition));
-        Some(Hit {
-            subject: Subject { group: Some(group.group.clone()), topic, partition },
-            message,
-            fix,
-            read: None,
-            severity: None,
-        })
+        Some(Hit::new(Subject { group: Some(group.group.clone()), topic, partition }, message, fix))
     };
     recent.filter_map(of_one).collect()
 }
@@ -285,6 +297,7 @@ mod tests {
         let found = examine(&facts);
         let rules: Vec<&str> = found.iter().map(|finding| finding.rule).collect();
         assert_eq!(rules, ["below-log-start", "topic-gone", "never-committed"]);
+        assert_eq!(examine_positions(facts.groups[0].clone()), found[..1]);
         assert_eq!(found[0].subject.group.as_deref(), Some("g"));
         assert_eq!(found[0].fix, Fix::from(Command::new("group reset", &["g", "earliest"]).of_topic("t:2")));
     }
@@ -309,7 +322,7 @@ mod tests {
     #[test]
     fn the_readme_has_the_number_of_rules() {
         let readme = include_str!("../../../../../README.md");
-        let claim = format!("checks for {} known problems", RULES.len());
+        let claim = format!("checks for {} known problems", RULES.len() + crate::over_time::ALL.len());
         assert!(readme.contains(&claim), "README.md should contain: {claim}");
     }
 }

@@ -3,7 +3,7 @@
 use milepost_model::Timestamp;
 
 use super::{Hit, Rule};
-use crate::expiry::{clock_start, retention_ms};
+use crate::expiry::{expires, retention_ms};
 use crate::facts::{Facts, GroupFacts, GroupKind, Log, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
@@ -30,15 +30,9 @@ pub(super) const RULE: Rule = Rule {
 fn check(facts: &Facts) -> Vec<Hit> {
     let Some(now) = facts.now else { return Vec::new() };
     super::groups(facts, |group| {
-        let retention_ms = retention_ms(facts, group)?;
-        let near_ms = NEAR_MS.min(retention_ms / NEAR_PART);
-        // `explicit-expiry` reports offsets with an expiry time of their own.
-        let mine = |one: &&PartitionFacts| {
-            one.log != Log::Gone && one.commits.is_some_and(|commits| commits.expires.is_none())
-        };
-        let ends = group.partitions.iter().filter(mine);
-        let ends = ends.filter_map(|one| Some(clock_start(group, one)?.0.saturating_add(retention_ms)));
-        let soon: Vec<i64> = ends.filter(|end| end - now.0 < near_ms).collect();
+        let existing = group.partitions.iter().filter(|partition| partition.log != Log::Gone);
+        let soon: Vec<i64> =
+            existing.filter_map(|partition| near_end_ms(facts, group, partition, now)).collect();
         let first = *soon.iter().min()?;
         let message = format!(
             "the offsets of {} of {} partitions start to expire at {}, in {}",
@@ -49,6 +43,18 @@ fn check(facts: &Facts) -> Vec<Hit> {
         );
         Some((message, fix(group)))
     })
+}
+
+/// When the offset expires, if that is near.
+fn near_end_ms(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts, now: Timestamp) -> Option<i64> {
+    let end = expires(facts, group, partition)?;
+    let commits = partition.commits?;
+    let lifetime_ms = match commits.expires {
+        Some(explicit) => explicit.0.saturating_sub(commits.last.0),
+        None => retention_ms(facts, group)?,
+    };
+    let is_near = end.0.saturating_sub(now.0) < NEAR_MS.min(lifetime_ms / NEAR_PART);
+    is_near.then_some(end.0)
 }
 
 fn fix(group: &GroupFacts) -> Fix {

@@ -8,7 +8,7 @@ use crate::info::RuleInfo;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "negative-offset",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: None,
         finds: "an offset below 0 is committed",

@@ -13,7 +13,7 @@ use crate::words::counted;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "offset-retention-below-topic-retention",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: None,
         finds: "the cluster keeps the offsets of an idle group for less time than a topic keeps its records",

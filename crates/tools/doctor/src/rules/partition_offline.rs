@@ -1,9 +1,11 @@
 //! No broker can read or write a partition.
 
+use std::collections::BTreeMap;
+
 use milepost_model::PartitionIndex;
 
 use super::{Hit, Rule};
-use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, Replicas};
+use crate::facts::{Facts, Log};
 use crate::finding::{Fix, Severity, Subject};
 use crate::info::RuleInfo;
 
@@ -23,34 +25,32 @@ pub(super) const RULE: Rule = Rule {
     check,
 };
 
+/// One finding for each partition, however many groups read it.
 fn check(facts: &Facts) -> Vec<Hit> {
-    let of_offsets = facts.cluster.offsets_topic.iter().flat_map(|topic| &topic.partitions);
-    let of_offsets = of_offsets.filter(|one| !one.has_leader).map(offsets_partition);
-    of_offsets.chain(super::partitions(facts, hit)).collect()
-}
-
-fn hit(_: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    (one.log == Log::Offline).then(|| (says(&one.topic, one.partition), Fix::ByHand(FIX.to_owned())))
-}
-
-/// Groups whose offsets are stored in this partition are not available, so there are no facts about them.
-fn offsets_partition(one: &Replicas) -> Hit {
-    let subject = Subject {
-        topic: Some(OFFSETS_TOPIC.to_owned()),
-        partition: Some(one.partition),
-        ..Subject::default()
-    };
-    Hit {
-        subject,
-        message: says(OFFSETS_TOPIC, one.partition),
-        fix: Fix::ByHand(FIX.to_owned()),
-        read: None,
-        severity: None,
+    let mut readers: BTreeMap<(&str, PartitionIndex), Vec<&str>> = BTreeMap::new();
+    // The groups whose offsets such a partition holds are not available, so there are no facts about them.
+    for replicas in facts.cluster.offsets_topic.iter().flat_map(|topic| &topic.partitions) {
+        if !replicas.has_leader {
+            readers.insert((OFFSETS_TOPIC, replicas.partition), Vec::new());
+        }
     }
+    for group in &facts.groups {
+        for offline in group.partitions.iter().filter(|partition| partition.log == Log::Offline) {
+            readers.entry((&offline.topic, offline.partition)).or_default().push(&group.group);
+        }
+    }
+    readers.into_iter().map(|((topic, partition), groups)| hit(topic, partition, &groups)).collect()
 }
 
-fn says(topic: &str, partition: PartitionIndex) -> String {
-    format!("{topic}:{partition} is offline: none of its replicas is available")
+fn hit(topic: &str, partition: PartitionIndex, groups: &[&str]) -> Hit {
+    let mut subject = Subject { group: None, topic: Some(topic.to_owned()), partition: Some(partition) };
+    let mut message = format!("{topic}:{partition} is offline: none of its replicas is available");
+    match groups {
+        [] => {}
+        [only] => subject.group = Some((*only).to_owned()),
+        several => message += &format!("; {} groups read it", several.len()),
+    }
+    Hit::new(subject, message, Fix::ByHand(FIX.to_owned()))
 }
 
 #[cfg(test)]
@@ -64,6 +64,15 @@ mod tests {
         let with = |log| findings(&RULE, |facts| facts.groups[0].partitions[0].log = log);
         assert_eq!(with(Log::Offline), ["t:0 is offline: none of its replicas is available"]);
         assert!(with(Log::Unknown).is_empty() && with(Log::Gone).is_empty());
+    }
+
+    #[test]
+    fn many_groups_of_one_partition_are_one_finding() {
+        let found = findings(&RULE, |facts| {
+            facts.groups[0].partitions[0].log = Log::Offline;
+            facts.groups = vec![facts.groups[0].clone(); 3];
+        });
+        assert_eq!(found, ["t:0 is offline: none of its replicas is available; 3 groups read it"]);
     }
 
     #[test]

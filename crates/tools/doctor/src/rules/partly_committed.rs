@@ -8,7 +8,7 @@ use crate::info::RuleInfo;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "partly-committed",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: None,
         finds: "a group without members has committed for some partitions of a topic, and records wait in the others",
@@ -46,7 +46,7 @@ fn hit(group: &GroupFacts, partitions: &[PartitionFacts]) -> Option<Hit> {
         partition: (lacking.len() == 1).then_some(first.partition),
     };
     let fix = Command::new("group reset", &[&group.group, "earliest"]).of_topic(names).into();
-    Some(Hit { subject, message, fix, read: None, severity: None })
+    Some(Hit::new(subject, message, fix))
 }
 
 /// The number of waiting records, if there are any and no offset is committed.

@@ -8,7 +8,7 @@ use crate::info::RuleInfo;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "paused",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: None,
         finds: "`milepost group pause` or a live move keeps the partitions from the consumers",

@@ -8,7 +8,7 @@ use crate::info::RuleInfo;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "pending-transaction",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: None,
         finds: "an open transaction is about to change a committed offset",

@@ -12,7 +12,7 @@ const LONG_MS: i64 = HOUR_MS;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "rare-commits",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: Some(Need::OffsetsTopic),
         finds: "records wait, a member owns the partition, and its last commit is an hour old",

@@ -11,7 +11,7 @@ const ROUNDS_MIN: u32 = 5;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "rebalances-without-progress",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: Some(Need::OffsetsTopic),
         finds: "the group rebalanced five times or more without moving while records wait",

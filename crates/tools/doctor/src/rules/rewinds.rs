@@ -12,7 +12,7 @@ const REWINDS_MIN: u32 = 2;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "rewinds",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: Some(Need::OffsetsTopic),
         finds: "a committed offset moved back more than once",

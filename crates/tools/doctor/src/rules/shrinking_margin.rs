@@ -13,7 +13,7 @@ const SOON_MS: i64 = HOUR_MS;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "shrinking-margin",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: Some(Need::SecondLook),
         finds: "the group has lag, and the start of the log came closer to its committed offset between the looks; at that rate it gets there within an hour",

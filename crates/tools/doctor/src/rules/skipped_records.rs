@@ -1,13 +1,14 @@
 //! The history shows that the group has passed over records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::{Offset, PartitionIndex};
 
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, SkipFacts};
-use crate::finding::{Command, Fix, Severity, Subject};
+use crate::finding::{Command, Extent, Fix, Severity, Subject};
 use crate::info::{Need, RuleInfo};
+use crate::time::moment;
 use crate::words::counted;
 
 pub(super) const RULE: Rule = Rule {
@@ -47,7 +48,47 @@ fn of_group(group: &GroupFacts) -> Vec<Hit> {
         let fix = fixes.get(&(skip.topic.as_str(), skip.partition));
         hit(group, skip, *one, totals[&(skip.event.as_str(), skip.is_overtaken)], fix)
     };
-    skips.iter().map(hit).collect()
+    let same_partition = |(skip, _): &(SkipFacts, _), (next, _): &(SkipFacts, _)| {
+        (&skip.topic, skip.partition) == (&next.topic, next.partition)
+    };
+    let mut hits = Vec::new();
+    for of_partition in skips.chunk_by(same_partition) {
+        let overtaken = of_partition.iter().filter(|(skip, _)| skip.is_overtaken);
+        let overtakings: BTreeSet<&str> = overtaken.map(|(skip, _)| skip.event.as_str()).collect();
+        let (continuing, single): (Vec<_>, Vec<_>) = of_partition
+            .iter()
+            .partition(|(skip, _)| overtakings.len() > 1 && overtakings.contains(skip.event.as_str()));
+
+        hits.extend(continuing_loss(continuing.into_iter().map(hit).collect(), overtakings.len()));
+        hits.extend(single.into_iter().map(hit));
+    }
+    hits
+}
+
+/// Retention overtakes a slow group again and again. That is one finding, with the total first.
+fn continuing_loss(steps: Vec<Hit>, overtakings: usize) -> Option<Hit> {
+    let since = steps.first()?.extent.since?;
+    let total: u64 = steps.iter().filter_map(|step| step.extent.missed_records).sum();
+    let is_certain = steps.iter().any(|step| step.severity.is_none());
+    // The fix of a step whose records still exist brings all that is left back.
+    let fix = steps.iter().find(|step| step.read.is_some()).map(|step| step.fix.clone());
+
+    let last = steps.into_iter().next_back()?;
+    let message = format!(
+        "{} up to {} since {}, as retention overtook the group {overtakings} times; the last time, it {}",
+        if is_certain { "skipped" } else { "may have skipped" },
+        counted(total, "record"),
+        moment(since),
+        last.message
+    );
+    Some(Hit {
+        subject: last.subject,
+        message,
+        fix: fix.unwrap_or(last.fix),
+        read: last.read,
+        severity: (!is_certain).then_some(Severity::Warning),
+        extent: Extent { since: Some(since), loss_at: None, missed_records: Some(total) },
+    })
 }
 
 /// A reset can go beyond the end of the log, where there are no records to skip.
@@ -159,13 +200,18 @@ fn hit(
         fix,
         read,
         severity: (!skip.is_certain).then_some(Severity::Warning),
+        extent: Extent {
+            since: Some(skip.time),
+            loss_at: None,
+            missed_records: count(skip, one).try_into().ok(),
+        },
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{findings, partition, well};
+    use crate::testing::{NOW, findings, partition, well};
 
     /// The log has the offsets 2 to 9.
     fn skip(first: i64, end: i64) -> SkipFacts {
@@ -178,6 +224,7 @@ mod tests {
             records_left: None,
             is_overtaken: false,
             is_undoable: true,
+            time: NOW,
             event: "1".to_owned(),
             cause: "the reset".to_owned(),
         }
@@ -246,6 +293,17 @@ mod tests {
             fixes(vec![SkipFacts { is_undoable: false, ..skip(1, 5) }, later]),
             [reset.clone(), reset]
         );
+    }
+
+    #[test]
+    fn a_continuing_loss_is_one_finding_with_its_total() {
+        let step =
+            |first: i64| SkipFacts { is_overtaken: true, event: first.to_string(), ..skip(first, first + 1) };
+        let found = findings(&RULE, |facts| facts.groups[0].skips = vec![step(0), step(1), step(2)]);
+        assert_eq!(found.len(), 1);
+        assert!(found[0].starts_with(
+            "skipped up to 3 records since 2023-11-14T22:13:20Z, as retention overtook the group 3 times"
+        ));
     }
 
     #[test]

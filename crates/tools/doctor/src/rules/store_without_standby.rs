@@ -8,7 +8,7 @@ use crate::info::RuleInfo;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "store-without-standby",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: None,
         finds: "the database of a milepost cluster has no [synchronous standby](../stores.md#synchronous-standby)",

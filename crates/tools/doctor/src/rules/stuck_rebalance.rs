@@ -14,7 +14,7 @@ const BETWEEN_MIN_MS: i64 = 5_000;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "stuck-rebalance",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: Some(Need::SecondLook),
         finds: "the group was rebalancing at both looks, at least five seconds apart",

@@ -9,7 +9,7 @@ use crate::time::span;
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "unread-topic",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: None,
         finds: "an active group has committed offsets and lag for a topic that none of its members reads",

@@ -52,6 +52,7 @@ pub fn facts(skip: &Skip<'_>) -> SkipFacts {
         records_left: None,
         is_overtaken: skip.is_deleted,
         is_undoable,
+        time: skip.time,
 
         event: skip.event.id().to_string(),
         cause: format!("{commit}{}", words::headline(skip.event)),

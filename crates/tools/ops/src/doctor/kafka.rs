@@ -4,21 +4,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use milepost_client::{ClientError, Cluster};
-use milepost_doctor::{GroupFacts, NearLoss, examine};
+use milepost_doctor::{Command, Finding, GroupFacts, examine, is_about_position};
 use milepost_history::{Evidence, Gap, GapReason, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{self, Checkup};
+use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::recorded::witness::Witness;
 use milepost_kafka_admin::recorded::words;
-use milepost_kafka_admin::watch::Coverage;
-use milepost_kafka_admin::{Reason, Totals, counted, few, shown_name, truncation};
+use milepost_kafka_admin::{Reason, counted, few, shown_name, truncation};
 
-use super::{Examined, Query, Statuses};
+use super::suspects::{self, SUSPECTS_MAX, Sources};
+use super::watch::Watch;
+use super::{Examined, FixFlags, Judge, Query};
+use crate::assess::Past;
+use crate::assess::visibility::{self, Obstacles};
 use crate::ledger::{self, History};
 use crate::log::events;
-use crate::monitor::{Monitor, ReaderStatus};
+use crate::monitor::{Memory, Owner};
 use crate::recorded::{self, Found, OffsetsLog, Source, Wanted, past};
-use crate::{Error, Session, clock};
+use crate::silent::Outages;
+use crate::{DEFAULT_BOOTSTRAP, Error, Session, clock};
 
+/// From this number of groups on, a note says that the check takes a while. Only a terminal shows a progress bar.
+const MANY_GROUPS: usize = 10_000;
 /// The most groups with a line about offsets that they may not have read.
 const UNVERIFIED_MAX: usize = 5;
 
@@ -30,48 +37,64 @@ pub(super) struct Scope<'a> {
 }
 
 pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
-    let Scope { query, groups, .. } = *scope;
-    let mut cluster = scope.session.connect()?;
+    let Scope { query, groups, session } = *scope;
+    let mut cluster = session.connect()?;
     let (names, refused) = if groups.is_empty() {
         let listed = query.selection.filter.list(&mut cluster)?;
         (listed.groups.into_keys().collect(), listed.refused)
     } else {
         (groups.to_vec(), Vec::new())
     };
+
     let begun = Instant::now();
-    let mut monitor = Monitor::default();
-    let (mut checkup, mut statuses) = gather(scope, &mut cluster, &names, &mut monitor)?;
+    let mut watch = begin_watch(scope)?;
+    let (mut checkup, mut outages) = gather(scope, &mut cluster, &names, watch.as_mut())?;
     let (history, recorded) = read_logs(scope, &mut cluster, &checkup)?;
-    if let Some(between) = query.between {
-        let left = between.saturating_sub(begun.elapsed());
-        scope.session.note(&format!("first check done; checking again in {} s", left.as_secs_f32().ceil()));
-        cluster.pause(left)?;
-        let ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
-        let before = checkup;
-        (checkup, statuses) = gather(scope, &mut cluster, &names, &mut monitor)?;
-        checkup.note_earlier(before, ms);
+    checkup.note(&history.ledger, &history.whole);
+    let (suspects, pasts) = find_suspects(scope, &mut cluster, &mut checkup, &history.ledger, &recorded)?;
+
+    if let Some(watch) = &mut watch {
+        watch.add_suspects(&mut cluster, suspects, &pasts)?;
+        let first_look = Instant::now();
+        if let Some(between) = query.between {
+            let left = between.saturating_sub(begun.elapsed());
+            session.note(&format!("first check done; checking again in {} s", left.as_secs_f32().ceil()));
+            watch.follow_until(&mut cluster, begun + between)?;
+
+            let ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
+            let before = checkup;
+            (checkup, outages) = gather(scope, &mut cluster, &names, Some(watch))?;
+            checkup.note_earlier(before, ms);
+            checkup.note(&history.ledger, &history.whole);
+        }
+        watch.confirm(&mut cluster, first_look)?;
     }
+
     checkup.look_at_suspect_commits(&mut cluster)?;
     let truncated = truncation::find(&mut cluster, &mut checkup.facts.groups);
     checkup.or_missed("leader epochs", truncated)?;
     checkup.facts.now = Some(clock::now());
-    checkup.note(&history.ledger, &history.whole);
     note_history(scope, &mut cluster, &recorded, &mut checkup)?;
     for error in refused {
+        outages.note_unlisted(&error);
         checkup.miss("some groups", error.into());
     }
     let lacks_history = match &recorded.sources[..] {
-        [] => !history.unseen.is_empty(),
+        [] => !history.unseen.is_empty() || query.history.is_zero(),
         _ => !recorded.is_current || !recorded.damage.is_empty(),
     };
     for (what, reason) in history.unseen {
         checkup.miss(&what, reason);
     }
+
     Ok(Examined {
-        found: examine(&checkup.facts),
-        flags: scope.session.cluster_flags(),
-        history_flag: scope.session.history_flag(),
+        found: findings(&checkup, watch.as_ref(), outages),
+        flags: FixFlags::of_cluster(session),
+        undecided: watch.as_ref().map(Watch::undecided).unwrap_or_default(),
+        pasts,
+        poll: None,
         unseen: checkup.unseen(),
+        has_read_offsets_topic: !query.history.is_zero(),
         lacks_history,
         missed: groups
             .iter()
@@ -79,43 +102,111 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
             .map(|name| Reason::no_such_group(name)),
         checked: checkup.facts.groups.iter().filter(|group| is_seen(group)).count(),
         readers: Vec::new(),
-        statuses,
+        statuses: watch.map(|watch| watch.statuses).unwrap_or_default(),
         facts: checkup.facts,
     })
 }
 
-/// The facts for the rules, and the statuses of the groups that were named or are near a loss.
+/// `None` if the caller watches the groups itself.
+fn begin_watch(scope: &Scope<'_>) -> Result<Option<Watch>, Error> {
+    if !matches!(scope.query.judge, Judge::Check) {
+        return Ok(None);
+    }
+    let session = scope.session;
+    let brokers = session.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
+    let memory = Memory::load(session, Owner::Cluster(&brokers), session.lag_limits()?);
+    Ok(Some(Watch::new(memory, !scope.groups.is_empty(), scope.query.between.is_some())))
+}
+
+/// The most severe first.
+fn findings(checkup: &Checkup, watch: Option<&Watch>, outages: Outages) -> Vec<Finding> {
+    let mut of_rules = examine(&checkup.facts);
+    // A monitor reports these, once it has confirmed them.
+    of_rules.retain(|finding| !is_about_position(finding.rule));
+    let Some(watch) = watch else { return of_rules };
+
+    let mut found =
+        visibility::findings(&Obstacles { poll_gaps: &outages.sentences(0), ..Obstacles::default() });
+    found.extend(watch.monitor.findings().cloned());
+    found.append(&mut of_rules);
+    found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+    found
+}
+
+/// The facts for the rules, and the brokers that have hidden some.
 fn gather(
     scope: &Scope<'_>,
     cluster: &mut Cluster,
     names: &[String],
-    monitor: &mut Monitor,
-) -> Result<(Checkup, Statuses), ClientError> {
-    let (is_named, mut statuses) = (!scope.groups.is_empty(), Statuses::default());
-    let mut near = BTreeMap::new();
-    monitor.begin_poll();
+    mut watch: Option<&mut Watch>,
+) -> Result<(Checkup, Outages), ClientError> {
+    if names.len() >= MANY_GROUPS && watch.is_some() {
+        scope.session.note(&format!("checking {}", counted(names.len(), "group")));
+    }
+    let progress = scope.session.reporter.progress("checking groups", names.len());
+    if let Some(watch) = &mut watch {
+        watch.begin_check();
+    }
+
+    let mut outages = Outages::default();
     let mut checkup = checkup::gather_with(cluster, names, &mut |cluster, groups| {
-        if scope.query.with_statuses {
-            let wanted = groups.iter().filter(|group| {
-                group.absence().is_none() && (is_named || Totals::of(&group.partitions).is_behind())
-            });
-            let all = monitor.observe_groups(cluster, wanted.cloned().collect())?;
-            near.extend(
-                all.iter().filter_map(|status| near_loss(status).map(|loss| (status.name.clone(), loss))),
-            );
-            all.into_iter().for_each(|status| statuses.add(status, is_named));
+        outages.note_groups(cluster, groups);
+        if let Some(watch) = &mut watch {
+            watch.observe(cluster, groups)?;
         }
-        // Without a second check, no rates need these groups.
-        if scope.query.between.is_none() {
-            monitor.end_poll(Coverage::Whole);
-        }
+        progress(groups.len());
         Ok(())
     })?;
-    checkup.facts.groups.iter_mut().for_each(|group| group.near_loss = near.remove(&group.group));
-    if let Some(problem) = monitor.problem() {
+    if let Some(problem) = watch.and_then(|watch| watch.monitor.problem()) {
         checkup.miss("the time until a loss", problem.clone());
     }
-    Ok((checkup, statuses))
+    Ok((checkup, outages))
+}
+
+/// The groups that need a closer look, and what is recorded about their past.
+fn find_suspects(
+    scope: &Scope<'_>,
+    cluster: &mut Cluster,
+    checkup: &mut Checkup,
+    ledger: &Ledger,
+    recorded: &Found,
+) -> Result<(BTreeSet<String>, BTreeMap<String, Past>), Error> {
+    let now = clock::now();
+    let mut suspects = suspects::find(&checkup.facts, now);
+    if let Judge::Monitor { well_known, .. } = &scope.query.judge {
+        suspects.retain(|group| !well_known.contains(&group.group));
+    }
+    let left_out = suspects.split_off(suspects.len().min(SUSPECTS_MAX));
+    let running_left_out =
+        left_out.iter().filter(|group| group.members.is_some_and(|members| members > 0)).count();
+
+    let mut names: BTreeSet<String> = suspects.iter().map(|group| group.group.clone()).collect();
+    if scope.query.between.is_some() {
+        // Any group may get stuck while the check goes on.
+        let room = SUSPECTS_MAX.saturating_sub(names.len());
+        names.extend(checkup.facts.groups.iter().take(room).map(|group| group.group.clone()));
+    }
+
+    let sources = Sources { ledger, read: now, has_history: !recorded.sources.is_empty() };
+    let pasts = match suspects::pasts(scope.session, cluster, &suspects, &sources) {
+        Ok(pasts) => pasts,
+        Err(Error::Stopped) => return Err(Error::Stopped),
+        Err(error) => {
+            checkup.miss(
+                "the past of groups",
+                Reason::other(format!("how groups with lag have behaved: {error}")),
+            );
+            BTreeMap::new()
+        }
+    };
+    if running_left_out > 0 && matches!(scope.query.judge, Judge::Check) {
+        let message = format!(
+            "whether {} with lag are stuck; check fewer groups at a time",
+            counted(running_left_out, "more group")
+        );
+        checkup.miss("some groups", Reason::other(message));
+    }
+    Ok((names, pasts))
 }
 
 /// Whether the cluster has told anything about a group.
@@ -142,8 +233,16 @@ fn read_logs(scope: &Scope<'_>, cluster: &mut Cluster, checkup: &Checkup) -> Res
     let retention_ms = checkup.facts.cluster.offsets_retention_ms;
     let mut witness =
         found.sources.is_empty().then(|| Witness::new(retention_ms, clock::now(), recorded::seed()));
-    let read =
-        ledger::read_with(scope.session, cluster, &checkup.homes(), Some(query.history), witness.as_mut())?;
+    let behind = checkup.facts.groups.iter().filter(|group| group.partitions.iter().any(suspects::has_lag));
+    let ledger = Ledger::tracing(behind.map(|group| group.group.clone()));
+    let read = ledger::read_with(
+        scope.session,
+        cluster,
+        &checkup.homes(),
+        Some(query.history),
+        ledger,
+        witness.as_mut(),
+    )?;
     if let Some(witness) = witness {
         found.history.acknowledgements =
             std::mem::replace(&mut found.history, witness.finish(&read.whole)).acknowledgements;
@@ -196,7 +295,7 @@ fn note_history(
     checkup.facts.cluster.is_disk_full = found.is_disk_full;
     let (unverified, skips): (Vec<_>, Vec<_>) =
         skips.into_iter().partition(|skip| skip.evidence == Evidence::Unverified);
-    note_unverified(found, &unverified, checkup);
+    note_unverified(found, &unverified, &FixFlags::of_cluster(scope.session), checkup);
     if query.is_for_people && matches!(found.sources.first(), Some(Source::Folder(_) | Source::Topic(_))) {
         scope.session.note("a recorder sees no fetches, so a consumer that seeks forward leaves no finding");
     }
@@ -204,7 +303,7 @@ fn note_history(
 }
 
 /// Names what may be a skip, but looks like ordinary use.
-fn note_unverified(found: &Found, skips: &[Skip<'_>], checkup: &mut Checkup) {
+fn note_unverified(found: &Found, skips: &[Skip<'_>], flags: &FixFlags, checkup: &mut Checkup) {
     let names: BTreeSet<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
     let noisy = found
         .history
@@ -213,7 +312,9 @@ fn note_unverified(found: &Found, skips: &[Skip<'_>], checkup: &mut Checkup) {
         .filter(|gap| gap.until.plus_ms(SKIP_LASTS_MS) > clock::now())
         .filter_map(|gap| gap.group.as_deref());
     let noisy: BTreeSet<&str> = noisy.filter(|group| names.contains(group)).collect();
-    let skips: Vec<_> = skips.iter().filter(|skip| names.contains(&*skip.event.group)).collect();
+    // A single offset is most likely the marker of a transaction.
+    let skips: Vec<_> =
+        skips.iter().filter(|skip| names.contains(&*skip.event.group) && skip.count() > 1).collect();
     if !noisy.is_empty() {
         checkup.miss(
             "the history",
@@ -230,9 +331,12 @@ fn note_unverified(found: &Found, skips: &[Skip<'_>], checkup: &mut Checkup) {
             more => format!(" and {}", counted(more, "other range")),
         };
         let (group, first, last) = (shown_name(&event.group), offsets.start, offsets.end.plus(-1));
+        let read = Command::new("consume", &[&place.topic]).with("--partition", place.partition.to_string());
+        let read = read.with("--from", first.to_string()).with("--until", offsets.end.to_string());
         let message = format!(
-            "whether {group} has read the offsets {first} to {last} of {place}{more}; see {}",
-            words::headline(event)
+            "whether {group} has read the offsets {first} to {last} of {place}{more}; see {}; `{}` prints them",
+            words::headline(event),
+            flags.command(&read)
         );
         checkup.miss(&event.group, Reason::other(message));
     }
@@ -246,15 +350,4 @@ fn note_unverified(found: &Found, skips: &[Skip<'_>], checkup: &mut Checkup) {
             )),
         );
     }
-}
-
-/// Another rule reports records that are gone already.
-fn near_loss(status: &ReaderStatus) -> Option<NearLoss> {
-    let (left_ms, lane) = status
-        .lanes
-        .iter()
-        .filter(|lane| !lane.has_lost)
-        .filter_map(|lane| Some((lane.margin_ms?, &lane.name)))
-        .min()?;
-    Some(NearLoss { partition: lane.clone(), left_ms, waited_ms: status.time_lag_ms.get() })
 }

@@ -1,22 +1,45 @@
 //! Collects the facts about groups and readers, and applies the rules.
 
+mod continuity;
+mod fixes;
+mod ignored;
 mod kafka;
 mod pipeline;
+mod suspects;
+mod watch;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_doctor::{Finding, Fix, Severity};
-use milepost_kafka_admin::time::write_duration;
-use milepost_kafka_admin::{Reason, counted, shown_name};
+use milepost_doctor::{Finding, Severity, span, visibility};
+use milepost_kafka_admin::{Reason, counted, few, shown_name};
 use milepost_positions::Address;
 
+use crate::assess::{Assessment, Past, SECOND_LOOK_MS};
 use crate::documents::doctor as documents;
 use crate::monitor::{ReaderStatus, Why};
+use crate::pipeline::Poll;
 use crate::select::Selection;
-use crate::{Error, Session, quote};
+use crate::{Error, Session};
 
+pub use continuity::Continuity;
+pub use fixes::FixFlags;
+pub use ignored::Ignored;
 pub use pipeline::examine_readers;
+
+/// Who has the findings of [`crate::assess`].
+pub enum Judge {
+    /// The check itself. It also gets the statuses of the readers.
+    Check,
+    /// A monitor of the caller. The check adds the findings of the other rules, and what it has read about the past of suspects.
+    Monitor {
+        /// The groups whose past that monitor does not need.
+        well_known: BTreeSet<String>,
+        /// The look of the caller's last check at other systems.
+        earlier: Option<Arc<Poll>>,
+    },
+}
 
 /// What to check.
 pub struct Query {
@@ -26,10 +49,10 @@ pub struct Query {
     pub history: Duration,
     /// The time until a second check, for the rules about what is stuck.
     pub between: Option<Duration>,
-    /// The ids of the rules whose findings are left out.
-    pub ignored: Vec<String>,
-    /// Whether to get the statuses too. A caller with a monitor of its own has them already.
-    pub with_statuses: bool,
+    /// The findings that are left out.
+    pub ignored: Vec<Ignored>,
+    /// Who judges the behaviour of the readers.
+    pub judge: Judge,
     /// Whether a note says that nothing records the cluster.
     pub is_for_people: bool,
 }
@@ -41,7 +64,7 @@ impl Default for Query {
             history: Duration::from_secs(10),
             between: None,
             ignored: Vec::new(),
-            with_statuses: false,
+            judge: Judge::Check,
             is_for_people: false,
         }
     }
@@ -53,10 +76,17 @@ pub struct Examined {
     /// The findings.
     pub found: Vec<Finding>,
     /// The flags for the commands that solve them.
-    flags: String,
-    history_flag: String,
+    pub flags: FixFlags,
+    /// The readers of which it is too early to tell whether they are stuck.
+    pub undecided: Vec<Undecided>,
+    /// For [`Judge::Monitor`]: the recorded past of the groups that may be stuck or stopped.
+    pub pasts: BTreeMap<String, Past>,
+    /// The last look at other systems; `None` for a Kafka cluster.
+    pub poll: Option<Arc<Poll>>,
     /// What could not be checked.
     pub unseen: Vec<Reason>,
+    /// Whether `__consumer_offsets` was to be read.
+    pub has_read_offsets_topic: bool,
     /// Whether the history may lack skips that a later check finds again.
     pub lacks_history: bool,
     /// Why a named group or reader is not there.
@@ -68,6 +98,28 @@ pub struct Examined {
     statuses: Statuses,
     /// The facts about a Kafka cluster.
     pub facts: milepost_doctor::Facts,
+}
+
+/// A reader that stands still, but not yet for long enough to be stuck.
+#[derive(Clone, Debug)]
+pub struct Undecided {
+    /// The id of a group, or an address.
+    pub reader: String,
+    /// Where it stands.
+    pub lane: String,
+    /// For how long it has stood there.
+    pub stood_ms: i64,
+    /// After this much more, it counts as stuck.
+    pub left_ms: i64,
+}
+
+impl Undecided {
+    fn new(reader: &str, assessment: &Assessment) -> Option<Self> {
+        let undecided =
+            assessment.undecided.as_ref().filter(|undecided| undecided.stood_ms >= SECOND_LOOK_MS)?;
+        let crate::assess::Undecided { lane, stood_ms, left_ms } = undecided.clone();
+        Some(Self { reader: reader.to_owned(), lane, stood_ms, left_ms })
+    }
 }
 
 /// What the monitor says.
@@ -103,8 +155,13 @@ pub fn examine(session: &Session, query: &Query) -> Result<Examination, Error> {
         Some(pipeline) => pipeline::examine_pipeline(query, pipeline)?,
         None => vec![examine_cluster(session, query)?],
     };
-    let is_ignored = |finding: &mut Finding| query.ignored.iter().any(|id| id == finding.rule);
-    let ignored = parts.iter_mut().map(|part| part.found.extract_if(.., is_ignored).count()).sum();
+    let mut ignored = 0;
+    for part in &mut parts {
+        let is_kafka = part.poll.is_none();
+        let is_ignored =
+            |finding: &mut Finding| query.ignored.iter().any(|ignored| ignored.covers(finding, is_kafka));
+        ignored += part.found.extract_if(.., is_ignored).count();
+    }
     Ok(Examination { parts, has_addresses: pipeline.is_some(), ignored })
 }
 
@@ -114,9 +171,10 @@ pub fn examine_cluster(session: &Session, query: &Query) -> Result<Examined, Err
 }
 
 impl Examination {
-    /// The highest severity.
+    /// The highest severity. A broker that does not answer has an exit code of its own, so it does not count.
     pub fn worst(&self) -> Option<Severity> {
-        self.parts.iter().flat_map(|part| &part.found).map(|finding| finding.severity).max()
+        let found = self.parts.iter().flat_map(|part| &part.found);
+        found.filter(|finding| !visibility::includes(finding.rule)).map(|finding| finding.severity).max()
     }
 
     /// Says for how many readers the time until a loss is unknown, for another reason than their rates.
@@ -133,21 +191,29 @@ impl Examination {
         ))
     }
 
-    /// A sentence for each reader that may soon lose unread records and has no finding about that yet, the soonest first.
-    pub fn near_losses(&self) -> Vec<String> {
-        let statuses = self
-            .parts
-            .iter()
-            .flat_map(|part| &part.statuses.shown)
-            .filter(|one| !one.has_lost && one.lanes.iter().all(|lane| lane.margin_ms.is_none()));
-        let near: BTreeSet<(i64, &str)> =
-            statuses.filter_map(|one| Some((one.near_loss_ms()?, one.name.as_str()))).collect();
-        let sentence = |(ms, name)| {
-            let when =
-                if ms < 1000 { "any time now".to_owned() } else { format!("in {}", write_duration(ms)) };
-            format!("{}: if it goes on as now, retention may delete unread records {when}", shown_name(name))
-        };
-        near.into_iter().map(sentence).collect()
+    /// The readers of which it is too early to tell, the one that has stood longest first.
+    pub fn undecided(&self) -> Vec<&Undecided> {
+        let mut all: Vec<&Undecided> = self.parts.iter().flat_map(|part| &part.undecided).collect();
+        all.sort_by_key(|undecided| std::cmp::Reverse(undecided.stood_ms));
+        all
+    }
+
+    /// One sentence about all of them.
+    pub fn undecided_sentence(&self) -> Option<String> {
+        let all = self.undecided();
+        let (first, others) = all.split_first()?;
+        let mut sentence = format!(
+            "cannot tell yet whether {} is stuck: {} has stood still for {} while records wait; --for {} watches it until it counts as stuck",
+            shown_name(&first.reader),
+            first.lane,
+            span(first.stood_ms),
+            first.left_ms / 1000 + 10
+        );
+        if !others.is_empty() {
+            sentence +=
+                &format!("; also undecided: {}", few(others.iter().map(|other| other.reader.as_str())));
+        }
+        Some(sentence)
     }
 
     /// What could not be checked.
@@ -162,6 +228,7 @@ impl Examination {
             documents::Doctor::new(self.worst().map(Into::into), findings, self.ignored, &self.unseen());
         let statuses = self.parts.iter().flat_map(|part| &part.statuses.shown);
         document.unknown_losses = self.parts.iter().map(|part| part.statuses.unknown.len()).sum();
+        document.undecided = self.undecided().into_iter().map(documents::Undecided::from).collect();
         document
             .readers
             .extend(statuses.map(|one| documents::Reader { group: one.name.clone(), status: one.into() }));
@@ -177,42 +244,9 @@ impl Examination {
             .collect();
         all.sort_by_key(|(_, found)| std::cmp::Reverse(found.severity));
         let described = all.into_iter().map(|(part, found)| {
-            let read = found.read.clone().map(|read| part.fix(&read.into()));
-            documents::Finding::new(&found, part.fix(&found.fix), read)
+            let read = found.read.as_ref().map(|read| part.flags.command(read));
+            documents::Finding::new(&found, part.flags.fix(&found.fix), read)
         });
         described.collect()
-    }
-}
-
-impl Examined {
-    /// The fix as a command line, or in words.
-    pub fn fix(&self, fix: &Fix) -> String {
-        let words: Vec<&String> = match fix {
-            Fix::Milepost(command) => command
-                .operands
-                .iter()
-                .chain(command.flags.iter().filter_map(|(_, value)| value.as_ref()))
-                .collect(),
-            Fix::ByHand(_) => Vec::new(),
-        };
-        if !words.into_iter().all(|word| quote::can_be_passed(word)) {
-            return "no shell can pass a name with a NUL character; use a client library, or edit the file of group export and import it"
-            .to_owned();
-        }
-        match fix {
-            Fix::Milepost(command) => {
-                let flag = |(name, value): &(&str, Option<String>)| match value {
-                    Some(value) => quote::flag(name, value),
-                    None => format!(" {name}"),
-                };
-                let mut flags: String = command.flags.iter().map(flag).collect();
-                if command.name == "group undo" {
-                    flags += &self.history_flag;
-                }
-                flags += &self.flags;
-                quote::command(command.name, command.operands.iter().map(String::as_str), &flags)
-            }
-            Fix::ByHand(words) => words.clone(),
-        }
     }
 }

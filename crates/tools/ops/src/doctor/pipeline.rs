@@ -2,19 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use milepost_doctor::Finding;
 use milepost_kafka_admin::{Cause, Reason};
+use milepost_positions::rules::shared::{BELOW_LOG_START, UNMOVED_BETWEEN_LOOKS};
 use milepost_positions::{Address, Effort, Problem};
 
 use super::kafka::{Scope, examine_cluster};
-use super::{Examined, Query, Statuses};
+use super::watch::{LOOK_INTERVAL, SECOND_LOOK};
+use super::{Examined, FixFlags, Judge, Query, Statuses, Undecided};
 use crate::addresses::is_kafka;
-use crate::monitor::{Monitor, ReaderStatus};
+use crate::monitor::{Memory, Monitor, Owner, ReaderStatus};
 use crate::pipeline::{Pipeline, Poll, Poller};
 use crate::recorded::readers;
 use crate::{Error, clock};
+
+/// The rule whose notice becomes a warning if a second look shows more errors.
+const SUBSCRIPTION_FAILING: &str = "subscription-failing";
 
 /// Kafka clusters get all of Kafka's rules, and the other systems their own. All are checked at the same time.
 pub(super) fn examine_pipeline(query: &Query, pipeline: &Pipeline) -> Result<Vec<Examined>, Error> {
@@ -81,26 +86,21 @@ impl Examined {
 
 /// Checks all readers but Kafka's groups. It reads those too, for the rules that compare.
 pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, Error> {
-    let (mut poller, begun) = (Poller::new(pipeline)?, Instant::now());
-    let mut poll = Arc::new(poller.poll(Effort::Thorough)?);
-    let mut earlier: Option<Arc<Poll>> = None;
-    if let Some(between) = query.between {
-        pipeline.session.note(&format!(
-            "first check done; checking again in {} s",
-            between.saturating_sub(begun.elapsed()).as_secs_f32().ceil()
-        ));
-        clock::pause_until(begun + between, &pipeline.session.stop);
-        earlier = Some(std::mem::replace(&mut poll, Arc::new(poller.poll(Effort::Thorough)?)));
-    }
+    let mut poller = Poller::new(pipeline)?;
+    let mut examined = Examined { flags: FixFlags::of_addresses(pipeline), ..Examined::default() };
+    let (earlier, poll) = match &query.judge {
+        Judge::Check => watch(query, pipeline, &mut poller, &mut examined)?,
+        Judge::Monitor { earlier, .. } => (earlier.clone(), Arc::new(poller.poll(Effort::Thorough)?)),
+    };
     let found =
         poll.findings(earlier.as_deref()).into_iter().filter(|(listing, ..)| !is_kafka(&listing.address));
-    let mut examined = Examined {
-        found: found.map(|(.., finding)| finding).collect(),
-        flags: pipeline.login_flags(),
-        history_flag: pipeline.session.history_flag(),
-        statuses: statuses(query, pipeline, earlier.as_ref(), &poll),
-        ..Examined::default()
-    };
+    let mut of_rules: Vec<Finding> = found.map(|(.., finding)| finding).collect();
+    if query.between.is_none() {
+        // Nobody has chosen the time between these looks, and most healthy readers stand still for some seconds.
+        of_rules.retain(|finding| finding.rule != UNMOVED_BETWEEN_LOOKS.info.id);
+    }
+    // A monitor reports that rule, and adds up a loss that goes on.
+    examined.found.extend(of_rules.iter().filter(|finding| finding.rule != BELOW_LOG_START.info.id).cloned());
 
     for address in pipeline.addresses.iter().filter(|address| !is_kafka(address)) {
         match readers::losses(&pipeline.session, address) {
@@ -111,7 +111,10 @@ pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, E
                     )));
                 }
                 let is_shown = |(rule, past): &(String, Finding)| {
-                    examined.found.iter().any(|now| now.rule == rule && now.subject == past.subject)
+                    of_rules
+                        .iter()
+                        .chain(&examined.found)
+                        .any(|now| now.rule == rule && now.subject == past.subject)
                 };
                 let losses: Vec<Finding> = losses
                     .found
@@ -136,18 +139,69 @@ pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, E
         one.subject.group.as_ref().is_none_or(|reader| !hidden.contains(reader))
             && seen.insert((one.rule, one.subject.group.clone(), one.message.clone()))
     });
+    examined.undecided.retain(|undecided| !hidden.contains(&undecided.reader));
     examined.note_problems(&poll);
+    examined.poll = Some(poll);
     Ok(examined)
 }
 
-/// Those of the readers that were named or are near a loss.
-fn statuses(query: &Query, pipeline: &Pipeline, earlier: Option<&Arc<Poll>>, poll: &Arc<Poll>) -> Statuses {
-    let (mut monitor, mut last) = (Monitor::default(), Vec::new());
-    for poll in earlier.into_iter().chain([poll]).filter(|_| query.with_statuses) {
-        last = monitor.observe_readers(poll);
+/// Looks at the readers until each finding is confirmed, or for as long as the query says. Returns the first look if there was a later
+/// one, and the last.
+fn watch(
+    query: &Query,
+    pipeline: &Pipeline,
+    poller: &mut Poller,
+    examined: &mut Examined,
+) -> Result<(Option<Arc<Poll>>, Arc<Poll>), Error> {
+    let session = &pipeline.session;
+    let memory = Memory::load(session, Owner::Addresses(""), session.lag_limits()?);
+    let mut monitor = Monitor::default().assessing(memory);
+    let begun = Instant::now();
+    let first = Arc::new(poller.poll(Effort::Thorough)?);
+    let mut statuses = monitor.observe_readers(&first);
+
+    if let Some(between) = query.between {
+        let left = between.saturating_sub(begun.elapsed());
+        session.note(&format!("first check done; checking again in {} s", left.as_secs_f32().ceil()));
     }
+    let mut last = Arc::clone(&first);
+    let mut last_look = begun;
+    loop {
+        let is_open = has_open_question(&monitor, &last);
+        let until =
+            begun + query.between.unwrap_or_default().max(if is_open { SECOND_LOOK } else { Duration::ZERO });
+        if last_look >= until {
+            break;
+        }
+        clock::pause_until(until.min(Instant::now() + LOOK_INTERVAL), &session.stop);
+        last_look = Instant::now();
+        last = Arc::new(poller.poll(Effort::Thorough)?);
+        statuses = monitor.observe_readers(&last);
+    }
+
+    examined.found.extend(monitor.findings().cloned());
+    examined.statuses = shown_statuses(query, pipeline, &last, statuses);
+    for name in last.readers().map(|(_, reader)| reader.address.to_string()) {
+        examined
+            .undecided
+            .extend(monitor.memory().last(&name).and_then(|assessment| Undecided::new(&name, assessment)));
+    }
+    Ok((if last_look > begun { Some(first) } else { None }, last))
+}
+
+/// Whether another look may turn what this one has shown into a finding.
+fn has_open_question(monitor: &Monitor, poll: &Poll) -> bool {
+    let is_open = |name: String| {
+        monitor.memory().last(&name).is_some_and(|last| last.needs_second_look || last.undecided.is_some())
+    };
+    let may_fail_again = poll.findings(None).iter().any(|(.., finding)| finding.rule == SUBSCRIPTION_FAILING);
+    may_fail_again || poll.readers().map(|(_, reader)| reader.address.to_string()).any(is_open)
+}
+
+/// The statuses of the readers that were named or are near a loss.
+fn shown_statuses(query: &Query, pipeline: &Pipeline, poll: &Poll, all: Vec<ReaderStatus>) -> Statuses {
     let mut statuses = Statuses::default();
-    for ((_, reader), status) in poll.readers().zip(last) {
+    for ((_, reader), status) in poll.readers().zip(all) {
         if !is_kafka(&reader.address) && query.selection.filter.takes_reader(reader) {
             let is_named = pipeline.addresses.iter().any(|one| one.is_same(&reader.address));
             statuses.add(ReaderStatus { name: reader.address.to_string(), ..status }, is_named);

@@ -11,7 +11,7 @@ use super::{Problem, VERSION};
 pub struct Doctor {
     /// Version of the document.
     version: u32,
-    /// The severity of the worst finding; null if there are no findings.
+    /// The severity of the worst finding, except `poll-incomplete`; null if there is none.
     worst: Option<Severity>,
     /// The findings, the most severe first.
     findings: Vec<Finding>,
@@ -23,6 +23,28 @@ pub struct Doctor {
     pub(crate) unknown_losses: usize,
     /// What could not be checked.
     unseen: Vec<Problem>,
+    /// The readers that stand still while records wait, but not yet for long enough to be stuck.
+    pub(crate) undecided: Vec<Undecided>,
+}
+
+/// A reader that may be stuck.
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub(crate) struct Undecided {
+    /// Group id, or the address of the reader.
+    group: String,
+    /// The partition or lane that has stood still for longest.
+    lane: String,
+    /// For how long.
+    stood_ms: i64,
+    /// After this much more, it counts as stuck.
+    left_ms: i64,
+}
+
+impl From<&crate::doctor::Undecided> for Undecided {
+    fn from(undecided: &crate::doctor::Undecided) -> Self {
+        let crate::doctor::Undecided { reader, lane, stood_ms, left_ms } = undecided.clone();
+        Self { group: reader, lane, stood_ms, left_ms }
+    }
 }
 
 /// A group or another reader.
@@ -58,18 +80,20 @@ pub struct Finding {
     is_command: bool,
     /// Command that prints the records in question; null if the finding is about none that exist.
     pub read: Option<String>,
+    /// Since when it holds, in milliseconds since 1970; null if one check cannot tell.
+    pub since_ms: Option<i64>,
 }
 
 /// How bad a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub enum Severity {
-    /// Worth knowing.
+    /// Advice.
     #[serde(rename = "notice")]
     Notice,
-    /// Records or offsets may be lost, or the group may get stuck.
+    /// Somebody should act today.
     #[serde(rename = "warning")]
     Warning,
-    /// Records or offsets are being lost, or the group is stuck.
+    /// Somebody must act now.
     #[serde(rename = "critical")]
     Critical,
 }
@@ -89,6 +113,7 @@ impl Doctor {
             readers: Vec::new(),
             unknown_losses: 0,
             unseen: Problem::of_all(unseen),
+            undecided: Vec::new(),
         }
     }
 }
@@ -107,6 +132,7 @@ impl Finding {
             fix,
             is_command: !matches!(found.fix, milepost_doctor::Fix::ByHand(_)),
             read,
+            since_ms: found.extent.since.map(|since| since.0),
         }
     }
 }

@@ -1,6 +1,8 @@
 //! The metrics of a cluster or of other systems, for `milepost exporter` and `milepost ui --metrics`.
 
+mod checks;
 mod expiries;
+mod findings;
 mod readers;
 mod skips;
 mod statuses;
@@ -24,9 +26,12 @@ use crate::doctor::Examined;
 use crate::monitor::Monitor;
 use crate::pipeline::Poll;
 use crate::select::Filter;
+use crate::silent::Outages;
 use expiries::ExpiryReader;
 use skips::Skips;
 
+pub use checks::{Checked, Checks};
+pub use findings::FindingSeries;
 pub use statuses::Statuses;
 
 const UP: Metric = Metric::gauge("milepost_exporter_up", &[], "1 if the cluster answered the last time.");
@@ -90,17 +95,23 @@ impl Exporter {
         let listed = filter.list(cluster)?;
         let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
         self.skips.refresh(cluster, &names);
+        let mut outages = Outages::default();
+        for error in &listed.refused {
+            outages.note_unlisted(error);
+        }
         let mut exported = self.beside(cluster, |cluster, collecting| {
             monitor.begin_poll();
             for part in names.chunks(GROUPS_AT_ONCE) {
                 let groups = collect::groups(cluster, part, Detail::Members)?;
+                outages.note_groups(cluster, &groups);
                 statuses.observe(monitor, cluster, &groups)?;
                 collecting.add(&groups);
                 collecting.flush();
             }
-            monitor.end_poll(Coverage::Whole);
             Ok(())
         })?;
+        let coverage = if listed.refused.is_empty() { Coverage::Whole } else { Coverage::Partial };
+        statuses.gaps = monitor.end_poll(coverage, outages);
         self.expiries.step(&self.session, cluster);
         exported.reasons.extend(monitor.problem().cloned());
         exported.missing += listed.refused.len();

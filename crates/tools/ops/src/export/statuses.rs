@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use crate::assess::visibility::Unguarded;
 use crate::monitor::{Monitor, ReaderStatus, Why};
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::{GroupFacts, Position};
@@ -38,6 +39,10 @@ pub struct Statuses {
     unknown: BTreeMap<(&'static str, Why), usize>,
     /// How many partitions the monitor has got.
     partitions: usize,
+    /// Why the poll of the Kafka cluster lacks groups or facts.
+    pub gaps: Vec<String>,
+    /// The readers for which no warning can precede a loss.
+    pub unguarded: Unguarded,
 }
 
 impl Statuses {
@@ -63,7 +68,10 @@ impl Statuses {
             if partitions <= PARTITIONS_MAX && (may_lag || stays()) {
                 self.partitions = partitions;
                 watched.push(GroupFacts { partitions: placed().cloned().collect(), ..group });
-            } else if may_lag {
+                continue;
+            }
+            monitor.assess_without_status(&group);
+            if may_lag {
                 *self.unknown.entry(("kafka", Why::TooMany)).or_default() += 1;
             }
         }
@@ -79,6 +87,7 @@ impl Statuses {
         if status.lag.amount() == Some(0) && status.unknown.is_none() && !status.has_lost {
             return;
         }
+        self.unguarded.add(status);
         self.losses.extend(status.loss_in_ms().map(|ms| (ms, system, reader.to_string())));
         if self.losses.len() > LOSSES_MAX {
             self.losses.pop_last();

@@ -7,7 +7,6 @@ use milepost_kafka_admin::watch::{self, WatchedGroup, WatchedPartition};
 use milepost_kafka_admin::{self as admin, GroupFacts, PartitionFacts, Position, PositionStatus, Reason};
 use milepost_model::{Offset, Timestamp};
 
-use super::NEAR_MS;
 use super::retentions::{Retention, Retentions};
 use crate::monitor::status::{Bound, CatchUp, Lag, Lane, Measured, Member, Point, ReaderStatus, When, Why};
 
@@ -35,11 +34,8 @@ pub(super) fn status(
         let hold = hold.filter(|hold| {
             !lane.has_lost && lane.has_retention && hold.topics.contains_key(&*one.partition.topic)
         });
-        if let Some(full) = hold.and(full) {
-            lane.margin_ms = None;
-            if lane.loss.why().is_none() {
-                lane.loss = lane.loss.max(full);
-            }
+        if let Some(full) = hold.and(full).filter(|_| lane.loss.why().is_none()) {
+            lane.loss = lane.loss.max(full);
         }
         Some(lane)
     };
@@ -85,7 +81,8 @@ pub(super) fn status(
         produced_per_second: Measured::or(figures.production, lag.why_no_rate()),
         catch_up: CatchUp::or(figures.catch_up, why),
         loss: lanes.iter().map(|lane| lane.loss).fold(of_no_lane, When::min),
-        has_lost: totals.below_start > 0 || has_given_up,
+        has_lost: has_given_up || lanes.iter().any(|lane| lane.has_lost),
+        is_behind: false,
         expiry: if hold.is_some() || (is_known && facts.partitions.iter().all(is_held)) {
             When::Never
         } else {
@@ -134,11 +131,8 @@ fn lane(
             admin::Lag::Unknown(_) => Lag::Unknown(Why::NotRead),
         },
         loss: first,
-        margin_ms: margin_ms(one, retention, now)
-            .filter(|_| first != When::Never)
-            .or((first == When::At(now.0)).then_some(0)),
         unknown_limit,
-        has_lost: one.standing() == PositionStatus::BelowStart,
+        has_lost: has_lost(one),
         has_retention: retention.deletion.is_some_and(Deletion::has_limit),
         done: Vec::new(),
         note: None,
@@ -198,7 +192,8 @@ fn loss(
         }
         // Nothing says that the group wants these records.
         (_, None) => return When::Never,
-        (_, Some(offset)) if offset < log.start.offset => return When::At(now.0),
+        _ if has_lost(one) => return When::At(now.0),
+        (_, Some(offset)) if offset < log.start.offset => log.start.offset,
         // Only markers of transactions are left.
         _ if one.next_record.is_some_and(|next| next.timestamp.is_none() && next.age_ms == 0) => {
             log.end.offset
@@ -275,21 +270,26 @@ fn is_compacted(retention: Retention) -> bool {
 }
 
 /// From when retention counts for the next record. One with an old timestamp stays as long as a newer one before it.
-fn next_time(one: &PartitionFacts, retention: Retention, now: Timestamp) -> Option<Timestamp> {
+pub(super) fn next_time(one: &PartitionFacts, retention: Retention, now: Timestamp) -> Option<Timestamp> {
     one.next_record.map(|next| next.timestamp.unwrap_or(now.plus_ms(-next.age_ms))).max(retention.since)
 }
 
-/// See [`Lane::margin_ms`].
-fn margin_ms(one: &PartitionFacts, retention: Retention, now: Timestamp) -> Option<i64> {
-    let limit_ms = retention.deletion?.after_ms?;
-    let left_ms = next_time(one, retention, now)?.0.saturating_sub(now.0).saturating_add(limit_ms);
-    (left_ms <= NEAR_MS.min(limit_ms / 4)).then_some(left_ms.max(0))
+/// Whether retention has deleted unread records. A single offset that was the last of its log is most likely a marker, as for `doctor`.
+fn has_lost(one: &PartitionFacts) -> bool {
+    one.standing() == PositionStatus::BelowStart && one.lag().behind() != Some(1)
+}
+
+/// Whether a hold may keep further records.
+pub(super) const fn has_room(hold: &groups::Hold) -> bool {
+    hold.unread_bytes < hold.max_bytes && !hold.is_disk_low
 }
 
 /// When the unread segments no longer fit into a hold. `None` if it may not keep them now.
 fn hold_is_full(hold: &groups::Hold, watched: &WatchedGroup, now: Timestamp) -> Option<When> {
-    let room = Some(hold.max_bytes.saturating_sub(hold.unread_bytes))
-        .filter(|room| *room > 0 && !hold.is_disk_low)?;
+    if !has_room(hold) {
+        return None;
+    }
+    let room = hold.max_bytes.saturating_sub(hold.unread_bytes);
     // A partition that catches up makes room only until it has.
     let growth = |one: &WatchedPartition| {
         Some(if keeps_up(one) {

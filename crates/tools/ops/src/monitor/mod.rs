@@ -1,13 +1,15 @@
-//! The one judgement of how a reader is doing: lag, rates, catch-up, and the time until a loss.
+//! The one measurement of how a reader is doing: lag, rates, catch-up, and the time until a loss.
 //!
 //! `watch`, `doctor`, `forecast`, the exporter and the page each give their facts to a [`Monitor`], and show the [`ReaderStatus`] that it
-//! returns. Findings and skips take a pass over the history, so [`crate::doctor`] gives them at a slower pace.
+//! returns. A monitor with a [`Memory`] also passes each look to [`crate::assess`], and has its findings. The findings about settings and
+//! skips take a pass over the history, so [`crate::doctor`] gives them at a slower pace.
 
 mod groups;
+mod memory;
+mod observations;
 mod readers;
 mod retentions;
 mod status;
-mod swings;
 #[cfg(test)]
 mod tests;
 mod timeline;
@@ -21,20 +23,23 @@ use std::time::Instant;
 
 use milepost_client::groups::{Hold, holds};
 use milepost_client::{ClientError, Cluster};
+use milepost_doctor::Finding;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::Presence;
 use milepost_kafka_admin::watch::{Coverage, Watched};
 use milepost_kafka_admin::{GroupFacts, Reason, RecordTimes, TopicFilter};
-use milepost_positions::Address;
+use milepost_positions::rules::Survey;
+use milepost_positions::{Address, keeper};
 
 use crate::addresses::is_kafka;
 use crate::clock;
 use crate::pipeline::{Pipeline, Poll};
 use crate::select::Selection;
-use crate::silent::Silent;
+use crate::silent::{Outages, Silent};
 use readers::EarlierPolls;
 use retentions::Retentions;
 
+pub use memory::{Memory, Owner};
 pub use status::{
     Bound, CatchUp, Lag, Lane, Measured, Member, NEAR_MS, Point, ReaderStatus, When, Why, name_of, sums,
 };
@@ -56,9 +61,9 @@ pub struct Scope {
 pub struct Ended {
     /// Whether every group was listed.
     pub coverage: Coverage,
-    /// Why groups may be missing.
-    pub unlisted: Vec<Reason>,
-    /// That, named groups that do not exist, and brokers that did not answer.
+    /// Why groups or facts are missing, a sentence for each cause.
+    pub gaps: Vec<String>,
+    /// The reasons behind those, named groups that do not exist, and brokers that did not answer.
     pub errors: Vec<Reason>,
 }
 
@@ -74,10 +79,12 @@ pub struct Monitor {
     shares: BTreeMap<String, i64>,
     earlier: EarlierPolls,
     /// For the groups among readers with addresses, by server.
-    clusters: BTreeMap<String, (Cluster, Monitor)>,
+    clusters: BTreeMap<String, (Option<Cluster>, Monitor)>,
     /// Why this poll lacks retentions or records.
     problem: Option<Reason>,
     keeps_lags: bool,
+    memory: Memory,
+    is_assessing: bool,
 }
 
 impl Default for Monitor {
@@ -93,6 +100,8 @@ impl Default for Monitor {
             clusters: BTreeMap::new(),
             problem: None,
             keeps_lags: true,
+            memory: Memory::default(),
+            is_assessing: false,
         }
     }
 }
@@ -101,6 +110,39 @@ impl Monitor {
     /// A monitor for a caller that does not show the past lags of [`Monitor::groups`], which take 2 KB for each group.
     pub fn without_lags() -> Self {
         Self { keeps_lags: false, ..Self::default() }
+    }
+
+    /// The same monitor, which also has findings.
+    #[must_use]
+    pub fn assessing(self, memory: Memory) -> Self {
+        Self { memory, is_assessing: true, ..self }
+    }
+
+    /// What it knows about the behaviour of its readers.
+    pub const fn memory(&self) -> &Memory {
+        &self.memory
+    }
+
+    /// The same, to add to it.
+    pub const fn memory_mut(&mut self) -> &mut Memory {
+        &mut self.memory
+    }
+
+    /// The findings of the last look at each reader.
+    pub fn findings(&self) -> impl Iterator<Item = &Finding> {
+        let of_clusters = self.clusters.values().flat_map(|(_, monitor)| monitor.memory.findings());
+        self.memory.findings().chain(of_clusters)
+    }
+
+    /// Notes a poll that has failed as a whole. The findings stay, and the time does not count against any reader.
+    pub fn fail_poll(&mut self) {
+        self.memory.end_poll(Coverage::Partial, clock::now().0);
+    }
+
+    /// Forgets the earlier polls, except for the behaviour of the readers.
+    pub fn forget_rates(&mut self) {
+        self.watched = Watched::default();
+        self.earlier = EarlierPolls::default();
     }
 
     /// Polls groups, and passes their statuses on in parts of some hundred, with all that is known of groups so far.
@@ -123,22 +165,29 @@ impl Monitor {
     ) -> Result<Ended, ClientError> {
         let (mut names, refused) = scope.selection.names_or_all(cluster)?;
         let coverage = if refused.is_empty() { Coverage::Whole } else { Coverage::Partial };
-        let mut unlisted: Vec<Reason> = refused.iter().map(Reason::from).collect();
+        let mut errors: Vec<Reason> = refused.iter().map(Reason::from).collect();
+        let mut outages = Outages::default();
+        for error in &refused {
+            outages.note_unlisted(error);
+        }
         if names.len() > READERS_MAX {
-            unlisted.push(Reason::other(format!(
+            let reason = Reason::other(format!(
                 "watching the first {READERS_MAX} of {} groups; group watch --match selects others",
                 names.len()
-            )));
+            ));
+            outages.note_other(&reason);
+            errors.push(reason);
             names.truncate(READERS_MAX);
         }
         // A poll looks up the age of only some records, so it begins with the groups that are nearest to retention.
         names.sort_by_cached_key(|name| Reverse(self.shares.get(name).copied()));
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let (mut errors, mut silent) = (unlisted.clone(), Silent::default());
+        let mut silent = Silent::default();
         self.begin_poll();
         for part in names.chunks(GROUPS_AT_ONCE) {
             let mut groups = collect::groups(cluster, part, Detail::Members)?;
             on_facts(&groups);
+            outages.note_groups(cluster, &groups);
             for group in &mut groups {
                 let is_absent = group.partitions.is_empty()
                     && Presence::of(group.description.as_ref()) == Presence::Absent;
@@ -158,18 +207,23 @@ impl Monitor {
             let statuses = self.observe_groups(cluster, groups)?;
             each(statuses, &self.watched);
         }
-        self.end_poll(coverage);
+        let gaps = self.end_poll(coverage, outages);
         errors.extend(self.problem.take().into_iter().chain(silent.reasons()));
-        Ok(Ended { coverage, unlisted, errors })
+        Ok(Ended { coverage, gaps, errors })
     }
 
     /// Begins a poll whose facts the caller collects itself.
     pub fn begin_poll(&mut self) {
-        self.times.begin_refresh(clock::now());
-        self.retentions.begin_poll();
+        self.renew_lookups();
         self.holds = None;
         self.shares.clear();
         self.problem = None;
+    }
+
+    /// Allows as many lookups as a poll has, for a further look at some groups.
+    pub fn renew_lookups(&mut self) {
+        self.times.begin_refresh(clock::now());
+        self.retentions.begin_poll();
     }
 
     /// The statuses of groups whose facts were just read, in any order. It adds the retention of their topics, and the age of some next records.
@@ -196,7 +250,11 @@ impl Monitor {
         let status = |facts: &GroupFacts| {
             let watched = self.watched.note(at, facts.clone());
             let hold = self.holds.as_ref().and_then(|holds| holds.get(&facts.group));
-            let status = groups::status(&|one| self.retentions.of(one, now), hold, facts, watched, now);
+            let mut status = groups::status(&|one| self.retentions.of(one, now), hold, facts, watched, now);
+            if self.is_assessing {
+                let observation = observations::of_group(facts, &self.retentions, hold, now);
+                status.is_behind = self.memory.assess(&facts.group, &observation).is_behind;
+            }
             watched.near_loss_ms = status.near_loss_ms();
             if !self.keeps_lags {
                 watched.lags.clear();
@@ -204,6 +262,13 @@ impl Monitor {
             status
         };
         Ok(groups.iter().map(status).collect())
+    }
+
+    /// For a group without lag, or one for whose rates there is no room. Its rhythm is learned all the same.
+    pub fn assess_without_status(&mut self, facts: &GroupFacts) {
+        let hold = self.holds.as_ref().and_then(|holds| holds.get(&facts.group));
+        self.memory
+            .assess(&facts.group, &observations::of_group(facts, &self.retentions, hold, clock::now()));
     }
 
     /// Puts protected groups at the start of the logs in which they have no offset, as the server does.
@@ -237,9 +302,14 @@ impl Monitor {
         self.problem.as_ref()
     }
 
-    /// Ends such a poll. After a whole one, the monitor forgets the groups that it did not get.
-    pub fn end_poll(&mut self, coverage: Coverage) {
+    /// Ends such a poll. After a whole one, the monitor forgets the groups that it did not get. Returns why facts are missing.
+    pub fn end_poll(&mut self, coverage: Coverage, mut outages: Outages) -> Vec<String> {
         self.watched.end_poll(coverage);
+        let unlisted = self.memory.end_poll(coverage, clock::now().0);
+        if let Some(problem) = &self.problem {
+            outages.note_other(problem);
+        }
+        outages.sentences(unlisted)
     }
 
     /// Kafka's own facts and figures behind the statuses of groups.
@@ -249,7 +319,33 @@ impl Monitor {
 
     /// The statuses of readers with addresses, in the order of [`Poll::readers`].
     pub fn observe_readers(&mut self, poll: &Arc<Poll>) -> Vec<ReaderStatus> {
-        self.earlier.statuses(poll)
+        let mut statuses = self.earlier.statuses(poll);
+        if self.is_assessing {
+            self.assess_readers(poll, &mut statuses);
+        }
+        statuses
+    }
+
+    fn assess_readers(&mut self, poll: &Poll, statuses: &mut [ReaderStatus]) {
+        let survey = Survey::new(poll.time, &poll.listings);
+        let mut losses: BTreeMap<String, Vec<Finding>> = BTreeMap::new();
+        for finding in poll.listings.iter().flat_map(|listing| observations::losses_in(listing, &survey)) {
+            losses.entry(finding.subject.group.clone().unwrap_or_default()).or_default().push(finding);
+        }
+
+        for ((system, reader), status) in poll.readers().zip(statuses) {
+            // A keeper is meant to stand still, and Kafka's groups are judged under their names.
+            if keeper::made(&reader.address).is_some() || is_kafka(&reader.address) {
+                continue;
+            }
+            let name = reader.address.to_string();
+            let misplaced = losses.remove(&name).unwrap_or_default();
+            let observation = observations::of_reader(&name, system, reader, misplaced, poll.time);
+            status.is_behind = self.memory.assess(&status.name, &observation).is_behind;
+        }
+
+        let coverage = if poll.errors().is_empty() { Coverage::Whole } else { Coverage::Partial };
+        self.memory.end_poll(coverage, poll.time.0);
     }
 
     /// The same for a poll that may have `kafka://` addresses. It reads those groups again, so that they have the status of their names.
@@ -272,13 +368,13 @@ impl Monitor {
                 .insert(address.name().to_owned(), index);
         }
         for (server, (address, indexes)) in servers {
-            let connect = || {
-                Some((
-                    pipeline.kafka_session(address).connect_for_steps_of(pipeline.timeout).ok()?,
-                    Self::default(),
-                ))
-            };
-            let Some((mut cluster, mut monitor)) = self.clusters.remove(&server).or_else(connect) else {
+            let (kept, mut monitor) =
+                self.clusters.remove(&server).unwrap_or_else(|| (None, self.for_cluster(&server)));
+            let Some(mut cluster) =
+                kept.or_else(|| pipeline.kafka_session(address).connect_for_steps_of(pipeline.timeout).ok())
+            else {
+                monitor.fail_poll();
+                self.clusters.insert(server, (None, monitor));
                 continue;
             };
             let selection = Selection { names: indexes.keys().cloned().collect(), ..Selection::default() };
@@ -292,8 +388,19 @@ impl Monitor {
                     }
                 },
             );
-            self.clusters.extend(polled.is_ok().then_some((server, (cluster, monitor))));
+            if polled.is_err() {
+                monitor.fail_poll();
+            }
+            self.clusters.insert(server, (polled.is_ok().then_some(cluster), monitor));
         }
         statuses
+    }
+
+    /// A monitor for the groups that addresses name in this cluster.
+    fn for_cluster(&self, server: &str) -> Self {
+        if !self.is_assessing {
+            return Self::default();
+        }
+        Self::default().assessing(self.memory.sibling(Owner::Cluster(server)))
     }
 }

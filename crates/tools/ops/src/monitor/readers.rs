@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use milepost_kafka_admin::watch;
 use milepost_positions::{
-    self as model, Activity, Address, Holes, Known, Loss, Margin, Place, Position, PositionStatus, Quality,
-    Reader, Unit, keeper,
+    self as model, Activity, Holes, Known, Loss, Margin, Place, Position, PositionStatus, Quality, Reader,
+    Unit, keeper,
 };
 
-use super::swings::{Swings, is_caught_up};
 use super::{name_of, sums};
 use crate::addresses::is_kafka;
 use crate::monitor::status::{Bound, CatchUp, Lag, Lane, Measured, Member, Point, ReaderStatus, When, Why};
@@ -17,6 +16,8 @@ use crate::pipeline::Poll;
 
 /// Rates compare the present with a poll that is one to two times this old, as those of `group watch` do.
 const PART_MS: i64 = 15_000;
+/// While most of a limit is left, a trend reaches at most this many times as far ahead as the time that it was measured over.
+const SPANS_AHEAD_MAX: u64 = 20;
 /// The most ranges that the note of a lane names.
 const RANGES_MAX: usize = 5;
 
@@ -24,28 +25,17 @@ const RANGES_MAX: usize = 5;
 pub(super) struct EarlierPolls {
     /// At most two, the older first.
     polls: Vec<Arc<Poll>>,
-    swings: BTreeMap<Address, Swings>,
 }
 
 impl EarlierPolls {
     pub(super) fn statuses(&mut self, poll: &Arc<Poll>) -> Vec<ReaderStatus> {
         let now_ms = poll.time.0;
         self.polls.retain(|earlier| earlier.time.0 < now_ms);
-        let mut swings = std::mem::take(&mut self.swings);
-        for (_, reader) in poll.readers() {
-            let mut own = swings.remove(&reader.address).unwrap_or_default();
-            own.note(reader, now_ms);
-            self.swings.insert(reader.address.clone(), own);
-        }
         let then = self.polls.first();
         let before: BTreeMap<_, _> =
             then.iter().flat_map(|then| then.readers()).map(|(_, one)| (&one.address, one)).collect();
         let earlier = |reader: &Reader| {
-            Some(Earlier {
-                reader: before.get(&reader.address)?,
-                ms: now_ms - then?.time.0,
-                swings: self.swings.get(&reader.address),
-            })
+            Some(Earlier { reader: before.get(&reader.address)?, ms: now_ms - then?.time.0 })
         };
         let statuses = poll.readers().map(|(_, reader)| status(reader, earlier(reader), now_ms)).collect();
         if self.polls.last().is_none_or(|last| now_ms - last.time.0 >= PART_MS) {
@@ -61,7 +51,6 @@ impl EarlierPolls {
 struct Earlier<'a> {
     reader: &'a Reader,
     ms: i64,
-    swings: Option<&'a Swings>,
 }
 
 fn status(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderStatus {
@@ -169,7 +158,6 @@ fn lane(reader: &Reader, one: &model::Lane, earlier: Option<Earlier<'_>>, now_ms
             _ => one.lag.first().map_or(Lag::Unknown(why_no_lag(one)), behind),
         },
         loss: if has_lost { When::At(now_ms) } else { reaches(reader, one, Loss::Records, earlier, now_ms) },
-        margin_ms: None,
         unknown_limit: one.has_unknown_margin.then_some(Why::NoLimits),
         has_lost,
         has_retention: one.margins.iter().any(|margin| margin.loses == Loss::Records),
@@ -197,10 +185,6 @@ fn reaches(
     let has_stalled = loss == Loss::Records && before.is_some_and(|(then, _)| then.position == lane.position);
     let stands = has_stalled || matches!(reader.activity, Activity::Idle | Activity::SeemsIdle);
     let of_margin = |margin: &Margin| {
-        let swings = earlier.and_then(|earlier| earlier.swings).filter(|_| loss == Loss::Records);
-        if swings.is_some_and(|swings| swings.is_usual(lane, margin.setting)) {
-            return When::Never;
-        }
         let left = margin.left.amount;
         if left == 0 || (margin.left.unit == Unit::Milliseconds && stands) {
             return after(left as f64);
@@ -213,6 +197,9 @@ fn reaches(
         match before.and_then(|(then, ms)| Some((left_then(then)?.saturating_sub(left), ms))) {
             None => When::Unknown(Why::NoRates),
             Some((0, _)) => When::Never,
+            Some((used, _)) if left > margin.limit / 2 && left / used > SPANS_AHEAD_MAX => {
+                When::Unknown(Why::FarAhead)
+            }
             Some((used, ms)) => after(left as f64 / used as f64 * ms as f64),
         }
     };
@@ -226,6 +213,11 @@ fn reaches(
         _ => When::Never,
     };
     lane.margins.iter().filter(|margin| margin.loses == loss).map(of_margin).fold(otherwise, When::min)
+}
+
+/// Such a lane has no margins for records: all of each limit is left.
+fn is_caught_up(lane: &model::Lane) -> bool {
+    lane.lag.first().is_some_and(|lag| lag.amount == 0)
 }
 
 fn why_no_lag(lane: &model::Lane) -> Why {
@@ -248,7 +240,7 @@ fn behind(measure: &model::Measure) -> Lag {
 #[cfg(test)]
 mod tests {
 
-    use milepost_positions::{Measure, Side};
+    use milepost_positions::{Address, Measure, Side};
 
     use super::*;
 
@@ -271,44 +263,21 @@ mod tests {
         };
         let (then, now) = (at((100, 0), 500), at((200, 200), 400));
         assert_eq!(status(&now, None, 0).loss, When::Unknown(Why::NoRates));
-        let falling = status(&now, Some(Earlier { reader: &then, ms: 10_000, swings: None }), 0);
+        let falling = status(&now, Some(Earlier { reader: &then, ms: 10_000 }), 0);
         assert_eq!((falling.loss, falling.catch_up), (When::At(40_000), CatchUp::Never));
         assert_eq!(
             (falling.consumed_per_second, falling.produced_per_second),
             (Measured::Is(10.0), Measured::Is(20.0))
         );
-        let gaining =
-            status(&at((400, 0), 800), Some(Earlier { reader: &then, ms: 10_000, swings: None }), 0);
+        let gaining = status(&at((400, 0), 800), Some(Earlier { reader: &then, ms: 10_000 }), 0);
         assert_eq!((gaining.loss, gaining.catch_up), (When::Never, CatchUp::After(20_000)));
     }
 
-    /// The losses at polls two seconds apart, with this many of a million messages left at each.
-    fn losses(left: impl Fn(u64) -> u64, polls: u64) -> Vec<When> {
-        let at = |poll| reader(Activity::SeemsIdle, (100, 0), Measure::exact(left(poll), Unit::Messages));
-        let mut swings = Swings::default();
-        let loss = |poll: u64| {
-            let (now, then) = (at(poll), at(poll.saturating_sub(8)));
-            swings.note(&now, poll.cast_signed() * 2000);
-            status(&now, Some(Earlier { reader: &then, ms: 16_000, swings: Some(&swings) }), 0).loss
-        };
-        (0..polls).map(loss).collect()
-    }
-
     #[test]
-    fn a_reader_that_acknowledges_in_batches_is_in_no_danger_until_it_stops_or_falls_behind() {
-        let is_warned = |losses: &[When]| losses.iter().any(|loss| matches!(loss, When::At(_)));
-        for period in [3, 5, 30, 140] {
-            let keeps_up = losses(|poll| 1_000_000 - poll % period * 100, 1000);
-            assert!(!is_warned(&keeps_up[usize::try_from(period).unwrap()..]), "{period}");
-        }
-        let drains_slowly = losses(|poll| 1_000_000 - (poll % 40 * 100).min((40 - poll % 40) * 300), 400);
-        assert!(!is_warned(&drains_slowly[41..]));
-        let stops = losses(|poll| 1_000_000 - if poll < 100 { poll % 5 } else { poll - 100 } * 100, 120);
-        assert!(!is_warned(&stops[5..105]) && stops[110..].iter().all(|loss| is_warned(&[*loss])));
-        let falls_behind = losses(|poll| 1_000_000 - poll % 5 * 100 - poll * 20, 100);
-        assert!(is_warned(&falls_behind[90..]));
-        let swings_near_the_limit = losses(|poll| 1_000 - poll % 5 * 200, 100);
-        assert!(is_warned(&swings_near_the_limit[90..]));
+    fn a_short_trend_is_not_projected_over_most_of_a_limit() {
+        let at = |left| reader(Activity::SeemsIdle, (100, 0), Measure::exact(left, Unit::Messages));
+        let earlier = Earlier { reader: &at(1_000_100), ms: 16_000 };
+        assert_eq!(status(&at(1_000_000), Some(earlier), 0).loss, When::Unknown(Why::FarAhead));
     }
 
     #[test]
@@ -317,7 +286,7 @@ mod tests {
             |grown| reader(Activity::Idle, (1000, grown), Measure::exact((1 << 20) - grown, Unit::Messages));
         let mut then = at(0);
         then.lanes[0].margins.clear();
-        let earlier = Earlier { reader: &then, ms: 2000, swings: None };
+        let earlier = Earlier { reader: &then, ms: 2000 };
         assert_eq!(status(&at(1 << 19), Some(earlier), 0).loss, When::At(2000));
     }
 
@@ -333,16 +302,13 @@ mod tests {
     fn time_runs_out_for_a_stalled_reader_also_if_its_system_repeats_an_answer() {
         let stalled =
             reader(Activity::Active(String::new()), (100, 0), Measure::exact(5000, Unit::Milliseconds));
-        assert_eq!(
-            status(&stalled, Some(Earlier { reader: &stalled, ms: 2000, swings: None }), 1000).loss,
-            When::At(6000)
-        );
+        assert_eq!(status(&stalled, Some(Earlier { reader: &stalled, ms: 2000 }), 1000).loss, When::At(6000));
     }
 
     #[test]
     fn a_limit_that_was_not_measured_leaves_the_loss_unknown() {
         let mut steady = reader(Activity::Idle, (100, 0), Measure::exact(500, Unit::Messages));
-        let loss = |one: &Reader| status(one, Some(Earlier { reader: one, ms: 2000, swings: None }), 0).loss;
+        let loss = |one: &Reader| status(one, Some(Earlier { reader: one, ms: 2000 }), 0).loss;
         assert_eq!(loss(&steady), When::Never);
         steady.lanes[0].has_unknown_margin = true;
         assert_eq!(loss(&steady), When::Unknown(Why::NoLimits));

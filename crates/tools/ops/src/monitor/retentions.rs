@@ -77,7 +77,8 @@ impl Retentions {
 
     pub(super) fn begin_poll(&mut self) {
         let now = Instant::now();
-        self.topics.retain(|_, (_, until)| now < *until);
+        // Old settings stay while their renewal fails. Those that nobody has tried to renew belong to topics without groups.
+        self.topics.retain(|_, (_, until)| now < *until + RENEWAL_AFTER_REFUSAL);
         self.logs.retain(|_, log| now < log.until && !log.timeline.is_full());
         self.logs.values_mut().for_each(|log| log.lowest = None);
         self.looked_up_for = Duration::ZERO;
@@ -90,16 +91,7 @@ impl Retentions {
         now: Timestamp,
     ) -> Result<(), ClientError> {
         let partitions = || groups.iter().flat_map(|group| &group.partitions).filter(|one| one.log.is_ok());
-        let new: BTreeSet<&str> = partitions()
-            .map(|one| &*one.partition.topic)
-            .filter(|topic| !self.topics.contains_key(*topic))
-            .collect();
-        for (topic, settings) in topics::settings_of_topics(cluster, &Vec::from_iter(new))? {
-            let is_refused =
-                settings.as_ref().is_err_and(|error| error.code().is_some() && !error.is_transient());
-            let until = Instant::now() + if is_refused { RENEWAL_AFTER_REFUSAL } else { RENEWAL };
-            self.topics.insert(topic.into(), (settings.ok().as_ref().and_then(Deletion::of), until));
-        }
+        let renewed = self.renew(cluster, partitions().map(|one| &*one.partition.topic).collect());
         let mut positions = Positions::new();
         for one in partitions() {
             if let Some(offset) = self.note(one) {
@@ -107,7 +99,39 @@ impl Retentions {
             }
         }
         self.sample(cluster, &positions)?;
-        self.look_up(cluster, positions, now)
+        self.look_up(cluster, positions, now)?;
+        renewed
+    }
+
+    /// Reads the settings that are missing or old. It fails only if a topic is left without any, for a reason that may pass.
+    fn renew(&mut self, cluster: &mut Cluster, mut due: BTreeSet<&str>) -> Result<(), ClientError> {
+        let now = Instant::now();
+        due.retain(|topic| self.topics.get(*topic).is_none_or(|(_, until)| now >= *until));
+        let due = Vec::from_iter(due);
+        let answers = match topics::settings_of_topics(cluster, &due) {
+            Ok(answers) => answers,
+            Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+            Err(error) => due.iter().map(|topic| ((*topic).to_owned(), Err(error.clone()))).collect(),
+        };
+
+        let mut result = Ok(());
+        for (topic, answer) in answers {
+            let entry = match answer {
+                Ok(settings) => (Deletion::of(&settings), now + RENEWAL),
+                Err(error) if error.code().is_some() && !error.is_transient() => {
+                    (None, now + RENEWAL_AFTER_REFUSAL)
+                }
+                Err(error) => {
+                    let Some((deletion, _)) = self.topics.get(topic.as_str()) else {
+                        result = Err(error);
+                        continue;
+                    };
+                    (*deletion, now + RENEWAL)
+                }
+            };
+            self.topics.insert(topic.into(), entry);
+        }
+        result
     }
 
     /// Returns the position if retention can reach records after it.

@@ -34,6 +34,9 @@ pub struct ReaderStatus {
     pub loss: When,
     /// Whether unread records are deleted already.
     pub has_lost: bool,
+    /// Whether records wait for longer than they usually do for this reader.
+    #[serde(skip)]
+    pub is_behind: bool,
     /// When its position expires, if the poll tells. Otherwise the check of `doctor` does.
     #[serde(skip)]
     pub expiry: When,
@@ -62,6 +65,7 @@ impl ReaderStatus {
             catch_up: CatchUp::Unknown(why),
             loss: When::Unknown(why),
             has_lost: false,
+            is_behind: false,
             expiry: When::Unknown(why),
             lanes: Vec::new(),
             members: None,
@@ -108,6 +112,8 @@ pub enum Why {
     NoPosition,
     /// It takes more polls to measure the rates.
     NoRates,
+    /// Most of the limit is left, and the polls cover too short a time to look that far ahead.
+    FarAhead,
 }
 
 impl Why {
@@ -122,6 +128,7 @@ impl Why {
             Self::NotTold => ("not-told", "the system does not tell"),
             Self::NoPosition => ("no-position", "there is no position within the log"),
             Self::NoRates => ("no-rates", "the rates are not measured yet"),
+            Self::FarAhead => ("far-ahead", "most of the limit is left"),
         }
     }
 }
@@ -276,10 +283,6 @@ pub struct Lane {
     pub lag: Lag,
     /// See [`ReaderStatus::loss`].
     pub loss: When,
-    /// For a Kafka group: the time until retention may delete its next record, in the last quarter and the last day of that retention.
-    /// It needs no rates, and is `None` if those show that the group reads in time.
-    #[serde(skip)]
-    pub margin_ms: Option<i64>,
     /// Why another limit may be reached sooner.
     pub unknown_limit: Option<Why>,
     /// See [`ReaderStatus::has_lost`].

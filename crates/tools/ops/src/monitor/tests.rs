@@ -75,7 +75,6 @@ fn a_loss_is_announced_and_a_group_that_keeps_up_is_never_accused() {
                 "seed {seed} at {second} s: {percent}%, commits {commit_s} s, polls {poll_s} s, by size {by_size}"
             );
             if percent == 100 {
-                assert_eq!(status.lanes[0].margin_ms, None, "{case}");
                 assert!(
                     second < 4 * commit_s.max(poll_s) + 30 || status.loss == When::Never,
                     "{case}: {status:?}"

@@ -3,6 +3,7 @@
 pub mod acknowledge;
 mod blindness;
 mod freshness;
+mod news;
 pub mod past;
 pub mod readers;
 mod server;
@@ -28,6 +29,7 @@ use crate::{Error, Session, clock};
 
 pub use freshness::Freshness;
 pub use milepost_kafka_admin::history::load::{OffsetsLog, Wanted};
+pub use news::SkipNews;
 pub use server::is_server_recording;
 
 /// A recorder that has written nothing for this long has stopped.

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milepost_doctor::{Finding, Fix, RuleInfo, Subject};
+use milepost_doctor::{Finding, RuleInfo, Subject};
 use milepost_history::SKIP_LASTS_MS;
 use milepost_kafka_admin::few;
 use milepost_kafka_admin::history::polled::Past;
@@ -267,15 +267,10 @@ fn replacement(note: &Note) -> Option<Finding> {
 }
 
 fn finding(info: &RuleInfo, note: &Note, lane: Option<String>, message: String) -> Finding {
-    Finding {
-        rule: info.id,
-        severity: info.severity,
-        subject: Subject { group: Some(note.address.to_string()), topic: lane, partition: None },
-        message,
-        why: info.why,
-        fix: Fix::ByHand(info.fix.to_owned()),
-        read: None,
-    }
+    let subject = Subject { group: Some(note.address.to_string()), topic: lane, partition: None };
+    let mut finding = info.finding(subject, message);
+    finding.extent.since = Some(Timestamp(note.time_ms));
+    finding
 }
 
 /// An event that an undo can take back.

@@ -22,7 +22,7 @@ pub(crate) use client::resolved;
 pub(crate) use client::{ClientSettings, brokers};
 pub(crate) use login::in_utf8;
 pub(crate) use profile::{profile, profiles};
-pub(crate) use profile_text::{ADDRESSES, INCLUDE};
+pub(crate) use profile_text::{ADDRESSES, INCLUDE, LAG_LIMITS};
 pub(crate) use registry::RegistrySettings;
 pub use users::{Password, users};
 

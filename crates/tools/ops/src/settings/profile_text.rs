@@ -9,6 +9,9 @@ pub(crate) const ADDRESSES: &str = "addresses";
 /// The setting with the names of further profiles, one on each line.
 pub(crate) const INCLUDE: &str = "include";
 
+/// The setting with limits on the lags of readers, one on each line.
+pub(crate) const LAG_LIMITS: &str = "lag_limits";
+
 /// The settings of one profile.
 pub(super) fn parse(text: &str, name: &str) -> Result<Properties, String> {
     let profiles = tables(text)?;
@@ -58,6 +61,13 @@ fn flatten(above: &str, table: &toml::Table, settings: &mut Properties) -> Resul
             toml::Value::Array(all) if name == INCLUDE => {
                 let all: Option<Vec<&str>> = all.iter().map(toml::Value::as_str).collect();
                 settings.insert(name, all.ok_or("include: expected a list of names of profiles")?.join("\n"));
+            }
+            toml::Value::Array(all) if name == LAG_LIMITS => {
+                let all: Option<Vec<&str>> = all.iter().map(toml::Value::as_str).collect();
+                settings.insert(
+                    name,
+                    all.ok_or("lag_limits: expected a list such as [\"payments.*=5m\"]")?.join("\n"),
+                );
             }
             _ => return Err(format!("{name}: expected text, a number, true or false")),
         }

@@ -6,8 +6,8 @@ pub mod shared;
 #[cfg(test)]
 pub(crate) mod testing;
 
-use milepost_doctor::{Command, Finding, Subject};
-pub use milepost_doctor::{Fix, Need, RULES as KAFKA_RULES, RuleInfo, Severity};
+use milepost_doctor::{Command, Extent, Finding, Subject};
+pub use milepost_doctor::{Fix, Need, RULES as KAFKA_RULES, RuleInfo, Severity, over_time, visibility};
 use milepost_model::Timestamp;
 
 use crate::{Address, Lane, Listing, Reader, keeper};
@@ -109,6 +109,7 @@ impl Rule {
             why: self.info.why,
             fix: hit.alarm.fix,
             read: None,
+            extent: Extent::default(),
         };
         let hits = (self.check)(listing, survey);
         debug_assert!(

@@ -132,11 +132,11 @@ pub const TOPIC_GONE: Rule = Rule {
     },
 };
 
-/// A small margin that loses records.
+/// A small margin that loses records. One look cannot tell whether the reader is gaining, so `near-loss` gives the warning.
 pub const SHRINKING_MARGIN: Rule = Rule {
     info: RuleInfo {
         id: "shrinking-margin",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: None,
         finds: "at most a quarter of a limit is left until the system deletes unread records",
@@ -150,7 +150,7 @@ pub const SHRINKING_MARGIN: Rule = Rule {
             let Margin { left, setting, .. } = small_margin(lane, Loss::Records).filter(|_| !is_lost)?;
             let message = format!("{left} left until {setting} deletes unread records of {}", lane.name);
             Some(Alarm::by_hand(
-                Severity::Warning,
+                Severity::Notice,
                 message,
                 format!("let the reader catch up, or raise {setting}"),
             ))
@@ -216,7 +216,7 @@ pub const NEVER_COMMITTED: Rule = Rule {
 pub const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
     info: RuleInfo {
         id: "unmoved-between-looks",
-        severity: Severity::Warning,
+        severity: Severity::Notice,
         exceptions: &[],
         needs: Some(Need::SecondLook),
         finds: "an active reader with lag has not moved",
@@ -237,7 +237,7 @@ pub fn unmoved(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alar
     let span = Measure::exact(survey.now.0.abs_diff(then.0), Unit::Milliseconds);
     let message =
         format!("the position in {} stayed {} for {span}, with a lag of {lag}", lane.name, lane.position);
-    Some(Alarm::by_hand(Severity::Warning, message, "look at the log of the program that reads"))
+    Some(Alarm::by_hand(Severity::Notice, message, "look at the log of the program that reads"))
 }
 
 /// Only a notice: a reader may take a part of the lanes on purpose, or find a new one in a moment.
@@ -394,7 +394,7 @@ mod tests {
     fn the_last_quarter_of_a_margin_is_found() {
         let with = |loses, left| found(|reader| reader.lanes[0].margins = margin(loses, left));
         assert_eq!(with(Loss::Records, 26), []);
-        assert_eq!(with(Loss::Records, 25), [("shrinking-margin", Severity::Warning)]);
+        assert_eq!(with(Loss::Records, 25), [("shrinking-margin", Severity::Notice)]);
         assert_eq!(with(Loss::Position, 25), [("near-expiry", Severity::Warning)]);
     }
 
@@ -421,7 +421,7 @@ mod tests {
                 (reader.activity, reader.lanes[0].position) = (Activity::Active(String::new()), at(next));
             })
         };
-        assert_eq!(active_at(5), [("unmoved-between-looks", Severity::Warning)]);
+        assert_eq!(active_at(5), [("unmoved-between-looks", Severity::Notice)]);
         assert_eq!(active_at(6), []);
     }
 

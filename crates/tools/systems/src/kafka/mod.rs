@@ -30,7 +30,7 @@ pub const SYSTEM: System = System {
     rules: &[shared::BELOW_LOG_START, shared::BEYOND_LOG_END],
     trouble: |_| None,
     moves: Moves::Reset(
-        "`earliest`, `latest`, `-100`, an offset, `@-1h` for the records of an hour ago, or `position@-1h` for where it was then",
+        "`earliest`, `latest`, `-100`, `+1`, an offset, `@-1h` for the records of an hour ago, or `position@-1h` for where it was then",
     ),
     open,
 };

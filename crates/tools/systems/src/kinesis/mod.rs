@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use milepost_positions::{
-    Activity, Adapter, Address, Cause, Effort, Listing, Native, Plan, Problem, Reader, Target,
+    Activity, Adapter, Address, Cause, Due, Effort, Listing, Native, Plan, Problem, Reader, Target,
 };
 use serde::{Deserialize, Serialize};
 
@@ -200,12 +200,18 @@ impl Kcl {
         let now = self.context.now();
         let lanes = tracks.iter().map(|track| track.lane(now)).collect();
         memory.tracks = tracks;
-        Ok(Reader {
+        let mut reader = Reader {
             address: self.address.with_path([name]),
             activity,
             lanes,
             native: Native::of(&TableFacts { is_protected }),
-        })
+        };
+
+        let is_due: Vec<bool> = reader.lanes.iter().map(|lane| rules::is_due(&reader, lane)).collect();
+        for (lane, is_due) in reader.lanes.iter_mut().zip(is_due) {
+            lane.due = if is_due { Due::Now } else { Due::Later };
+        }
+        Ok(reader)
     }
 
     /// Returns the first reason why a shard could not be read.

@@ -48,7 +48,7 @@ const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
 };
 
 /// Whether a record waits in a shard that no parent holds back.
-fn is_due(reader: &Reader, lane: &Lane) -> bool {
+pub(super) fn is_due(reader: &Reader, lane: &Lane) -> bool {
     let is_done = |parent: &String| reader.lane(parent).is_none_or(|one| one.position == Position::Finished);
     waits_longer(lane, 0) && lane.native.get::<Facts>().is_some_and(|facts| facts.parents.iter().all(is_done))
 }

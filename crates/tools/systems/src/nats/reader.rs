@@ -2,8 +2,8 @@
 
 use milepost_model::Timestamp;
 use milepost_positions::{
-    Activity, Address, Holes, Known, Lane, Loss, Margin, Measure, Native, Place, Position, PositionStatus,
-    Reader, Side, Tally, Unit,
+    Activity, Address, Due, Holes, Known, Lane, Loss, Margin, Measure, Native, Place, Position,
+    PositionStatus, Reader, Side, Tally, Unit,
 };
 use serde::{Deserialize, Serialize};
 
@@ -244,6 +244,10 @@ pub(super) fn quiet_ms(consumer: &Consumer, now: Timestamp) -> Option<u64> {
 
 /// The first unread message, if it is the oldest of the stream.
 pub(super) fn oldest_if_unread(stream: &Stream, consumer: &Consumer) -> Option<Message> {
+    // The consumer is read after its stream, and may have a message that arrived in between. An empty stream's time is not that one's.
+    if stream.state.messages == 0 {
+        return None;
+    }
     let is_oldest =
         next(consumer) <= stream.state.first_seq && !is_filtered(&stream.config, &consumer.config);
     is_oldest.then_some(Message { seq: stream.state.first_seq, time: stream.state.first_ts })
@@ -272,6 +276,8 @@ pub(super) fn reader(
         standing: standing(limits::has_only_superseded(stream, now), &log, &facts, &margins),
         tally: Some(tally(&stream.config, &log, consumer)),
         lag: vec![Measure::exact(lag, Unit::Messages)],
+        due: if facts.pause_remaining_ms.is_some() { Due::Later } else { Due::Now },
+        failure_count: Some(repeated_deliveries(consumer)),
         margins,
         has_unknown_margin: lag > 0
             && ((stream.config.max_age > 0 && unread.is_none()) || may_fill_a_subject(stream, consumer)),
@@ -281,6 +287,11 @@ pub(super) fn reader(
     };
     let address = address.with_path([stream.name(), consumer.name()]);
     Reader { address, activity, lanes: vec![lane], native: Native::of(&facts) }
+}
+
+/// It rises only by a repeated delivery. It falls by each message that a filter leaves out.
+fn repeated_deliveries(consumer: &Consumer) -> i64 {
+    consumer.delivered.consumer_seq.wrapping_sub(consumer.delivered.stream_seq).cast_signed()
 }
 
 fn activity(consumer: &Consumer, now: Timestamp) -> Activity {

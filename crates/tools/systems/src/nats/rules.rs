@@ -4,7 +4,7 @@ use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, each_lane,
 use milepost_positions::{Measure, PositionStatus, Unit};
 use serde::{Deserialize, Serialize};
 
-use super::answers::{limit, limit_ms};
+use super::answers::limit;
 use super::reader::Facts;
 
 /// The native fields of a listing.
@@ -51,28 +51,26 @@ fn gives_up(facts: &Facts) -> Option<Alarm> {
     })
 }
 
+/// A busy consumer is often at its limit, and one that acknowledges in batches waits there. `stuck` reports one that never goes on.
 pub(super) const TOO_MANY_OPEN: Rule = Rule {
     info: RuleInfo {
         id: "too-many-open",
         severity: Severity::Notice,
-        exceptions: &[(Severity::Warning, "after `ack_wait` without an acknowledgement")],
+        exceptions: &[],
         needs: None,
         finds: "the unacknowledged messages have reached `max_ack_pending`, so the server delivers no new one",
         why: "the server delivers no new message until an open one is acknowledged",
         fix: "find out why the client does not acknowledge them, or raise `max_ack_pending`",
     },
     is_loss: false,
-    check: |listing, survey| {
+    check: |listing, _| {
         each_reader(listing, |reader| {
             let facts: Facts = reader.native.get()?;
             let most = limit(facts.config.max_ack_pending)
                 .filter(|most| facts.num_ack_pending >= *most && facts.num_pending > 0)?;
-            // A busy consumer is often at its limit, but it acknowledges.
-            let quiet_ms = u64::try_from(survey.now.0.saturating_sub(facts.acknowledged_ms)).unwrap_or(0);
-            let is_stuck = limit_ms(facts.config.ack_wait).is_some_and(|wait_ms| quiet_ms > wait_ms);
             let waiting = Measure::exact(facts.num_pending, Unit::Messages);
             Some(Alarm::by_hand(
-                if is_stuck { Severity::Warning } else { Severity::Notice },
+                Severity::Notice,
                 format!(
                     "the open messages have reached max_ack_pending ({most}), which holds back {waiting}"
                 ),

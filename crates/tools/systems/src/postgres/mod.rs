@@ -83,7 +83,7 @@ struct Postgres {
 impl Adapter for Postgres {
     fn read(&mut self, effort: Effort) -> Result<Listing, Problem> {
         let (mut look, mut refusal) = (self.database.look()?, None);
-        if effort == Effort::Thorough {
+        if effort != Effort::BeforeMove {
             match self.database.statistics(&look.server) {
                 Ok(statistics) => look.server.statistics = statistics,
                 Err(problem) => refusal = Some(problem.about("the errors of subscriptions are unknown")),

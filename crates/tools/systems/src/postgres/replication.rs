@@ -91,7 +91,7 @@ pub(super) const SUBSCRIPTION_FAILING: Rule = Rule {
     info: RuleInfo {
         id: "subscription-failing",
         severity: Severity::Notice,
-        exceptions: &[(Severity::Warning, "if it fails again during `--for`")],
+        exceptions: &[(Severity::Warning, "if it fails again before the next look")],
         needs: None,
         finds: "with the address of a subscriber: a subscription has had errors, and does not run",
         why: "a subscription never passes a change that it cannot apply, such as a duplicate key, and its slot holds all WAL from there on",
@@ -107,7 +107,7 @@ fn failing(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
         let is_again =
             earlier.iter().any(|then| then.name == name && then.database == database && then.errors < errors);
         let (severity, what) = match is_again {
-            true => (Severity::Warning, "has failed between the two looks"),
+            true => (Severity::Warning, "fails again and again"),
             false if errors > 0 && !has_worker => (Severity::Notice, "does not run"),
             false => return None,
         };

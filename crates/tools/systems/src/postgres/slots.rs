@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_positions::{
-    Activity, Address, Known, Lane, Listing, Loss, Margin, Measure, Native, Position, PositionStatus,
+    Activity, Address, Due, Known, Lane, Listing, Loss, Margin, Measure, Native, Position, PositionStatus,
     Problem, Reader, Unit,
 };
 use serde::{Deserialize, Serialize};
@@ -44,7 +44,7 @@ pub(crate) struct Server {
     pub(super) statistics: Statistics,
 }
 
-/// The counters that only a thorough look has.
+/// The counters of the server, from version 15 on.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Statistics {
     /// The transactions that each slot has decoded, with repetitions.
@@ -194,6 +194,16 @@ impl Look {
         }
         lane.kept_bytes = end.zip(slot.restart_lsn).map(|(end, restart)| end.0.saturating_sub(restart.0));
         lane.margins = self.margins(slot);
+        let decoded = self.server.statistics.decoded.get(&slot.slot_name);
+        let decoded = decoded.and_then(|count| i64::try_from(*count).ok());
+        lane.offered_count = decoded;
+        if slot.active_pid.is_some() {
+            // The WAL has the changes of all databases, and Debezium without heartbeats confirms only those that it gets.
+            lane.due = Due::Perhaps;
+        } else {
+            // A reader that fails is connected for moments only, but each attempt decodes the same transaction again.
+            lane.failure_count = decoded;
+        }
         match confirmed.zip(end) {
             Some((confirmed, end)) if confirmed <= end => {
                 (lane.standing, lane.lag) = (PositionStatus::Within, vec![confirmed.distance(end)]);

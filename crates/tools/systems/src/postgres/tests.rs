@@ -136,7 +136,7 @@ fn limits_are_margins() {
     let limited = json!({"settings": {
         "max_replication_slots": 10, "max_slot_wal_keep_size": 100, "idle_replication_slot_timeout": 100}});
     assert_eq!(found(&limited, json!({"safe_wal_size": 26 << 20, "inactive_ms": 74_000})), []);
-    assert_eq!(found(&limited, json!({"safe_wal_size": -5})), [("shrinking-margin", Severity::Warning)]);
+    assert_eq!(found(&limited, json!({"safe_wal_size": -5})), [("shrinking-margin", Severity::Notice)]);
     assert_eq!(found(&limited, json!({"inactive_ms": 76_000})), [("near-expiry", Severity::Warning)]);
 }
 

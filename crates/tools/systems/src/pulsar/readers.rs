@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::Timestamp;
 use milepost_positions::{
-    Activity, Address, Holes, Known, Lane, Loss, Margin, Measure, Native, Position, PositionStatus, Problem,
-    Reader, Unit, keeper,
+    Activity, Address, Due, Holes, Known, Lane, Loss, Margin, Measure, Native, Position, PositionStatus,
+    Problem, Reader, Unit, keeper,
 };
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
@@ -241,6 +241,7 @@ fn lane(
         // Pulsar deletes nothing after a cursor. It moves the cursor first.
         standing: PositionStatus::Within,
         lag: lag.into_iter().filter_map(|(amount, unit)| Some(Measure::exact(amount?, unit))).collect(),
+        due: if facts.delayed_entries > 0 { Due::Later } else { Due::Now },
         margins: policies.map(|policies| margins(stats, policies, now)).unwrap_or_default(),
         has_unknown_margin: stats.msg_backlog > 0 && policies.is_none(),
         kept_bytes: u64::try_from(stats.backlog_size).ok(),

@@ -354,7 +354,7 @@ fn losses_and_their_approach_are_found() {
     server.set("/o/messageTTL", &[], json!(240)).stat("earliestMsgPublishTimeInBacklog", server.ago(1));
     assert!(server.plan(&Target::Earliest).unwrap().notes[0].contains("messageTTL"));
     server.stat("earliestMsgPublishTimeInBacklog", server.ago(3));
-    assert_eq!(server.findings(), [("shrinking-margin", Severity::Warning)]);
+    assert_eq!(server.findings(), [("shrinking-margin", Severity::Notice)]);
     assert_eq!(
         Server::new().stat("totalMsgExpired", json!(5)).findings(),
         [("records-expired", Severity::Critical)]
@@ -378,7 +378,7 @@ fn a_quota_drops_entries_or_stops_producers() {
     assert_eq!(with(1000, "producer_exception"), []);
     assert_eq!(with(300, "producer_exception"), [("backlog-quota", Severity::Warning)]);
     assert_eq!(with(200, "producer_request_hold"), [("backlog-quota", Severity::Critical)]);
-    let evicting = [("backlog-quota", Severity::Notice), ("shrinking-margin", Severity::Warning)];
+    let evicting = [("backlog-quota", Severity::Notice), ("shrinking-margin", Severity::Notice)];
     assert_eq!(with(300, "consumer_backlog_eviction"), evicting);
 }
 

@@ -7,14 +7,14 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use milepost_positions::rules::{KAFKA_RULES, Need, RuleInfo, shared};
+use milepost_positions::rules::{KAFKA_RULES, Need, RuleInfo, over_time, shared, visibility};
 
 use crate::{SYSTEMS, System, kafka};
 
 /// Every id that `doctor` can report, in any system of this build.
 #[must_use]
 pub fn ids() -> BTreeSet<&'static str> {
-    SYSTEMS.iter().copied().flat_map(of_system).map(|info| info.id).collect()
+    variants().iter().map(|variant| variant.info.id).collect()
 }
 
 /// Plain text that ends in a newline, with a paragraph for each meaning of the id. `None` if no rule has it.
@@ -43,7 +43,17 @@ fn of_system(system: &System) -> Vec<RuleInfo> {
         .collect()
 }
 
+/// The rules that are the same in every system.
+fn of_all_systems() -> impl Iterator<Item = RuleInfo> {
+    over_time::ALL.into_iter().chain(visibility::ALL)
+}
+
 fn variants() -> Vec<Variant> {
+    let everywhere = of_all_systems().map(|info| Variant { info, systems: vec!["all systems"] });
+    everywhere.chain(variants_of_systems()).collect()
+}
+
+fn variants_of_systems() -> Vec<Variant> {
     let mut all: Vec<Variant> = Vec::new();
     for system in SYSTEMS {
         for info in of_system(system) {
@@ -68,6 +78,7 @@ fn paragraph(Variant { info, systems }: &Variant) -> String {
         Need::History => "the history",
         Need::MilepostServer => "a milepost server",
         Need::SecondLook => "a second look (`--for SECONDS`)",
+        Need::Observations => "earlier looks, the history or the log `__consumer_offsets`",
     });
     [
         format!("{} ({})\n", info.id, systems.join(", ")),

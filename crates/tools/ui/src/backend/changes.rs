@@ -72,6 +72,12 @@ fn apply(
 
 fn request(subject: &Subject, asked: &ChangeRequest, reach: Reach) -> Result<Request, Problem> {
     let name = subject.name.clone();
+    if asked.skip.is_some() && (asked.target.is_some() || asked.event.is_some() || asked.snapshot.is_some()) {
+        return Err(Problem::new("the address names a skip and another change; give only one"));
+    }
+    if asked.skip.is_some() {
+        return Ok(Request::Skip { name, offset: asked.skip.clone() });
+    }
     Ok(match (asked.target.clone(), &asked.event, asked.snapshot.clone()) {
         (Some(target), None, None) => {
             check_target(&subject.session, &target, reach)?;
@@ -116,8 +122,10 @@ fn command(Subject { name, session, address, .. }: &Subject, asked: &ChangeReque
     let (command, operands) = match (&asked.target, &asked.snapshot) {
         (Some(target), _) => ("group reset", vec![name, target]),
         (_, Some(snapshot)) => ("group snapshot restore", vec![snapshot, name]),
+        _ if asked.skip.is_some() => ("group skip", vec![name]),
         _ => ("group undo", vec![name]),
     };
+    flags.extend(asked.skip.iter().map(|offset| quote::flag("--offset", offset)));
     flags.extend(asked.event.iter().map(|event| quote::flag("--event", event)));
     match &asked.lane {
         Some(lane) => flags += &quote::flag(if address.is_none() { "--topic" } else { "--lane" }, lane),

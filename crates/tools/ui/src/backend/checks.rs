@@ -1,19 +1,19 @@
-//! The results of `doctor`, by reader.
+//! The results of the check of settings and histories, by reader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_doctor::{self as doctor, Fix, GroupFacts, Retention, expires};
-use milepost_kafka_admin::Cause;
-use milepost_ops::doctor::{Examined, Query, examine_cluster, examine_readers};
+use milepost_kafka_admin::{Cause, Reason};
+use milepost_ops::doctor::{Continuity, Examined, Judge, Query, examine_cluster, examine_readers};
 use milepost_ops::monitor::name_of;
 use milepost_ops::pipeline::Pipeline;
 use milepost_ops::select::Selection;
-use milepost_ops::{Notes, Session};
+use milepost_ops::{Notes, Session, clock};
 use milepost_positions::Address;
-use milepost_systems::{SYSTEMS, System};
+use milepost_systems::System;
 
-use crate::model::{Check, Checks, Finding, Severity, Skip, When, Why};
-use crate::{ChangeRequest, Problem, stable_hash};
+use crate::Problem;
+use crate::model::{Check, Checks, Finding, Skip, When, Why};
 
 /// A check with its notes. The most severe findings come first.
 pub(super) struct Checked {
@@ -28,22 +28,32 @@ impl Checked {
     }
 }
 
-pub(super) fn check_readers(pipeline: &Pipeline) -> Result<Checked, Problem> {
-    let (mut pipeline, (session, notes)) = (pipeline.clone(), pipeline.session.with_notes());
+pub(super) fn check_readers(pipeline: &Pipeline, continuity: &mut Continuity) -> Result<Checked, Problem> {
+    let (session, notes) = pipeline.session.with_notes();
+    let mut pipeline = pipeline.clone();
     pipeline.session = session;
-    Ok(Checked::new(examine_readers(&Query::default(), &pipeline)?, &notes))
+
+    let judge = Judge::Monitor { well_known: BTreeSet::new(), earlier: continuity.earlier() };
+    let mut examined = examine_readers(&Query { judge, ..Query::default() }, &pipeline)?;
+    continuity.apply(&mut examined, clock::now());
+    Ok(Checked::new(examined, &notes))
 }
 
-/// Checks all groups of a cluster, or only this one. `observer` gets all that the check has read.
+/// Checks these groups of a cluster, or all if there are no names. `observer` gets all that the check has read, and may add to its
+/// findings. The check reads no past of the groups in `well_known`.
 pub(super) fn of_groups(
     session: &Session,
-    group: Option<&str>,
-    observer: impl FnOnce(&Examined),
+    names: &[String],
+    well_known: BTreeSet<String>,
+    observer: impl FnOnce(&mut Examined),
 ) -> Result<Checks, Problem> {
     let (session, notes) = session.with_notes();
-    let query = Query { selection: group.map(Selection::one).unwrap_or_default(), ..Query::default() };
-    let checked = &Checked::new(examine_cluster(&session, &query)?, &notes);
-    observer(&checked.examined);
+    let selection = Selection { names: names.to_vec(), ..Selection::default() };
+    let query = Query { selection, judge: Judge::Monitor { well_known, earlier: None }, ..Query::default() };
+    let mut examined = examine_cluster(&session, &query)?;
+    observer(&mut examined);
+
+    let checked = &Checked::new(examined, &notes);
     let mut checks = without_findings(checked, "");
     for group in &checked.examined.facts.groups {
         let skip = |skip: &doctor::SkipFacts| Skip {
@@ -65,9 +75,14 @@ pub(super) fn of_groups(
     for found in &checked.examined.found {
         match &found.subject.group {
             Some(group) => {
-                checks.readers.entry(group.clone()).or_default().findings.push(finding(found, checked));
+                checks
+                    .readers
+                    .entry(group.clone())
+                    .or_default()
+                    .findings
+                    .push(Finding::new(found, &checked.examined.flags));
             }
-            None => checks.general.push(finding(found, checked)),
+            None => checks.general.push(Finding::new(found, &checked.examined.flags)),
         }
     }
     merge_fixes(checked, &mut checks);
@@ -84,7 +99,7 @@ fn merge_fixes(checked: &Checked, checks: &mut Checks) {
     }
     for ((group, rule), all) in fixes.into_iter().filter(|(_, all)| all.iter().any(|one| *one != all[0])) {
         if let (Some(check), Some(merged)) = (checks.readers.get_mut(group), Fix::merged(&all)) {
-            check.merged_fixes.push((rule, checked.examined.fix(&merged)));
+            check.merged_fixes.push((rule, checked.examined.flags.fix(&merged)));
         }
     }
     checks.readers.values_mut().for_each(|check| check.findings.shrink_to_fit());
@@ -100,9 +115,14 @@ pub(super) fn of_readers(checked: &Checked, base: &Address) -> Checks {
         let address = found.subject.group.as_deref().and_then(|address| Address::parse(address).ok());
         let Some(address) = address.filter(is_shown) else { continue };
         if System::of(&address).is_ok_and(|system| system.names_one(&address)) {
-            checks.readers.entry(name_of(&address)).or_default().findings.push(finding(found, checked));
+            checks
+                .readers
+                .entry(name_of(&address))
+                .or_default()
+                .findings
+                .push(Finding::new(found, &checked.examined.flags));
         } else {
-            checks.general.push(finding(found, checked));
+            checks.general.push(Finding::new(found, &checked.examined.flags));
         }
     }
     checks
@@ -111,9 +131,9 @@ pub(super) fn of_readers(checked: &Checked, base: &Address) -> Checks {
 /// One check covers several addresses, and each of its gaps begins with its own.
 fn without_findings(checked: &Checked, address: &str) -> Checks {
     let gaps = || checked.examined.unseen.iter().filter(|reason| reason.message.starts_with(address));
-    let is_partial = gaps().any(|reason| reason.cause == Cause::Unreachable);
-    let refusal =
-        gaps().find(|reason| matches!(reason.cause, Cause::Refused(name) if name.contains("AUTHORIZATION")));
+    let unreachable = gaps().find(|reason| reason.cause == Cause::Unreachable);
+    let refusal = checked.examined.refusal().filter(|reason| reason.message.starts_with(address));
+    let message = |reason: &Reason| reason.message.clone();
     let unseen = checked
         .examined
         .unseen
@@ -122,8 +142,8 @@ fn without_findings(checked: &Checked, address: &str) -> Checks {
         .chain(checked.notes.iter().cloned());
     Checks {
         unseen: unseen.collect(),
-        is_partial,
-        refusal: refusal.map(|reason| reason.message.clone()),
+        unreachable: unreachable.map(message),
+        refusal: refusal.map(message),
         lacks_history: checked.examined.lacks_history,
         ..Checks::default()
     }
@@ -135,58 +155,4 @@ fn expiry(checked: &Checked, group: &GroupFacts) -> When {
         if group.retention == Retention::Forever { When::Never } else { When::Unknown(Why::NotTold) },
         |time| When::At(time.0),
     )
-}
-
-fn finding(found: &doctor::Finding, checked: &Checked) -> Finding {
-    Finding {
-        rule: found.rule,
-        severity: match found.severity {
-            doctor::Severity::Notice => Severity::Notice,
-            doctor::Severity::Warning => Severity::Warning,
-            doctor::Severity::Critical => Severity::Critical,
-        },
-        message: found.message.clone(),
-        why: found.why,
-        fix: checked.examined.fix(&found.fix),
-        is_command: !matches!(found.fix, Fix::ByHand(_)),
-        request: request(found).map(Box::new),
-        identity: identity(found),
-        acknowledged: None,
-    }
-}
-
-/// Another partition or severity is another finding. So is another text about lost records, because it tells of a further loss.
-fn identity(found: &doctor::Finding) -> u64 {
-    let doctor::Subject { topic, partition, .. } = &found.subject;
-    let partition = partition.map(|index| index.to_string()).unwrap_or_default();
-    let of_systems = SYSTEMS.iter().flat_map(|system| system.rules).find(|rule| rule.info.id == found.rule);
-    let is_of_kafka = doctor::RULES.iter().any(|rule| rule.info.id == found.rule);
-    // A rule that neither has is that of a recorded loss.
-    let is_loss =
-        found.severity == doctor::Severity::Critical && of_systems.map_or(!is_of_kafka, |rule| rule.is_loss);
-    let text = if is_loss { &*found.message } else { "" };
-    stable_hash([topic.as_deref().unwrap_or_default(), &partition, found.severity.word(), text])
-}
-
-/// The fix as a change, if the page would run exactly that command.
-fn request(found: &doctor::Finding) -> Option<ChangeRequest> {
-    let Fix::Milepost(command) = &found.fix else { return None };
-    let (reader, rest) = command.operands.split_first()?;
-    let mut request = match (command.name, rest) {
-        _ if Some(reader) != found.subject.group.as_ref() => return None,
-        ("group reset", [target]) => {
-            ChangeRequest { target: Some(target.clone()), ..ChangeRequest::default() }
-        }
-        ("group undo", []) => ChangeRequest::default(),
-        _ => return None,
-    };
-    for (flag, value) in &command.flags {
-        match *flag {
-            "--event" => request.event.clone_from(value),
-            "--topic" | "--lane" if request.lane.is_none() => request.lane.clone_from(value),
-            "--all-topics" => {}
-            _ => return None,
-        }
-    }
-    (request.target.is_some() || request.event.is_some()).then_some(request)
 }

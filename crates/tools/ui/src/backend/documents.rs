@@ -54,7 +54,7 @@ pub(super) fn of(subject: &Subject, document: &Document) -> Result<Value, Proble
         (Document::Forecast, _) => json!(forecast::of_group(session, &subject.name, None, &[])?.document),
         (Document::Peek(lane), _) => json!(records(subject, lane.as_deref())?),
         (Document::Doctor, _) => {
-            let query = doctor::Query { selection, with_statuses: true, ..doctor::Query::default() };
+            let query = doctor::Query { selection, ..doctor::Query::default() };
             json!(doctor::examine(session, &query)?.document())
         }
     })

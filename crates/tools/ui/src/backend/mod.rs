@@ -1,15 +1,16 @@
 //! The [`crate::Source`] of a real page: it calls `ops` with the rights of one person.
 
 mod access;
-mod acknowledgements;
 mod changes;
 mod checks;
 mod documents;
+pub(crate) mod findings;
 mod names;
 mod past;
 mod polling;
 mod principal;
 mod setup;
+mod stored_marks;
 mod trails;
 
 pub use access::MECHANISMS;

@@ -9,13 +9,12 @@ use milepost_kafka_admin::recorded::{progress, words};
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{GroupFacts, gather};
 use milepost_model::Timestamp;
-use milepost_ops::clock;
 use milepost_ops::log::Operation;
 use milepost_ops::log::events::Causes;
 use milepost_ops::recorded::{self, OffsetsLog, Source, Wanted, readers};
+use milepost_ops::{Session, clock};
 use milepost_positions::{Address, SavedLane};
 
-use super::checks;
 use super::setup::Subject;
 use crate::Problem;
 use crate::model::{Checks, Event, Sample, Story};
@@ -23,6 +22,8 @@ use crate::model::{Checks, Event, Sample, Story};
 /// The most samples and events of a story.
 const SAMPLES_MAX: usize = 120;
 const EVENTS_MAX: usize = 100;
+/// The most events that are read for those lines.
+const RUN_MAX: usize = 5_000;
 /// How long it reads `__consumer_offsets` if no history is current.
 const OFFSETS_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -40,12 +41,12 @@ fn gap(gap: &milepost_history::Gap) -> Event {
     Event { time_ms: gap.until.0, kind: "gap", message: words::gap(gap), id: None, has_skipped: false }
 }
 
-/// `mark` adds the acknowledgements to its findings.
+/// `check` checks the group.
 pub(super) fn of_group(
     mut cluster: Cluster,
     subject: &Subject,
     span_ms: i64,
-    mark: impl FnOnce(&mut Checks),
+    check: impl FnOnce(&Session) -> Result<Checks, Problem>,
 ) -> Result<Story, Problem> {
     let (session, name, now) = (&subject.session, subject.name.as_str(), clock::now());
     let (group, since) = (visible_group(&mut cluster, name)?, now.plus_ms(-span_ms));
@@ -58,8 +59,7 @@ pub(super) fn of_group(
     };
     let found = recorded::load(session, &mut cluster, &wanted)?;
     let causes = Causes::read(session, &mut cluster, &found.history)?;
-    let mut checks = checks::of_groups(session, Some(name), |_| {})?;
-    mark(&mut checks);
+    let mut checks = check(session)?;
     let history = &found.history;
     let skipping: BTreeSet<String> = history
         .skips(now)
@@ -80,13 +80,9 @@ pub(super) fn of_group(
                 id: (!matches!(event.kind, EventKind::Start | EventKind::Overtaken)).then_some(id),
             }
         };
-    let mut events: Vec<Event> = history
-        .events_of(name)
-        .rev()
-        .take(EVENTS_MAX)
-        .map(event)
-        .chain(history.gaps_of(name).map(gap))
-        .collect();
+    let own: Vec<Event> = history.events_of(name).rev().take(RUN_MAX).map(event).collect();
+    let mut events = with_overtakings_folded(&own);
+    events.extend(history.gaps_of(name).map(gap));
     events.sort_by_key(|event| event.time_ms);
     events.drain(..events.len().saturating_sub(EVENTS_MAX));
     let sample = |sums: progress::Sums| Sample {
@@ -112,6 +108,25 @@ pub(super) fn of_group(
         notes: notes.into_iter().collect(),
         has_gaps,
     })
+}
+
+/// Retention overtakes a slow group again and again. Such a run is one line. `events` has the newest first.
+fn with_overtakings_folded(events: &[Event]) -> Vec<Event> {
+    let is_overtaking = |event: &Event| event.kind == EventKind::Overtaken.name();
+    let fold = |run: &[Event]| match run {
+        [newest, .., oldest] => Event {
+            message: format!(
+                "{} times since {}; the last time: {}",
+                run.len(),
+                write_time(Timestamp(oldest.time_ms)),
+                newest.message
+            ),
+            has_skipped: run.iter().any(|event| event.has_skipped),
+            ..newest.clone()
+        },
+        _ => run[0].clone(),
+    };
+    events.chunk_by(|event, next| is_overtaking(event) && is_overtaking(next)).map(fold).collect()
 }
 
 pub(super) fn of_reader(subject: &Subject, address: &Address, span_ms: i64) -> Result<Story, Problem> {

@@ -1,13 +1,14 @@
 //! Polls one cluster or address, and keeps the connection between polls. The same polls give the metrics.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::{GroupFacts, Reason};
-use milepost_ops::doctor::Examined;
+use milepost_ops::doctor::{Examined, FixFlags};
 use milepost_ops::export::{Exporter, Polled};
-use milepost_ops::monitor::{Monitor, READERS_MAX, Scope};
+use milepost_ops::monitor::{Memory, Monitor, READERS_MAX, Scope};
 use milepost_ops::pipeline::{Poll, Poller};
 use milepost_ops::recorded::Freshness;
 use milepost_ops::select::Selection;
@@ -15,6 +16,7 @@ use milepost_ops::{Error, clock};
 use milepost_positions::{Address, Effort};
 use milepost_systems::{Moves, System};
 
+use super::findings;
 use super::trails::GAP_MS;
 use crate::Problem;
 use crate::model::Statuses;
@@ -48,6 +50,7 @@ impl Exporting {
 
 pub(super) struct Polling {
     monitor: Monitor,
+    flags: FixFlags,
     /// When the last poll with an answer ended.
     ended: Instant,
     cluster: Option<(Instant, Cluster)>,
@@ -56,9 +59,10 @@ pub(super) struct Polling {
 }
 
 impl Polling {
-    pub(super) fn new(exporting: Option<Exporting>) -> Self {
+    pub(super) fn new(memory: Memory, flags: FixFlags, exporting: Option<Exporting>) -> Self {
         Self {
-            monitor: Monitor::without_lags(),
+            monitor: Monitor::without_lags().assessing(memory),
+            flags,
             ended: Instant::now(),
             cluster: None,
             poller: None,
@@ -69,16 +73,34 @@ impl Polling {
     /// Nothing may be polled while no page is open, and a rate across that time would not be the present one.
     fn forget_after_gap(&mut self) {
         if self.ended.elapsed() >= Duration::from_millis(GAP_MS.unsigned_abs()) {
-            self.monitor = Monitor::without_lags();
+            self.monitor.forget_rates();
         }
     }
 
-    /// The metrics take skips and expiries from the checks.
+    /// The groups whose past a check need not read.
+    pub(super) fn well_known(&self) -> BTreeSet<String> {
+        self.monitor.memory().well_known(clock::now().0)
+    }
+
+    /// Takes the past of suspects from a check.
+    pub(super) fn add_pasts(&mut self, examined: &Examined) {
+        for (group, past) in &examined.pasts {
+            self.monitor.memory_mut().add_past(group, past, clock::now().0);
+        }
+    }
+
+    /// The metrics take skips and expiries from the checks of all groups.
     pub(super) fn learn(&mut self, examined: &Examined) {
-        self.exporting
-            .iter_mut()
-            .flat_map(|one| &mut one.exporter)
-            .for_each(|exporter| exporter.learn(examined));
+        if let Some(exporter) = self.exporting.as_mut().and_then(|exporting| exporting.exporter.as_mut()) {
+            exporter.learn(examined);
+        }
+    }
+
+    fn add_findings(&self, statuses: &mut Statuses, is_kafka: bool) {
+        statuses.findings = Arc::new(findings::by_reader(self.monitor.findings(), &self.flags, is_kafka));
+        for row in &statuses.rows {
+            statuses.unguarded.add(row);
+        }
     }
 
     /// The metrics of the last poll, if it has collected any.
@@ -95,10 +117,14 @@ impl Polling {
         let begun = Instant::now();
         let kept = self.cluster.take().filter(|(since, _)| since.elapsed() < RENEWAL);
         let polled = kept.map_or_else(|| Ok((begun, connect()?)), Ok).and_then(|(since, mut cluster)| {
-            let statuses = self.poll_groups(&mut cluster, only)?;
+            let mut statuses = self.poll_groups(&mut cluster, only)?;
+            self.add_findings(&mut statuses, true);
             (self.cluster, self.ended) = (Some((since, cluster)), Instant::now());
             Ok::<_, Problem>(statuses)
         });
+        if polled.is_err() {
+            self.monitor.fail_poll();
+        }
         if let (Err(problem), Some(exporting)) = (&polled, &mut self.exporting) {
             exporting
                 .note(begun, Polled { collected: Some(Err(problem.message.clone())), ..Polled::default() });
@@ -115,7 +141,7 @@ impl Polling {
             rows.reserve_exact(monitor.groups().groups().len());
             let ended = monitor.poll_groups_with(cluster, &scope, on_facts, |part, _| rows.extend(part))?;
             rows.retain(|row| only.is_none() || !ended.errors.contains(&Reason::no_such_group(&row.name)));
-            statuses.problems = ended.unlisted.into_iter().map(|reason| reason.message).collect();
+            statuses.problems = ended.gaps;
             Ok::<_, ClientError>(())
         };
         let due = self.exporting.as_mut().filter(|exporting| begun >= exporting.due);
@@ -157,6 +183,8 @@ impl Polling {
         if poll.failed.is_empty() {
             self.forget_after_gap();
             (rows, self.ended) = (self.monitor.observe_readers(&poll), Instant::now());
+        } else {
+            self.monitor.fail_poll();
         }
         if let Some(exporting) = &mut self.exporting {
             let mut polled = Polled { poll: Some(Arc::clone(&poll)), ..Polled::default() };
@@ -169,6 +197,9 @@ impl Polling {
             return Err(why.clone().into());
         }
         rows.truncate(READERS_MAX);
-        Ok(Statuses { rows, problems: poll.errors().into_iter().map(|problem| problem.message).collect() })
+        let problems = poll.errors().into_iter().map(|problem| problem.message).collect();
+        let mut statuses = Statuses { rows, problems, ..Statuses::default() };
+        self.add_findings(&mut statuses, false);
+        Ok(statuses)
     }
 }

@@ -1,30 +1,34 @@
 //! The rights of one principal to what a page shows.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Login};
 use milepost_history::PAGE_CLIENT_ID;
 use milepost_kafka_admin::TopicFilter;
+use milepost_ops::doctor::{Continuity, Examined};
 use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::export::{Exporter, Polled};
+use milepost_ops::recorded::SkipNews;
 use milepost_ops::recorded::acknowledge::acknowledge;
-use milepost_ops::{Identity, Session};
+use milepost_ops::{Identity, Session, clock};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
-use super::acknowledgements::Covered;
 use super::checks::{self, Checked};
 use super::polling::{Exporting, Polling};
 use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject};
 use super::trails::Trails;
 use super::{changes, documents, past};
-use crate::model::{Acknowledged, Checks, Finding, Key, Place, SKIPPED, Statuses, Story};
-use crate::{Apply, Change, ChangeRequest, Document, Problem, Reach, Source, lock};
+use crate::marks::Acknowledgement;
+use crate::model::{Acknowledged, Check, Checks, Finding, Key, Place, SKIPPED, Statuses, Story};
+use crate::{Apply, Change, ChangeRequest, Document, Marks, Problem, Reach, Silence, Source, lock};
 
 /// One check covers all systems but Kafka, because rules compare them. It serves those that ask within this time.
 const SHARED_CHECK: Duration = Duration::from_secs(4);
+/// The most groups that one event in the history has checked at once. The next check of all groups covers the rest.
+const NEWS_MAX: usize = 500;
 /// How many of the latest changes people can undo who may not see all groups.
 const OWN_SNAPSHOTS_MAX: usize = 1_000;
 
@@ -33,36 +37,59 @@ pub(super) struct Principal {
     /// `None`: that of the profile.
     login: Option<Login>,
     /// One for each origin.
-    pollers: Vec<Mutex<Polling>>,
-    trails: Vec<Mutex<Trails>>,
-    metrics: Vec<Mutex<Option<Arc<Polled>>>>,
+    places: Vec<PlaceState>,
     /// One for each pipeline.
-    readers_checked: Vec<Mutex<Option<LastCheck>>>,
+    readers_checked: Vec<Mutex<LastCheck>>,
     /// The snapshots that its own changes have saved, each with its reader, the latest last.
     snapshots: Arc<Mutex<VecDeque<(String, Key)>>>,
 }
 
-type LastCheck = (Instant, Arc<Checked>);
+/// What a principal keeps of one place between its polls and checks.
+struct PlaceState {
+    polling: Mutex<Polling>,
+    trails: Mutex<Trails>,
+    metrics: Mutex<Option<Arc<Polled>>>,
+    /// The findings of the last poll, if that was complete.
+    polled_findings: Mutex<Option<Arc<BTreeMap<String, Vec<Finding>>>>>,
+    continuity: Mutex<Continuity>,
+    /// With the connection that reads the history.
+    news: Mutex<(SkipNews, Option<Cluster>)>,
+}
+
+#[derive(Default)]
+struct LastCheck {
+    result: Option<(Instant, Arc<Checked>)>,
+    continuity: Continuity,
+}
 
 impl Principal {
     pub(super) fn new(setup: Arc<Setup>, login: Option<Login>) -> Self {
         let export = setup.export.filter(|_| login.is_none());
-        let polling = |(origin, place): (&Origin, &Place)| {
-            let exporter = |series_max| match origin {
+        let state = |source: usize| {
+            let exporter = |series_max| match &setup.origins[source] {
                 Origin::Kafka { session, .. } => {
                     Some(Exporter::new(Session::clone(session), series_max, Duration::ZERO))
                 }
                 Origin::Other { .. } => None,
             };
             let exporting = export.map(|(series_max, interval)| {
-                Exporting::new(exporter(series_max), interval, place.recorder.clone())
+                Exporting::new(exporter(series_max), interval, setup.places[source].recorder.clone())
             });
-            Mutex::new(Polling::new(exporting))
+            PlaceState {
+                polling: Mutex::new(Polling::new(
+                    setup.memory(source, login.is_none()),
+                    setup.fix_flags(source),
+                    exporting,
+                )),
+                trails: Mutex::default(),
+                metrics: Mutex::default(),
+                polled_findings: Mutex::default(),
+                continuity: Mutex::default(),
+                news: Mutex::default(),
+            }
         };
         Self {
-            pollers: setup.origins.iter().zip(&setup.places).map(polling).collect(),
-            trails: setup.places.iter().map(|_| Mutex::default()).collect(),
-            metrics: setup.places.iter().map(|_| Mutex::default()).collect(),
+            places: (0..setup.places.len()).map(state).collect(),
             readers_checked: setup.pipelines.iter().map(|_| Mutex::default()).collect(),
             snapshots: Arc::default(),
             setup,
@@ -164,12 +191,45 @@ impl Principal {
 
     fn check_readers(&self, pipeline: usize) -> Result<Arc<Checked>, Problem> {
         let mut last = lock(&self.readers_checked[pipeline]);
-        if let Some((_, checked)) = last.as_ref().filter(|(time, _)| time.elapsed() < SHARED_CHECK) {
+        if let Some((_, checked)) = last.result.as_ref().filter(|(time, _)| time.elapsed() < SHARED_CHECK) {
             return Ok(Arc::clone(checked));
         }
-        let checked = Arc::new(checks::check_readers(&self.setup.pipelines[pipeline])?);
-        *last = Some((Instant::now(), Arc::clone(&checked)));
+        let checked = Arc::new(checks::check_readers(&self.setup.pipelines[pipeline], &mut last.continuity)?);
+        last.result = Some((Instant::now(), Arc::clone(&checked)));
         Ok(checked)
+    }
+
+    /// Checks groups of a Kafka cluster, and gives its monitor what the check has read about their past.
+    fn check_groups(
+        &self,
+        source: usize,
+        session: &Session,
+        names: &[String],
+        observer: impl FnOnce(&mut Examined),
+    ) -> Result<Checks, Problem> {
+        let polling = &self.places[source].polling;
+        let well_known = lock(polling).well_known();
+        checks::of_groups(session, names, well_known, |examined| {
+            lock(polling).add_pasts(examined);
+            observer(examined);
+        })
+    }
+
+    /// Reads the marks again. An acknowledgement ends with its findings, if this principal sees all that the place has.
+    fn renew_marks(&self, source: usize, checks: &Checks) {
+        let sees_all = self.login.is_none()
+            && !matches!(self.setup.origins[source], Origin::Kafka { group: Some(_), .. });
+        let polled = lock(&self.places[source].polled_findings).clone().filter(|_| sees_all);
+        self.setup.marks.reload(|acknowledgement: &Acknowledgement| {
+            let Some(polled) = &polled else { return false };
+            let reader = acknowledgement.reader.as_deref();
+            let of_poll = reader.and_then(|reader| polled.get(reader)).into_iter().flatten();
+            let is_judged = acknowledgement.address == self.setup.places[source].address
+                && !milepost_doctor::visibility::includes(&acknowledgement.rule)
+                && checks.can_tell(reader, &acknowledgement.rule);
+            is_judged
+                && !of_poll.chain(checks.findings(reader)).any(|finding| acknowledgement.covers(finding))
+        });
     }
 }
 
@@ -179,7 +239,7 @@ impl Source for Principal {
     }
 
     fn poll(&self, source: usize) -> Result<Statuses, Problem> {
-        let mut poller = lock(&self.pollers[source]);
+        let mut poller = lock(&self.places[source].polling);
         let polled = match &self.setup.origins[source] {
             Origin::Kafka { group, .. } => poller.groups(|| self.connect(source), group.as_deref()),
             Origin::Other { address, pipeline } => {
@@ -188,50 +248,79 @@ impl Source for Principal {
         };
         if let Some(metrics) = poller.take_metrics() {
             let reasons = metrics.reasons();
-            let before = lock(&self.metrics[source]).replace(Arc::new(metrics));
+            let before = lock(&self.places[source].metrics).replace(Arc::new(metrics));
             if before.map(|before| before.reasons()).unwrap_or_default() != reasons {
                 let cluster = ("cluster", Some(self.setup.places[source].name.as_str()));
                 let event = if reasons.is_empty() { "poll complete again" } else { "poll incomplete" };
                 self.setup.log.event(event, &[cluster, ("why", reasons.first().map(String::as_str))]);
             }
         }
+        let complete = polled.as_ref().ok().filter(|polled| polled.problems.is_empty());
+        *lock(&self.places[source].polled_findings) = complete.map(|polled| Arc::clone(&polled.findings));
+
         let mut polled = polled?;
-        lock(&self.trails[source]).note(&mut polled);
+        lock(&self.places[source].trails).note(&mut polled);
         Ok(polled)
     }
 
     fn check(&self, source: usize) -> Result<Checks, Problem> {
-        let learn =
-            |examined: &_| self.setup.export.iter().for_each(|_| lock(&self.pollers[source]).learn(examined));
+        let state = &self.places[source];
         let mut checks = match &self.setup.origins[source] {
             Origin::Kafka { session, group } => {
-                checks::of_groups(&self.reading(session), group.as_deref(), learn)?
+                self.check_groups(source, &self.reading(session), group.as_slice(), |examined| {
+                    lock(&state.continuity).apply(examined, clock::now());
+                    lock(&state.polling).learn(examined);
+                })?
             }
             Origin::Other { address, pipeline } => {
                 checks::of_readers(&*self.check_readers(*pipeline)?, address)
             }
         };
-        let is_one_group = matches!(self.setup.origins[source], Origin::Kafka { group: Some(_), .. });
-        let covered = if self.login.is_some() || is_one_group { Covered::Part } else { Covered::Everything };
-        self.setup.acknowledgements.mark(&self.setup.places[source], &mut checks, covered);
+        self.renew_marks(source, &checks);
+        checks.unseen.extend(self.setup.marks.get().problem.clone());
         Ok(checks)
+    }
+
+    fn check_news(&self, source: usize) -> Result<Option<BTreeMap<String, Check>>, Problem> {
+        let Origin::Kafka { session, group: only } = &self.setup.origins[source] else { return Ok(None) };
+        // The check of all groups has the notes about the history.
+        let (session, _) = self.reading(session).with_notes();
+        let (news, kept) = &mut *lock(&self.places[source].news);
+        let mut cluster = kept.take().map_or_else(|| self.connect(source), Ok)?;
+        let changed = news.changed_groups(&session, &mut cluster)?;
+        *kept = Some(cluster);
+
+        let Some(mut changed) = changed else { return Ok(None) };
+        changed.retain(|group| only.as_ref().is_none_or(|only| only == group));
+        changed.truncate(NEWS_MAX);
+        if changed.is_empty() {
+            return Ok(Some(BTreeMap::new()));
+        }
+        let checks = checks::of_groups(&session, &changed, BTreeSet::from_iter(changed.clone()), |_| {})?;
+        // A check that lacks facts could end a finding that still holds.
+        Ok(Some(if checks.unreachable.is_some() || checks.lacks_history {
+            BTreeMap::new()
+        } else {
+            checks.readers
+        }))
     }
 
     fn story(&self, key: &Key, span_ms: i64) -> Result<Story, Problem> {
         let subject = self.subject(key)?;
-        let place = &self.setup.places[key.source];
-        let mark = |checks: &mut Checks| self.setup.acknowledgements.mark(place, checks, Covered::Part);
+        let check = |session: &Session| {
+            self.check_groups(key.source, session, std::slice::from_ref(&key.name), |_| {})
+        };
         let mut story = match &subject.address {
-            None => past::of_group(self.connect(key.source)?, &subject, span_ms, mark)?,
+            None => past::of_group(self.connect(key.source)?, &subject, span_ms, check)?,
             Some(address) => {
                 let mut story = past::of_reader(&subject, address, span_ms)?;
                 let mut checks = self.check(key.source)?;
                 (story.check, story.has_gaps) =
-                    (checks.readers.remove(&key.name).unwrap_or_default(), checks.is_partial);
+                    (checks.readers.remove(&key.name).unwrap_or_default(), checks.unreachable.is_some());
                 story
             }
         };
-        lock(&self.trails[key.source]).add_to(&mut story, &key.name);
+        lock(&self.places[key.source].trails).add_to(&mut story, &key.name);
         Ok(story)
     }
 
@@ -276,21 +365,29 @@ impl Source for Principal {
             }
             _ => {
                 let name = reader.map(|key| key.name.as_str());
-                self.setup.acknowledgements.add(place, name, findings, acknowledged).map(|()| Vec::new())
+                self.setup.marks.acknowledge(place, name, findings, acknowledged).map(|()| Vec::new())
             }
         }
     }
 
     fn withdraw(&self, source: usize, reader: Option<&Key>, rule: &str) -> Result<(), Problem> {
         reader.map(|key| self.visible_subject(key)).transpose()?;
-        self.setup.acknowledgements.remove(
-            &self.setup.places[source],
-            reader.map(|key| key.name.as_str()),
-            rule,
-        )
+        self.setup.marks.withdraw(&self.setup.places[source], reader.map(|key| key.name.as_str()), rule)
+    }
+
+    fn marks(&self) -> Arc<Marks> {
+        self.setup.marks.get()
+    }
+
+    fn add_silence(&self, silence: &Silence) -> Result<(), Problem> {
+        self.setup.marks.add_silence(silence)
+    }
+
+    fn end_silence(&self, silence: &Silence) -> Result<(), Problem> {
+        self.setup.marks.end_silence(silence)
     }
 
     fn metrics(&self, source: usize) -> Option<Arc<Polled>> {
-        lock(&self.metrics[source]).clone()
+        lock(&self.places[source].metrics).clone()
     }
 }

@@ -6,14 +6,16 @@ use std::time::Duration;
 use milepost_client::Login;
 use milepost_kafka_admin::history::kept::Location;
 use milepost_ops::addresses::{self, is_kafka};
+use milepost_ops::doctor::FixFlags;
+use milepost_ops::monitor::{Memory, Owner};
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::recorded::Freshness;
 use milepost_ops::{DEFAULT_BOOTSTRAP, Error, Identity, Notes, Session};
 use milepost_positions::Address;
 use milepost_systems::{Moves, System, kafka};
 
-use super::acknowledgements::Acknowledgements;
 use super::names;
+use super::stored_marks::StoredMarks;
 use crate::Log;
 use crate::collector::slow_interval;
 use crate::model::Place;
@@ -42,7 +44,9 @@ pub struct Setup {
     pub(super) places: Vec<Place>,
     /// One for each profile with addresses.
     pub(super) pipelines: Vec<Pipeline>,
-    pub(super) acknowledgements: Acknowledgements,
+    pub(super) marks: StoredMarks,
+    /// Whether the process polls all the time, and so learns rhythms that are worth keeping.
+    pub(super) is_watching: bool,
     pub(super) log: Log,
     /// The most series that the polls collect for metrics, and how often.
     pub(super) export: Option<(usize, Duration)>,
@@ -81,7 +85,8 @@ impl Setup {
             origins: Vec::new(),
             places: Vec::new(),
             pipelines: Vec::new(),
-            acknowledgements: Acknowledgements::of(session),
+            marks: StoredMarks::of(session),
+            is_watching: false,
             log: Log(Arc::clone(&session.reporter)),
             export: None,
         };
@@ -115,6 +120,9 @@ impl Setup {
             ));
         }
         names::check(&mut setup.places)?;
+        for origin in &setup.origins {
+            setup.session_of(origin).lag_limits()?;
+        }
         Ok(setup)
     }
 
@@ -175,6 +183,11 @@ impl Setup {
     /// Lets the polls, which come at this interval, collect metrics too.
     pub fn export(&mut self, series_max: usize, interval: Duration) {
         self.export = Some((series_max, slow_interval(interval)));
+    }
+
+    /// Lets the polls keep what they learn about the readers across a restart.
+    pub fn watch(&mut self) {
+        self.is_watching = true;
     }
 
     /// What the caller has to record. The page learns from each [`Freshness`] whether that works.
@@ -246,6 +259,38 @@ impl Setup {
             ..Session::clone(session)
         }
         .check()
+    }
+
+    pub(super) fn session_of<'a>(&'a self, origin: &'a Origin) -> &'a Session {
+        match origin {
+            Origin::Kafka { session, .. } => session,
+            Origin::Other { pipeline, .. } => &self.pipelines[*pipeline].session,
+        }
+    }
+
+    /// What is known about the readers of a place before its first poll. Only one principal, the profile's, may save it.
+    pub(super) fn memory(&self, source: usize, is_of_profile: bool) -> Memory {
+        let (origin, address) = (&self.origins[source], &self.places[source].address);
+        let session = self.session_of(origin);
+        let owner = match origin {
+            Origin::Kafka { .. } => Owner::Cluster(address),
+            Origin::Other { .. } => Owner::Addresses(address),
+        };
+        // The start has checked the limits, but somebody may have edited the profile since.
+        let limits =
+            session.lag_limits().inspect_err(|error| self.log.0.note(&error.to_string())).unwrap_or_default();
+        if self.is_watching && is_of_profile {
+            Memory::keep(session, owner, limits)
+        } else {
+            Memory::load(session, owner, limits)
+        }
+    }
+
+    pub(super) fn fix_flags(&self, source: usize) -> FixFlags {
+        match &self.origins[source] {
+            Origin::Kafka { session, .. } => FixFlags::of_cluster(session),
+            Origin::Other { pipeline, .. } => FixFlags::of_addresses(&self.pipelines[*pipeline]),
+        }
     }
 
     /// A poller of this address alone.

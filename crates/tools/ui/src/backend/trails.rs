@@ -124,6 +124,7 @@ mod tests {
         Statuses {
             rows: names.iter().map(row).collect(),
             problems: problems.iter().map(ToString::to_string).collect(),
+            ..Statuses::default()
         }
     }
 

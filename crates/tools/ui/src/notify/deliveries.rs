@@ -1,12 +1,16 @@
 //! How the webhooks fare, for the page and the metrics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::{Arc, Mutex};
 
 use milepost_metrics::{Metric, Page};
+use serde::Serialize;
 
+use super::message::status;
+use super::tracker::News;
 use crate::lock;
+use crate::model::Severity;
 
 const WEBHOOK: &[&str] = &["webhook"];
 const MESSAGES: Metric =
@@ -19,8 +23,26 @@ const FAILURES: Metric = Metric::counter(
 const FAILING: Metric =
     Metric::gauge("milepost_webhook_failing", WEBHOOK, "1 if the last attempt has failed.");
 
+/// The most alerts of each webhook that the page remembers.
+const SENT_MAX: usize = 200;
+
+/// An alert in a message that a webhook has accepted.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Sent {
+    pub(crate) time_ms: i64,
+    pub(crate) webhook: String,
+    pub(crate) status: &'static str,
+    pub(crate) severity: Severity,
+    pub(crate) cluster: String,
+    pub(crate) reader: Option<String>,
+    pub(crate) rule: String,
+    pub(crate) cost: String,
+}
+
 #[derive(Default)]
 struct Delivery {
+    /// The newest first.
+    sent: VecDeque<Sent>,
     messages: u64,
     failures: u64,
     problem: Option<String>,
@@ -42,6 +64,32 @@ impl Deliveries {
         *if result.is_ok() { &mut delivery.messages } else { &mut delivery.failures } += 1;
         let problem = result.clone().err();
         std::mem::replace(&mut delivery.problem, problem.clone()) != problem
+    }
+
+    pub(super) fn note_sent(&self, name: &str, lines: &[News], time_ms: i64) {
+        let mut all = lock(&self.0);
+        let sent = &mut all.entry(name.to_owned()).or_default().sent;
+        for News { kind, alert, .. } in lines.iter().take(SENT_MAX).rev() {
+            sent.push_front(Sent {
+                time_ms,
+                webhook: name.to_owned(),
+                status: status(kind),
+                severity: alert.severity,
+                cluster: alert.cluster.clone(),
+                reader: alert.reader.clone(),
+                rule: alert.rule.clone(),
+                cost: alert.cost.clone(),
+            });
+        }
+        sent.truncate(SENT_MAX);
+    }
+
+    pub(crate) fn sent(&self) -> Vec<Sent> {
+        lock(&self.0).values().flat_map(|delivery| &delivery.sent).cloned().collect()
+    }
+
+    pub(crate) fn has_webhooks(&self) -> bool {
+        !lock(&self.0).is_empty()
     }
 
     /// A sentence for each webhook whose last message did not arrive.

@@ -38,7 +38,7 @@ pub(super) struct Message<'a> {
     pub(super) lines: &'a [News],
 }
 
-const fn status(kind: &Kind) -> &'static str {
+pub(super) const fn status(kind: &Kind) -> &'static str {
     match kind {
         Kind::Begins => "begins",
         Kind::Worsens => "worsens",
@@ -52,6 +52,7 @@ const fn verb(kind: &Kind) -> &'static str {
         Kind::Ends(Outcome::Gone) => "ends because the reader is gone",
         Kind::Ends(Outcome::Unknown) => "ends, perhaps in a loss,",
         Kind::Ends(Outcome::Lost) => "ends in a loss",
+        Kind::Acknowledged(by) if by.until_ms.is_some() => "is silenced",
         Kind::Acknowledged(_) => "is acknowledged",
         other => status(other),
     }
@@ -106,6 +107,7 @@ impl Message<'_> {
                 "rule": alert.rule,
                 "cost": alert.cost,
                 "fix": alert.fix,
+                "read": alert.read,
                 "link": self.link(alert),
                 "since_ms": since_ms,
                 "loss_ms": alert.loss_ms,
@@ -147,7 +149,12 @@ impl Message<'_> {
             let severity = words::severity(alert.severity).to_uppercase();
             let (title, lines) = match kind {
                 Kind::Begins | Kind::Worsens => {
-                    (&*severity, [format!("Cost: {cost}"), format!("Fix: {fix}")])
+                    let read = alert
+                        .read
+                        .as_ref()
+                        .map(|read| format!("See the records: {read} · "))
+                        .unwrap_or_default();
+                    (&*severity, [format!("Cost: {cost}"), format!("{read}Fix: {fix}")])
                 }
                 Kind::Ends(outcome) => {
                     let (title, now) = match outcome {
@@ -166,7 +173,10 @@ impl Message<'_> {
                 }
                 Kind::Acknowledged(by) => {
                     let user = by.user.as_deref().unwrap_or("the page");
-                    ("ACKNOWLEDGED", [format!("It is: {cost}"), format!("Reason of {user}: {}", by.reason)])
+                    (
+                        if by.until_ms.is_some() { "SILENCED" } else { "ACKNOWLEDGED" },
+                        [format!("It is: {cost}"), format!("Reason of {user}: {}", by.reason)],
+                    )
                 }
             };
             blocks.extend([

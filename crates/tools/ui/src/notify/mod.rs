@@ -1,4 +1,4 @@
-//! Notifications: tells webhooks when a finding or a danger begins and ends. Each has a thread, so a dead one delays nothing else.
+//! Notifications: tells webhooks when a finding begins and ends. Each has a thread, so a dead one delays nothing else.
 
 mod alerts;
 mod deliveries;
@@ -7,6 +7,8 @@ mod message;
 mod tests;
 mod tracker;
 mod webhook;
+#[cfg(test)]
+mod week;
 mod witness;
 
 use std::collections::BTreeMap;
@@ -18,12 +20,12 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use milepost_client::Stop;
+use milepost_ops::state::{Files, Unread};
 use milepost_ops::{Error, Session, clock, settings};
 use serde::Deserialize;
 
 use crate::collector::{Board, Collector, Version};
 use crate::model::{Place, Severity};
-use crate::state::{Files, Unread};
 use crate::{Log, Proxy, lock, now_ms};
 use alerts::Alert;
 use message::{JSON_BYTES_MAX, Message};
@@ -31,7 +33,7 @@ use tracker::{Heard, Timing, Tracker};
 use webhook::{TOO_LARGE, Webhook};
 use witness::Witness;
 
-pub(crate) use deliveries::Deliveries;
+pub(crate) use deliveries::{Deliveries, Sent};
 
 /// Each has a thread.
 const WEBHOOKS_MAX: usize = 256;
@@ -156,12 +158,13 @@ impl Notifications {
     pub(crate) fn start(self, collector: &Arc<Collector>, log: &Log, stop: &Stop) -> io::Result<Notifier> {
         let least =
             self.routes.iter().map(|route| route.webhook.severity).min().unwrap_or(Severity::Critical);
-        let (judge, mut notifier) = (Arc::new(Judge { least, last: Mutex::default() }), Notifier::default());
+        let (alerting, mut notifier) =
+            (Arc::new(Alerting { least, last: Mutex::default() }), Notifier::default());
         for route in self.routes {
             notifier.deliveries.add(&route.webhook.name);
-            let (collector, judge) = (Arc::clone(collector), Arc::clone(&judge));
+            let (collector, alerting) = (Arc::clone(collector), Arc::clone(&alerting));
             let (deliveries, log, stop) = (notifier.deliveries.clone(), log.clone(), stop.clone());
-            let run = move || route.run(&collector, &judge, &deliveries, &log, &stop);
+            let run = move || route.run(&collector, &alerting, &deliveries, &log, &stop);
             notifier.threads.push(thread::Builder::new().name("webhook".to_owned()).spawn(run)?);
         }
         Ok(notifier)
@@ -176,33 +179,24 @@ impl Notifier {
 }
 
 /// Turns boards into alerts, once for all webhooks.
-struct Judge {
+struct Alerting {
     least: Severity,
-    last: Mutex<BTreeMap<usize, Judged>>,
+    last: Mutex<BTreeMap<usize, (Version, Alerts)>>,
 }
 
-#[derive(Clone)]
-struct Judged {
-    version: Version,
-    of_poll: Arc<[Arc<Alert>]>,
-    of_checks: Arc<[Arc<Alert>]>,
-}
+type Alerts = Arc<[Arc<Alert>]>;
 
-impl Judge {
-    fn alerts(&self, boards: &[Board]) -> Vec<Arc<[Arc<Alert>]>> {
-        let (mut last, mut all) = (lock(&self.last), Vec::new());
+impl Alerting {
+    fn alerts(&self, boards: &[Board]) -> Vec<Alerts> {
+        let mut last = lock(&self.last);
+        let mut all = Vec::new();
         for (source, board) in boards.iter().enumerate() {
-            let (version, before) = (board.version(), last.remove(&source));
-            let of_poll = before.clone().filter(|one| one.version == version).map(|one| one.of_poll);
-            let of_checks = before.filter(|one| one.version.has_checks_of(&version)).map(|one| one.of_checks);
-            let judged = Judged {
-                version,
-                of_poll: of_poll
-                    .unwrap_or_else(|| [alerts::of_poll(board), alerts::of_blindness(board)].concat().into()),
-                of_checks: of_checks.unwrap_or_else(|| alerts::of_checks(board, self.least).into()),
-            };
-            all.extend([Arc::clone(&judged.of_checks), Arc::clone(&judged.of_poll)]);
-            last.insert(source, judged);
+            let version = board.version();
+            let unchanged = last.remove(&source).filter(|(before, _)| *before == version);
+            let alerts =
+                unchanged.map_or_else(|| alerts::of_board(board, self.least).into(), |(_, alerts)| alerts);
+            all.push(Arc::clone(&alerts));
+            last.insert(source, (version, alerts));
         }
         all
     }
@@ -218,11 +212,18 @@ struct Route {
 }
 
 impl Route {
-    fn run(mut self, collector: &Collector, judge: &Judge, deliveries: &Deliveries, log: &Log, stop: &Stop) {
+    fn run(
+        mut self,
+        collector: &Collector,
+        alerting: &Alerting,
+        deliveries: &Deliveries,
+        log: &Log,
+        stop: &Stop,
+    ) {
         let (mut seen, mut pause, mut next_attempt) = (Vec::new(), PAUSES[0], Instant::now());
         let mut bytes_max = JSON_BYTES_MAX;
         while clock::pause_until(Instant::now() + TICK, stop) {
-            self.observe(&collector.peek(), judge, &mut seen);
+            self.observe(&collector.peek(), alerting, &mut seen);
             let lines = if Instant::now() < next_attempt { Vec::new() } else { self.tracker.due(now_ms()) };
             if lines.is_empty() {
                 continue;
@@ -236,6 +237,7 @@ impl Route {
             match result {
                 Ok(()) => {
                     self.tracker.delivered(&lines);
+                    deliveries.note_sent(name, &lines, message.time_ms);
                     let unsaved = self.files.write(name, &self.tracker.heard()).err();
                     let unsaved = unsaved.map(|why| format!("a restart may repeat it: {why}"));
                     let summary = message.summary();
@@ -265,12 +267,12 @@ impl Route {
         }
     }
 
-    fn observe(&mut self, boards: &[Board], judge: &Judge, seen: &mut Vec<Version>) {
+    fn observe(&mut self, boards: &[Board], alerting: &Alerting, seen: &mut Vec<Version>) {
         let versions: Vec<Version> = boards.iter().map(Board::version).collect();
         if std::mem::replace(seen, versions) == *seen {
             return;
         }
-        let (alerts, witness, webhook) = (judge.alerts(boards), Witness::new(boards), &self.webhook);
+        let (alerts, witness, webhook) = (alerting.alerts(boards), Witness::new(boards), &self.webhook);
         self.tracker.observe(
             alerts.iter().flat_map(|part| part.iter()).filter(|alert| webhook.takes(alert)),
             |alert| alert.severity >= webhook.severity,

@@ -1,5 +1,6 @@
 //! A webhook's view of boards that change, on a clock of the test.
 
+use milepost_ops::assess::visibility::Unguarded;
 use serde_json::Value;
 
 use super::message::Format;
@@ -8,7 +9,7 @@ use super::witness::Outcome;
 use super::*;
 use crate::Problem;
 use crate::model::{Acknowledged, Checks, Finding, Lane, Point, ReaderStatus, Skip, Statuses, When, Why};
-use crate::tests::{finding, place, row, seen};
+use crate::tests::{board, finding, place, row, seen};
 
 const TIMING: Timing = Timing { begin_after_ms: 30_000, end_after_ms: 300_000 };
 const HOUR_MS: i64 = 3_600_000;
@@ -17,6 +18,8 @@ struct World {
     tracker: Tracker,
     now_ms: i64,
     rows: Vec<ReaderStatus>,
+    /// What the poll finds about the reader `g`.
+    polled: Vec<Finding>,
     checks: Checks,
     is_away: bool,
     system: &'static str,
@@ -30,6 +33,7 @@ impl World {
             tracker,
             now_ms: 0,
             rows: Vec::new(),
+            polled: Vec::new(),
             checks: Checks::default(),
             is_away: false,
             system: place().system,
@@ -44,6 +48,27 @@ impl World {
 
     fn lose_in(&mut self, ms: Option<i64>) {
         self.rows = vec![row("g", ms.map_or(When::Never, |ms| When::At(self.now_ms + ms)))];
+        self.polled.clear();
+        let Some(ms) = ms else { return };
+        let severity = if ms <= HOUR_MS { Severity::Critical } else { Severity::Warning };
+        let lane = Some(self.rows[0].lanes[0].name.clone());
+        self.polled.push(Finding { loss_ms: Some(self.now_ms + ms), lane, ..finding("near-loss", severity) });
+    }
+
+    fn lose_records(&mut self) {
+        let lane = &mut self.rows[0].lanes[0];
+        lane.has_lost = true;
+        lane.start = Some(Point { text: None, number: Some(90) });
+        self.polled = vec![finding("below-log-start", Severity::Critical)];
+    }
+
+    fn statuses(&self) -> Statuses {
+        let mut unguarded = Unguarded::default();
+        for row in &self.rows {
+            unguarded.add(row);
+        }
+        let findings = Arc::new([("g".to_owned(), self.polled.clone())].into());
+        Statuses { rows: self.rows.clone(), problems: Vec::new(), findings, unguarded }
     }
 
     fn find(&mut self, name: &str, findings: Vec<Finding>) {
@@ -59,11 +84,11 @@ impl World {
         for _ in 0..seconds / 2 {
             self.now_ms += 2_000;
             self.rows.iter_mut().for_each(|row| row.read_ms = self.now_ms);
-            let mut poll = seen(Statuses { rows: self.rows.clone(), problems: Vec::new() }, self.now_ms);
+            let mut poll = seen(self.statuses(), self.now_ms);
             poll.problem = self.is_away.then(|| Problem::new("no answer"));
             let place = Place { system: self.system, ..place() };
-            let boards = [Board { place, poll, checks: seen(self.checks.clone(), self.now_ms) }];
-            let alerts = Judge { least: Severity::Warning, last: Mutex::default() }.alerts(&boards);
+            let boards = [board(place, poll, seen(self.checks.clone(), self.now_ms))];
+            let alerts = Alerting { least: Severity::Warning, last: Mutex::default() }.alerts(&boards);
             let (alerts, witness) = (alerts.iter().flat_map(|part| part.iter()), Witness::new(&boards));
             self.tracker.observe(alerts, |_| true, &witness, self.now_ms);
             let due = self.tracker.due(self.now_ms);
@@ -136,13 +161,16 @@ fn nothing_ends_without_evidence() {
     let blind: [fn(&mut World); 6] = [
         |world| world.is_away = true,
         |world| world.rows[0].unknown = Some("a broker is away".to_owned()),
-        |world| (world.rows[0].lanes[0].loss, world.checks.is_partial) = (When::Unknown(Why::NoRates), true),
         |world| {
-            (world.rows[0].lanes[0].unknown_limit, world.checks.lacks_history) = (Some(Why::NoRates), true);
+            world.rows[0].lanes[0].loss = When::Unknown(Why::NoLimits);
+            world.checks.unreachable = Some("a broker is away".to_owned());
+        },
+        |world| {
+            (world.rows[0].lanes[0].unknown_limit, world.checks.lacks_history) = (Some(Why::NoLimits), true);
         },
         |world| {
             world.rows[0].lanes[0].loss = When::Unknown(Why::NoRecord);
-            world.find("g", vec![finding("skipped-records", Severity::Notice)]);
+            world.checks.lacks_history = true;
         },
         |_| {},
     ];
@@ -162,25 +190,28 @@ fn nothing_ends_without_evidence() {
 
 #[test]
 fn a_bad_end_is_no_good_news() {
-    let lose =
-        |lane: &mut Lane| (lane.has_lost, lane.start) = (true, Some(Point { text: None, number: Some(90) }));
     let mut world = World::new();
     world.lose_in(Some(HOUR_MS));
     assert_eq!(world.hears(100), "near-loss begins for 1 reader in eu");
     // One poll sees the loss. Then the consumer jumps over it.
-    lose(&mut world.rows[0].lanes[0]);
+    world.lose_records();
     assert_eq!(world.hears(2), "");
     world.lose_in(None);
     assert_eq!(world.hears(100), "below-log-start begins for 1 reader in eu");
     assert!(world.hears(600).contains("near-loss ends in a loss for 1 reader in eu"));
     // An old loss in another topic hides nothing.
     world.lose_in(Some(HOUR_MS));
-    let mut old = Lane { name: "old:0".to_owned(), loss: When::At(0), ..world.rows[0].lanes[0].clone() };
-    lose(&mut old);
+    let old = Lane {
+        name: "old:0".to_owned(),
+        loss: When::At(0),
+        has_lost: true,
+        ..world.rows[0].lanes[0].clone()
+    };
     world.rows[0].has_lost = true;
     world.rows[0].lanes.push(old);
     assert!(world.hears(100).contains("near-loss begins"));
     world.rows.clear();
+    world.polled.clear();
     assert!(world.hears(600).contains("near-loss ends because the reader is gone for 1 reader in eu"));
 }
 
@@ -234,20 +265,10 @@ fn in_another_system_a_brief_loss_is_news_and_no_danger_is_called_cleared() {
     world.messages(100);
     world.lose_in(None);
     assert_eq!(world.hears(600), "near-loss ends, perhaps in a loss, for 1 reader in eu");
-    let lane = &mut world.rows[0].lanes[0];
-    (lane.has_lost, lane.start) = (true, Some(Point { text: None, number: Some(1) }));
+    world.lose_records();
     world.messages(2);
     world.lose_in(None);
     assert_eq!(world.hears(100), "below-log-start begins for 1 reader in eu");
-}
-
-#[test]
-fn a_deleted_marker_is_no_loss() {
-    let mut world = World::new();
-    world.lose_in(None);
-    let lane = &mut world.rows[0].lanes[0];
-    (lane.has_lost, lane.start) = (true, Some(Point { text: None, number: Some(1) }));
-    assert_eq!(world.hears(600), "");
 }
 
 #[test]
@@ -268,13 +289,16 @@ fn a_check_that_is_refused_is_news() {
 }
 
 #[test]
-fn a_loss_that_cannot_be_foreseen_is_news() {
+fn a_loss_that_cannot_be_foreseen_is_one_notice_for_the_cluster() {
     for (why, expected) in [(Why::NoLimits, 1), (Why::NoRecord, 1), (Why::NoRates, 0)] {
         let mut world = World::new();
-        world.rows = vec![row("g", When::Unknown(why))];
-        assert_eq!(world.hears(100).matches("loss-unknown begins for 1 reader").count(), expected);
-        world.lose_in(None);
-        assert_eq!(world.hears(600).matches("loss-unknown ends").count(), expected);
+        world.rows = vec![row("first", When::Unknown(why)), row("second", When::Unknown(why))];
+        assert_eq!(world.hears(100), "");
+
+        let board = board(place(), seen(world.statuses(), 0), seen(Checks::default(), 0));
+        let alerts = alerts::of_board(&board, Severity::Notice);
+        assert_eq!(alerts.len(), expected);
+        assert!(alerts.iter().all(|alert| alert.rule == "loss-unknown" && alert.cost.contains("2 readers")));
     }
 }
 
@@ -309,7 +333,7 @@ fn another_skip_and_an_acknowledgement_are_news() {
     );
     let (mut paused, by) = (
         finding("paused", Severity::Warning),
-        Acknowledged { user: None, reason: String::new(), time_ms: 0 },
+        Acknowledged { user: None, reason: String::new(), time_ms: 0, until_ms: None },
     );
     assert_eq!(world.hears(300), "skipped-records worsens for 1 reader in eu");
     world.find("other", vec![paused.clone()]);

@@ -128,7 +128,7 @@ impl Tracker {
             };
             let earlier = before.remove(&alert.id).filter(|one| one.kind == kind).map(|one| one.seen_ms);
             let first_ms = earlier.or(self.paused.remove(&alert.id)).map_or(now_ms, |seen| seen.0);
-            let since_ms = since_ms.unwrap_or(first_ms);
+            let since_ms = since_ms.or(alert.holds_since_ms).unwrap_or(first_ms);
             self.news.insert(alert.id, News { kind, alert, since_ms, seen_ms: (first_ms, now_ms) });
         }
         let mut absent_since = BTreeMap::new();

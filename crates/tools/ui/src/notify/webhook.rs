@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use hyper::Uri;
+use milepost_doctor::visibility::POLL_FAILED;
 use milepost_http::{Client, HttpError, Tls};
 use milepost_ops::settings;
 use serde::Deserialize;
 
-use super::alerts::{Alert, POLL_FAILED};
+use super::alerts::Alert;
 use super::message::{Format, Message};
 use crate::model::{Place, Severity};
-use crate::patterns::Patterns;
+use crate::patterns::{Patterns, Selector};
 
 /// How long a request may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,8 +32,10 @@ pub(super) struct Webhook {
     format: Format,
     #[serde(default = "Patterns::all")]
     clusters: Patterns,
-    #[serde(default = "Patterns::all")]
-    groups: Patterns,
+    #[serde(default = "Selector::all")]
+    groups: Selector,
+    #[serde(default = "Selector::all")]
+    rules: Selector,
     #[serde(default = "warning")]
     pub(super) severity: Severity,
 }
@@ -77,10 +80,15 @@ impl Webhook {
         {
             return Err("authorization: expected one line of ASCII, such as `Bearer TOKEN`".to_owned());
         }
-        if self.groups.is_empty() || self.clusters.is_empty() {
+        if self.groups.included.is_empty() || self.rules.included.is_empty() || self.clusters.is_empty() {
             return Err(
-                "an empty list of groups or clusters matches nothing; leave it out for all".to_owned()
+                "an empty list of groups, rules or clusters matches nothing; leave it out for all".to_owned()
             );
+        }
+        if let Some(unused) = self.rules.unused(milepost_systems::rules::ids().iter().copied()) {
+            return Err(format!(
+                "rules: no rule has the id {unused:?}; use the ids that `milepost doctor` prints, such as near-loss"
+            ));
         }
         self.clusters.check_clusters(places).map(|()| self)
     }
@@ -88,7 +96,8 @@ impl Webhook {
     /// Whether it is on this route, at any severity. Every team must know that nothing guards the cluster.
     pub(super) fn takes(&self, alert: &Alert) -> bool {
         self.clusters.matches(&alert.cluster)
-            && (alert.rule == POLL_FAILED || self.groups.covers(alert.reader.as_deref()))
+            && self.rules.takes(Some(&alert.rule))
+            && (alert.rule == POLL_FAILED.id || self.groups.takes(alert.reader.as_deref()))
     }
 
     /// The error has neither the address nor the answer, which may repeat it.

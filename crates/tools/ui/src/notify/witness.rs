@@ -2,11 +2,12 @@
 
 use std::collections::HashMap;
 
+use milepost_doctor::{is_about_position, over_time, visibility};
 use serde::{Deserialize, Serialize};
 
-use super::alerts::{Alert, LOSS_UNKNOWN, is_blindness, lane_id, number};
+use super::alerts::{Alert, lane_id, number};
 use crate::collector::Board;
-use crate::model::{Acknowledged, ReaderStatus, SKIPPED};
+use crate::model::{Acknowledged, Finding, ReaderStatus, SKIPPED, Why};
 
 /// What the boards say about an alert that is not among their alerts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +33,7 @@ pub(super) enum Outcome {
     Lost,
 }
 
-/// Finds that out for many alerts.
+/// Finds the evidence about many alerts on the same boards.
 pub(super) struct Witness<'a> {
     boards: &'a [Board],
     /// By place, filled when the first alert needs it.
@@ -45,7 +46,13 @@ impl<'a> Witness<'a> {
     }
 
     pub(super) fn about(&self, alert: &Alert) -> Evidence {
-        self.absence(alert).unwrap_or(Evidence::None)
+        let board = self.boards.iter().find(|board| board.place.name == alert.cluster);
+        let findings = board.and_then(|board| board.findings.of(alert.reader.as_deref())).unwrap_or_default();
+        // Open findings come first. One that is open, but too mild to be an alert, ends the alert as if it were gone.
+        match findings.iter().find(|finding| finding.rule == alert.rule) {
+            Some(Finding { acknowledged: Some(by), .. }) => Evidence::Acknowledged(Acknowledged::clone(by)),
+            _ => self.absence(alert).unwrap_or(Evidence::None),
+        }
     }
 
     /// What has become of the records at which the reader of this alert stood. `None`: the poll does not tell.
@@ -82,7 +89,7 @@ impl<'a> Witness<'a> {
     fn absence(&self, alert: &Alert) -> Option<Evidence> {
         let (board, row) = self.find(alert)?;
         let (poll, reader) = (board.poll.value.as_ref()?, alert.reader.as_deref());
-        if is_blindness(alert) {
+        if visibility::includes(&alert.rule) {
             return Some(Evidence::Absent(board.poll.time_ms, Outcome::Cleared));
         }
         // A worse finding can replace a finding.
@@ -95,12 +102,11 @@ impl<'a> Witness<'a> {
         let polled = |outcome| Some(Evidence::Absent(board.poll.time_ms, outcome));
         match (row, reader) {
             (None, Some(_)) => return polled(Outcome::Gone),
-            (Some(_), _) if alert.rule == LOSS_UNKNOWN => return polled(otherwise.max(at_best)),
             (Some(row), _) if alert.lane.is_some() => {
                 return match row.lanes.iter().find(|lane| Some(&lane.name) == alert.lane.as_ref()) {
                     Some(lane) if lane.has_lost => polled(Outcome::Lost),
                     Some(lane)
-                        if lane.loss.why().or(lane.unknown_limit).is_some()
+                        if lane.loss.why().or(lane.unknown_limit).is_some_and(hides_margin)
                             && lane.lag.amount() != Some(0) =>
                     {
                         None
@@ -109,17 +115,22 @@ impl<'a> Witness<'a> {
                     _ => polled(Outcome::Unknown),
                 };
             }
+            (Some(_), _) if is_of_poll(&alert.rule) => return polled(otherwise),
             _ => {}
         }
         let checks = board.checks.value.as_ref().filter(|_| board.checks.problem.is_none())?;
-        // Open findings come first. One may be too mild to be an alert.
-        match checks.findings(reader).iter().find(|one| one.rule == alert.rule) {
-            Some(finding) => finding.acknowledged.as_deref().cloned().map(Evidence::Acknowledged),
-            None => checks
-                .can_tell(reader, &alert.rule)
-                .then_some(Evidence::Absent(board.checks.time_ms, otherwise)),
-        }
+        checks.can_tell(reader, &alert.rule).then_some(Evidence::Absent(board.checks.time_ms, otherwise))
     }
+}
+
+/// Whether each poll decides the findings of this rule.
+fn is_of_poll(rule: &str) -> bool {
+    is_about_position(rule) || over_time::ALL.iter().any(|info| info.id == rule)
+}
+
+/// A margin needs no rates.
+const fn hides_margin(why: Why) -> bool {
+    !matches!(why, Why::NoRates | Why::FarAhead | Why::Tombstones)
 }
 
 /// A skip ends a danger too, without a read.

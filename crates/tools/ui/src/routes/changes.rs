@@ -6,11 +6,11 @@ use milepost_ops::log::Origin;
 use serde::Deserialize;
 
 use super::Visit;
-use crate::model::{Acknowledged, Check, Finding, Key, SKIPPED};
+use crate::model::{Acknowledged, Check, Finding, Key, SKIPPED, Skip};
 use crate::people::Act;
 use crate::query::{Query, Span};
 use crate::responses::{Refusal, Response, redirect};
-use crate::{now_ms, stable_hash, views};
+use crate::{findings, now_ms, stable_hash, views};
 
 #[derive(Deserialize)]
 pub(super) struct ApplyForm {
@@ -27,7 +27,7 @@ pub(super) struct AcknowledgeForm {
 
 pub(super) fn plan(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal> {
     let Visit { site, collector, frame } = visit;
-    let (key, asked) = (visit.reader(Act::Move, query)?, query.request());
+    let (key, asked) = (visit.mover(query)?, query.request());
     let reach = frame.rights.reach(&key.cluster, collector.places());
     let (mut change, apply) = collector.source.plan(&key, &asked, reach, site.allows_changes);
     let kept = apply.map(|apply| site.plans.keep(frame.user, key.clone(), apply)).transpose();
@@ -38,7 +38,7 @@ pub(super) fn plan(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal
     Ok(visit.view(views::plan::planned(frame, visit.place(query)?.1, &key, &asked, &change, id.as_deref())))
 }
 
-fn check_changes(visit: &Visit<'_>) -> Result<(), Refusal> {
+pub(super) fn check_changes(visit: &Visit<'_>) -> Result<(), Refusal> {
     let why = match (visit.site.allows_changes, visit.frame.rights.may_move_any()) {
         (true, true) => return Ok(()),
         (false, _) => "this page is read-only; start it with --allow-changes, or use the command line",
@@ -78,7 +78,7 @@ pub(super) fn apply(visit: &Visit<'_>, form: &ApplyForm) -> Result<Response, Ref
 }
 
 /// Logs a change, and lets the views show it.
-fn note(
+pub(super) fn note(
     visit: &Visit<'_>,
     event: &str,
     query: &Query,
@@ -102,12 +102,20 @@ fn subject<'q>(visit: &Visit<'_>, query: &'q Query) -> Result<(Option<Key>, &'q 
     let rule = query.rule.as_deref().ok_or_else(|| {
         Refusal(StatusCode::BAD_REQUEST, "the address names no finding; add rule=RULE".to_owned())
     })?;
-    // The cluster checks who acknowledges a skip, but it never hears of other findings.
-    if visit.has_own_login() && visit.site.roles.is_none() && rule != SKIPPED {
-        let why = "with --login, only a role lets you acknowledge this finding; start the page with --roles";
-        return Err(Refusal(StatusCode::FORBIDDEN, why.to_owned()));
+    // The cluster checks who acknowledges a skip.
+    if rule != SKIPPED {
+        check_role_for_marks(visit)?;
     }
     Ok((key, rule))
+}
+
+/// The cluster never hears of an acknowledgement or a silence, so its ACLs cannot allow one.
+pub(super) fn check_role_for_marks(visit: &Visit<'_>) -> Result<(), Refusal> {
+    if visit.has_own_login() && visit.site.roles.is_none() {
+        let why = "with --login, only a role lets you acknowledge or silence this finding; start the page with --roles";
+        return Err(Refusal(StatusCode::FORBIDDEN, why.to_owned()));
+    }
+    Ok(())
 }
 
 /// Without a form, it shows the findings and asks for a reason.
@@ -117,15 +125,16 @@ pub(super) fn acknowledge(
     form: Option<&AcknowledgeForm>,
 ) -> Result<Response, Refusal> {
     let ((key, rule), (source, place)) = (subject(visit, query)?, visit.place(query)?);
+    let board = visit.collector.boards().swap_remove(source);
     let check = match &key {
-        Some(key) => visit.collector.source.story(key, Span::Hour.ms())?.check,
-        None => {
-            let checks = visit.collector.boards().swap_remove(source).checks.value;
-            Check {
-                findings: checks.map(|checks| checks.general.clone()).unwrap_or_default(),
-                ..Check::default()
-            }
+        Some(key) => {
+            let mut check = visit.collector.source.story(key, Span::Hour.ms())?.check;
+            let marks = visit.collector.source.marks();
+            check.findings =
+                findings::of_reader(place, &key.name, &board.poll, &check.findings, &marks, now_ms());
+            check
         }
+        None => Check { findings: board.findings.of(None).unwrap_or_default().to_vec(), ..Check::default() },
     };
     let findings: Vec<&Finding> = check.findings.iter().filter(|one| one.rule == rule).collect();
     if findings.is_empty() {
@@ -150,7 +159,7 @@ pub(super) fn acknowledge(
         Some(form) => form.reason.trim(),
     };
     let user = visit.frame.user.map(str::to_owned);
-    let acknowledged = Acknowledged { user, reason: reason.to_owned(), time_ms: now_ms() };
+    let acknowledged = Acknowledged { user, reason: reason.to_owned(), time_ms: now_ms(), until_ms: None };
     let ended = visit.collector.source.acknowledge(source, key.as_ref(), &findings, acknowledged);
     let error = ended.as_ref().err().map(|problem| problem.message.as_str());
     let more = [("rule", Some(rule)), ("reason", Some(reason)), ("error", error)];
@@ -168,7 +177,20 @@ pub(super) fn withdraw(visit: &Visit<'_>, query: &Query) -> Result<Response, Ref
 /// Differs if there is another finding or skip, so that nobody accepts what they have not seen.
 fn fingerprint(check: &Check, findings: &[&Finding]) -> u64 {
     let parts: Vec<String> = if findings[0].rule == SKIPPED && !check.skips.is_empty() {
-        check.skips.iter().map(|skip| format!("{} {} {:?}", skip.lane, skip.from, skip.event)).collect()
+        // While retention goes on overtaking a group, each minute has further skips. They are one loss.
+        let is_continuing = |lane: &str| {
+            check.skips.iter().filter(|skip| skip.lane == lane && skip.event.is_none()).nth(1).is_some()
+        };
+        let part = |skip: &Skip| {
+            if is_continuing(&skip.lane) {
+                skip.lane.clone()
+            } else {
+                format!("{} {} {:?}", skip.lane, skip.from, skip.event)
+            }
+        };
+        let mut parts: Vec<String> = check.skips.iter().map(part).collect();
+        parts.dedup();
+        parts
     } else {
         findings.iter().map(|one| one.identity.to_string()).collect()
     };

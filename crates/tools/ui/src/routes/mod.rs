@@ -1,12 +1,14 @@
 //! A function for each path. A route reaches a reader only through [`Visit::reader`], which asks the person's roles.
 
 mod changes;
+mod silences;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::{Method, Request, StatusCode};
 use maud::Markup;
+use milepost_doctor::over_time::STUCK;
 use milepost_positions::Address;
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
@@ -20,7 +22,7 @@ use crate::responses::{Refusal, Response, as_json, not_found, parse, redirect};
 use crate::site::Site;
 use crate::views::reader::Detail;
 use crate::views::{self, Frame};
-use crate::{Document, Problem, now_ms};
+use crate::{Document, Problem, findings, now_ms};
 
 /// A request of a person who has been let in.
 pub(crate) struct Visit<'a> {
@@ -60,6 +62,10 @@ impl<'a> Visit<'a> {
             (false, "/acknowledge") => changes::acknowledge(self, &query, None),
             (true, "/acknowledge") => changes::acknowledge(self, &query, Some(&parse(request.body())?)),
             (true, "/withdraw") => changes::withdraw(self, &query),
+            (false, "/findings") => silences::overview(self, &query),
+            (false, "/silence") => silences::begin(self, &query, None),
+            (true, "/silence") => silences::begin(self, &query, Some(parse(request.body())?)),
+            (true, "/unsilence") => silences::end(self, &query, &parse(request.body())?),
             (false, "/login") => Ok(redirect("./")),
             (false, path) if path.starts_with("/api/") => {
                 Ok(as_json(StatusCode::OK, &self.api(path, &query)?))
@@ -107,6 +113,14 @@ impl<'a> Visit<'a> {
         Ok(key)
     }
 
+    /// The reader of a plan. That of a skip shows the record.
+    fn mover(&self, query: &Query) -> Result<Key, Refusal> {
+        if query.request().skip.is_some() {
+            self.reader(Act::SeeRecords, query)?;
+        }
+        self.reader(Act::Move, query)
+    }
+
     fn allow(&self, act: Act, place: &Place, key: Option<&Key>) -> Result<(), Refusal> {
         let name = key.map(|key| key.name.as_str());
         // A shorter path stands for all readers below it.
@@ -131,8 +145,9 @@ impl<'a> Visit<'a> {
                 self.collector.replace_stale();
                 return Ok(self.list_document(&self.boards(query)?, query));
             }
+            "/api/findings" => return silences::document(self, query),
             "/api/plan" => {
-                let key = self.reader(Act::Move, query)?;
+                let key = self.mover(query)?;
                 let reach = self.frame.rights.reach(&key.cluster, self.collector.places());
                 return Ok(json!(self.collector.source.plan(&key, &query.request(), reach, false).0));
             }
@@ -196,14 +211,24 @@ impl<'a> Visit<'a> {
             .filter(|_| has_records)
             .map(|row| views::lanes::chosen(&place, row, query))
             .unwrap_or_default();
+        let story = story.get();
+        let checked = story.value.as_ref().map_or(&[][..], |story| &story.check.findings);
+        let findings =
+            findings::of_reader(&place, &key.name, &poll, checked, &self.collector.source.marks(), now_ms());
+
+        let stuck = findings
+            .iter()
+            .find(|finding| finding.rule == STUCK.id)
+            .and_then(|finding| finding.lane.as_ref());
+        let wanted = query.lane.as_ref().or(stuck);
         let lane = lanes
             .into_iter()
             .filter(|lane| lane.position.is_some())
-            .min_by_key(|lane| query.lane.as_ref() != Some(&lane.name));
+            .min_by_key(|lane| wanted != Some(&lane.name));
         let records = match lane.map(|lane| lane.name.clone()) {
             Some(lane) => Some((self.collector.records(&key, lane.clone())?, lane)),
             None => None,
         };
-        Ok(Detail { key, place, poll, story: story.get(), records })
+        Ok(Detail { key, place, poll, story, findings, records })
     }
 }

@@ -1,11 +1,13 @@
 //! The page on a loopback port, with a source that counts what it is asked.
 
 mod people;
+mod silences;
 
+use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use milepost_ops::Notes;
@@ -14,6 +16,7 @@ use milepost_ops::export::Polled;
 use serde_json::{Value, json};
 
 use crate::collector::Board;
+use crate::findings::Findings;
 use crate::listing::{Index, Listing};
 use crate::model::{
     Acknowledged, Bound, Check, Checks, Finding, Key, Lag, Lane, Place, Point, ReaderStatus, Severity,
@@ -22,7 +25,10 @@ use crate::model::{
 use crate::people::Rights;
 use crate::query::{Query, Show, Sort};
 use crate::shared::{Pace, Seen, Shared};
-use crate::{Access, Apply, Change, ChangeRequest, Document, Log, Options, Page, Problem, Reach, Source};
+use crate::{
+    Access, Apply, Change, ChangeRequest, Document, Log, Marks, Options, Page, Problem, Reach, Silence,
+    Source,
+};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -35,6 +41,9 @@ struct Counting {
     /// Requests for records and plans.
     privileged: AtomicUsize,
     is_revoked: AtomicBool,
+    /// What each poll finds.
+    findings: BTreeMap<String, Vec<Finding>>,
+    marks: Mutex<Arc<Marks>>,
 }
 
 pub(crate) fn place() -> Place {
@@ -51,6 +60,12 @@ pub(crate) fn finding(rule: &'static str, severity: Severity) -> Finding {
         why: "it costs",
         fix,
         is_command: false,
+        read: None,
+        since_ms: None,
+        loss_ms: None,
+        missed_records: None,
+        subject: None,
+        lane: None,
         request: None,
         identity: 0,
         acknowledged: None,
@@ -59,6 +74,11 @@ pub(crate) fn finding(rule: &'static str, severity: Severity) -> Finding {
 
 pub(crate) fn seen<T>(value: T, time_ms: i64) -> Seen<T> {
     Seen { value: Some(Arc::new(value)), time_ms, problem: None, period: HOUR }
+}
+
+pub(crate) fn board(place: Place, poll: Seen<Statuses>, checks: Seen<Checks>) -> Board {
+    let findings = Findings::new(&place, &poll, &checks, &Marks::default(), poll.time_ms);
+    Board { place, poll, checks, findings: Arc::new(findings) }
 }
 
 pub(crate) fn row(name: &str, loss: When) -> ReaderStatus {
@@ -70,7 +90,6 @@ pub(crate) fn row(name: &str, loss: When) -> ReaderStatus {
         end: None,
         lag,
         loss,
-        margin_ms: None,
         unknown_limit: None,
         has_lost: false,
         has_retention: true,
@@ -101,12 +120,17 @@ impl Source for Counting {
         }
         Ok(Statuses {
             rows: self.names.iter().map(|name| row(name, When::Never)).collect(),
-            problems: Vec::new(),
+            findings: Arc::new(self.findings.clone()),
+            ..Statuses::default()
         })
     }
 
     fn check(&self, _: usize) -> Result<Checks, Problem> {
         Ok(Checks::default())
+    }
+
+    fn check_news(&self, _: usize) -> Result<Option<BTreeMap<String, Check>>, Problem> {
+        Ok(None)
     }
 
     fn story(&self, _: &Key, _: i64) -> Result<Story, Problem> {
@@ -147,6 +171,21 @@ impl Source for Counting {
 
     fn withdraw(&self, _: usize, _: Option<&Key>, _: &str) -> Result<(), Problem> {
         self.applied.fetch_add(1, Ordering::SeqCst);
+        Ok(())
+    }
+
+    fn marks(&self) -> Arc<Marks> {
+        Arc::clone(&self.marks.lock().unwrap())
+    }
+
+    fn add_silence(&self, silence: &Silence) -> Result<(), Problem> {
+        self.applied.fetch_add(1, Ordering::SeqCst);
+        Arc::make_mut(&mut self.marks.lock().unwrap()).silences.push(silence.clone());
+        Ok(())
+    }
+
+    fn end_silence(&self, silence: &Silence) -> Result<(), Problem> {
+        Arc::make_mut(&mut self.marks.lock().unwrap()).silences.retain(|other| other.id() != silence.id());
         Ok(())
     }
 
@@ -385,22 +424,30 @@ fn the_list_begins_with_who_loses_data_first() {
         ReaderStatus { has_lost: true, ..row("lost", When::At(0)) },
     ];
     let skipped = finding("skipped-records", Severity::Critical);
+    let expiry = finding("near-expiry", Severity::Warning);
     let readers = [
-        ("expires-tomorrow".to_owned(), Check { expiry: When::At(DAY_MS), ..Check::default() }),
+        (
+            "expires-tomorrow".to_owned(),
+            Check { expiry: When::At(DAY_MS), findings: vec![expiry], ..Check::default() },
+        ),
         ("skipped".to_owned(), Check { findings: vec![skipped], ..Check::default() }),
     ];
-    let poll = seen(Statuses { rows, problems: Vec::new() }, 0);
+    let polled = [
+        ("in-a-minute".to_owned(), vec![finding("near-loss", Severity::Critical)]),
+        ("lost".to_owned(), vec![finding("below-log-start", Severity::Critical)]),
+    ];
+    let poll = seen(Statuses { rows, findings: Arc::new(polled.into()), ..Statuses::default() }, 0);
     let checks = seen(Checks { readers: readers.into(), ..Checks::default() }, 0);
-    let boards = [Board { place: place(), poll, checks }];
+    let boards = [board(place(), poll, checks)];
     let names = |query: Query| {
-        Listing::new(&boards, &Index::new(&boards, 0), &query, &Rights::default())
+        Listing::new(&boards, &Index::new(&boards), &query, &Rights::default())
             .lines
             .iter()
             .map(|line| &*line.row.name)
             .collect::<Vec<_>>()
             .join(" ")
     };
-    assert_eq!(names(Query::default()), "skipped lost in-a-minute expires-tomorrow in-a-week unknown well");
+    assert_eq!(names(Query::default()), "lost skipped in-a-minute expires-tomorrow in-a-week unknown well");
     assert_eq!(names(Query { show: Some(Show::AtRisk), ..Query::default() }), "in-a-minute expires-tomorrow");
     assert_eq!(names(Query { q: Some(" Skipped Rec".to_owned()), ..Query::default() }), "skipped");
     let found = |text: &str| {

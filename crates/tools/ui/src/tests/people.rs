@@ -5,7 +5,8 @@ use std::sync::atomic::Ordering;
 
 use milepost_ops::{Error, Notes};
 
-use super::{Counting, Served, counting, options};
+use super::{Counting, Served, counting, finding, options};
+use crate::model::Severity;
 use crate::{Access, Log, Options, Roles, SignOn, Source as _};
 
 const SECRET: &str = "a-secret-of-the-proxy";
@@ -23,10 +24,12 @@ users = ["*@support.test"]
 look = ["pay.*", "*billing"]
 "#;
 /// Each route that shows records or leads to a change.
-const PRIVILEGED: [&str; 7] = [
+const PRIVILEGED: [&str; 9] = [
     "GET /api/peek?",
     "GET /plan?to=0&",
     "GET /api/plan?to=0&",
+    "GET /plan?skip=0&lane=Orders:0&",
+    "GET /api/plan?skip=0&lane=Orders:0&",
     "POST /plan?",
     "GET /acknowledge?rule=paused&",
     "POST /acknowledge?rule=paused&",
@@ -54,8 +57,12 @@ fn roles(text: &str) -> (Result<Roles, String>, String) {
     in_file(text, |path, log| Roles::read(path, &counting(&[]).places(), log))
 }
 
-fn team(network: &str) -> (Served, Arc<Counting>, Arc<Notes>) {
-    let (source, notes) = (counting(&["g", "pay.eu", "public", "secret"]), Arc::new(Notes::default()));
+pub(super) fn team(network: &str) -> (Served, Arc<Counting>, Arc<Notes>) {
+    let names = ["g", "pay.eu", "public", "secret"].map(str::to_owned).to_vec();
+    let findings =
+        names.iter().map(|name| (name.clone(), vec![finding("stuck", Severity::Warning)])).collect();
+    let source = Arc::new(Counting { names, findings, ..Counting::default() });
+    let notes = Arc::new(Notes::default());
     let sign_on =
         SignOn::new("X-User", Some("X-Groups"), vec![network.parse().unwrap()], Some(SECRET.to_owned()));
     let page = Served::with(Options {
@@ -67,7 +74,7 @@ fn team(network: &str) -> (Served, Arc<Counting>, Arc<Notes>) {
     (page, source, notes)
 }
 
-fn person(user: &str, groups: &str) -> String {
+pub(super) fn person(user: &str, groups: &str) -> String {
     format!("X-Milepost-Secret: {SECRET}\r\nX-User: {user}\r\nX-Groups: {groups}\r\n")
 }
 
@@ -92,9 +99,16 @@ fn only_the_proxy_names_a_person() {
         format!("{}X-Groups: payments\r\n", person("bob", "")),
         person("", "payments"),
     ];
-    for route in
-        PRIVILEGED.iter().chain(&LOOKING).chain(&["GET /?", "GET /api/list?", "POST /apply?", "POST /login?"])
-    {
+    for route in PRIVILEGED.iter().chain(&LOOKING).chain(&[
+        "GET /?",
+        "GET /api/list?",
+        "GET /findings?",
+        "GET /api/findings?",
+        "POST /silence?",
+        "POST /unsilence?",
+        "POST /apply?",
+        "POST /login?",
+    ]) {
         assert_eq!(status(&elsewhere, route, "name=pay.eu", &owner), 403, "{route}");
         forged.iter().for_each(|headers| {
             assert_eq!(status(&page, route, "name=pay.eu", headers), 403, "{route} {headers}");

@@ -94,7 +94,7 @@ pub(super) fn chart(key: Option<&Key>, samples: &[Sample], events: &[Event], uni
                 @let (line, area) = series(lags, |one| one.lag);
                 (panel(&html! { "Lag" }, Some(lags), unit, &html! { path.area d=(area) {} path.line d=(line) {} }))
             } @else if places.is_none() {
-                (panel(&html! { "Events" span.soft { " · the positions and the lag are not numbers" } }, None, "", &html! {}))
+                (panel(&html! { "Events" span.soft { " · no position or lag to draw" } }, None, "", &html! {}))
             }
             svg.over aria-hidden="true" { (marks(events, time)) (columns(key, samples, time, unit)) }
         }
@@ -107,7 +107,7 @@ fn panel(title: &Markup, range: Option<(u64, u64)>, unit: &str, content: &Markup
         div.panel {
             h3 { (title) }
             div.scale { @if let Some((low, high)) = range {
-                span { @if low > 0 { "+" } (words::short(high - low, unit)) } span { (words::short(low, unit)) }
+                span { (words::short(high, unit)) } span { (words::short(low, unit)) }
             } }
             svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true" { path.grid d="M0 0h100M0 50h100M0 100h100" {} (content) }
         }

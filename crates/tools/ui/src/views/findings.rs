@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use milepost_ops::change::REASON_CHARS_MAX;
 
 use super::{Frame, Motion, command, plan, words};
-use crate::model::{Check, Finding, Key, Place, SKIPPED, by_rule};
+use crate::model::{Acknowledged, Check, Finding, Key, Place, SKIPPED, by_rule, fix_of};
 use crate::people::Act;
 use crate::query::Query;
 
@@ -16,30 +16,33 @@ pub(super) fn all(
     frame: &Frame<'_>,
     place: &Place,
     key: Option<&Key>,
-    check: &Check,
+    check: Option<&Check>,
     findings: &[Finding],
 ) -> Markup {
     let reader = key.map(|key| key.name.as_str());
     html! {
         @for alike in by_rule(findings) {
-            @let (first, fix) = (alike[0], check.fix_of(&alike));
+            @let (first, fix) = (alike[0], fix_of(check, &alike));
             @let query = of_rule(place, key, first.rule);
             article.found.known[!first.is_open()] {
-                div { (title(first)) (messages(&alike, fix.is_none())) p.soft { (words::sentence(first.why)) } }
+                div { (title(frame, first)) (messages(&alike, fix.is_none())) p.soft { (words::sentence(first.why)) } }
                 div {
-                    @if let Some(by) = &first.acknowledged {
-                        p {
-                            strong { "Acknowledged" @if let Some(user) = &by.user { " by " (user) } } " " (words::time(by.time_ms)) ": " (by.reason)
-                        }
-                    } @else { (remedy(first, fix.unwrap_or(&first.fix))) }
+                    @if let Some(by) = &first.acknowledged { (marked(by)) } @else {
+                        @if let Some(read) = &first.read { p.soft { "See the records:" } (command(read)) p.soft { "Fix:" } }
+                        (remedy(first, fix.unwrap_or(&first.fix)))
+                    }
                     div.actions {
                         @let request = first.request.as_deref().filter(|_| first.is_open() && fix.is_none_or(|fix| fix == first.fix));
                         @if let Some((request, key)) = request.zip(key).filter(|_| frame.rights.allows(Act::Move, &place.name, reader)) {
                             a.button href=(Query::of_request(key, request.clone()).link("plan")) { "Plan this fix" }
                         }
                         @if frame.may_acknowledge(&place.name, reader) {
-                            @if first.is_open() { a.button href=(query.link("acknowledge")) { "Acknowledge" } }
-                            @else { form method="post" action=(query.link("withdraw")) { button { "Withdraw" } } }
+                            @if first.is_open() {
+                                a.button href=(query.link("acknowledge")) { "Acknowledge" }
+                                a.button href=(Query { name: Some(reader.unwrap_or("*").to_owned()), ..query.clone() }.link("silence")) { "Silence" }
+                            } @else if first.acknowledged.as_ref().is_some_and(|by| by.until_ms.is_some()) {
+                                a.button href="findings#silences" { "See the silences" }
+                            } @else { form method="post" action=(query.link("withdraw")) { button { "Withdraw" } } }
                         }
                         @if fix.is_none() && first.is_open() { span.soft { "This fixes only the first of " (alike.len()) "." } }
                     }
@@ -54,9 +57,25 @@ fn of_rule(place: &Place, key: Option<&Key>, rule: &str) -> Query {
     Query { name, cluster: Some(place.name.clone()), rule: Some(rule.to_owned()), ..Query::default() }
 }
 
-fn title(finding: &Finding) -> Markup {
+fn title(frame: &Frame<'_>, finding: &Finding) -> Markup {
     let severity = words::severity(finding.severity);
-    html! { h3 { span class={ "chip " @if finding.is_open() { (severity) } } { (severity) } (words::rule(finding.rule)) } }
+    html! {
+        h3 {
+            span class={ "chip " @if finding.is_open() { (severity) } } { (severity) } (words::rule(finding.rule))
+            @if let Some(since_ms) = finding.since_ms { span.soft { "for " (words::span(frame.now_ms - since_ms)) } }
+        }
+    }
+}
+
+/// Who has acknowledged or silenced a finding, and why.
+pub(super) fn marked(by: &Acknowledged) -> Markup {
+    html! {
+        p {
+            strong { @if by.until_ms.is_some() { "Silenced" } @else { "Acknowledged" } @if let Some(user) = &by.user { " by " (user) } } " "
+            @match by.until_ms { Some(until_ms) => { "until " (words::time(until_ms)) } None => (words::time(by.time_ms)) }
+            ": " (by.reason)
+        }
+    }
 }
 
 fn remedy(finding: &Finding, fix: &str) -> Markup {

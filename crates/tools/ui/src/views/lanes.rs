@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use super::reader::Detail;
 use super::{Frame, band, pager, words};
 use crate::listing::urgency;
-use crate::model::{Bound, Lag, Lane, Member, Place, ReaderStatus, Skip, When};
+use crate::model::{Bound, Lag, Lane, Member, Place, ReaderStatus, Severity, Skip, When};
 use crate::people::Act;
 use crate::query::Query;
 
@@ -58,6 +58,8 @@ struct Tables<'a> {
     skipped: BTreeSet<&'a str>,
     /// The members of each lane; `None` if the system does not tell.
     members: Option<BTreeMap<&'a str, Vec<&'a Member>>>,
+    /// Whether the reader has an open warning. Without one, a forecast is no alarm.
+    needs_action: bool,
 }
 
 pub(super) fn tables(frame: &Frame<'_>, detail: &Detail, row: &ReaderStatus, query: &Query) -> Markup {
@@ -70,7 +72,9 @@ pub(super) fn tables(frame: &Frame<'_>, detail: &Detail, row: &ReaderStatus, que
         }
     }
     let skipped = skips.iter().map(|skip| skip.lane.as_str()).collect();
-    let tables = Tables { frame, detail, query, skips, skipped, members };
+    let needs_action =
+        detail.findings.iter().any(|finding| finding.is_open() && finding.severity > Severity::Notice);
+    let tables = Tables { frame, detail, query, skips, skipped, members, needs_action };
     html! { (tables.topics(row)) (tables.lanes(row)) }
 }
 
@@ -84,7 +88,7 @@ impl Tables<'_> {
         html! {
             @match lane.loss {
                 _ if lane.has_lost => strong.bad { "has lost some" },
-                When::At(ms) => (words::deadline(ms - self.frame.now_ms, may_be_sooner)),
+                When::At(ms) => (words::deadline(ms - self.frame.now_ms, may_be_sooner, self.needs_action)),
                 loss => (words::when(loss, self.frame.now_ms, "no")),
             }
         }

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use super::{Frame, Motion, band, chart, findings, pager, words};
 use crate::collector::Board;
 use crate::listing::{Health, Line, Listing, PAGE_LINES, urgency};
-use crate::model::{Check, Key, Severity};
+use crate::model::{Key, Severity};
 use crate::people::Act;
 use crate::query::{Query, Show, Sort};
 
@@ -41,7 +41,7 @@ pub(crate) fn page(
     let content = html! {
         (band::patterns())
         div.heading {
-            h1 { "Who loses data next" }
+            h1 { "Who loses data next" a.button href="findings" { "Findings" } }
             ul.places { @for board in boards { li { (place(frame, board, query, boards.len() > 1)) } } }
         }
         div {
@@ -102,27 +102,32 @@ fn place(frame: &Frame<'_>, board: &Board, query: &Query, is_one_of_many: bool) 
 }
 
 fn problems(frame: &Frame<'_>, board: &Board) -> Markup {
-    let checks =
-        board.checks.value.as_ref().filter(|_| frame.rights.allows(Act::Look, &board.place.name, None));
-    let general = checks.map_or(&[][..], |checks| &checks.general);
+    let may_look = frame.rights.allows(Act::Look, &board.place.name, None);
+    let general = board.findings.of(None).filter(|_| may_look).unwrap_or_default();
+    // The lines above say why a poll has failed.
+    let mut serious = general.iter().filter(|finding| {
+        finding.is_open() && finding.severity > Severity::Notice && !finding.rule.starts_with("poll-")
+    });
     html! {
         @if let Some(problem) = &board.poll.problem { p.notice.bad { strong { (board.place.name) } ": " (problem.message) } }
         @else { @for words in frame.partial(board).iter().take(PROBLEMS_MAX) { p.notice.warn { strong { (board.place.name) } ": " (words) } } }
-        @if let Some(first) = general.iter().find(|one| one.is_open() && one.severity > Severity::Notice) {
-            p.notice.warn { strong { (board.place.name) } ": " (first.message) " " a href="#checks" { "See the findings about the cluster" } }
+        @if let Some(first) = serious.next() {
+            p.notice.warn.brief { a href="#checks" { strong { (board.place.name) } ": " (first.message) } }
         }
     }
 }
 
 fn parts(listing: &Listing<'_>, query: &Query, is_read: bool) -> Markup {
     let parts = listing.parts.iter().map(|(show, count)| (Some(*show), *count));
+    // Between two commits, most healthy readers are not catching up. So only a link or a program asks for that part.
+    let parts = parts.filter(|(show, _)| *show != Some(Show::Behind) || query.show == *show);
     html! {
         nav.parts aria-label="Filters" {
             @for (show, count) in [(None, listing.total)].into_iter().chain(parts) {
                 @let (label, class) = match show {
                     None => ("All readers", ""),
                     Some(Show::Losing) => ("Lost or skipped", "bad"),
-                    Some(Show::AtRisk) => ("At risk in 24 h", "warn"),
+                    Some(Show::AtRisk) => ("Needs action", "warn"),
                     Some(Show::Behind) => ("Not catching up", ""),
                     Some(Show::Unknown) => ("Unknown", ""),
                 };
@@ -169,7 +174,7 @@ fn line(frame: &Frame<'_>, line: &Line<'_>, boards: &[Board]) -> Markup {
         tr.grey[line.is_grey] {
             th.name scope="row" {
                 div {
-                    (words::mark(line.health(now_ms)))
+                    (words::mark(line.health()))
                     a href=(link) { (words::name(&row.name)) }
                     @if boards.len() > 1 { span.tag { (line.cluster) } }
                 }
@@ -179,8 +184,8 @@ fn line(frame: &Frame<'_>, line: &Line<'_>, boards: &[Board]) -> Markup {
             td.state { @match &row.state { Some(state) => (state), None => (words::unknown()) } }
             td.lag.number { (words::lag(row.lag)) }
             td."time-lag".number { (words::time_lag(line)) }
-            td.trend.calm[line.health(now_ms) == Health::Well] { (chart::spark(&row.lags)) }
-            td.rate.number { (words::rate(row.consumed_per_second.get(), row.lag)) }
+            td.trend.calm[line.health() == Health::Well] { (chart::spark(&row.lags)) }
+            td.rate.number { (words::read_rate(line)) }
             td.rate.number { (words::rate(row.produced_per_second.get(), row.lag)) }
             td."catch-up" { (words::catch_up(line)) }
             td.expiry { (words::when(line.expiry, now_ms, "no")) }
@@ -196,37 +201,40 @@ fn finding(line: &Line<'_>, now_ms: i64) -> Markup {
             span.unknown title=[&line.row.unknown] {
                 @if line.row.unknown.is_none() || age_ms > 10_000 { "no answer for " (words::span(age_ms)) } @else { "not all known" }
             }
-        } @else if let Some(finding) = line.finding().filter(|one| one.severity > Severity::Notice || line.health(now_ms) > Health::AtRisk) {
+        } @else if let Some(finding) = line.finding() {
             span class={ "chip " (words::severity(finding.severity)) } title=(finding.message) { (words::rule(finding.rule)) }
             @let others = line.open_findings().filter(|one| one.rule != finding.rule);
             @let others = others.map(|one| one.rule).collect::<std::collections::BTreeSet<_>>().len();
             @if others > 0 { span.soft { " +" (others) } }
-        } @else if line.health(now_ms) <= Health::AtRisk { span.soft { (words::trouble(line, now_ms).1) } }
-        @else if let Some([first, ..]) = line.findings { span.soft title=(words::rule(first.rule)) { "acknowledged" } }
+        }
+        @else if let Some([first, ..]) = line.findings {
+            span.soft title=(words::rule(first.rule)) { @if first.acknowledged.as_ref().is_some_and(|by| by.until_ms.is_some()) { "silenced" } @else { "acknowledged" } }
+        }
         @else if line.findings.is_none() { span.unknown { "not checked yet" } }
     }
 }
 
 /// The findings about a whole cluster, and what `doctor` could not check.
 fn general(frame: &Frame<'_>, board: &Board) -> Markup {
-    let failed = board.checks.problem.as_ref().filter(|_| board.poll.problem.is_none());
+    let general = board.findings.of(None).unwrap_or_default();
+    let unseen = board.checks.value.as_ref().map_or(&[][..], |checks| &checks.unseen);
     html! {
-        @if let Some(problem) = failed { p.notice.warn { "doctor could not check " (board.place.name) ": " (problem.message) } }
-        @if let Some(checks) = &board.checks.value {
-            details.checks open[checks.general.iter().any(|one| one.is_open() && one.severity > Severity::Notice)] {
+        @if board.checks.value.is_some() || !general.is_empty() {
+            details.checks open[general.iter().any(|one| one.is_open() && one.severity > Severity::Notice)] {
                 summary {
-                    "doctor checked " (board.place.name) " " (words::span(frame.now_ms - board.checks.time_ms)) " ago"
-                    @if !checks.general.is_empty() { ": " (words::counted(checks.general.len(), "general finding")) }
-                    @if !checks.unseen.is_empty() { ", with gaps" }
+                    @if board.checks.value.is_some() { "doctor checked " (board.place.name) " " (words::span(frame.now_ms - board.checks.time_ms)) " ago" }
+                    @else { "doctor has not checked " (board.place.name) }
+                    @if !general.is_empty() { ": " (words::counted(general.len(), "general finding")) }
+                    @if !unseen.is_empty() { ", with gaps" }
                 }
-                @if !checks.general.is_empty() {
+                @if !general.is_empty() {
                     div.card {
                         header { h2 { "Findings about " (board.place.name) } }
-                        (findings::all(frame, &board.place, None, &Check::default(), &checks.general))
+                        (findings::all(frame, &board.place, None, None, general))
                     }
                 }
-                @for words in checks.unseen.iter().take(PROBLEMS_MAX) { p { "Not checked: " (words) } }
-                @if checks.general.is_empty() && checks.unseen.is_empty() { p { "It found nothing about the server itself." } }
+                @for words in unseen.iter().take(PROBLEMS_MAX) { p { "Not checked: " (words) } }
+                @if general.is_empty() && unseen.is_empty() { p { "It found nothing about the server itself." } }
             }
         }
     }

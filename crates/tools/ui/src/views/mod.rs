@@ -5,9 +5,11 @@ mod chart;
 pub(crate) mod findings;
 pub(crate) mod lanes;
 pub(crate) mod list;
+pub(crate) mod overview;
 pub(crate) mod plan;
 pub(crate) mod reader;
 mod records;
+pub(crate) mod silence;
 pub(crate) mod words;
 
 use std::time::Duration;

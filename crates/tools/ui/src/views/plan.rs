@@ -27,6 +27,7 @@ pub(crate) fn planned(
             @match request {
                 ChangeRequest { target: Some(target), .. } => { "Move to " code { (target) } }
                 ChangeRequest { event: Some(event), .. } => { "Go back to before event " code { (event) } }
+                ChangeRequest { skip: Some(offset), .. } => { "Skip the record at offset " code { (offset) } }
                 ChangeRequest { snapshot: Some(_), .. } => "Undo the change",
                 _ => "Plan",
             }
@@ -47,7 +48,7 @@ pub(crate) fn planned(
             }
             a.button href=(Query::of(key).link("reader")) { "Cancel" }
             p.soft {
-                @if id.is_some() && request.live {
+                @if id.is_some() && (request.live || request.skip.is_some()) {
                     "milepost pauses the consumers, saves a snapshot, moves the group and watches it. That takes up to a minute."
                 } @else if id.is_some() { "milepost saves a snapshot first, and refuses the plan if a position has moved since." }
                 @else if !frame.allows_changes && change.error.is_none() { "This page is read-only. Run the command, or start the page with --allow-changes." }

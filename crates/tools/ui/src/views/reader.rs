@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use milepost_doctor::over_time::STUCK;
 use milepost_ops::documents::group_peek::GroupPeek;
 
 use super::records::records;
 use super::{Frame, Motion, band, chart, crumbs, figure, findings, lacking, lanes, words};
 use crate::listing::Line;
-use crate::model::{Key, Lag, Lane, Place, ReaderStatus, Statuses, Story, When};
+use crate::model::{Finding, Key, Lag, Lane, Place, ReaderStatus, Statuses, Story, When};
 use crate::people::Act;
 use crate::query::{Query, Span};
 use crate::shared::Seen;
@@ -27,6 +28,8 @@ pub(crate) struct Detail {
     pub(crate) place: Place,
     pub(crate) poll: Seen<Statuses>,
     pub(crate) story: Seen<Story>,
+    /// Those of the poll and of the story.
+    pub(crate) findings: Vec<Finding>,
     /// The document of `group peek`, and its lane.
     pub(crate) records: Option<(Seen<GroupPeek>, String)>,
 }
@@ -35,7 +38,9 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
     let Detail { key, poll, story, .. } = detail;
     let row = poll.value.iter().flat_map(|poll| &poll.rows).find(|row| row.name == key.name);
     let check = story.value.as_ref().map(|story| &story.check);
-    let line = row.map(|row| Line::new((key.source, &detail.place), row, check, poll.problem.is_some()));
+    let findings = Some(&detail.findings[..]).filter(|findings| check.is_some() || !findings.is_empty());
+    let line =
+        row.map(|row| Line::new((key.source, &detail.place), row, check, findings, poll.problem.is_some()));
     let problem =
         poll.problem.as_ref().map(|problem| &problem.message).or(row.and_then(|row| row.unknown.as_ref()));
     let is_grey = line.is_some_and(|line| line.is_grey);
@@ -52,7 +57,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
         }
         div.heading {
             h1 {
-                @if let Some(line) = &line { (words::mark(line.health(frame.now_ms))) }
+                @if let Some(line) = &line { (words::mark(line.health())) }
                 span { (words::name(&key.name)) }
                 @if let Some(state) = row.and_then(|row| row.state.as_ref()) { span.tag { (state) } } }
             ul.places { li { (super::place(&detail.place)) @if let Some(row) = row { (frame.age(row.read_ms, poll.period)) } } }
@@ -67,8 +72,8 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
         div { @if row.is_some() || poll.value.is_none() { (found(frame, detail)) } }
         div.grey[is_grey] { @if let Some(row) = row { (lanes::tables(frame, detail, row, query)) } }
         div.columns {
-            div { (history(frame, detail, row, query, may_move)) (records(detail)) }
-            div { @if may_move { (target(&detail.place, key, row, query)) } @if let Some(row) = row { (members(row)) } }
+            div { (history(frame, detail, row, query, may_move)) (records(detail, may_move)) }
+            div { @if may_move { (target(&detail.place, key, row, &with_stuck_lane(detail, query))) } @if let Some(row) = row { (members(row)) } }
         }
         footer {
             span.keys { kbd { "Esc" } " back" }
@@ -79,6 +84,16 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
         }
     };
     frame.around(&words::name(&key.name), Motion::Live(poll.period), &content)
+}
+
+/// A move of a stuck reader is most likely for the lane in which it is stuck.
+fn with_stuck_lane(detail: &Detail, query: &Query) -> Query {
+    let stuck = detail
+        .findings
+        .iter()
+        .find(|finding| finding.rule == STUCK.id)
+        .and_then(|finding| finding.lane.clone());
+    Query { lane: query.lane.clone().or(stuck), ..query.clone() }
 }
 
 fn unit(row: Option<&ReaderStatus>) -> &'static str {
@@ -94,11 +109,11 @@ fn figures(frame: &Frame<'_>, line: &Line<'_>) -> Markup {
     let expiry = html! { @match line.expiry { When::At(ms) => (words::time(ms)), When::Never => "while things stay as they are", When::Unknown(_) => {} } };
     html! {
         dl.figures {
-            (figure("Trouble", &trouble, &html! { (what) @if let Some(ms) = next { "; retention reaches more " (words::deadline(ms, line.may_be_sooner())) } }))
+            (figure("Trouble", &trouble, &html! { (what) @if let Some(ms) = next { "; retention reaches more " (words::deadline(ms, line.may_be_sooner(), true)) } }))
             (figure("Lag", &html! { (words::lag(row.lag)) " " small { (unit) } }, &html! { "time lag " (words::time_lag(line)) }))
             (figure(
                 "Read per second",
-                &words::rate(row.consumed_per_second.get(), row.lag),
+                &words::read_rate(line),
                 &html! { "written " (words::rate(row.produced_per_second.get(), row.lag)) },
             ))
             (figure("Catches up", &words::catch_up(line), &html! { "at the present rates" }))
@@ -113,12 +128,12 @@ fn found(frame: &Frame<'_>, detail: &Detail) -> Markup {
         section.card #findings {
             header {
                 h2 { "Findings" }
-                @if check.is_some_and(|check| check.findings.is_empty()) {
+                @if check.is_some() && detail.findings.is_empty() {
                     span.soft { "doctor has no findings" @if detail.story.value.as_ref().is_some_and(|story| story.has_gaps) { ", but " a href="#notes" { "could not check everything" } } "." }
                 }
             }
             (lacking(&detail.story))
-            @if let Some(check) = check { (findings::all(frame, &detail.place, Some(&detail.key), check, &check.findings)) }
+            (findings::all(frame, &detail.place, Some(&detail.key), check, &detail.findings))
         }
     }
 }
@@ -180,7 +195,7 @@ pub(super) fn target(place: &Place, key: &Key, row: Option<&ReaderStatus>, query
     lanes.retain(|_| {
         !place.is_kafka() || query.topic.is_some() || topics.len() == 1 || all.len() <= LANE_OPTIONS_MAX
     });
-    let chosen = if row.is_some() { query.topic.as_ref() } else { query.lane.as_ref() };
+    let chosen = query.lane.as_ref().or(query.topic.as_ref());
     let options = |label, names: &[&str]| {
         html! { @if !names.is_empty() { optgroup label=(label) { @for name in names.iter().take(OPTIONS_MAX) { option value=(name) { (name) } } } } }
     };

@@ -7,6 +7,7 @@ use milepost_ops::documents::record::Header;
 
 use super::reader::Detail;
 use super::{lacking, words};
+use crate::query::Query;
 
 /// The most characters of text or hex, and of decoded JSON.
 const TEXT_CHARS_MAX: usize = 300;
@@ -14,9 +15,17 @@ const JSON_CHARS_MAX: usize = 2000;
 /// The most headers of a record.
 const HEADERS_MAX: usize = 20;
 
-pub(super) fn records(detail: &Detail) -> Markup {
+pub(super) fn records(detail: &Detail, may_move: bool) -> Markup {
     let Some((seen, lane)) = &detail.records else { return html! {} };
     let peek = seen.value.as_deref();
+    let skip_link = |record: &Record| {
+        let skip = Query {
+            skip: Some(record.offset.to_string()),
+            lane: Some(lane.clone()),
+            ..Query::of(&detail.key)
+        };
+        (may_move && record.place == group_peek::Place::Next).then(|| skip.link("plan"))
+    };
     html! {
         section.card #records {
             header { h2 { "Records around the position" } code { (lane) } }
@@ -27,7 +36,7 @@ pub(super) fn records(detail: &Detail) -> Markup {
                 @if records.is_empty() { p.empty { "The log has no records there." } } @else {
                     table.records {
                         thead { tr { @for name in ["Offset", "Place", "Time", "Key", "Value"] { th scope="col" { (name) } } } }
-                        tbody { @for one in records { (record(one)) } }
+                        tbody { @for one in records { (record(one, skip_link(one).as_deref())) } }
                     }
                 }
             }
@@ -41,11 +50,11 @@ fn errors<'a>(records: &[&'a Record]) -> std::collections::BTreeSet<&'a str> {
     decoded.filter_map(|one| one.error.as_deref()).collect()
 }
 
-fn record(record: &Record) -> Markup {
+fn record(record: &Record, skip_link: Option<&str>) -> Markup {
     html! {
         tr.next[record.place == group_peek::Place::Next] {
             td { (words::number(record.offset.unsigned_abs())) }
-            td { (record.place.name()) @if let Some(state) = &record.transaction { " " span.tag { (state.name()) } } }
+            td { (record.place.name()) @if let Some(state) = &record.transaction { " " span.tag { (state.name()) } } @if let Some(link) = skip_link { " " a.button href=(link) { "Skip" } } }
             td { @if let Some(ms) = record.timestamp { (words::time(ms)) } }
             td { (content(record.key_content())) }
             td { (content(record.value_content())) (headers(&record.headers)) }

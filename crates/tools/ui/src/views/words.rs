@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 use maud::{Markup, html};
-use milepost_ops::monitor::NEAR_MS;
 
 use crate::listing::{Health, Line};
 use crate::model::{Bound, CatchUp, Lag, Severity, When, Why};
@@ -64,11 +63,10 @@ pub(crate) fn amount(amount: u64, unit: &str) -> String {
 
 /// As [`amount`], short enough for the axis of a chart.
 pub(super) fn short(count: u64, unit: &str) -> String {
-    let scale = [(15, "P"), (12, "T"), (9, "G"), (6, "M")]
-        .into_iter()
-        .find(|(digits, _)| count >= 10_u64.pow(*digits));
+    // The two ends of an axis of positions often differ only in their last digits.
+    let scale = [(15, "P"), (12, "T")].into_iter().find(|(digits, _)| count >= 10_u64.pow(*digits));
     match scale.filter(|_| !matches!(unit, "bytes" | "milliseconds")) {
-        Some((digits, name)) => format!("{:.1} {name}", count as f64 / 10_u64.pow(digits) as f64),
+        Some((digits, name)) => format!("{:.6} {name}", count as f64 / 10_u64.pow(digits) as f64),
         None => amount(count, unit),
     }
 }
@@ -143,7 +141,15 @@ pub(super) fn rate(rate: Option<f64>, lag: Lag) -> Markup {
     }
 }
 
+/// The position of a reader that loses records also moves by what it has not read.
+pub(super) fn read_rate(line: &Line<'_>) -> Markup {
+    if line.is_being_overtaken() { unknown() } else { rate(line.row.consumed_per_second.get(), line.row.lag) }
+}
+
 pub(super) fn catch_up(line: &Line<'_>) -> Markup {
+    if line.is_being_overtaken() {
+        return unknown();
+    }
     html! {
         @match line.row.catch_up {
             CatchUp::Unknown(_) if line.row.lag == Lag::NeverCommitted => (none()),
@@ -151,7 +157,8 @@ pub(super) fn catch_up(line: &Line<'_>) -> Markup {
             CatchUp::Even => span.soft { "caught up" },
             CatchUp::KeepsUp => span.soft { "keeps up" },
             CatchUp::After(ms) => { "in " (span(ms)) }
-            CatchUp::Never => "never",
+            CatchUp::Never if line.row.is_behind || line.needs_action() => "never",
+            CatchUp::Never => (none()),
         }
     }
 }
@@ -167,10 +174,10 @@ pub(super) fn when(when: When, now_ms: i64, never: &str) -> Markup {
     }
 }
 
-/// The time that is left, which stands out if it is short.
-pub(super) fn deadline(left_ms: i64, may_be_sooner: bool) -> Markup {
+/// The time that is left. It stands out only beside a finding.
+pub(super) fn deadline(left_ms: i64, may_be_sooner: bool, needs_action: bool) -> Markup {
     html! {
-        span.warn[left_ms < NEAR_MS] {
+        span.warn[needs_action] {
             @if may_be_sooner && left_ms >= 1000 { "within " (span(left_ms)) } @else { (when(When::At(left_ms), 0, "")) }
         }
     }
@@ -178,18 +185,30 @@ pub(super) fn deadline(left_ms: i64, may_be_sooner: bool) -> Markup {
 
 /// When a reader loses something, and what.
 pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
-    if line.row.has_lost {
-        return (html! { strong.bad { "records lost" } }, "unread records are deleted");
+    if line.row.has_lost || line.has_lost() {
+        return (html! { strong.bad[line.needs_action()] { "records lost" } }, "unread records are deleted");
     }
     if line.has_skipped() {
         return (html! { strong.bad { "records skipped" } }, "it has passed unread records");
     }
-    let (trouble, time) = (line.trouble(), when(line.trouble(), now_ms, "none ahead"));
+    let trouble = line.trouble();
+    // Between two commits, the rates of a healthy reader point to a loss.
+    let is_running = line.row.members.as_ref().is_some_and(|members| !members.is_empty());
+    let is_only_a_trend =
+        trouble == line.row.loss && is_running && !line.row.is_behind && !line.needs_action();
+    let time = when(trouble, now_ms, "none ahead");
     match trouble {
+        When::At(_) | When::Unknown(Why::NoRates) if is_only_a_trend => {
+            (none(), "it reads as it usually does")
+        }
         When::At(ms) => {
             let what = if trouble == line.row.loss { "retention reaches it" } else { "its position expires" };
-            (html! { span title=(what) { (deadline(ms - now_ms, line.may_be_sooner())) } }, what)
+            (
+                html! { span title=(what) { (deadline(ms - now_ms, line.may_be_sooner(), line.needs_action())) } },
+                what,
+            )
         }
+        When::Unknown(Why::FarAhead) => (none(), Why::FarAhead.texts().1),
         When::Unknown(why) => (time, why.texts().1),
         When::Never => (time, "at the present rates"),
     }
@@ -199,7 +218,7 @@ pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
 pub(super) fn mark(health: Health) -> Markup {
     let (class, label) = match health {
         Health::Critical => ("critical", "critical"),
-        Health::AtRisk => ("warning", "at risk"),
+        Health::AtRisk => ("warning", "warning"),
         Health::Unknown => ("unsure", "unknown"),
         Health::Well => ("well", "well"),
     };

@@ -8,6 +8,7 @@ use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::watch::{Coverage, Watched};
 use milepost_ops::clock;
 use milepost_ops::monitor::{Monitor, Scope};
+use milepost_ops::silent::Outages;
 
 use super::Watch;
 use crate::documents::group_watch::{Group, GroupWatch};
@@ -37,7 +38,7 @@ pub(super) fn run(watch: &Watch, mut cluster: Cluster, scope: &Scope) -> Result<
             }
             Err(ClientError::Stopped) => return stopped(watch),
             Err(error) => {
-                monitor.end_poll(Coverage::Partial);
+                monitor.end_poll(Coverage::Partial, Outages::default());
                 let errors = vec![Reason::from(error)];
                 write_line(None, statuses, watch, &errors)?;
                 errors

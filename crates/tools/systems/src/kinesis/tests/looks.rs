@@ -154,7 +154,7 @@ fn the_other_rules_find_their_cases() {
     assert_eq!(with(0, "LATEST", |_| ()), [("never-committed", Warning)]);
     assert_eq!(
         with(0, &sequence(1), |fake| fake.shard(0, None, [21 * HOUR, 20 * HOUR])),
-        [("shrinking-margin", Warning)]
+        [("shrinking-margin", Notice)]
     );
     let replaced = [("source-replaced", Critical)];
     assert_eq!(with(0, "123", |_| ()), replaced);

@@ -168,8 +168,7 @@ fn limits_of_delivery_are_warnings_only_when_they_bite() {
     assert_eq!(gives_up(3), [("gives-up-on-records", Severity::Warning)]);
     assert_eq!(with(json!({ "config": { "max_deliver": 1, "ack_policy": "none" } })), []);
     let full = |wait: i64| with(json!({ "config": { "max_ack_pending": 2, "ack_wait": wait * SECOND_NS } }));
-    assert_eq!(full(30), [("too-many-open", Severity::Warning)]);
-    assert_eq!(full(90), [("too-many-open", Severity::Notice)]);
+    assert_eq!(full(30), [("too-many-open", Severity::Notice)]);
 }
 
 #[test]

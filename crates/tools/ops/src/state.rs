@@ -1,13 +1,14 @@
-//! The files that the page keeps across restarts, in the folder `page` beside the snapshots.
+//! The files that the page and the exporter keep across restarts, in the folder `page` beside the snapshots.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
 use milepost_kafka_admin::snapshot::Store;
-use milepost_ops::{Error, Session};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+use crate::{Error, Session};
 
 const FORMAT_VERSION: u32 = 1;
 /// Enough for every reader with several findings.
@@ -21,7 +22,8 @@ struct Versioned<T> {
 
 /// Why a file gives no value.
 #[derive(Debug)]
-pub(crate) enum Unread {
+pub enum Unread {
+    /// It is not what milepost has written.
     Damaged(String),
     /// It is of a later release, or the system refuses. It must stay as it is.
     Refused(String),
@@ -29,17 +31,19 @@ pub(crate) enum Unread {
 
 /// The files with one extension.
 #[derive(Clone)]
-pub(crate) struct Files {
+pub struct Files {
     store: Store,
     extension: &'static str,
 }
 
 impl Files {
-    pub(crate) fn of(session: &Session, extension: &'static str) -> Result<Self, Error> {
+    /// The files in the folder of this session.
+    pub fn of(session: &Session, extension: &'static str) -> Result<Self, Error> {
         Ok(Self::at(session.store()?.folder().join("page"), extension))
     }
 
-    pub(crate) fn at(folder: PathBuf, extension: &'static str) -> Self {
+    /// The files in this folder.
+    pub fn at(folder: PathBuf, extension: &'static str) -> Self {
         Self { store: Store::at(folder), extension }
     }
 
@@ -51,11 +55,13 @@ impl Files {
         format!("{}: {error}", self.path(name).display())
     }
 
-    pub(crate) fn names(&self) -> Result<Vec<String>, String> {
+    /// Their names, without the extension.
+    pub fn names(&self) -> Result<Vec<String>, String> {
         self.store.names_with(self.extension).map_err(|error| error.to_string())
     }
 
-    pub(crate) fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Unread> {
+    /// The content of a file; `None` if it does not exist.
+    pub fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Unread> {
         let mut bytes = Vec::new();
         let read = File::open(self.path(name))
             .and_then(|file| io::Read::read_to_end(&mut io::Read::take(file, FILE_BYTES_MAX), &mut bytes));
@@ -73,15 +79,21 @@ impl Files {
         serde_json::from_slice(&bytes).map(|file: Versioned<T>| Some(file.content)).map_err(damaged)
     }
 
+    /// Whether a file must stay as it is.
+    pub fn is_of_other_release(&self, name: &str) -> bool {
+        matches!(self.read::<serde::de::IgnoredAny>(name), Err(Unread::Refused(_)))
+    }
+
     /// Replaces a file, durably.
-    pub(crate) fn write(&self, name: &str, content: &impl Serialize) -> Result<(), String> {
+    pub fn write(&self, name: &str, content: &impl Serialize) -> Result<(), String> {
         let file = Versioned { version: FORMAT_VERSION, content };
         self.store
             .write(&self.path(name), true, |out| Ok(serde_json::to_writer(out, &file)?))
             .map_err(|error| self.failed(name, &error))
     }
 
-    pub(crate) fn remove(&self, name: &str) -> Result<(), String> {
+    /// Removes a file, if it exists.
+    pub fn remove(&self, name: &str) -> Result<(), String> {
         match fs::remove_file(self.path(name)) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(self.failed(name, &error)),
             _ => Ok(()),
@@ -89,7 +101,7 @@ impl Files {
     }
 
     /// Keeps other processes away from a file, until the result is dropped.
-    pub(crate) fn lock(&self, name: &str) -> Result<File, String> {
+    pub fn lock(&self, name: &str) -> Result<File, String> {
         let path = self.path(name).with_extension("lock");
         let file = fs::create_dir_all(self.store.folder()).and_then(|()| File::create(&path));
         let file = file.map_err(|error| {
@@ -104,4 +116,10 @@ impl Files {
             Err(TryLockError::Error(error)) => Err(format!("{}: {error}", path.display())),
         }
     }
+}
+
+/// A hash of texts that is the same in every run and release.
+pub fn stable_hash<'a>(parts: impl IntoIterator<Item = &'a str>) -> u64 {
+    let text: String = parts.into_iter().map(|part| format!("{}:{part}", part.len())).collect();
+    twox_hash::XxHash3_64::oneshot(text.as_bytes())
 }

@@ -1,0 +1,80 @@
+//! The findings about milepost's own view of a cluster. While one holds, other findings may be missing.
+
+use crate::finding::Severity;
+use crate::info::RuleInfo;
+
+/// The rules of this module.
+pub const ALL: [RuleInfo; 6] =
+    [POLL_FAILED, POLL_INCOMPLETE, CHECK_FAILED, CHECK_REFUSED, LOSS_UNKNOWN, RECORDER_BEHIND];
+
+/// Whether the rule with this id is one of them.
+#[must_use]
+pub fn includes(id: &str) -> bool {
+    ALL.iter().any(|info| info.id == id)
+}
+
+/// The cluster does not answer.
+pub const POLL_FAILED: RuleInfo = RuleInfo {
+    id: "poll-failed",
+    severity: Severity::Critical,
+    exceptions: &[],
+    needs: None,
+    finds: "the cluster or server does not answer",
+    why: "nothing guards its readers",
+    fix: "check the cluster, and the network and login of milepost",
+};
+
+/// A part of the cluster does not answer.
+pub const POLL_INCOMPLETE: RuleInfo = RuleInfo {
+    id: "poll-incomplete",
+    severity: Severity::Warning,
+    exceptions: &[],
+    needs: None,
+    finds: "a broker does not answer, a coordinator is loading, or some readers cannot be read",
+    why: "nothing guards these readers",
+    fix: "check the brokers or servers, and the rights of milepost",
+};
+
+/// The check of all rules has failed.
+pub const CHECK_FAILED: RuleInfo = RuleInfo {
+    id: "check-failed",
+    severity: Severity::Warning,
+    exceptions: &[],
+    needs: None,
+    finds: "polls succeed, but the check of the history and the settings has failed",
+    why: "skips and other findings may go unnoticed",
+    fix: "run `milepost doctor` with the same profile, and solve its error",
+};
+
+/// The check lacks a right.
+pub const CHECK_REFUSED: RuleInfo = RuleInfo {
+    id: "check-refused",
+    severity: Severity::Warning,
+    exceptions: &[],
+    needs: None,
+    finds: "a Kafka cluster refuses a request of the check, for lack of [a right](../team.md#1-create-a-user-in-each-cluster)",
+    why: "some findings may go unnoticed",
+    fix: "give milepost the right that is missing",
+};
+
+/// No warning can precede a loss.
+pub const LOSS_UNKNOWN: RuleInfo = RuleInfo {
+    id: "loss-unknown",
+    severity: Severity::Notice,
+    exceptions: &[],
+    needs: None,
+    finds: "records wait, and milepost cannot read or measure a limit of their retention",
+    why: "no warning precedes a loss to that limit",
+    fix: "let milepost read the limits and the records; in Kafka that needs DescribeConfigs and Read on the topic",
+};
+
+/// The recorder of this process does not keep up.
+pub const RECORDER_BEHIND: RuleInfo = RuleInfo {
+    id: "recorder-behind",
+    severity: Severity::Warning,
+    exceptions: &[],
+    needs: None,
+    finds: "with `--record`: the history lacks the newest changes",
+    why: "a skip may go unnoticed, and have no undo",
+    fix: "read the reason in the log of milepost",
+};

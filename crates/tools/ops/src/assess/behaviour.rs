@@ -1,0 +1,330 @@
+//! What the looks so far have shown of one reader. This file only keeps the clocks; `verdict` compares them with limits.
+
+use std::collections::BTreeMap;
+
+use milepost_doctor::Finding;
+use serde::{Deserialize, Serialize};
+
+use super::lane::{LaneState, Movement};
+use super::observation::{Holder, LaneObservation, Observation, Presence, short_id};
+use super::rhythm::{Advance, Rhythm};
+use super::stops::{Interval, Stops};
+use super::verdict::standstill_limit_ms;
+use super::wait::Wait;
+use super::{MINUTE_MS, SECOND_LOOK_MS};
+
+/// After this time without a look, a finding needs a second look again, and recorded commits may tell more than the looks.
+const GAP_MS: i64 = 5 * MINUTE_MS;
+/// A consumer that hangs loses its membership after `max.poll.interval.ms`, by default five minutes. It is then stuck, not stopped.
+const HUNG_MS: i64 = 4 * MINUTE_MS;
+/// A reader without members counts as reading for this long after an advance.
+const RECENT_ADVANCE_MS: i64 = 10 * MINUTE_MS;
+/// A lane of such a reader is stuck only after the other lanes have advanced this many times.
+const ROUNDS_MIN: i64 = 3;
+
+/// The memory of one reader. Its size depends on the number of lanes, and not on time.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Behaviour {
+    observed_ms: Option<i64>,
+    /// The first of the present row of looks.
+    #[serde(skip)]
+    pub(super) watched_since_ms: Option<i64>,
+    presence: Presence,
+    /// Sorted.
+    member_ids: Vec<u32>,
+    members_changed_ms: i64,
+    advanced_ms: Option<i64>,
+    /// Whether recorded commits have been added since the last gap.
+    pub(super) has_past: bool,
+    pub(super) sources: BTreeMap<String, Source>,
+    pub(super) stops: Stops,
+    pub(super) over_limit_since_ms: Option<i64>,
+    #[serde(skip)]
+    pub(super) last_findings: Vec<Finding>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Source {
+    pub(super) rhythm: Rhythm,
+    /// Whether the group has run without reading this topic. It keeps the offsets of a topic that it no longer needs.
+    pub(super) is_dropped: bool,
+    pub(super) lanes: BTreeMap<i32, LaneState>,
+}
+
+/// What has happened to the reader as a whole between two looks.
+struct Change {
+    now_ms: i64,
+    length_ms: i64,
+    /// It is `Running` only if the reader ran at both looks.
+    presence: Presence,
+    has_member_come: bool,
+    has_member_left: bool,
+    /// If a lane has advanced: the time since the advance before.
+    advance_gap_ms: Option<i64>,
+    /// The sum of the steps of all lanes.
+    passed: i64,
+    /// The owners of the lanes that have advanced within a backlog; `None` stands for a lane without a named one.
+    busy_owners: Vec<Option<u32>>,
+}
+
+impl Behaviour {
+    /// Notes a look that has failed.
+    pub fn note_blind(&mut self, now_ms: i64) {
+        if self.observed_ms.is_some() {
+            self.observed_ms = Some(now_ms);
+        }
+    }
+
+    /// When the reader was last looked at.
+    pub const fn observed_ms(&self) -> Option<i64> {
+        self.observed_ms
+    }
+
+    /// The number of lanes that it remembers.
+    pub fn lane_count(&self) -> usize {
+        self.sources.values().map(|source| source.lanes.len()).sum()
+    }
+
+    /// Whether recorded commits could tell more about the reader than the looks have.
+    pub fn wants_past(&self, now_ms: i64) -> bool {
+        let has_gap = self.observed_ms.is_none_or(|observed_ms| now_ms - observed_ms > GAP_MS);
+        (has_gap || !self.has_past) && !self.waits().any(Wait::has_finding)
+    }
+
+    pub(super) fn waits(&self) -> impl Iterator<Item = &Wait> {
+        self.sources.values().flat_map(|source| source.lanes.values()).filter_map(|lane| lane.wait.as_deref())
+    }
+
+    pub(super) fn has_second_look(&self, now_ms: i64) -> bool {
+        self.watched_since_ms.is_some_and(|since_ms| now_ms - since_ms >= SECOND_LOOK_MS)
+    }
+
+    /// Whether a commit may come at any moment, so that one look proves nothing.
+    pub(super) fn may_be_reading(&self, now_ms: i64) -> bool {
+        let has_just_advanced =
+            self.advanced_ms.is_some_and(|advanced_ms| now_ms - advanced_ms < RECENT_ADVANCE_MS);
+        self.presence == Presence::Running || (self.presence == Presence::Untold && has_just_advanced)
+    }
+
+    pub(super) fn is_behind(&self, now_ms: i64) -> bool {
+        let is_behind =
+            |source: &Source| source.lanes.values().any(|lane| lane.is_behind(&source.rhythm, now_ms));
+        self.sources.values().any(is_behind)
+    }
+
+    pub(super) fn note(&mut self, observation: &Observation<'_>) {
+        let mut change = self.note_reader(observation);
+        self.forget_absent_lanes(observation);
+
+        for lanes in observation.lanes.chunk_by(|lane, next| lane.source == next.source) {
+            self.note_positions(lanes, &mut change);
+        }
+        if change.advance_gap_ms.is_some() {
+            self.advanced_ms = Some(change.now_ms);
+        }
+        if change.advance_gap_ms.is_some() && change.presence == Presence::Gone && self.member_ids.is_empty()
+        {
+            // A member has come, committed and left between two looks.
+            change.has_member_come = true;
+            change.has_member_left = true;
+        }
+
+        let mut backlog = None;
+        for lanes in observation.lanes.chunk_by(|lane, next| lane.source == next.source) {
+            if let Some(lag) = self.note_waits(lanes, &change) {
+                backlog = Some(lag.saturating_add(backlog.unwrap_or(0)));
+            }
+        }
+        let Change { now_ms, length_ms, presence, advance_gap_ms, passed, .. } = change;
+        let is_behind = self.is_behind(now_ms);
+        self.stops.note(&Interval {
+            now_ms,
+            length_ms,
+            presence,
+            advance_gap_ms,
+            passed,
+            is_behind,
+            backlog,
+        });
+    }
+
+    fn note_reader(&mut self, observation: &Observation<'_>) -> Change {
+        let now_ms = observation.time_ms;
+        let last_look_ms = self.observed_ms.replace(now_ms);
+        // A clock that steps back must not run the waits backwards.
+        let length_ms = last_look_ms.map_or(0, |last_ms| (now_ms - last_ms).max(0));
+        if length_ms > GAP_MS {
+            self.has_past = false;
+        }
+        // A caller whose looks are always far apart must get a second one too.
+        let begins_new_row = length_ms > GAP_MS && self.watched_since_ms != last_look_ms;
+        if begins_new_row || self.watched_since_ms.is_none_or(|since_ms| since_ms > now_ms) {
+            self.watched_since_ms = Some(now_ms);
+        }
+
+        let mut member_ids: Vec<u32> = observation.member_ids.iter().copied().map(short_id).collect();
+        member_ids.sort_unstable();
+        let lacks_any = |ids: &[u32], others: &[u32]| others.iter().any(|id| ids.binary_search(id).is_err());
+        let has_member_come = last_look_ms.is_some() && lacks_any(&self.member_ids, &member_ids);
+        let has_member_left = lacks_any(&member_ids, &self.member_ids);
+        if has_member_come || has_member_left {
+            self.members_changed_ms = now_ms;
+        }
+        self.member_ids = member_ids;
+
+        let before = std::mem::replace(&mut self.presence, observation.presence);
+        let presence = if observation.presence == Presence::Running { before } else { observation.presence };
+        Change {
+            now_ms,
+            length_ms,
+            presence,
+            has_member_come,
+            has_member_left,
+            advance_gap_ms: None,
+            passed: 0,
+            busy_owners: Vec::new(),
+        }
+    }
+
+    fn forget_absent_lanes(&mut self, observation: &Observation<'_>) {
+        if self.lane_count() <= observation.lanes.len() {
+            return;
+        }
+        let mut present: Vec<(&str, i32)> =
+            observation.lanes.iter().map(|lane| (lane.source, lane.index())).collect();
+        present.sort_unstable();
+        self.sources.retain(|name, source| {
+            source.lanes.retain(|index, _| present.binary_search(&(name.as_str(), *index)).is_ok());
+            !source.lanes.is_empty()
+        });
+    }
+
+    /// Moves the lanes of one source, and lets its rhythm learn from those that have advanced.
+    fn note_positions(&mut self, lanes: &[LaneObservation<'_>], change: &mut Change) {
+        let name = lanes[0].source;
+        if !self.sources.contains_key(name) {
+            self.sources.insert(name.to_owned(), Source::default());
+        }
+        let Some(source) = self.sources.get_mut(name) else { return };
+        let now_ms = change.now_ms;
+        let has_finding =
+            source.lanes.values().filter_map(|state| state.wait.as_deref()).any(Wait::has_finding);
+        source.rhythm.settle_steps(self.members_changed_ms, now_ms);
+
+        let mut advance: Option<Advance> = None;
+        for lane in lanes {
+            let Some(position) = lane.position else { continue };
+            let state = source.lanes.entry(lane.index()).or_insert_with(|| LaneState::new(position));
+            let Movement::Advanced(step) = state.move_to(position) else { continue };
+
+            let advance = advance.get_or_insert_default();
+            state.end_wait(advance, change.presence != Presence::Untold, now_ms);
+            advance.latency_ms = advance.latency_ms.max(state.pass_probe(lane, &source.rhythm, now_ms));
+            if let Some(step) = step.and_then(|step| i64::try_from(step).ok()) {
+                advance.smallest_step =
+                    Some(advance.smallest_step.map_or(step, |smallest| smallest.min(step)));
+                advance.total_step = Some(advance.total_step.unwrap_or(0).saturating_add(step));
+            }
+            if state.has_backlog {
+                change.busy_owners.push(lane.owner());
+            }
+        }
+
+        if has_finding {
+            source.rhythm.note_finding(now_ms);
+        }
+        let Some(advance) = advance else { return };
+        source.is_dropped = false;
+        change.passed = change.passed.saturating_add(advance.total_step.unwrap_or(0));
+        change.advance_gap_ms = Some(self.advanced_ms.map_or(0, |advanced_ms| (now_ms - advanced_ms).max(0)));
+        for wait in source.lanes.values_mut().filter_map(|state| state.wait.as_deref_mut()) {
+            wait.is_overtaken = true;
+        }
+        if !has_finding {
+            source.rhythm.learn(&advance, self.members_changed_ms, now_ms);
+        }
+    }
+
+    /// Runs the clocks of the lanes of one source. Returns their lag, if records have waited for the reader since the last look.
+    fn note_waits(&mut self, lanes: &[LaneObservation<'_>], change: &Change) -> Option<u64> {
+        let Source { rhythm, is_dropped, lanes: states } = self.sources.get_mut(lanes[0].source)?;
+        if lanes.iter().any(|lane| lane.owner().is_some()) {
+            *is_dropped = false;
+        } else if lanes.iter().any(|lane| lane.holder == Holder::Nobody) {
+            *is_dropped = true;
+        }
+        let total_lag: u64 = lanes.iter().filter_map(LaneObservation::distance).fold(0, u64::saturating_add);
+        let mut has_waited = false;
+
+        for lane in lanes.iter().filter(|lane| lane.position.is_some()) {
+            let Some(state) = states.get_mut(&lane.index()) else { continue };
+            let owner_before = std::mem::replace(&mut state.owner, lane.owner());
+            let failures_before = state.failure_count;
+            state.failure_count = lane.failure_count.or(failures_before);
+
+            if !state.has_work(lane, rhythm) || *is_dropped {
+                state.catch_up(lane, rhythm, change.now_ms);
+                continue;
+            }
+            if lane.holder != Holder::Nobody {
+                state.keep_probe(lane, change.presence == Presence::Gone, change.now_ms);
+            }
+
+            let limit_ms = standstill_limit_ms(rhythm, state);
+            let Some(wait) = &mut state.wait else {
+                state.wait = Some(Box::new(Wait::new(change.now_ms, rhythm.is_known())));
+                continue;
+            };
+            has_waited |= lane.holder != Holder::Nobody;
+
+            let total_lag = if wait.is_overtaken { None } else { Some(total_lag) };
+            let is_filling = lane.distance().is_some_and(|lag| rhythm.is_filling(lag, total_lag));
+            let has_hung = rhythm.is_prompt() && wait.attended_ms >= HUNG_MS;
+            run_clocks(wait, lane, change, Standstill { is_filling, has_hung, limit_ms });
+
+            let has_failed =
+                failures_before.zip(lane.failure_count).is_some_and(|(before, now)| now > before);
+            let has_kept_owner = owner_before.is_some() && owner_before == lane.owner();
+            let has_ended = has_failed || (change.has_member_left && !has_kept_owner);
+            wait.note_attempts(has_failed || change.has_member_come, has_ended, change.now_ms);
+        }
+        has_waited.then_some(total_lag)
+    }
+}
+
+/// What is known about a lane that has not moved.
+#[derive(Clone, Copy)]
+struct Standstill {
+    is_filling: bool,
+    has_hung: bool,
+    limit_ms: i64,
+}
+
+fn run_clocks(wait: &mut Wait, lane: &LaneObservation<'_>, change: &Change, standstill: Standstill) {
+    wait.waited_ms += change.length_ms;
+    if lane.holder == Holder::Nobody {
+        wait.leave(change.length_ms);
+        return;
+    }
+
+    if change.presence == Presence::Running {
+        wait.attend(change.length_ms, standstill.is_filling);
+    } else if let Some(gap_ms) = change.advance_gap_ms {
+        // No member shows, but the reader has been at work in another lane.
+        wait.attend(gap_ms.min(standstill.limit_ms / ROUNDS_MIN), standstill.is_filling);
+    } else if change.presence == Presence::Gone && standstill.has_hung {
+        wait.attend(change.length_ms, false);
+    } else if change.presence == Presence::Untold && standstill.is_filling {
+        wait.filling_ms += change.length_ms;
+    } else {
+        wait.leave(change.length_ms);
+    }
+
+    if change.advance_gap_ms.is_some() {
+        wait.end_stop();
+    }
+    let owner = lane.owner();
+    if change.busy_owners.iter().any(|busy| busy.is_none() || owner.is_none() || *busy == owner) {
+        wait.yield_turn();
+    }
+}

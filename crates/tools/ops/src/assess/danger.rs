@@ -1,0 +1,179 @@
+//! Whether retention is about to reach a lane: by the share of a limit that is used, and by whether the reader is gaining.
+
+use milepost_positions::Unit;
+use serde::{Deserialize, Serialize};
+
+use super::lane::LaneState;
+use super::observation::{LaneObservation, Margin};
+use super::{DAY_MS, HOUR_MS, SECOND_LOOK_MS};
+
+/// A loss is near with this share of a limit left.
+const NEAR_SHARE: f64 = 0.25;
+/// With less than a day left, it is near a little earlier. A healthy reader has more than half left.
+const SHORT_NEAR_SHARE: f64 = 0.4;
+/// A loss by age is critical in its last hour. A size says nothing about time, so there it is the last tenth.
+const CRITICAL_MS: i64 = HOUR_MS;
+const CRITICAL_SIZE_SHARE: f64 = 0.1;
+/// A margin has really changed if it has changed by this part of itself, and by this share of the limit. Less may be one commit.
+const CHANGE_PART: f64 = 0.25;
+const CHANGE_SHARE_MIN: f64 = 0.02;
+
+/// The margin of a lane that is nearest to its limit.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Nearest {
+    pub(super) margin: Margin,
+    /// The share of the limit that is left.
+    pub(super) left_share: f64,
+}
+
+/// A lane whose margin is small.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Danger {
+    /// The look at which the margin became small, or last stopped to shrink.
+    entered_ms: i64,
+    entry_share: f64,
+    entry_lag: Option<u64>,
+    /// The largest share since then, or the smallest one while it is a finding.
+    turning_share: f64,
+    /// Since when it is a finding.
+    pub(super) since_ms: Option<i64>,
+    pub(super) is_critical: bool,
+}
+
+/// What a look says about a near loss.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Risk {
+    None,
+    Unconfirmed,
+    Holds,
+}
+
+impl Nearest {
+    pub(super) fn of(lane: &LaneObservation<'_>, state: &LaneState, now_ms: i64) -> Option<Self> {
+        let with_share = |margin: &Margin| {
+            let mut used = margin.limit.saturating_sub(margin.left);
+            if margin.unit == Unit::Milliseconds && margin.left > 0 {
+                // A backfilled record has less time than the limit, but its reader has used only the time since it arrived.
+                used = state.bounded_ms(used, now_ms);
+            }
+            // Nobody has seen these records arrive. With hours left, a reader that is nearly done needs no help, however old they are.
+            let has_hours = margin.unit == Unit::Milliseconds && margin.left > 4 * CRITICAL_MS;
+            if has_hours && state.arrived_after_ms.is_none() && state.is_nearly_done(lane, HOUR_MS, now_ms) {
+                used = 0;
+            }
+            let whole = used.saturating_add(margin.left).max(1);
+            Self { margin: *margin, left_share: margin.left as f64 / whole as f64 }
+        };
+        let all = lane.margins.iter().map(with_share);
+        all.max_by(|one, other| {
+            one.is_near().cmp(&other.is_near()).then(other.left_share.total_cmp(&one.left_share))
+        })
+    }
+
+    pub(super) fn left_ms(&self) -> Option<i64> {
+        (self.margin.unit == Unit::Milliseconds).then_some(self.margin.left)
+    }
+
+    fn is_near(&self) -> bool {
+        let is_short = self.left_ms().is_some_and(|left_ms| left_ms <= DAY_MS);
+        self.left_share <= if is_short { SHORT_NEAR_SHARE } else { NEAR_SHARE }
+    }
+
+    fn is_critical(&self) -> bool {
+        match self.left_ms() {
+            Some(left_ms) => self.left_share <= NEAR_SHARE && left_ms <= CRITICAL_MS,
+            None => self.left_share <= CRITICAL_SIZE_SHARE,
+        }
+    }
+}
+
+/// Adds a look to the danger of a lane.
+pub(super) fn note(
+    slot: &mut Option<Box<Danger>>,
+    nearest: Option<Nearest>,
+    lag: Option<u64>,
+    may_be_reading: bool,
+    now_ms: i64,
+) -> Risk {
+    let is_finding = slot.as_ref().is_some_and(|danger| danger.since_ms.is_some());
+    let Some(nearest) = nearest.filter(|nearest| is_finding || nearest.is_near()) else {
+        *slot = None;
+        return Risk::None;
+    };
+    let share = nearest.left_share;
+    let danger = slot.get_or_insert_with(|| Box::new(Danger::new(share, lag, now_ms)));
+
+    if is_finding {
+        danger.turning_share = danger.turning_share.min(share);
+        if share >= danger.turning_share + real_change(danger.turning_share) {
+            // The reader is gaining. The finding returns if it falls back to its worst.
+            **danger = Danger { turning_share: share, ..Danger::new(danger.turning_share, lag, now_ms) };
+            return Risk::None;
+        }
+    } else {
+        danger.turning_share = danger.turning_share.max(share);
+        if may_be_reading && danger.is_gaining(&nearest, lag, now_ms) {
+            return Risk::None;
+        }
+        if may_be_reading && now_ms - danger.entered_ms < SECOND_LOOK_MS {
+            return Risk::Unconfirmed;
+        }
+        danger.since_ms = Some(now_ms);
+        danger.turning_share = share;
+    }
+
+    danger.is_critical |= nearest.is_critical();
+    Risk::Holds
+}
+
+/// Adds a look while the lane has a finding about a loss. A reader that jumps to the start of the log has no margin at first, so only
+/// the time after that finding shows whether it gains.
+pub(super) fn note_during_loss(
+    slot: &mut Option<Box<Danger>>,
+    nearest: Option<Nearest>,
+    lag: Option<u64>,
+    now_ms: i64,
+) {
+    let Some(nearest) = nearest else {
+        *slot = None;
+        return;
+    };
+    if slot.as_ref().is_none_or(|danger| danger.since_ms.is_some()) {
+        *slot = Some(Box::new(Danger::new(nearest.left_share, lag, now_ms)));
+    }
+}
+
+fn real_change(share: f64) -> f64 {
+    (share.abs() * CHANGE_PART).max(CHANGE_SHARE_MIN)
+}
+
+impl Danger {
+    const fn new(share: f64, lag: Option<u64>, now_ms: i64) -> Self {
+        Self {
+            entered_ms: now_ms,
+            entry_share: share,
+            entry_lag: lag,
+            turning_share: share,
+            since_ms: None,
+            is_critical: false,
+        }
+    }
+
+    fn is_gaining(&self, nearest: &Nearest, lag: Option<u64>, now_ms: i64) -> bool {
+        let fallen_back_share = self.turning_share - real_change(self.turning_share);
+        nearest.left_share > self.entry_share.max(fallen_back_share)
+            || self.drains_in_time(nearest, lag, now_ms)
+    }
+
+    /// The records of a backfill may all have one age, so only the lag shows the progress of their reader.
+    fn drains_in_time(&self, nearest: &Nearest, lag: Option<u64>, now_ms: i64) -> bool {
+        let (Some(left_ms), Some(lag), Some(entry_lag)) = (nearest.left_ms(), lag, self.entry_lag) else {
+            return false;
+        };
+        if lag >= entry_lag {
+            return false;
+        }
+        let drain_ms = (now_ms - self.entered_ms) as f64 * lag as f64 / (entry_lag - lag) as f64;
+        drain_ms < left_ms as f64 / 2.0
+    }
+}

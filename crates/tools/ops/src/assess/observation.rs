@@ -1,0 +1,195 @@
+//! One look at a reader, in the same form for every system. Times are milliseconds since 1970.
+
+use milepost_doctor::{Finding, Subject};
+use milepost_model::PartitionIndex;
+use milepost_positions::{Measure, Unit};
+use serde::{Deserialize, Serialize};
+
+/// A reader at one time.
+#[derive(Clone, Debug)]
+pub struct Observation<'a> {
+    /// The id of a group, or the address of another reader.
+    pub reader: &'a str,
+    /// Its system.
+    pub system: System,
+    /// When it was read.
+    pub time_ms: i64,
+    /// Whether a program reads.
+    pub presence: Presence,
+    /// The ids of its members. A member that restarts has a new one.
+    pub member_ids: Vec<&'a str>,
+    /// The lanes in which it has a position. Those of one source follow each other.
+    pub lanes: Vec<LaneObservation<'a>>,
+    /// What the rules about a position outside its log find in this look alone.
+    pub misplaced: Vec<Finding>,
+}
+
+/// What the wording and the confirmation of findings must know about a system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum System {
+    /// The reader is a Kafka group.
+    Kafka,
+    /// The reader has an address.
+    Other {
+        /// Whether `group peek` shows its records.
+        can_peek: bool,
+        /// Whether `group skip` passes one.
+        can_skip: bool,
+    },
+}
+
+/// Whether a program reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Presence {
+    /// One does.
+    Running,
+    /// The system says that none does.
+    Gone,
+    /// The system cannot tell, as for a consumer that uses `assign()`. Only a position that advances shows a reader.
+    #[default]
+    Untold,
+    /// The reader could not be read.
+    Unread,
+}
+
+/// A partition, a shard or a stream of a reader.
+#[derive(Clone, Debug)]
+pub struct LaneObservation<'a> {
+    /// The topic in Kafka, and the name of the lane elsewhere. The lanes of one source have one rhythm.
+    pub source: &'a str,
+    /// The partition in Kafka.
+    pub partition: Option<PartitionIndex>,
+    /// Where the reader goes on; `None` if the position or its log could not be read.
+    pub position: Option<Place<'a>>,
+    /// The start of the log, on the scale of [`Place::number`].
+    pub start: Option<u64>,
+    /// The end of the readable records, on that scale.
+    pub end: Option<u64>,
+    /// Whether the reader has work there.
+    pub waiting: Waiting,
+    /// How much waits.
+    pub lag: Option<Measure>,
+    /// The age of the next record, by its timestamp.
+    pub age_ms: Option<i64>,
+    /// Who reads the lane.
+    pub holder: Holder<'a>,
+    /// A number that rises when the reader fails and tries again, if the system has one.
+    pub failure_count: Option<i64>,
+    /// A number that rises when the system has work for the reader, if it has one. It decides about [`Waiting::Perhaps`].
+    pub offered_count: Option<i64>,
+    /// The limits that would delete an unread record.
+    pub margins: Vec<Margin>,
+    /// Whether a limit could not be measured in this look.
+    pub has_unknown_margin: bool,
+}
+
+/// A position.
+#[derive(Clone, Copy, Debug)]
+pub struct Place<'a> {
+    /// On the scale of its lane, if that has one.
+    pub number: Option<u64>,
+    /// In the notation of its system; `None` if that is the number.
+    pub text: Option<&'a str>,
+}
+
+/// Whether a reader has work in a lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Waiting {
+    /// No record waits.
+    Nothing,
+    /// A readable record waits.
+    Record,
+    /// Some readers never pass what is left, such as the WAL of other tables. It counts only for one that is known to reach the end.
+    Perhaps,
+    /// Records wait, but the reader cannot have them yet: it is paused, they are delayed, or their transaction is open.
+    NotDue,
+}
+
+/// Who reads a lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Holder<'a> {
+    /// This member of a group.
+    Member {
+        /// Its member id.
+        id: &'a str,
+        /// The host from which it connects.
+        host: &'a str,
+    },
+    /// Whoever runs. The system names no member, or the group is rebalancing.
+    Unnamed,
+    /// The reader runs, but none of its members has this lane.
+    Nobody,
+}
+
+/// The distance to a limit that deletes records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Margin {
+    /// What is left. It is negative while the system keeps records beyond the limit.
+    pub left: i64,
+    /// The limit.
+    pub limit: i64,
+    /// The unit of both.
+    pub unit: Unit,
+    /// The system's name for the limit.
+    pub setting: &'static str,
+}
+
+impl<'a> LaneObservation<'a> {
+    /// A lane that could not be read.
+    pub const fn unread(source: &'a str, partition: Option<PartitionIndex>) -> Self {
+        Self {
+            source,
+            partition,
+            position: None,
+            start: None,
+            end: None,
+            waiting: Waiting::Nothing,
+            lag: None,
+            age_ms: None,
+            holder: Holder::Unnamed,
+            failure_count: None,
+            offered_count: None,
+            margins: Vec::new(),
+            has_unknown_margin: false,
+        }
+    }
+
+    /// Its name, as `--topic` or `--lane` takes it.
+    pub(super) fn name(&self) -> String {
+        match self.partition {
+            Some(partition) => format!("{}:{partition}", self.source),
+            None => self.source.to_owned(),
+        }
+    }
+
+    pub(super) fn is_subject(&self, subject: &Subject) -> bool {
+        subject.topic.as_deref() == Some(self.source) && subject.partition == self.partition
+    }
+
+    /// Tells it from the other lanes of its source.
+    pub(super) fn index(&self) -> i32 {
+        self.partition.map_or(0, |partition| partition.0)
+    }
+
+    pub(super) fn number(&self) -> Option<u64> {
+        self.position?.number
+    }
+
+    /// The distance from the position to the end, if the lane has a scale.
+    pub(super) fn distance(&self) -> Option<u64> {
+        Some(self.end?.saturating_sub(self.number()?))
+    }
+
+    pub(super) fn owner(&self) -> Option<u32> {
+        match self.holder {
+            Holder::Member { id, .. } => Some(short_id(id)),
+            Holder::Unnamed | Holder::Nobody => None,
+        }
+    }
+}
+
+/// Stands for a text in comparisons, in less memory.
+pub(super) fn short_id(text: &str) -> u32 {
+    crc32c::crc32c(text.as_bytes())
+}

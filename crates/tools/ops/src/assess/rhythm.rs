@@ -1,0 +1,234 @@
+//! How long the records of one topic usually wait while its reader runs. It learns only from commits that advance.
+//!
+//! Three things make a healthy reader stand still, and each has its own measure:
+//! - It commits by time. Then most of its waits are long.
+//! - It commits by size. Then its steps are never small, and a record may wait all night for its batch to fill.
+//! - It delays each record, as the reader of a retry topic does. Then no record is ever done soon after it arrived.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use super::recent::Recent;
+use super::{MINUTE_MS, SECOND_MS};
+
+/// A reader keeps up within seconds if most of its waits are at most this long.
+pub(super) const PROMPT_MS: i64 = 30 * SECOND_MS;
+/// The rhythm is known after this many waits. With fewer, a sink on a quiet topic can look prompt by chance.
+const WAITS_KEPT: usize = 10;
+/// A wait is far longer than usual from this many times the usual one.
+const FAR_LONGER: i64 = 3;
+/// The delay is the shortest of this many latencies, because one backlog makes a latency long too.
+const LATENCIES_KEPT: usize = 3;
+/// Nobody sets the size of a batch below this.
+const BATCH_MIN: i64 = 10;
+/// A reader that stops commits the part of a batch that it has. So a step counts only if the members stay for this long around it.
+const STEADY_MEMBERS_MS: i64 = 2 * MINUTE_MS;
+/// A reader that has come to rest at the end this often in a row holds nothing back.
+const RESTS_NEEDED: u8 = 3;
+/// A batch that takes this long to fill shows that the reader does hold records back.
+const SLOW_FILLING_MS: i64 = 20 * SECOND_MS;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Rhythm {
+    /// The newest last.
+    waits_ms: VecDeque<i64>,
+    /// One hiccup makes all lanes wait. Long waits that began before this time are that same hiccup.
+    counted_until_ms: i64,
+    /// Multiples of the waits that the reader has all the time, and of those that it has now and then.
+    regular_ms: Recent,
+    occasional_ms: Recent,
+    /// From the arrival of a record until the commit that passes it.
+    latencies_ms: VecDeque<i64>,
+    /// The steps of one lane, and of all lanes together.
+    lane_steps: Steps,
+    total_steps: Steps,
+    /// The latest steps of one lane, the newest last.
+    last_steps: VecDeque<i64>,
+    rests_in_a_row: u8,
+    /// Whether a commit has ever left no lag at all.
+    pub(super) has_reached_end: bool,
+}
+
+/// What the lanes of a topic have done between two looks.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Advance {
+    /// The longest wait that has ended, and when that began.
+    pub(super) wait_ms: i64,
+    pub(super) wait_began_ms: i64,
+    /// The longest time that a batch was filling.
+    pub(super) filling_ms: i64,
+    /// The longest wait of a lane that has always been slow. The other lanes of a topic may be much faster.
+    pub(super) slow_lane_wait_ms: i64,
+    pub(super) latency_ms: Option<i64>,
+    /// `None` if the positions are no numbers.
+    pub(super) smallest_step: Option<i64>,
+    pub(super) total_step: Option<i64>,
+}
+
+impl Rhythm {
+    pub(super) fn learn(&mut self, advance: &Advance, members_changed_ms: i64, now_ms: i64) {
+        self.learn_wait(advance, now_ms);
+
+        if let Some(latency_ms) = advance.latency_ms {
+            push_within(&mut self.latencies_ms, latency_ms, LATENCIES_KEPT);
+        }
+        if advance.filling_ms >= SLOW_FILLING_MS {
+            self.rests_in_a_row = 0;
+        }
+        if let (Some(smallest), Some(total)) = (advance.smallest_step, advance.total_step) {
+            push_within(&mut self.last_steps, smallest, WAITS_KEPT);
+            self.lane_steps.note(smallest, members_changed_ms, now_ms);
+            self.total_steps.note(total, members_changed_ms, now_ms);
+        }
+    }
+
+    fn learn_wait(&mut self, advance: &Advance, now_ms: i64) {
+        let is_long = advance.wait_ms > PROMPT_MS;
+
+        // A reader that commits by size has ended a long wait with a small batch. So it has a timer too, which the next night needs.
+        let is_small =
+            advance.smallest_step.zip(self.lane_steps.batch()).is_some_and(|(step, batch)| step < batch / 2);
+        if is_small && advance.filling_ms > PROMPT_MS {
+            self.regular_ms.note(advance.wait_ms * FAR_LONGER, now_ms);
+        }
+        if advance.slow_lane_wait_ms > 0 {
+            self.regular_ms.note(advance.slow_lane_wait_ms * FAR_LONGER, now_ms);
+        }
+
+        if is_long && advance.wait_began_ms < self.counted_until_ms {
+            return;
+        }
+        if is_long {
+            self.counted_until_ms = now_ms;
+        }
+        push_within(&mut self.waits_ms, advance.wait_ms, WAITS_KEPT);
+        if self.waits_ms.len() < WAITS_KEPT {
+            return;
+        }
+
+        let regular_ms = if self.is_prompt() { 0 } else { self.longest_wait_ms() * FAR_LONGER };
+        self.regular_ms.note(regular_ms, now_ms);
+        // One long wait among ten is an accident, and two are a habit.
+        self.occasional_ms.note(self.second_longest_wait_ms() * 3 / 2, now_ms);
+    }
+
+    /// Keeps a stall out of the rhythm, also the waits that it causes in other lanes.
+    pub(super) fn note_finding(&mut self, now_ms: i64) {
+        self.counted_until_ms = now_ms;
+    }
+
+    /// Notes that a lane has stayed at the end of its log for some seconds.
+    pub(super) fn note_rest(&mut self) {
+        self.rests_in_a_row = self.rests_in_a_row.saturating_add(1);
+    }
+
+    /// Call it at each look, before anything is learned.
+    pub(super) fn settle_steps(&mut self, members_changed_ms: i64, now_ms: i64) {
+        self.lane_steps.settle(members_changed_ms, now_ms);
+        self.total_steps.settle(members_changed_ms, now_ms);
+    }
+
+    pub(super) fn is_known(&self) -> bool {
+        self.waits_ms.len() == WAITS_KEPT && !self.latencies_ms.is_empty()
+    }
+
+    pub(super) fn is_prompt(&self) -> bool {
+        let long_waits = self.waits_ms.iter().filter(|wait_ms| **wait_ms > PROMPT_MS).count();
+        long_waits * 2 < self.waits_ms.len()
+    }
+
+    /// The time that every record waits.
+    pub(super) fn delay_ms(&self) -> i64 {
+        self.latencies_ms.iter().copied().min().unwrap_or(0)
+    }
+
+    /// The longest wait that the reader's regular habits explain.
+    pub(super) fn regular_limit_ms(&self) -> i64 {
+        let so_far_ms = if self.is_known() { 0 } else { self.longest_wait_ms() * FAR_LONGER };
+        self.regular_ms.largest().max(so_far_ms).max(self.delay_ms() * 3 / 2)
+    }
+
+    /// The same, with its occasional slow records.
+    pub(super) fn limit_ms(&self) -> i64 {
+        self.regular_limit_ms().max(self.occasional_ms.largest())
+    }
+
+    /// Whether the reader may wait for more records. `total_lag` is that of all lanes, if none of them has advanced during this wait.
+    pub(super) fn is_filling(&self, lane_lag: u64, total_lag: Option<u64>) -> bool {
+        if self.rests_in_a_row >= RESTS_NEEDED {
+            return false;
+        }
+        let fills_total = total_lag.is_some_and(|lag| is_below_batch(lag, self.total_steps.smallest()));
+        is_below_batch(lane_lag, self.lane_steps.smallest()) || fills_total
+    }
+
+    /// The same for a reader that also has a timer. Its smallest steps are those of the timer, and only its usual ones show its batch.
+    pub(super) fn may_await_timer(&self, lane_lag: u64) -> bool {
+        let larger_steps =
+            self.last_steps.iter().filter(|step| is_below_batch(lane_lag, Some(**step))).count();
+        self.rests_in_a_row < RESTS_NEEDED && larger_steps * 2 > self.last_steps.len()
+    }
+
+    fn longest_wait_ms(&self) -> i64 {
+        self.waits_ms.iter().copied().max().unwrap_or(0)
+    }
+
+    fn second_longest_wait_ms(&self) -> i64 {
+        let mut longest = 0;
+        let mut second = 0;
+        for wait_ms in self.waits_ms.iter().copied() {
+            second = second.max(wait_ms.min(longest));
+            longest = longest.max(wait_ms);
+        }
+        second
+    }
+}
+
+/// Whether a lag may be too small for a reader that has never taken less than `smallest`. Batches that are counted in bytes vary.
+fn is_below_batch(lag: u64, smallest: Option<i64>) -> bool {
+    smallest.is_some_and(|smallest| smallest >= BATCH_MIN && lag / 2 < smallest.unsigned_abs())
+}
+
+pub(super) fn push_within(values: &mut VecDeque<i64>, value: i64, length_max: usize) {
+    while values.len() >= length_max {
+        values.pop_front();
+    }
+    values.push_back(value);
+}
+
+/// The sizes of a reader's commits.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+struct Steps {
+    settled: Recent,
+    /// The smallest step that a change of members may still explain, and its time.
+    unsettled: Option<(i64, i64)>,
+}
+
+impl Steps {
+    fn note(&mut self, step: i64, members_changed_ms: i64, now_ms: i64) {
+        let is_near_change = now_ms - members_changed_ms < STEADY_MEMBERS_MS;
+        if !is_near_change && self.unsettled.is_none_or(|(smallest, _)| step < smallest) {
+            self.unsettled = Some((step, now_ms));
+        }
+    }
+
+    fn settle(&mut self, members_changed_ms: i64, now_ms: i64) {
+        let Some((step, time_ms)) = self.unsettled else { return };
+        if members_changed_ms > time_ms {
+            self.unsettled = None;
+        } else if now_ms - time_ms >= STEADY_MEMBERS_MS {
+            self.settled.note(step, now_ms);
+            self.unsettled = None;
+        }
+    }
+
+    fn smallest(&self) -> Option<i64> {
+        self.settled.smallest().into_iter().chain(self.unsettled.map(|(step, _)| step)).min()
+    }
+
+    /// The same, if the reader may commit by size.
+    fn batch(&self) -> Option<i64> {
+        self.smallest().filter(|smallest| *smallest >= BATCH_MIN)
+    }
+}

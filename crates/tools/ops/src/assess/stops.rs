@@ -1,0 +1,179 @@
+//! Whether a reader always runs, and otherwise how long it usually stops.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use super::observation::Presence;
+use super::recent::Recent;
+use super::rhythm::push_within;
+use super::{DAY_MS, HOUR_MS, MINUTE_MS};
+
+/// No shorter stop is a finding. A deployment takes less.
+pub(super) const STOPPED_MS: i64 = 15 * MINUTE_MS;
+/// A reader always runs if it has kept up for this long, with this many commits, and this many times longer than it was stopped.
+const RAN_MIN_MS: i64 = 10 * MINUTE_MS;
+const ADVANCES_MIN: u32 = 3;
+const RAN_PER_IDLE: i64 = 4;
+/// Older time counts half.
+const MEMORY_MS: i64 = 16 * DAY_MS;
+/// Where nothing tells whether a reader runs, a wait of this length counts as a stop.
+const UNTOLD_STOP_MS: i64 = 10 * MINUTE_MS;
+/// The stops of any other reader are known after this many, or after this much time in them.
+const STOPS_MIN: u32 = 8;
+const STOPS_MIN_MS: i64 = 2 * DAY_MS;
+/// A stop is far longer than usual from this many times the longest one.
+const FAR_LONGER: i64 = 4;
+/// A reader that rests overnight may rest over a long weekend too.
+const NIGHT_MS: i64 = 6 * HOUR_MS;
+const LONG_WEEKEND_MS: i64 = 4 * DAY_MS + 6 * HOUR_MS;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Stops {
+    ran_ms: i64,
+    idle_ms: i64,
+    advances: u32,
+    /// The stops that were seen from their start, and how long records waited in them.
+    count: u32,
+    waited_ms: i64,
+    waits_ms: Recent,
+    /// The lags with which the reader has last come back. An autoscaler may wait for a certain lag.
+    backlogs: VecDeque<i64>,
+    present: Stop,
+}
+
+/// The time since the last advance.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+struct Stop {
+    /// The part in which the reader was gone, and the part in which records waited and it did not run.
+    gone_ms: i64,
+    waited_ms: i64,
+    /// The part of the latter in which the lag was large enough to start it.
+    overdue_ms: i64,
+    backlog: i64,
+    has_finding: bool,
+}
+
+/// What a reader as a whole has done between two looks.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Interval {
+    pub(super) now_ms: i64,
+    pub(super) length_ms: i64,
+    /// It is `Running` only if the reader ran at both looks.
+    pub(super) presence: Presence,
+    /// If a lane has advanced: the time since the advance before.
+    pub(super) advance_gap_ms: Option<i64>,
+    /// The records that it has passed.
+    pub(super) passed: i64,
+    pub(super) is_behind: bool,
+    /// The sum of the lags, if records have waited since the last look.
+    pub(super) backlog: Option<u64>,
+}
+
+impl Stops {
+    pub(super) fn note(&mut self, interval: &Interval) {
+        if interval.presence == Presence::Running && !interval.is_behind {
+            self.ran_ms += interval.length_ms;
+        }
+        if self.ran_ms + self.idle_ms > MEMORY_MS {
+            self.ran_ms /= 2;
+            self.idle_ms /= 2;
+        }
+
+        match interval.advance_gap_ms {
+            Some(gap_ms) => self.end_stop(interval, gap_ms),
+            None => self.extend_stop(interval),
+        }
+    }
+
+    fn extend_stop(&mut self, interval: &Interval) {
+        if interval.presence == Presence::Running {
+            return;
+        }
+        let stop = &mut self.present;
+        if interval.presence == Presence::Gone {
+            stop.gone_ms += interval.length_ms;
+        }
+
+        let Some(backlog) = interval.backlog else { return };
+        stop.waited_ms += interval.length_ms;
+        stop.backlog = backlog.try_into().unwrap_or(i64::MAX);
+        // One small backlog proves nothing, because a deployment starts the reader too.
+        let larger = self.backlogs.iter().filter(|usual| **usual > 1 && stop.backlog / 2 < **usual).count();
+        if larger * 2 <= self.backlogs.len() {
+            stop.overdue_ms += interval.length_ms;
+        }
+    }
+
+    fn end_stop(&mut self, interval: &Interval, gap_ms: i64) {
+        let stop = std::mem::take(&mut self.present);
+        let is_whole = self.advances > 0;
+        self.advances = self.advances.saturating_add(1);
+
+        if stop.has_finding {
+            // The stop teaches no rhythm. But a reader that was away for a night must run for a day until it "always runs" again.
+            // Otherwise one that works in office hours would have a finding every night.
+            if stop.waited_ms >= NIGHT_MS {
+                self.ran_ms = 0;
+                self.idle_ms = NIGHT_MS;
+            }
+            return;
+        }
+
+        let is_stop = stop.gone_ms > 0 || stop.waited_ms >= UNTOLD_STOP_MS;
+        if !is_stop {
+            if interval.presence != Presence::Running && !interval.is_behind {
+                self.ran_ms += gap_ms.min(UNTOLD_STOP_MS);
+            }
+            return;
+        }
+
+        self.idle_ms += stop.gone_ms.max(stop.waited_ms);
+        self.waits_ms.note(stop.waited_ms, interval.now_ms);
+        // The record that started the reader may have come after the last look.
+        push_within(&mut self.backlogs, stop.backlog.max(interval.passed), STOPS_MIN as usize);
+        if is_whole {
+            self.count = self.count.saturating_add(1);
+            self.waited_ms = self.waited_ms.saturating_add(stop.waited_ms);
+        }
+    }
+
+    pub(super) fn note_finding(&mut self) {
+        self.present.has_finding = true;
+    }
+
+    pub(super) const fn always_runs(&self) -> bool {
+        self.ran_ms >= RAN_MIN_MS
+            && self.advances >= ADVANCES_MIN
+            && self.ran_ms >= self.idle_ms * RAN_PER_IDLE
+    }
+
+    /// From when on a stop is a warning; `None` while the reader's habits are not known.
+    pub(super) fn limit_ms(&self) -> Option<i64> {
+        if self.always_runs() {
+            return Some(STOPPED_MS);
+        }
+        if self.count < STOPS_MIN && self.waited_ms < STOPS_MIN_MS {
+            return None;
+        }
+
+        let longest_ms = self.waits_ms.largest();
+        let least_ms = if longest_ms >= NIGHT_MS { LONG_WEEKEND_MS } else { STOPPED_MS };
+        Some(least_ms.max(longest_ms * FAR_LONGER))
+    }
+
+    /// Whether enough has waited, for long enough, that the reader should have started.
+    pub(super) const fn is_overdue(&self) -> bool {
+        self.always_runs() || self.present.overdue_ms >= STOPPED_MS
+    }
+
+    /// How much of the reader's past it has learned from.
+    pub(super) const fn learned_ms(&self) -> i64 {
+        self.ran_ms + self.idle_ms
+    }
+
+    /// Takes the present stop from a behaviour that has seen more of it.
+    pub(super) const fn take_present(&mut self, other: &Self) {
+        self.present = other.present;
+    }
+}

@@ -1,0 +1,245 @@
+//! Single cases. The simulated week in `milepost-ui` tries the kinds of healthy readers.
+
+use milepost_doctor::{Fix, Severity, Subject};
+use milepost_model::PartitionIndex;
+use milepost_positions::rules::shared::BELOW_LOG_START;
+use milepost_positions::{Measure, Unit};
+
+use super::*;
+
+const STEP_MS: i64 = 10 * SECOND_MS;
+
+/// A group with one member, for which ten records are written in each step.
+struct Group {
+    name: &'static str,
+    behaviour: Behaviour,
+    lag_limit_ms: Option<i64>,
+    /// They are all alike.
+    partitions: i32,
+    now_ms: i64,
+    start: u64,
+    position: u64,
+    end: u64,
+    presence: Presence,
+    is_subscribed: bool,
+    /// If it is set, the lag may have nothing for the reader, as in a replication slot.
+    offered_count: Option<i64>,
+    last: Vec<Finding>,
+}
+
+impl Group {
+    /// It has kept up for an hour.
+    fn prompt(name: &'static str) -> Self {
+        let mut group = Self {
+            name,
+            behaviour: Behaviour::default(),
+            lag_limit_ms: None,
+            partitions: 1,
+            now_ms: 0,
+            start: 0,
+            position: 0,
+            end: 0,
+            presence: Presence::Running,
+            is_subscribed: true,
+            offered_count: None,
+            last: Vec::new(),
+        };
+        assert_eq!(group.read_for(HOUR_MS), []);
+        group
+    }
+
+    fn look(&mut self) {
+        let lag = self.end - self.position;
+        let is_running = self.presence == Presence::Running;
+        let lane = LaneObservation {
+            position: Some(Place { number: Some(self.position), text: None }),
+            start: Some(self.start),
+            end: Some(self.end),
+            waiting: match (lag, self.offered_count) {
+                (0, _) => Waiting::Nothing,
+                (_, Some(_)) => Waiting::Perhaps,
+                (_, None) => Waiting::Record,
+            },
+            offered_count: self.offered_count,
+            lag: Some(Measure::exact(lag, Unit::Offsets)),
+            holder: match (is_running, self.is_subscribed) {
+                (true, true) => Holder::Member { id: "m-1", host: "/10.0.0.7" },
+                (true, false) => Holder::Nobody,
+                (false, _) => Holder::Unnamed,
+            },
+            ..LaneObservation::unread("orders", Some(PartitionIndex(3)))
+        };
+        let mut misplaced = Vec::new();
+        if self.position < self.start {
+            let subject = Subject {
+                group: Some(self.name.to_owned()),
+                topic: Some("orders".to_owned()),
+                partition: lane.partition,
+            };
+            misplaced.push(BELOW_LOG_START.info.finding(subject, "it is below the start".to_owned()));
+        }
+        let observation = Observation {
+            reader: self.name,
+            system: System::Kafka,
+            time_ms: self.now_ms,
+            presence: self.presence,
+            member_ids: if is_running { vec!["m-1"] } else { Vec::new() },
+            lanes: (3..3 + self.partitions)
+                .map(|index| LaneObservation { partition: Some(PartitionIndex(index)), ..lane.clone() })
+                .collect(),
+            misplaced,
+        };
+        self.last = assess(&observation, &mut self.behaviour, self.lag_limit_ms).findings;
+    }
+
+    /// Each finding that has begun or changed its severity, with the whole minutes until then.
+    fn pass(&mut self, span_ms: i64, step: fn(&mut Self)) -> Vec<(&'static str, Severity, i64)> {
+        let mut news = Vec::new();
+        for passed_ms in (STEP_MS..=span_ms).step_by(STEP_MS as usize) {
+            let before: Vec<_> = self.last.iter().map(|finding| (finding.rule, finding.severity)).collect();
+            self.now_ms += STEP_MS;
+            self.end += 10;
+            step(self);
+            self.look();
+            let new = self.last.iter().filter(|finding| !before.contains(&(finding.rule, finding.severity)));
+            news.extend(new.map(|finding| (finding.rule, finding.severity, passed_ms / MINUTE_MS)));
+        }
+        news
+    }
+
+    fn read_for(&mut self, span_ms: i64) -> Vec<(&'static str, Severity, i64)> {
+        self.presence = Presence::Running;
+        self.pass(span_ms, |group| group.position = group.end)
+    }
+
+    fn stand_for(&mut self, presence: Presence, span_ms: i64) -> Vec<(&'static str, Severity, i64)> {
+        self.presence = presence;
+        self.pass(span_ms, |_| {})
+    }
+}
+
+#[test]
+fn a_stall_names_its_record_and_never_becomes_a_habit() {
+    let mut group = Group::prompt("billing");
+    for _ in 0..5 {
+        let news = group.stand_for(Presence::Running, HOUR_MS);
+        assert_eq!(news, [("stuck", Severity::Warning, 8), ("stuck", Severity::Critical, 40)]);
+
+        let message = &group.last[0].message;
+        assert!(
+            message.starts_with(&format!("orders:3 has stood at offset {} for", group.position)),
+            "{message}"
+        );
+        assert!(message.contains("member m-1 on 10.0.0.7"), "{message}");
+        assert_eq!(group.read_for(MINUTE_MS), []);
+        assert!(group.last.is_empty());
+    }
+}
+
+#[test]
+fn the_fix_skips_a_record_only_if_no_other_one_may_be_the_cause() {
+    for partitions in [1, 3] {
+        let mut group = Group { partitions, ..Group::prompt("billing") };
+        group.read_for(MINUTE_MS);
+        group.stand_for(Presence::Running, 10 * MINUTE_MS);
+        assert_eq!(group.last.len(), partitions as usize);
+        for finding in &group.last {
+            assert_eq!(matches!(finding.fix, Fix::Milepost(_)), partitions == 1);
+            assert!(finding.read.is_some());
+        }
+    }
+}
+
+#[test]
+fn a_slot_is_stuck_only_if_it_was_offered_something() {
+    let mut slot = Group { offered_count: Some(7), ..Group::prompt("slot") };
+    assert_eq!(slot.stand_for(Presence::Running, DAY_MS), []);
+    slot.offered_count = Some(8);
+    assert_eq!(slot.stand_for(Presence::Running, 10 * MINUTE_MS), [("stuck", Severity::Warning, 8)]);
+}
+
+#[test]
+fn time_without_an_answer_neither_begins_nor_ends_a_finding() {
+    let mut group = Group::prompt("billing");
+    assert_eq!(group.stand_for(Presence::Running, 5 * MINUTE_MS), []);
+    assert_eq!(group.stand_for(Presence::Unread, HOUR_MS), []);
+    assert_eq!(group.stand_for(Presence::Running, 5 * MINUTE_MS), [("stuck", Severity::Warning, 3)]);
+
+    group.stand_for(Presence::Unread, HOUR_MS);
+    assert_eq!(group.last.len(), 1);
+}
+
+#[test]
+fn a_reader_of_office_hours_is_a_warning_only_on_its_first_evening() {
+    let mut group = Group::prompt("reports");
+    let mut warnings = Vec::new();
+    for day in 0..14 {
+        if day % 7 < 5 {
+            warnings.extend(group.read_for(9 * HOUR_MS));
+        }
+        warnings.extend(group.stand_for(Presence::Gone, if day % 7 < 5 { 15 * HOUR_MS } else { DAY_MS }));
+    }
+    warnings.retain(|(_, severity, _)| *severity > Severity::Notice);
+    assert_eq!(warnings, [("stopped", Severity::Warning, 15)]);
+}
+
+#[test]
+fn a_lag_limit_warns_sooner_or_excuses_a_stop() {
+    let mut strict = Group { lag_limit_ms: Some(2 * MINUTE_MS), ..Group::prompt("payments") };
+    assert_eq!(strict.stand_for(Presence::Running, 5 * MINUTE_MS), [("behind-limit", Severity::Warning, 2)]);
+
+    let mut lenient = Group { lag_limit_ms: Some(26 * HOUR_MS), ..Group::prompt("reports") };
+    assert_eq!(lenient.stand_for(Presence::Gone, 25 * HOUR_MS), []);
+    assert!(lenient.stand_for(Presence::Gone, 2 * HOUR_MS).contains(&(
+        "behind-limit",
+        Severity::Warning,
+        60
+    )));
+}
+
+#[test]
+fn a_loss_that_goes_on_is_one_finding_with_its_total() {
+    let mut group = Group::prompt("billing");
+    let mut news = Vec::new();
+    for _ in 0..4 {
+        news.extend(group.stand_for(Presence::Running, MINUTE_MS));
+        group.start = group.position + 25;
+        news.extend(group.stand_for(Presence::Running, 30 * SECOND_MS));
+        news.extend(group.read_for(30 * SECOND_MS));
+    }
+    assert_eq!(news, [("below-log-start", Severity::Critical, 0)]);
+    assert_eq!(group.last[0].extent.missed_records, Some(100));
+
+    group.read_for(5 * MINUTE_MS);
+    assert!(group.last.is_empty());
+}
+
+#[test]
+fn a_topic_that_a_running_group_has_dropped_wakes_nobody_even_during_a_deployment() {
+    let mut group = Group { is_subscribed: false, ..Group::prompt("billing") };
+    assert_eq!(group.stand_for(Presence::Running, DAY_MS), []);
+    group.start = group.position + 100;
+    assert_eq!(group.stand_for(Presence::Running, HOUR_MS), [("below-log-start", Severity::Notice, 0)]);
+    assert_eq!(group.stand_for(Presence::Gone, 5 * MINUTE_MS), []);
+
+    group.is_subscribed = true;
+    assert_eq!(group.stand_for(Presence::Running, MINUTE_MS), [("below-log-start", Severity::Critical, 0)]);
+}
+
+#[test]
+fn a_console_consumer_wakes_nobody() {
+    let mut group = Group::prompt("console-consumer-4711");
+    assert_eq!(group.stand_for(Presence::Gone, HOUR_MS), [("stopped", Severity::Notice, 15)]);
+}
+
+#[test]
+fn a_wrong_lag_limit_is_named() {
+    for (text, words) in [
+        ("5m", "names no readers"),
+        ("g=5", "with its unit"),
+        ("g=0s", "above 0"),
+        ("=5m", "names no readers"),
+    ] {
+        assert!(text.parse::<LagLimit>().unwrap_err().contains(words), "{text}");
+    }
+}

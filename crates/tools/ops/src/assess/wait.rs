@@ -1,0 +1,117 @@
+//! The wait of the record at one position. Time in which milepost could not read the lane does not count, because the reader may
+//! not have reached the broker either.
+
+use serde::{Deserialize, Serialize};
+
+use super::{MINUTE_MS, SECOND_MS};
+
+/// A night in which a batch fills teaches no more than this, or it would excuse a stall on the next day.
+const FILLING_LEARNED_MAX_MS: i64 = 20 * MINUTE_MS;
+/// Members that come within this time are one start.
+const ONE_START_MS: i64 = 8 * SECOND_MS;
+/// Kubernetes waits for up to five minutes before it restarts a container. A longer pause ends a row of failures.
+const FAILURES_APART_MAX_MS: i64 = 6 * MINUTE_MS;
+/// A reader that has been back for this long is no longer stopped, even if it has not committed yet.
+const BACK_MS: i64 = 2 * MINUTE_MS;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Wait {
+    /// The first look at which the record waited.
+    pub(super) since_ms: i64,
+    pub(super) waited_ms: i64,
+    /// The part of that in which the reader was at work, and had no reason to leave the record.
+    pub(super) attended_ms: i64,
+    /// The part in which a batch may have been filling.
+    pub(super) filling_ms: i64,
+    /// The part in which nothing read the lane, since the reader was last at work.
+    pub(super) unattended_ms: i64,
+    /// For how long the reader has been back since then.
+    back_ms: i64,
+    pub(super) began_with_rhythm: bool,
+    /// Whether another lane of the topic has advanced meanwhile.
+    pub(super) is_overtaken: bool,
+    /// Whether its member has worked off a backlog in another lane meanwhile.
+    pub(super) has_yielded: bool,
+    pub(super) failures: Failures,
+    /// The finding that it has. That lasts until the position moves.
+    pub(super) is_stuck: bool,
+    pub(super) is_stopped: bool,
+}
+
+/// A row of attempts without progress.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Failures {
+    /// How often a member came, or the system delivered the record again.
+    pub(super) starts: u32,
+    /// How often an attempt has ended after the first of those starts. A reader that only scales up has starts without ends.
+    pub(super) ends: u32,
+    pub(super) first_ms: i64,
+    last_start_ms: i64,
+}
+
+impl Wait {
+    pub(super) fn new(now_ms: i64, began_with_rhythm: bool) -> Self {
+        Self { since_ms: now_ms, began_with_rhythm, ..Self::default() }
+    }
+
+    /// Counts time in which the reader was at work.
+    pub(super) fn attend(&mut self, span_ms: i64, is_filling: bool) {
+        if is_filling {
+            self.filling_ms += span_ms;
+        } else {
+            self.attended_ms += span_ms;
+        }
+
+        self.back_ms += span_ms;
+        if self.back_ms >= BACK_MS {
+            self.end_stop();
+        }
+    }
+
+    pub(super) fn leave(&mut self, span_ms: i64) {
+        self.unattended_ms += span_ms;
+        self.back_ms = 0;
+    }
+
+    pub(super) fn end_stop(&mut self) {
+        self.unattended_ms = 0;
+        self.is_stopped = false;
+    }
+
+    /// A member with a backlog serves its partitions in turns, and a turn can take long.
+    pub(super) fn yield_turn(&mut self) {
+        if !self.is_stuck {
+            self.attended_ms = 0;
+            self.has_yielded = true;
+        }
+    }
+
+    pub(super) fn note_attempts(&mut self, has_started: bool, has_ended: bool, now_ms: i64) {
+        let failures = &mut self.failures;
+        let is_over = failures.starts > 0 && now_ms - failures.last_start_ms > FAILURES_APART_MAX_MS;
+        if is_over && !self.is_stuck {
+            *failures = Failures::default();
+        }
+
+        if has_ended && failures.starts > 0 {
+            failures.ends = failures.ends.saturating_add(1);
+        }
+        if has_started && now_ms - failures.last_start_ms >= ONE_START_MS {
+            if failures.starts == 0 {
+                failures.first_ms = now_ms;
+            }
+            failures.starts = failures.starts.saturating_add(1);
+            failures.last_start_ms = now_ms;
+        }
+    }
+
+    /// The length that the rhythm learns. Where nothing tells whether the reader runs, all of the wait belongs to its rhythm.
+    pub(super) fn learned_ms(&self, is_presence_told: bool) -> i64 {
+        let running_ms = self.attended_ms + self.filling_ms.min(FILLING_LEARNED_MAX_MS);
+        if is_presence_told { running_ms } else { running_ms + self.unattended_ms }
+    }
+
+    pub(super) const fn has_finding(&self) -> bool {
+        self.is_stuck || self.is_stopped
+    }
+}

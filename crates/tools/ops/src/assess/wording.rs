@@ -1,0 +1,223 @@
+//! The texts and the commands of the findings that `verdict` decides on.
+
+use milepost_doctor::{Command, Finding, Fix, RuleInfo, Severity, Subject, counted, moment, over_time, span};
+use milepost_model::Timestamp;
+use milepost_positions::rules::shared::BELOW_LOG_START;
+
+use super::SECOND_MS;
+use super::danger::{Danger, Nearest};
+use super::misplacement::Misplacement;
+use super::observation::{Holder, LaneObservation, Observation, Presence, System};
+use super::wait::Wait;
+
+fn finding(
+    rule: &RuleInfo,
+    observation: &Observation<'_>,
+    lane: &LaneObservation<'_>,
+    message: String,
+    since_ms: i64,
+) -> Finding {
+    let subject = Subject {
+        group: Some(observation.reader.to_owned()),
+        topic: Some(lane.source.to_owned()),
+        partition: lane.partition,
+    };
+    let mut finding = rule.finding(subject, message);
+    finding.extent.since = Some(Timestamp(since_ms));
+    finding
+}
+
+fn position(lane: &LaneObservation<'_>) -> String {
+    match (lane.position.and_then(|position| position.text), lane.number()) {
+        (Some(text), _) => format!("position {text}"),
+        (None, Some(number)) => format!("offset {number}"),
+        (None, None) => "its position".to_owned(),
+    }
+}
+
+/// The end of a sentence: "; its lag is 90 records".
+fn lag(observation: &Observation<'_>, lane: &LaneObservation<'_>) -> String {
+    match (lane.lag, observation.system) {
+        (None, _) => String::new(),
+        (Some(lag), System::Kafka) => format!("; its lag is {}", counted(lag.amount, "record")),
+        (Some(lag), System::Other { .. }) => format!("; its lag is {lag}"),
+    }
+}
+
+/// The end of a sentence that counts the further lanes with the same finding.
+pub(super) fn other_lanes(observation: &Observation<'_>, count: usize) -> String {
+    match (count, observation.system) {
+        (0, _) => String::new(),
+        (_, System::Kafka) => format!("; the same in {}", counted(count, "more partition")),
+        (_, System::Other { .. }) => format!("; the same in {}", counted(count, "more lane")),
+    }
+}
+
+pub(super) fn stuck(
+    observation: &Observation<'_>,
+    lane: &LaneObservation<'_>,
+    wait: &Wait,
+    is_failing: bool,
+    is_prompt: bool,
+) -> Finding {
+    let mut message = format!("{} has stood at {} for {}", lane.name(), position(lane), span(wait.waited_ms));
+    if is_failing {
+        message +=
+            &format!(", through at least {} attempts", wait.failures.starts.min(wait.failures.ends) + 1);
+    } else if is_prompt {
+        message += ", but usually moves within seconds";
+    }
+    if let Holder::Member { id, host } = lane.holder {
+        message += &format!("; member {id} on {} has it", host.trim_start_matches('/'));
+    } else if observation.presence == Presence::Gone {
+        message += "; nothing reads it now";
+    }
+    message += &lag(observation, lane);
+
+    let mut finding = finding(&over_time::STUCK, observation, lane, message, wait.since_ms);
+    let command = |name| Command::new(name, &[observation.reader]);
+    match observation.system {
+        System::Kafka => {
+            let offset = lane.number().unwrap_or_default().to_string();
+            finding.read = Some(command("group peek").of_topic(lane.name()));
+            finding.fix = command("group skip").of_topic(lane.name()).with("--offset", offset).into();
+        }
+        System::Other { can_peek, can_skip } => {
+            finding.read = can_peek.then(|| command("group peek"));
+            finding.fix = if !can_skip {
+                Fix::ByHand("read the reader's log, and remove the cause of its error".to_owned())
+            } else if observation.lanes.len() > 1 {
+                command("group skip").with("--lane", lane.name()).into()
+            } else {
+                command("group skip").into()
+            };
+        }
+    }
+    finding
+}
+
+pub(super) fn fix_for_unknown_record() -> Fix {
+    let words = "this member stands still in several places, and any of these records may be the cause; read its log to find that record, \
+        and then restart the member, or pass the record with milepost group skip";
+    Fix::ByHand(words.to_owned())
+}
+
+pub(super) fn stopped(
+    observation: &Observation<'_>,
+    lane: &LaneObservation<'_>,
+    wait: &Wait,
+    others: usize,
+    always_runs: bool,
+) -> Finding {
+    let mut message = format!(
+        "nothing has read {} for {}, while records wait at {}",
+        lane.name(),
+        span(wait.unattended_ms),
+        position(lane)
+    );
+    if always_runs {
+        message += "; the reader usually runs all the time";
+    }
+    message += &lag(observation, lane);
+    message += &other_lanes(observation, others);
+
+    let mut finding = finding(&over_time::STOPPED, observation, lane, message, wait.since_ms);
+    if lane.holder == Holder::Nobody {
+        let fix =
+            "no member has this partition; restart a member, so that the group assigns its partitions again";
+        finding.fix = Fix::ByHand(fix.to_owned());
+    }
+    finding
+}
+
+pub(super) fn near_loss(
+    observation: &Observation<'_>,
+    lane: &LaneObservation<'_>,
+    nearest: &Nearest,
+    danger: &Danger,
+) -> Finding {
+    let margin = nearest.margin;
+    let left_ms = if margin.left <= 0 { Some(0) } else { nearest.left_ms() };
+    let when = match left_ms {
+        Some(..SECOND_MS) => "any time now".to_owned(),
+        Some(left_ms) => format!("in {}", span(left_ms)),
+        None => "soon".to_owned(),
+    };
+    let used_percent = (100.0 - margin.left.max(0) as f64 * 100.0 / margin.limit.max(1) as f64).round();
+    let message = format!(
+        "retention may delete unread records of {} {when}, as {used_percent}% of {} is used{}",
+        lane.name(),
+        margin.setting,
+        lag(observation, lane)
+    );
+
+    let mut finding = finding(
+        &over_time::NEAR_LOSS,
+        observation,
+        lane,
+        message,
+        danger.since_ms.unwrap_or(observation.time_ms),
+    );
+    finding.extent.loss_at = left_ms.map(|left_ms| Timestamp(observation.time_ms.saturating_add(left_ms)));
+    if danger.is_critical {
+        finding.severity = Severity::Critical;
+    }
+    if observation.system != System::Kafka {
+        finding.fix = Fix::ByHand(format!("let the reader catch up, or raise {}", margin.setting));
+    }
+    finding
+}
+
+pub(super) fn behind_limit(
+    observation: &Observation<'_>,
+    lane: &LaneObservation<'_>,
+    time_lag_ms: i64,
+    limit_ms: i64,
+    since_ms: i64,
+) -> Finding {
+    let message = format!(
+        "{} is {} behind, and its limit is {}{}",
+        lane.name(),
+        span(time_lag_ms),
+        span(limit_ms),
+        lag(observation, lane)
+    );
+    finding(&over_time::BEHIND_LIMIT, observation, lane, message, since_ms)
+}
+
+/// `found` is the finding of this look, if the position is still outside its log.
+pub(super) fn misplaced(
+    observation: &Observation<'_>,
+    lane: &LaneObservation<'_>,
+    known: &Misplacement,
+    found: Option<&Finding>,
+    may_be_reading: bool,
+) -> Finding {
+    let total = format!(
+        "retention has overtaken the reader in {} by {} in all since {}",
+        lane.name(),
+        counted(known.missed, "record"),
+        moment(Timestamp(known.since_ms))
+    );
+    let mut finding = match found {
+        None => finding(&BELOW_LOG_START.info, observation, lane, total, known.since_ms),
+        Some(found) if known.ranges > 1 => {
+            Finding { message: format!("{total}; now {}", found.message), ..found.clone() }
+        }
+        Some(found) => found.clone(),
+    };
+    finding.extent.since = Some(Timestamp(known.since_ms));
+    if known.missed > 0 {
+        finding.extent.missed_records = Some(known.missed);
+    }
+
+    finding.severity = if known.is_critical {
+        Severity::Critical
+    } else if observation.system == System::Kafka && may_be_reading {
+        // The one deleted offset is most likely a marker, which a running consumer has passed without a commit.
+        Severity::Notice
+    } else {
+        Severity::Warning
+    };
+    finding
+}

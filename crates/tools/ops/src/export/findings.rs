@@ -1,0 +1,74 @@
+//! The list of findings as a metric.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::fmt;
+
+use milepost_doctor::{Finding, Severity};
+use milepost_metrics::{Label, Metric, Page};
+use milepost_systems::System;
+
+const FINDING: Metric = Metric::gauge(
+    "milepost_finding",
+    &["system", "reader", "rule", "severity"],
+    "1 while a finding of this rule holds for this reader, or for the cluster if the reader is empty; 0 while it is silenced.",
+);
+
+/// One series for each rule and reader, with the worst severity among its findings.
+#[derive(Clone, Debug, Default)]
+pub struct FindingSeries(BTreeMap<(&'static str, String, &'static str), Worst>);
+
+/// An open finding counts before a silenced one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Worst {
+    is_open: bool,
+    severity: Severity,
+}
+
+impl FindingSeries {
+    /// Adds a finding. `reader` is the id of a group or a whole address, and empty for the cluster itself.
+    pub fn add(
+        &mut self,
+        system: &'static str,
+        reader: &str,
+        rule: &'static str,
+        severity: Severity,
+        is_open: bool,
+    ) {
+        let new = Worst { is_open, severity };
+        let worst = self.0.entry((system, reader.to_owned(), rule)).or_insert(new);
+        *worst = new.max(*worst);
+    }
+
+    /// Adds open findings about a Kafka cluster and its groups.
+    pub fn add_of_cluster<'a>(&mut self, findings: impl IntoIterator<Item = &'a Finding>) {
+        for finding in findings {
+            self.add(
+                "kafka",
+                finding.subject.group.as_deref().unwrap_or_default(),
+                finding.rule,
+                finding.severity,
+                true,
+            );
+        }
+    }
+
+    /// Adds open findings about what addresses name. A group among them has its plain name.
+    pub fn add_of_addresses<'a>(&mut self, findings: impl IntoIterator<Item = &'a Finding>) {
+        for finding in findings {
+            let reader = finding.subject.group.as_deref().unwrap_or_default();
+            let system = System::of_text(reader).map_or("kafka", |system| system.name);
+            self.add(system, reader, finding.rule, finding.severity, true);
+        }
+    }
+
+    /// Writes at most `series_max` series, the most severe first.
+    pub fn write(&self, page: &mut Page<'_>, series_max: usize) -> fmt::Result {
+        let mut all: Vec<_> = self.0.iter().collect();
+        all.sort_by_key(|(_, worst)| Reverse(**worst));
+        let series = all.into_iter().take(series_max).map(|((system, reader, rule), worst)| {
+            ([*system, reader, rule, worst.severity.word()].map(Label::from), worst.is_open.into())
+        });
+        page.write(&FINDING, series)
+    }
+}

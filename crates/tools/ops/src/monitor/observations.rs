@@ -1,0 +1,238 @@
+//! Turns the facts about a group, or about a reader with an address, into a look for [`crate::assess`].
+
+use milepost_client::groups::{GroupDescription, GroupKind, Hold};
+use milepost_doctor::Finding;
+use milepost_kafka_admin::{GroupFacts, LogFacts, PartitionFacts, Position, PositionStatus, checkup};
+use milepost_model::{Offset, Timestamp};
+use milepost_positions::rules::{Survey, shared};
+use milepost_positions::{self as model, Activity, Due, Listing, Loss, Measure, Quality, Reader, Unit};
+
+use super::groups::{has_room, next_time};
+use super::retentions::{Retention, Retentions};
+use crate::assess::{Holder, LaneObservation, Margin, Observation, Place, Presence, System, Waiting};
+
+/// The state in which all members of a group have their partitions.
+const STABLE: &str = "Stable";
+
+pub(super) fn of_group<'a>(
+    facts: &'a GroupFacts,
+    retentions: &Retentions,
+    hold: Option<&Hold>,
+    now: Timestamp,
+) -> Observation<'a> {
+    let mut observation = Observation {
+        reader: &facts.group,
+        system: System::Kafka,
+        time_ms: now.0,
+        presence: Presence::Unread,
+        member_ids: Vec::new(),
+        lanes: Vec::new(),
+        misplaced: Vec::new(),
+    };
+    let Some(description) = facts.known().filter(|_| facts.unknown.is_none()) else { return observation };
+
+    observation.presence = presence_of_group(description);
+    if observation.presence == Presence::Running {
+        observation.member_ids = description.members.iter().map(|member| member.member_id.as_str()).collect();
+    }
+    for partition in &facts.partitions {
+        let is_held =
+            hold.is_some_and(|hold| has_room(hold) && hold.topics.contains_key(&*partition.partition.topic));
+        let retention = if is_held { None } else { Some(retentions.of(partition, now)) };
+        observation.lanes.extend(lane_of_group(partition, description, retention, now));
+    }
+
+    let is_outside = |partition: &PartitionFacts| {
+        matches!(partition.standing(), PositionStatus::BelowStart | PositionStatus::BeyondEnd)
+    };
+    if facts.partitions.iter().any(is_outside) {
+        observation.misplaced =
+            milepost_doctor::examine_positions(checkup::group_facts(facts, &Default::default()));
+    }
+    observation
+}
+
+fn presence_of_group(description: &GroupDescription) -> Presence {
+    // While a command of milepost pauses the group, its members get nothing.
+    if description.guest().is_some() {
+        return Presence::Gone;
+    }
+    if !description.members.is_empty() {
+        return Presence::Running;
+    }
+    let never_had_members = description.kind == GroupKind::Classic && description.protocol_type.is_empty();
+    if never_had_members { Presence::Untold } else { Presence::Gone }
+}
+
+/// `None` for a partition in which the group has no position. `retention` is `None` while a hold keeps the records.
+fn lane_of_group<'a>(
+    partition: &'a PartitionFacts,
+    description: &'a GroupDescription,
+    retention: Option<Retention>,
+    now: Timestamp,
+) -> Option<LaneObservation<'a>> {
+    let mut lane = LaneObservation::unread(&partition.partition.topic, Some(partition.partition.partition));
+    if matches!(partition.position, Position::Unknown(_)) {
+        return Some(lane);
+    }
+    let offset = partition.position.next()?;
+    let log = match &partition.log {
+        Ok(log) => log,
+        Err(reason) if reason.is_gone() => return None,
+        Err(_) => return Some(lane),
+    };
+
+    let number = |offset: Offset| u64::try_from(offset.0).ok();
+    lane.position = Some(Place { number: number(offset), text: None });
+    lane.start = number(log.start.offset);
+    lane.end = number(log.stable_end.unwrap_or(log.end.offset));
+    lane.lag = partition.lag().behind().map(|lag| Measure::exact(lag.unsigned_abs(), Unit::Offsets));
+    lane.age_ms = partition.next_record.map(|next| next.age_ms);
+    lane.waiting = waiting_in_log(partition, offset, log);
+    lane.holder = match partition.member.and_then(|index| description.members.get(index)) {
+        Some(member) if description.guest().is_none() => {
+            Holder::Member { id: &member.member_id, host: &member.host }
+        }
+        None if description.state == STABLE
+            && description.kind != GroupKind::Share
+            && description.guest().is_none() =>
+        {
+            Holder::Nobody
+        }
+        _ => Holder::Unnamed,
+    };
+
+    if let Some(retention) = retention
+        .filter(|_| lane.waiting != Waiting::Nothing && offset >= log.start.offset && offset < log.end.offset)
+    {
+        add_margins(&mut lane, partition, retention, now);
+    }
+    Some(lane)
+}
+
+fn waiting_in_log(partition: &PartitionFacts, offset: Offset, log: &LogFacts) -> Waiting {
+    let next = offset.max(log.start.offset);
+    let has_only_markers = partition.next_record.is_some_and(|record| record.age_ms == 0);
+    if offset == log.end.offset || has_only_markers {
+        return Waiting::Nothing;
+    }
+    // The start offset of a share group moves in large steps, which do not show whether it reads.
+    if matches!(partition.position, Position::Share(_)) {
+        return Waiting::NotDue;
+    }
+
+    let is_fetched = partition.next_record.is_some_and(|record| record.timestamp.is_some());
+    match log.stable_end.unwrap_or(log.end.offset).0 - next.0 {
+        2.. => Waiting::Record,
+        // Some consumers commit the offset of their last record instead of the next one.
+        1 if is_fetched => Waiting::Perhaps,
+        // A single offset may be the marker of a transaction, and an open transaction holds its readers back.
+        _ => Waiting::NotDue,
+    }
+}
+
+fn add_margins(
+    lane: &mut LaneObservation<'_>,
+    partition: &PartitionFacts,
+    retention: Retention,
+    now: Timestamp,
+) {
+    let Some(deletion) = retention.deletion else {
+        lane.has_unknown_margin = true;
+        return;
+    };
+
+    if let Some(limit) = deletion.after_ms {
+        match next_time(partition, retention, now) {
+            Some(time) => {
+                let left = time.0.saturating_sub(now.0).saturating_add(limit);
+                lane.margins.push(Margin { left, limit, unit: Unit::Milliseconds, setting: "retention.ms" });
+            }
+            None => lane.has_unknown_margin = true,
+        }
+    }
+    if let Some(limit) = deletion.above_bytes {
+        match retention.bytes_per_offset.zip(lane.lag) {
+            Some((bytes_per_offset, lag)) => {
+                let left = limit.saturating_sub((bytes_per_offset * lag.amount as f64) as i64);
+                lane.margins.push(Margin { left, limit, unit: Unit::Bytes, setting: "retention.bytes" });
+            }
+            None => lane.has_unknown_margin = true,
+        }
+    }
+}
+
+/// The findings about positions before the start of their data, in all readers of a listing.
+pub(super) fn losses_in(listing: &Listing, survey: &Survey<'_>) -> Vec<Finding> {
+    let rules = milepost_systems::System::of(&listing.address).map_or(&[][..], |system| system.rules);
+    let rule = rules.iter().find(|rule| rule.info.id == shared::BELOW_LOG_START.info.id);
+    rule.map(|rule| rule.find(listing, survey)).unwrap_or_default()
+}
+
+/// `name` is the whole address of the reader.
+pub(super) fn of_reader<'a>(
+    name: &'a str,
+    system: &str,
+    reader: &'a Reader,
+    misplaced: Vec<Finding>,
+    now: Timestamp,
+) -> Observation<'a> {
+    let can_skip = matches!(system, "nats" | "pulsar");
+    Observation {
+        reader: name,
+        system: System::Other { can_peek: can_skip || system == "postgres", can_skip },
+        time_ms: now.0,
+        presence: match reader.activity {
+            Activity::Active(_) => Presence::Running,
+            Activity::Idle | Activity::Absent => Presence::Gone,
+            Activity::SeemsIdle | Activity::Unknown(_) => Presence::Untold,
+        },
+        member_ids: Vec::new(),
+        lanes: reader.lanes.iter().filter_map(lane_of_reader).collect(),
+        misplaced,
+    }
+}
+
+fn lane_of_reader(lane: &model::Lane) -> Option<LaneObservation<'_>> {
+    let unread = LaneObservation::unread(&lane.name, None);
+    let position = match &lane.position {
+        model::Position::At(place) => Place { number: place.number(), text: Some(&place.text) },
+        model::Position::Policy(_, word) => Place { number: None, text: Some(word) },
+        model::Position::Unknown(_) => return Some(unread),
+        model::Position::Never | model::Position::Finished => return None,
+    };
+    let lag = lane.lag.first().copied();
+    let waiting = match (lag, lane.due) {
+        (Some(Measure { amount: 0, quality: Quality::Exact, .. }), _) => Waiting::Nothing,
+        (Some(Measure { amount: 1.., quality: Quality::Exact | Quality::AtLeast, .. }), Due::Now) => {
+            Waiting::Record
+        }
+        (Some(Measure { amount: 1.., .. }), Due::Perhaps) => Waiting::Perhaps,
+        _ => Waiting::NotDue,
+    };
+
+    let signed = |amount: u64| i64::try_from(amount).unwrap_or(i64::MAX);
+    let margin = |margin: &model::Margin| Margin {
+        left: signed(margin.left.amount),
+        limit: signed(margin.limit),
+        unit: margin.left.unit,
+        setting: margin.setting,
+    };
+    let margins = lane.margins.iter().filter(|margin| margin.loses == Loss::Records && margin.limit > 0);
+    Some(LaneObservation {
+        position: Some(position),
+        start: lane.start.get().and_then(model::Place::number),
+        end: lane.end.get().and_then(model::Place::number),
+        waiting,
+        lag,
+        age_ms: lane
+            .lag_in(Unit::Milliseconds)
+            .filter(|age| age.quality == Quality::Exact)
+            .map(|age| signed(age.amount)),
+        failure_count: lane.failure_count,
+        offered_count: lane.offered_count,
+        margins: margins.map(margin).collect(),
+        has_unknown_margin: lane.has_unknown_margin,
+        ..unread
+    })
+}
