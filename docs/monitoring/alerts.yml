@@ -103,88 +103,84 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} took over from a server that failed"
+  # `milepost exporter` and `milepost ui --metrics` judge the readers. These alerts take their severity from the finding, and a
+  # silence on the page ends them.
   - name: kafka-groups
     rules:
-      - alert: ExporterLostCluster
-        expr: milepost_exporter_up == 0
-        for: 2m
-        labels: { severity: critical }
-        annotations:
-          summary: "The cluster does not answer the exporter {{ $labels.instance }}, so the alerts about its groups are silent"
-      - alert: GroupLagGrows
-        expr: kafka_consumergroup_lag_sum > 1000 and deriv(kafka_consumergroup_lag_sum[15m]) > 0
+      - alert: ExporterMissing
+        expr: count(kafka_consumergroup_members) and absent(milepost_exporter_up)
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.consumergroup }} is {{ $value }} records behind in {{ $labels.topic }}, and the lag grows"
+          summary: "Prometheus reads groups but no findings, so the alerts about groups are silent"
+      - alert: ExporterLostCluster
+        expr: milepost_finding{rule="poll-failed"} == 1
+        for: 2m
+        annotations:
+          summary: "A cluster does not answer the exporter {{ $labels.instance }}, so nothing guards its readers"
       - alert: GroupStandsStill
         expr: >
-          kafka_consumergroup_lag > 0 and changes(kafka_consumergroup_current_offset[15m]) == 0
-          and kafka_consumergroup_current_offset offset 15m >= 0
-        for: 5m
-        labels: { severity: warning }
+          label_replace(milepost_finding{rule="stuck",severity!="notice"} == 1,
+          "consumergroup", "$1", "reader", "(.*)")
         annotations:
-          summary: "{{ $labels.consumergroup }} has committed nothing in {{ $labels.topic }}-{{ $labels.partition }} for 15 minutes"
-      # Consumers that use assign() are never members. They count as stopped only if records wait and the offsets stand still.
+          summary: "{{ $labels.reader }} is stuck"
       - alert: GroupHasNoMembers
         expr: >
-          kafka_consumergroup_members == 0
-          and on (instance, cluster_name, consumergroup) kafka_consumergroup_current_offset_sum
-          unless on (instance, cluster_name, consumergroup) changes(kafka_consumergroup_current_offset_sum[15m]) > 0
-          and on (instance, cluster_name, consumergroup) (
-            max_over_time(kafka_consumergroup_members[1d]) > 0
-            or (kafka_consumergroup_lag_sum > 0 and changes(kafka_consumergroup_current_offset_sum[1d]) > 0)
-          )
-        for: 15m
-        labels: { severity: warning }
+          label_replace(milepost_finding{rule="stopped",severity!="notice"} == 1,
+          "consumergroup", "$1", "reader", "(.*)")
         annotations:
-          summary: "{{ $labels.consumergroup }} was in use within the last day, and has no members now"
+          summary: "{{ $labels.reader }} is stopped, and records wait"
       - alert: GroupOffsetsExpireSoon
         expr: >
-          milepost_consumergroup_expiry_timestamp_seconds - time() < 24 * 3600
-          and changes(kafka_consumergroup_current_offset_sum[15m]) == 0
-        for: 15m
-        labels: { severity: critical }
+          label_replace(milepost_finding{rule="near-expiry",severity!="notice"} == 1,
+          "consumergroup", "$1", "reader", "(.*)")
         annotations:
-          summary: "The offsets of {{ $labels.consumergroup }} in {{ $labels.topic }} expire in {{ $value | humanizeDuration }}, and records wait"
+          summary: "The offsets of {{ $labels.reader }} expire soon"
       # It ends with the undo, with `milepost group acknowledge`, or after seven days.
       - alert: GroupSkippedRecords
-        expr: milepost_group_skipped_records > 0
-        for: 2m
-        labels:
-          severity: '{{ if eq $labels.evidence "certain" }}critical{{ else }}warning{{ end }}'
+        expr: >
+          label_replace(milepost_finding{rule="skipped-records",severity!="notice"} == 1,
+          "group", "$1", "reader", "(.*)")
         annotations:
-          summary: >-
-            {{ $labels.group }} {{ if eq $labels.evidence "certain" }}skipped{{ else }}may have skipped up to{{ end }}
-            {{ $value | printf "%.0f" }} records of {{ $labels.topic }}
+          summary: "{{ $labels.reader }} has skipped records, or may have"
       - alert: ReaderLosesRecordsSoon
-        expr: milepost_reader_loss_seconds < 3600
-        for: 5m
-        labels: { severity: warning }
+        expr: milepost_finding{rule=~"near-loss|below-log-start",severity!="notice"} == 1
+        for: 1m
         annotations:
-          summary: "{{ $labels.reader }} may lose unread records in {{ $value | humanizeDuration }}"
+          summary: "Retention deletes unread records of {{ $labels.reader }}, or soon will"
+      - alert: GroupLagGrows
+        expr: >
+          label_replace(milepost_finding{rule="behind-limit",system="kafka",severity!="notice"} == 1,
+          "consumergroup", "$1", "reader", "(.*)")
+        annotations:
+          summary: "{{ $labels.reader }} is further behind than its lag limit allows"
       - alert: ReaderFarBehind
-        expr: milepost_reader_time_lag_seconds > 86400
-        for: 15m
-        labels: { severity: warning }
+        expr: milepost_finding{rule="behind-limit",system!="kafka",severity!="notice"} == 1
         annotations:
-          summary: "{{ $labels.reader }} is {{ $value | humanizeDuration }} behind"
+          summary: "{{ $labels.reader }} is further behind than its lag limit allows"
       - alert: HistoryBehind
-        expr: milepost_exporter_recorder_current == 0 or milepost_history_behind_seconds > 60
+        expr: milepost_finding{rule="recorder-behind"} == 1 or milepost_history_behind_seconds > 60
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The history of {{ $labels.instance }} lacks the newest commits"
       - alert: HistoryBlind
-        expr: milepost_exporter_history_blind == 1
-        for: 5m
-        labels: { severity: warning }
+        expr: milepost_finding{rule="blind-history",severity!="notice"} == 1
+        for: 2m
         annotations:
-          summary: "The history that {{ $labels.instance }} reads may lack skips: {{ $labels.cause }}"
+          summary: "The history that {{ $labels.instance }} reads may lack skips"
+      - alert: MilepostFinding
+        expr: >
+          milepost_finding{severity!="notice",
+          rule!~"poll-failed|stuck|stopped|near-expiry|skipped-records|near-loss|below-log-start|behind-limit|recorder-behind|blind-history"}
+          == 1
+        for: 2m
+        annotations:
+          summary: "{{ $labels.rule }} holds for {{ or $labels.reader $labels.instance }}"
       - alert: GroupRebalances
         expr: milepost_consumergroup_state{state=~"PreparingRebalance|CompletingRebalance"} == 1
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: info }
         annotations:
           summary: "{{ $labels.consumergroup }} has been rebalancing for 5 minutes"
       - alert: CommitsFenced

@@ -10,29 +10,17 @@ import pytest
 pytestmark = pytest.mark.skipif(shutil.which("promtool") is None, reason="no promtool on this machine")
 
 ALERTS = pathlib.Path(__file__).parents[2] / "docs" / "monitoring" / "alerts.yml"
-OF_TOPIC = '{instance="i",consumergroup="g",topic="t"}'
-SERIES = {
-    "members": 'kafka_consumergroup_members{instance="i",consumergroup="g"}',
-    "offset": f"kafka_consumergroup_current_offset_sum{OF_TOPIC}",
-    "lag": f"kafka_consumergroup_lag_sum{OF_TOPIC}",
-    "expiry": f"milepost_consumergroup_expiry_timestamp_seconds{OF_TOPIC}",
-}
-NO_MEMBERS = "GroupHasNoMembers"
-EXPIRES = "GroupOffsetsExpireSoon"
-# One value for each minute of two hours. `5+1x9` is 5 and nine further values, each greater by 1.
-STOPS = "0+10x59 590x60"
-CASES: dict[str, tuple[dict[str, str], list[str]]] = {
-    "running": ({"members": "2x120", "offset": "0+10x120", "lag": "5x120"}, []),
-    "stopped": ({"members": "2x59 0x60", "offset": STOPS, "lag": "0x59 0+10x60"}, [NO_MEMBERS]),
-    "stopped on a quiet topic": ({"members": "2x59 0x60", "offset": "7x120", "lag": "0x120"}, [NO_MEMBERS]),
-    "restarting": ({"members": "2x112 0x7", "offset": "7x120", "lag": "0x120"}, []),
-    "without offsets": ({"members": "2x59 0x60"}, []),
-    "assign": ({"members": "0x120", "offset": "0+10x120", "lag": "5x120", "expiry": "3600+60x120"}, []),
-    "assign after subscribe": ({"members": "2x59 0x60", "offset": "0+10x120", "lag": "5x120"}, []),
-    "assign on a quiet topic": ({"members": "0x120", "offset": STOPS, "lag": "0x120"}, []),
-    "assign stopped": ({"members": "0x120", "offset": STOPS, "lag": "0x59 0+10x60"}, [NO_MEMBERS]),
-    "long stopped": ({"members": "0x120", "offset": "7x120", "lag": "9x120", "expiry": "200000x120"}, []),
-    "about to expire": ({"members": "0x120", "offset": "7x120", "lag": "9x120", "expiry": "80000x120"}, [EXPIRES]),
+# The alert for each rule of a finding about a group.
+ALERTS_OF_RULES = {
+    "stuck": "GroupStandsStill",
+    "stopped": "GroupHasNoMembers",
+    "near-expiry": "GroupOffsetsExpireSoon",
+    "skipped-records": "GroupSkippedRecords",
+    "near-loss": "ReaderLosesRecordsSoon",
+    "below-log-start": "ReaderLosesRecordsSoon",
+    "behind-limit": "GroupLagGrows",
+    "blind-history": "HistoryBlind",
+    "truncated-log": "MilepostFinding",
 }
 
 
@@ -44,35 +32,47 @@ def play(test: dict[str, object], tmp_path: pathlib.Path) -> None:
     assert ran.returncode == 0, ran.stdout + ran.stderr
 
 
-@pytest.mark.parametrize("case", CASES)
-def test_an_alert_about_a_group_fires_only_for_its_case(case: str, tmp_path: pathlib.Path) -> None:
-    values, firing = CASES[case]
-    query = {
-        "expr": 'count by (alertname) (ALERTS{alertstate="firing",consumergroup="g"})',
-        "eval_time": "2h",
-        "exp_samples": [{"labels": f'{{alertname="{alert}"}}', "value": 1} for alert in firing],
+@pytest.mark.parametrize("rule", ALERTS_OF_RULES)
+def test_each_open_warning_fires_one_alert_with_its_severity(rule: str, tmp_path: pathlib.Path) -> None:
+    # One value for each minute. `1x9` is 1, and nine further times the same.
+    readers = {
+        "warned": ("warning", "1x20"),
+        "urgent": ("critical", "1x20"),
+        "advised": ("notice", "1x20"),
+        "silenced": ("critical", "1x9 0x10"),
+        "recovered": ("warning", "1x9 stale"),
     }
-    series = [{"series": SERIES[name], "values": text} for name, text in values.items()]
+    series = [
+        {"series": f'milepost_finding{{system="kafka",reader="{reader}",rule="{rule}",severity="{severity}"}}', "values": values}
+        for reader, (severity, values) in readers.items()
+    ]
+    query = {
+        "expr": 'count by (alertname, reader, severity) (ALERTS{alertstate="firing"})',
+        "eval_time": "15m",
+        "exp_samples": [
+            {"labels": f'{{alertname="{ALERTS_OF_RULES[rule]}",reader="{reader}",severity="{readers[reader][0]}"}}', "value": 1}
+            for reader in ("warned", "urgent")
+        ],
+    }
     play({"input_series": series, "promql_expr_test": [query]}, tmp_path)
 
 
-@pytest.mark.parametrize(
-    ("evidence", "severity", "verb"),
-    [("certain", "critical", "skipped"), ("possible", "warning", "may have skipped up to")],
-)
-def test_the_alert_about_skips_claims_what_the_evidence_shows_and_ends_with_the_undo(
-    evidence: str, severity: str, verb: str, tmp_path: pathlib.Path
-) -> None:
-    name = f'milepost_group_skipped_records{{group="g",topic="t",evidence="{evidence}"}}'
-    alert = {
-        "exp_labels": {"group": "g", "topic": "t", "evidence": evidence, "severity": severity},
-        "exp_annotations": {"summary": f"g {verb} 1234567 records of t"},
+@pytest.mark.parametrize("has_exporter", [True, False])
+def test_lag_alone_is_no_alert_but_a_missing_exporter_is(has_exporter: bool, tmp_path: pathlib.Path) -> None:
+    values = {
+        'kafka_consumergroup_members{consumergroup="g"}': "2x59 0x60",
+        'kafka_consumergroup_lag_sum{consumergroup="g",topic="t"}': "0+1000x120",
+        'milepost_reader_loss_seconds{reader="g"}': "3000x120",
     }
-    moments = [
-        {"alertname": "GroupSkippedRecords", "eval_time": time, "exp_alerts": alerts}
-        for time, alerts in [("5m", [alert]), ("12m", [])]
-    ]
-    play({"input_series": [{"series": name, "values": "1234567x9 stale"}], "alert_rule_test": moments}, tmp_path)
+    if has_exporter:
+        values["milepost_exporter_up"] = "1x120"
+    query = {
+        "expr": 'count by (alertname) (ALERTS{alertstate="firing"})',
+        "eval_time": "2h",
+        "exp_samples": [] if has_exporter else [{"labels": '{alertname="ExporterMissing"}', "value": 1}],
+    }
+    series = [{"series": name, "values": text} for name, text in values.items()]
+    play({"input_series": series, "promql_expr_test": [query]}, tmp_path)
 
 
 @pytest.mark.parametrize("state", ["recording", "off", "damaged"])
@@ -92,16 +92,15 @@ def test_only_a_damaged_history_is_an_alert(state: str, tmp_path: pathlib.Path) 
 @pytest.mark.parametrize(
     ("series", "quiet", "alarming", "alert"),
     [
-        ("milepost_reader_time_lag_seconds", "3000x60", "90000x60", "ReaderFarBehind"),
-        ("milepost_reader_loss_seconds", "90000x60", "3000x60", "ReaderLosesRecordsSoon"),
-        ("milepost_exporter_history_blind", "0x60", "1x60", "HistoryBlind"),
-        ("milepost_exporter_recorder_current", "1x58 0 0", "0x60", "HistoryBehind"),
-        ("milepost_history_behind_seconds", "1x60", "0+60x60", "HistoryBehind"),
-        ("milepost_history_gaps_total", "2x60", "2x50 3x9", "MilepostHistoryGap"),
+        ('milepost_finding{rule="behind-limit",system="nats",severity="warning"}', "0x60", "1x60", "ReaderFarBehind"),
+        ('milepost_finding{rule="poll-failed",severity="critical"}', "0x59 1", "1x60", "ExporterLostCluster"),
+        ('milepost_finding{rule="recorder-behind",severity="warning"}', "0x58 1 1", "1x60", "HistoryBehind"),
+        ("milepost_history_behind_seconds{job='j'}", "1x60", "0+60x60", "HistoryBehind"),
+        ("milepost_history_gaps_total{job='j'}", "2x60", "2x50 3x9", "MilepostHistoryGap"),
     ],
 )
-def test_a_near_loss_and_a_blind_history_are_alerts(series: str, quiet: str, alarming: str, alert: str, tmp_path: pathlib.Path) -> None:
-    inputs = [{"series": f'{series}{{instance="{name}"}}', "values": values} for name, values in [("a", quiet), ("b", alarming)]]
+def test_a_lag_limit_and_a_blind_monitor_are_alerts(series: str, quiet: str, alarming: str, alert: str, tmp_path: pathlib.Path) -> None:
+    inputs = [{"series": series.replace("{", f'{{instance="{name}",'), "values": values} for name, values in [("a", quiet), ("b", alarming)]]
     query = {
         "expr": 'count by (alertname, instance) (ALERTS{alertstate="firing"})',
         "eval_time": "1h",
