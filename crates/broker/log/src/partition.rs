@@ -34,7 +34,7 @@ use crate::settings::{LogKind, PartitionConfig};
 pub(crate) use append::AppendContext;
 pub use append::Appended;
 pub use check::{CheckedFiles, Damage, DamageKind};
-pub(crate) use image::PartitionImage;
+pub(crate) use image::{PartitionImage, ProducerImages};
 pub(crate) use tail::{DroppedRuns, Tail};
 
 /// One partition's log.
@@ -132,7 +132,7 @@ impl PartitionLog {
     }
 
     /// A log as a checkpoint describes it, with default settings. No file is opened.
-    pub(crate) fn recovered(image: &PartitionImage, now: Timestamp) -> Self {
+    pub(crate) fn recovered(image: &PartitionImage, producers: ProducerImages, now: Timestamp) -> Self {
         let segments = image.segments.iter();
         let mut log = Self {
             segments: segments.map(|(segment, extent)| Segment::recovered(*segment, now, *extent)).collect(),
@@ -145,8 +145,8 @@ impl PartitionLog {
             offline: image.offline.clone(),
             ..Self::new(image.id, image.directory.clone(), image.kind, PartitionConfig::default())
         };
-        for (producer, steps) in &image.producers {
-            log.producers.restore(*producer, steps.clone());
+        for (producer, steps) in producers {
+            log.producers.restore(producer, steps);
         }
         log
     }

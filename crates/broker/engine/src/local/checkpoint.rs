@@ -2,6 +2,8 @@
 //!
 //! The file `checkpoint` has a header and the document: magic `MILEPCKP`, version u32, length u64, CRC-32C u32 of the
 //! document, document.
+//!
+//! The document describes state that clients were already told is durable. So neither its writer nor its reader limits its size.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,15 +16,13 @@ use super::names::{CHECKPOINT, CHECKPOINT_TEMPORARY};
 use super::settings::Durability;
 use super::{io_error, place};
 use crate::file_system::{
-    FileHandle, FileSystem, OpenMode, is_full, is_out_of_descriptors, read_whole, write_all,
+    File, FileHandle, FileSystem, OpenMode, is_full, is_out_of_descriptors, read_full, write_all,
 };
 use crate::{AcquireError, CheckpointState, StoreError};
 
 const MAGIC: [u8; 8] = *b"MILEPCKP";
 const FORMAT_VERSION: u32 = 1;
 const WRAPPER_BYTES: usize = 24;
-/// The largest document that is read.
-const MAX_DOCUMENT_BYTES: u64 = 1 << 30;
 
 /// What a checkpoint makes durable.
 pub(super) struct CheckpointJob {
@@ -47,13 +47,12 @@ pub(super) fn read(system: &dyn FileSystem) -> Result<Option<Vec<u8>>, AcquireEr
 
 /// Reads the document of the last finished checkpoint. An engine may be writing the next one.
 pub(super) fn load(system: &dyn FileSystem) -> Result<Option<Vec<u8>>, AcquireError> {
-    let bytes = match system.open(CHECKPOINT, OpenMode::Existing) {
+    let file = match system.open(CHECKPOINT, OpenMode::Existing) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(io_error(system, "open", CHECKPOINT, error)),
-        Ok(file) => read_whole(&*file, MAX_DOCUMENT_BYTES),
+        opened => opened.map_err(|error| io_error(system, "open", CHECKPOINT, error))?,
     };
-    let bytes = bytes.map_err(|error| io_error(system, "read", CHECKPOINT, error))?;
-    unwrap(&bytes).map(Some).map_err(|fault| match fault {
+    read_document(&*file).map(Some).map_err(|fault| match fault {
+        Fault::Io(error) => io_error(system, "read", CHECKPOINT, error),
         Fault::Version(found) => AcquireError::Version {
             found: format!("checkpoint version {found}"),
             expected: format!("checkpoint version {FORMAT_VERSION}"),
@@ -66,46 +65,57 @@ pub(super) fn load(system: &dyn FileSystem) -> Result<Option<Vec<u8>>, AcquireEr
 }
 
 enum Fault {
+    Io(io::Error),
     Version(u32),
     Damaged(&'static str),
 }
 
-fn unwrap(bytes: &[u8]) -> Result<Vec<u8>, Fault> {
-    let (mut wrapper, document) =
-        bytes.split_at_checked(WRAPPER_BYTES).ok_or(Fault::Damaged("the checkpoint is too short"))?;
-    if wrapper[..8] != MAGIC {
-        return Err(Fault::Damaged("the file is not a checkpoint"));
+/// Allocates memory only for a length on which the header and the file agree.
+fn read_document(file: &dyn File) -> Result<Vec<u8>, Fault> {
+    let mut header = [0; WRAPPER_BYTES];
+    if read_full(file, &mut header, 0).map_err(Fault::Io)? < WRAPPER_BYTES {
+        return Err(Fault::Damaged("the checkpoint is too short"));
     }
-    wrapper.advance(8);
-    let version = wrapper.get_u32_le();
+    let Some(mut fields) = header.strip_prefix(&MAGIC) else {
+        return Err(Fault::Damaged("the file is not a checkpoint"));
+    };
+    let version = fields.get_u32_le();
     if version != FORMAT_VERSION {
         return Err(Fault::Version(version));
     }
-    if wrapper.get_u64_le() != document.len() as u64 {
+
+    let length = fields.get_u64_le();
+    if length.checked_add(WRAPPER_BYTES as u64) != Some(file.length().map_err(Fault::Io)?) {
         return Err(Fault::Damaged("the checkpoint has the wrong length"));
     }
-    if wrapper.get_u32_le() != crc32c::crc32c(document) {
+    let length = usize::try_from(length).map_err(|_| Fault::Io(io::ErrorKind::OutOfMemory.into()))?;
+    let mut document = vec![0; length];
+    let read_bytes = read_full(file, &mut document, WRAPPER_BYTES as u64).map_err(Fault::Io)?;
+
+    if fields.get_u32_le() != crc32c::crc32c(&document[..read_bytes]) {
         return Err(Fault::Damaged("checksum mismatch"));
     }
-    Ok(document.to_vec())
+    Ok(document)
 }
 
-fn wrap(document: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(WRAPPER_BYTES + document.len());
-    bytes.put_slice(&MAGIC);
-    bytes.put_u32_le(FORMAT_VERSION);
-    bytes.put_u64_le(document.len() as u64);
-    bytes.put_u32_le(crc32c::crc32c(document));
-    bytes.put_slice(document);
-    bytes
+/// Writes and syncs the file that replaces the checkpoint.
+fn write_temporary(system: &dyn FileSystem, document: &[u8]) -> io::Result<()> {
+    let mut header = Vec::with_capacity(WRAPPER_BYTES);
+    header.put_slice(&MAGIC);
+    header.put_u32_le(FORMAT_VERSION);
+    header.put_u64_le(document.len() as u64);
+    header.put_u32_le(crc32c::crc32c(document));
+
+    let file = system.open(CHECKPOINT_TEMPORARY, OpenMode::Emptied)?;
+    write_all(&*file, &header, 0)?;
+    write_all(&*file, document, WRAPPER_BYTES as u64)?;
+    file.sync_data()
 }
 
 /// Writes a document into a folder that no engine uses.
 pub(super) fn write(system: &dyn FileSystem, document: &[u8]) -> Result<(), AcquireError> {
     let write = || {
-        let file = system.open(CHECKPOINT_TEMPORARY, OpenMode::Emptied)?;
-        write_all(&*file, &wrap(document), 0)?;
-        file.sync_data()?;
+        write_temporary(system, document)?;
         system.rename(CHECKPOINT_TEMPORARY, CHECKPOINT)?;
         system.sync_directory("")
     };
@@ -218,12 +228,8 @@ fn is_gone(error: &io::Error) -> bool {
 }
 
 fn replace_document(core: &Core, document: &[u8]) -> Result<(), Failure> {
-    let write = || {
-        let file = core.system.open(CHECKPOINT_TEMPORARY, OpenMode::Emptied)?;
-        write_all(&*file, &wrap(document), 0)?;
-        file.sync_data()
-    };
-    let replaced = write().and_then(|()| core.system.rename(CHECKPOINT_TEMPORARY, CHECKPOINT));
+    let written = write_temporary(&*core.system, document);
+    let replaced = written.and_then(|()| core.system.rename(CHECKPOINT_TEMPORARY, CHECKPOINT));
     if let Err(error) = replaced {
         if is_full(&error)
             && let Err(second) = core.system.remove(CHECKPOINT_TEMPORARY)

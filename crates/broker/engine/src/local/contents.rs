@@ -20,8 +20,6 @@ use super::{io_error, place};
 use crate::file_system::{FileSystem, Listed, OpenMode, read_full, read_whole, write_all};
 use crate::{AcquireError, Place};
 
-/// The largest list that is read: about a million files.
-const LIST_BYTES_MAX: u64 = 256 << 20;
 /// How many bytes of a file are read at once.
 const READ_AT_ONCE_BYTES: usize = 1 << 20;
 
@@ -67,7 +65,8 @@ pub(super) fn mismatches(system: &dyn FileSystem) -> Result<Vec<Mismatch>, Acqui
     }
     let at =
         |path: &str, reason: &str| Mismatch { place: place(system, path, None), reason: reason.to_owned() };
-    let list = system.open(CONTENTS, OpenMode::Existing).and_then(|file| read_whole(&*file, LIST_BYTES_MAX));
+    // A backup lists any number of files, so the reader has no limit either.
+    let list = system.open(CONTENTS, OpenMode::Existing).and_then(|file| read_whole(&*file, u64::MAX));
     let list = match list {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return Ok(vec![at(CONTENTS, "the list of its files is missing")]);

@@ -20,7 +20,7 @@ use super::entries::{kind_byte, kind_of, put_segment, take_segment};
 use crate::bytes_io::{FieldReader, FieldWriter, Malformed};
 use crate::error::OpenError;
 use crate::leader_epochs::EpochStart;
-use crate::partition::{PartitionImage, PartitionLog};
+use crate::partition::{PartitionImage, PartitionLog, ProducerImages};
 use crate::producer_state::{ProducerStep, ProducerView};
 use crate::segment::{Extent, FileKind, Segment, TimestampCoverage};
 
@@ -34,15 +34,41 @@ enum Version {
 
 const VERSION: Version = Version::WithAppendTimes;
 
+impl Version {
+    /// The size of a producer before the list of its batches, and the size of a batch in that list.
+    fn producer_sizes(self) -> (usize, usize) {
+        match self {
+            Self::WithoutTransactions => (8, 30),
+            Self::WithTransactions => (40, 28),
+            Self::WithAppendTimes => (48, 28),
+        }
+    }
+}
+
 /// How a document is read.
 #[derive(Clone, Copy, Debug)]
 struct Reading {
     version: Version,
     /// Replaces the times of appends if the version has none: the age of these records counts from here.
     opened_at: Timestamp,
+    document_bytes: usize,
 }
 
-/// A complete checkpoint.
+impl Reading {
+    /// Reads the version. Also returns the fields behind it.
+    fn begin(document: &[u8], opened_at: Timestamp) -> Result<(Self, FieldReader<'_>), OpenError> {
+        let mut fields = FieldReader(document);
+        let version = match fields.u16().map_err(damaged)? {
+            1 => Version::WithoutTransactions,
+            2 => Version::WithTransactions,
+            3 => Version::WithAppendTimes,
+            found => return Err(OpenError::Version { found, expected: VERSION as u16 }),
+        };
+        Ok((Self { version, opened_at, document_bytes: document.len() }, fields))
+    }
+}
+
+/// A checkpoint without the states of its producers; see [`read_producers`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Document {
     /// Every round up to and including this one is covered.
@@ -56,14 +82,8 @@ pub(super) struct Document {
 impl Document {
     /// Decodes a checkpoint at the time `opened_at`.
     pub(super) fn decode(bytes: &[u8], opened_at: Timestamp) -> Result<Self, OpenError> {
-        let mut fields = FieldReader(bytes);
-        let version = match fields.u16().map_err(damaged)? {
-            1 => Version::WithoutTransactions,
-            2 => Version::WithTransactions,
-            3 => Version::WithAppendTimes,
-            found => return Err(OpenError::Version { found, expected: VERSION as u16 }),
-        };
-        Self::decode_body(&mut fields, Reading { version, opened_at }).map_err(damaged)
+        let (reading, mut fields) = Reading::begin(bytes, opened_at)?;
+        Self::decode_body(&mut fields, reading).map_err(damaged)
     }
 
     fn decode_body(fields: &mut FieldReader<'_>, reading: Reading) -> Result<Self, Malformed> {
@@ -72,6 +92,19 @@ impl Document {
         fields.end()?;
         Ok(Self { covered, partitions, may_miss_timestamps: reading.version < Version::WithAppendTimes })
     }
+}
+
+/// Decodes the producers of a partition. `image` comes from this document or from the journal.
+pub(super) fn read_producers(
+    document: &[u8],
+    image: &PartitionImage,
+    opened_at: Timestamp,
+) -> Result<ProducerImages, OpenError> {
+    if image.producers_at.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (reading, _) = Reading::begin(document, opened_at)?;
+    take_producers(&mut FieldReader(&document[image.producers_at.clone()]), reading).map_err(damaged)
 }
 
 /// The round and epoch that a checkpoint document covers. A storage engine compares them with its journal. `None` if the
@@ -344,17 +377,9 @@ fn take_partition(fields: &mut FieldReader<'_>, reading: Reading) -> Result<Part
     let epochs = fields.list(|fields| {
         Ok(EpochStart { epoch: LeaderEpoch(fields.i32()?), start_offset: Offset(fields.i64()?) })
     })?;
-    let producers = fields.list(|fields| {
-        let id = ProducerId(fields.i64()?);
-        let steps = match reading.version {
-            Version::WithTransactions | Version::WithAppendTimes => take_producer(fields, reading)?,
-            Version::WithoutTransactions => fields.list(|fields| {
-                let epoch = ProducerEpoch(fields.i16()?);
-                take_producer_batch(fields, epoch, reading.opened_at)
-            })?,
-        };
-        Ok((id, steps))
-    })?;
+    let producers_from = reading.document_bytes - fields.0.len();
+    skip_producers(fields, reading.version)?;
+    let producers_at = producers_from..reading.document_bytes - fields.0.len();
     Ok(PartitionImage {
         id: TopicPartition { topic, partition },
         kind,
@@ -364,7 +389,33 @@ fn take_partition(fields: &mut FieldReader<'_>, reading: Reading) -> Result<Part
         end_offset,
         segments,
         epochs,
-        producers,
+        producers_at,
+    })
+}
+
+fn skip_producers(fields: &mut FieldReader<'_>, version: Version) -> Result<(), Malformed> {
+    let (state_bytes, batch_bytes) = version.producer_sizes();
+    for _ in 0..fields.u32()? {
+        fields.take(state_bytes)?;
+        let batches = fields.u32()? as usize;
+        fields.take(batches.saturating_mul(batch_bytes))?;
+    }
+    Ok(())
+}
+
+fn take_producers(fields: &mut FieldReader<'_>, reading: Reading) -> Result<ProducerImages, Malformed> {
+    fields.list(|fields| {
+        let id = ProducerId(fields.i64()?);
+        let mut steps = match reading.version {
+            Version::WithTransactions | Version::WithAppendTimes => take_producer(fields, reading)?,
+            Version::WithoutTransactions => fields.list(|fields| {
+                let epoch = ProducerEpoch(fields.i16()?);
+                take_producer_batch(fields, epoch, reading.opened_at)
+            })?,
+        };
+        // The log keeps this list, and a spare capacity would exceed what the memory ceiling counts for a producer.
+        steps.shrink_to_fit();
+        Ok((id, steps))
     })
 }
 

@@ -15,7 +15,7 @@ use milepost_engine::{Engine, FileName, Replay, Space, TornTail};
 use milepost_model::{Budget, CLOCK_SETTLES_MS, ClockWatch, Now, TopicPartition};
 
 use super::checkpoint::Checkpointing;
-use super::document::{Document, files_of};
+use super::document::{Document, files_of, read_producers};
 use super::partitions::Partitions;
 use super::round::Rounds;
 use super::{LogSet, Upkeep};
@@ -89,7 +89,9 @@ impl LogSet {
             // An engine that proves its ownership at once frees this space before the partitions are written.
             report.files_removed = set.remove_leftovers(&mut Budget::new(usize::MAX))?.unwrap_or_default();
         }
-        set.recover_partitions(&recovered, &mut replay, &existing, now, &mut report)?;
+        let encoded = engine.checkpoint.unwrap_or_default();
+        set.recover_partitions((&recovered, &encoded), &mut replay, &existing, now, &mut report)?;
+        drop(encoded);
         if may_miss_timestamps {
             set.find_missed_timestamps()?;
         }
@@ -121,7 +123,7 @@ impl LogSet {
     /// Restores every partition, reading the journal a second time. One piece of it is in memory at a time.
     fn recover_partitions(
         &mut self,
-        recovered: &Recovered,
+        (recovered, document): (&Recovered, &[u8]),
         replay: &mut Replay,
         existing: &BTreeSet<FileName>,
         now: Now,
@@ -129,7 +131,8 @@ impl LogSet {
     ) -> Result<(), OpenError> {
         let mut restoring = BTreeMap::new();
         for image in recovered.partitions.values() {
-            restoring.insert(image.id, self.begin_restoring(image, existing, now.wall)?);
+            let producers = read_producers(document, image, now.wall)?;
+            restoring.insert(image.id, self.begin_restoring(image, producers, existing, now.wall)?);
         }
         if recovered.rounds > 0 {
             replay.rounds.rewind();
@@ -145,7 +148,7 @@ impl LogSet {
         for (image, restoring) in recovered.partitions.values().zip(restoring.into_values()) {
             report.batches_restored += restoring.batches;
             report.bytes_restored += restoring.bytes;
-            let mut partition = self.finish_restoring(restoring, image, now.wall);
+            let mut partition = self.finish_restoring(restoring, image, document, now.wall)?;
             if let Some(reason) = partition.offline() {
                 tracing::error!(partition = partition.directory(), %reason, "the partition is offline");
                 report.offline.push((image.id, reason.to_owned()));

@@ -1,5 +1,6 @@
 //! The state of a partition in a checkpoint.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use milepost_model::{Offset, ProducerId, TopicPartition};
@@ -20,6 +21,10 @@ pub(crate) struct PartitionImage {
     pub(crate) end_offset: Offset,
     pub(crate) segments: Vec<(SegmentId, Extent)>,
     pub(crate) epochs: Vec<EpochStart>,
-    /// The last batches of each producer, and as the last step its current state.
-    pub(crate) producers: Vec<(ProducerId, Vec<ProducerStep>)>,
+    /// Where the document has the producers; empty for a partition that it lacks. They can fill most of the memory, so they are
+    /// decoded only for their log.
+    pub(crate) producers_at: Range<usize>,
 }
+
+/// The last batches of each producer of a partition, and as the last step its current state.
+pub(crate) type ProducerImages = Vec<(ProducerId, Vec<ProducerStep>)>;

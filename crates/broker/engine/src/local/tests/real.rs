@@ -156,3 +156,21 @@ fn a_folder_without_its_lock_file_still_has_one_owner() {
     drop(first);
     assert_eq!(open().unwrap().journal.epoch(), 2, "a refused start takes no epoch");
 }
+
+/// Version 0.1.3 wrote such checkpoints, and refused to read them. The file is sparse.
+#[test]
+fn a_checkpoint_above_one_gibibyte_is_read() {
+    const LENGTH: usize = (1 << 30) + 1;
+    let folder = tempfile::tempdir().unwrap();
+    drop(LocalEngine::open_folder(folder.path(), LocalSettings::small()).unwrap());
+    let checksum = crc32c::crc32c(&vec![0; LENGTH]);
+    let header =
+        [&b"MILEPCKP"[..], &1_u32.to_le_bytes(), &(LENGTH as u64).to_le_bytes(), &checksum.to_le_bytes()]
+            .concat();
+    let file = RealFileSystem::new(folder.path()).open("checkpoint", OpenMode::Emptied).unwrap();
+    write_all(&*file, &header, 0).unwrap();
+    file.set_length((header.len() + LENGTH) as u64).unwrap();
+
+    let engine = LocalEngine::open_folder(folder.path(), LocalSettings::small()).unwrap();
+    assert_eq!(engine.checkpoint.map(|document| document.len()), Some(LENGTH));
+}

@@ -6,7 +6,7 @@ use milepost_model::{
 };
 
 use super::*;
-use crate::logset::document::Document;
+use crate::logset::document::{Document, read_producers};
 use crate::{AppendOrigin, LogKind, LogSettings, PartitionConfig};
 
 const NOW: Now = Now { monotonic: Instant(0), wall: Timestamp(1_700_000_000_000) };
@@ -63,8 +63,8 @@ fn many_producers_are_described_in_bounded_steps_as_of_one_round() {
     disk.crash();
     let document =
         MemoryEngine::open(&disk).expect("nobody else has it open").checkpoint.expect("is written");
-    let document = Document::decode(&document, NOW.wall).expect("decodes");
-    let producers = &document.partitions[0].producers;
+    let partitions = Document::decode(&document, NOW.wall).expect("decodes").partitions;
+    let producers = read_producers(&document, &partitions[0], NOW.wall).expect("decodes");
     assert_eq!(producers.len(), 500);
     assert!(producers.iter().all(|(_, steps)| steps.len() == 1 && steps[0].sequences == Some((0, 0))));
 }

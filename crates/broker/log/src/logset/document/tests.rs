@@ -26,8 +26,8 @@ fn partition() -> PartitionLog {
     let mut at = image();
     at.epochs.push(EpochStart { epoch: LeaderEpoch(2), start_offset: Offset(20) });
     let not_durable = ProducerStep { last_offset: Offset(21), transaction_start: None, ..steps()[1] };
-    at.producers[0].1.push(not_durable);
-    let mut partition = PartitionLog::recovered(&at, Timestamp(0));
+    let producers = vec![(ProducerId(77), [steps(), vec![not_durable]].concat())];
+    let mut partition = PartitionLog::recovered(&at, producers, Timestamp(0));
     partition.add_segment(SegmentId { base_offset: Offset(20), generation: 0 }, Timestamp(0));
     partition
 }
@@ -66,7 +66,7 @@ fn image() -> PartitionImage {
         end_offset: Offset(20),
         segments: vec![(SegmentId { base_offset: Offset(10), generation: 1 }, extent())],
         epochs: vec![EpochStart { epoch: LeaderEpoch(1), start_offset: Offset(0) }],
-        producers: vec![(ProducerId(77), steps())],
+        producers_at: 0..0,
     }
 }
 
@@ -78,8 +78,22 @@ fn without_append_times(mut image: PartitionImage) -> PartitionImage {
     let extent = &mut image.segments[0].1;
     extent.appended_at = Some(OPENED_AT);
     extent.timestamp_coverage = TimestampCoverage::Complete;
-    image.producers[0].1.iter_mut().for_each(|step| step.appended_at = OPENED_AT);
     image
+}
+
+/// The steps as versions without times of appends describe them.
+fn steps_without_append_times() -> Vec<ProducerStep> {
+    steps().into_iter().map(|step| ProducerStep { appended_at: OPENED_AT, ..step }).collect()
+}
+
+/// A document of one partition, and the steps of its only producer.
+fn decoded(bytes: &[u8]) -> (Document, Vec<ProducerStep>) {
+    let mut document = Document::decode(bytes, OPENED_AT).expect("decodes");
+    let mut producers = read_producers(bytes, &document.partitions[0], OPENED_AT).expect("decodes");
+    document.partitions[0].producers_at = 0..0;
+    let (id, steps) = producers.pop().expect("has a producer");
+    assert_eq!((id, producers.len()), (ProducerId(77), 0));
+    (document, steps)
 }
 
 fn from_hex(hex: &str) -> Vec<u8> {
@@ -99,7 +113,7 @@ fn document() -> Vec<u8> {
 fn a_document_describes_durable_data_only() {
     let expected =
         Document { covered: RoundNumber(9), partitions: vec![image()], may_miss_timestamps: false };
-    assert_eq!(Document::decode(&document(), OPENED_AT).expect("decodes"), expected);
+    assert_eq!(decoded(&document()), (expected, steps()));
 }
 
 /// These bytes are on users' disks. A change needs a new version number and a reader for this version.
@@ -200,7 +214,7 @@ fn version_two_is_still_read() {
         partitions: vec![without_append_times(image())],
         may_miss_timestamps: true,
     };
-    assert_eq!(Document::decode(&from_hex(golden), OPENED_AT).expect("decodes"), expected);
+    assert_eq!(decoded(&from_hex(golden)), (expected, steps_without_append_times()));
 }
 
 /// The bytes of version 1, of the same partition without its transactions.
@@ -243,10 +257,9 @@ fn version_one_is_still_read() {
     );
     let mut expected = without_append_times(image());
     expected.segments[0].1.abort_entries = 0;
-    expected.producers[0].1.pop();
     let expected =
         Document { covered: RoundNumber(9), partitions: vec![expected], may_miss_timestamps: true };
-    assert_eq!(Document::decode(&from_hex(golden), OPENED_AT).expect("decodes"), expected);
+    assert_eq!(decoded(&from_hex(golden)), (expected, steps_without_append_times()[..1].to_vec()));
 }
 
 #[test]

@@ -169,6 +169,6 @@ fn empty_image(id: TopicPartition, kind: LogKind, directory: &str) -> PartitionI
         end_offset: Offset::ZERO,
         segments: Vec::new(),
         epochs: Vec::new(),
-        producers: Vec::new(),
+        producers_at: 0..0,
     }
 }

@@ -8,10 +8,12 @@ use milepost_engine::{FileName, StoreError};
 use milepost_model::Timestamp;
 
 use super::super::LogSet;
+use super::super::document::read_producers;
 use super::super::write_behind::with_reserve;
 use super::images::RestoreStep;
 use super::named_files;
-use crate::partition::{PartitionImage, PartitionLog};
+use crate::error::OpenError;
+use crate::partition::{PartitionImage, PartitionLog, ProducerImages};
 use crate::planted_bug::PlantedBug;
 use crate::segment::{BatchTimes, Extent, FileKind, SegmentId};
 use crate::settings::MAX_SEGMENT_BYTES;
@@ -58,10 +60,11 @@ impl LogSet {
     pub(super) fn begin_restoring(
         &mut self,
         image: &PartitionImage,
+        producers: ProducerImages,
         existing: &BTreeSet<FileName>,
         now: Timestamp,
     ) -> Result<Restoring, StoreError> {
-        let log = PartitionLog::recovered(image, now);
+        let log = PartitionLog::recovered(image, producers, now);
         let mut restoring = Restoring { log, runs: Vec::new(), batches: 0, bytes: 0, fault: None };
         // Lengths are checked when a file is opened.
         let missing = named_files(image).find(|file| !existing.contains(file));
@@ -115,18 +118,19 @@ impl LogSet {
         &mut self,
         mut restoring: Restoring,
         image: &PartitionImage,
+        document: &[u8],
         now: Timestamp,
-    ) -> PartitionLog {
+    ) -> Result<PartitionLog, OpenError> {
         if let Some(fault) = restoring.fault {
             // Only the checkpoint is certain, and the next one must describe the same state.
             restoring.log.segments_mut().for_each(|segment| segment.close(self.store.as_mut()));
-            let mut log = PartitionLog::recovered(image, now);
+            let mut log = PartitionLog::recovered(image, read_producers(document, image, now)?, now);
             log.hold_offline(fault);
-            return log;
+            return Ok(log);
         }
         let mut log = restoring.log;
         log.complete_recovery();
-        log
+        Ok(log)
     }
 
     /// Opens the files of the last segment, which truncates them to the checkpoint. Sealed ones cannot be longer.
