@@ -1,6 +1,6 @@
 //! The open batch: records that were replayed at the offsets that they will have, and wait to be appended.
 
-use milepost_batch::{BatchBuilder, BatchOptions, BuilderFull, Codec, HEADER_BYTES};
+use milepost_batch::{BatchBuilder, BatchOptions, BuilderFull, Codec, HEADER_BYTES, MAX_DECOMPRESSED_BYTES};
 use milepost_model::{Encoded, Offset, ProducerIdentity, Timestamp};
 
 use crate::compressor::Compressor;
@@ -26,7 +26,9 @@ const COMPRESSION_MAX: usize = 16;
 
 /// Whether records that are too large for a batch might fit one of their own when they are compressed (KAFKA-19760).
 pub(crate) fn may_fit_compressed(codec: Codec, records_bytes: usize, max_batch_bytes: usize) -> bool {
-    codec != Codec::None && records_bytes <= max_batch_bytes.saturating_mul(COMPRESSION_MAX)
+    // A load refuses a batch that decompresses to more than the second limit.
+    let bytes_max = max_batch_bytes.saturating_mul(COMPRESSION_MAX).min(MAX_DECOMPRESSED_BYTES);
+    codec != Codec::None && records_bytes <= bytes_max
 }
 
 /// The batch for the next records of a shard.

@@ -73,6 +73,10 @@ impl Journal for VolumeJournal {
         core.free_slots()
     }
 
+    fn round_bytes_max(&self) -> u64 {
+        locked(&self.0).round_bytes_max()
+    }
+
     fn submit(&mut self, entries: Vec<Entry>) -> RoundNumber {
         let mut core = locked(&self.0);
         assert!(core.free_slots() > 0, "a round needs a free slot");

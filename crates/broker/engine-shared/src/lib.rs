@@ -34,7 +34,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use milepost_engine::{AcquireError, Engine, Replay, SegmentStore};
-use milepost_shared_store::Store;
+use milepost_shared_store::{OBJECT_BYTES_MAX, Store};
 
 pub use export::export;
 pub use import::{ImportError, import, require_new};
@@ -63,6 +63,8 @@ pub struct VolumeSettings {
     pub volume_rounds_max: u64,
     /// The size of the uploaded objects with parts of segment files.
     pub part_bytes: usize,
+    /// The largest object that the store takes. Only tests lower it.
+    pub object_bytes_max: usize,
     /// The size of the local cache. Data that is not uploaded yet can exceed it.
     pub cache_bytes_max: u64,
     /// The memory for the last objects of an owner, which it writes again if the store loses them. Rounds and checkpoints get half each.
@@ -122,6 +124,7 @@ impl Default for VolumeSettings {
             volume_bytes_max: 256 << 20,
             volume_rounds_max: 10_000,
             part_bytes: 8 << 20,
+            object_bytes_max: OBJECT_BYTES_MAX,
             cache_bytes_max: 10 << 30,
             recent_bytes_max: 64 << 20,
             copies_bytes_max: 256 << 20,

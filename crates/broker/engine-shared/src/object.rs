@@ -9,7 +9,7 @@
 //! ```
 
 use bytes::{Buf, BufMut, Bytes};
-use milepost_engine::{Entry, RoundNumber, StreamId};
+use milepost_engine::{ENTRY_OVERHEAD_BYTES, Entry, RoundNumber, StreamId};
 
 use crate::codec::{self, Invalid, Version, get_bytes, get_round, get_text, get_u64, put_bytes};
 use crate::keys::ObjectRef;
@@ -28,7 +28,10 @@ pub(crate) const KIND_END: u64 = 6;
 /// How many bytes at the start of an object tell who wrote it.
 pub(crate) const ATTEMPT_END: u64 = KIND_END + 16;
 /// The size of an entry without its payload.
-pub(crate) const ENTRY_BYTES: usize = 25;
+pub(crate) const ENTRY_BYTES: usize = ENTRY_OVERHEAD_BYTES as usize;
+
+/// More than the size of a round without entries.
+pub(crate) const ROUND_HEADER_BYTES_MAX: usize = 128;
 
 /// An object of a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,7 +68,7 @@ pub(crate) enum Body {
 
 impl Object {
     pub(crate) fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(128 + self.body.size_bytes());
+        let mut out = Vec::with_capacity(ROUND_HEADER_BYTES_MAX + self.body.size_bytes());
         out.put_u32_le(MAGIC);
         out.put_u8(self.settled_below.map_or(Version::One, |_| Version::Two) as u8);
         out.put_u8(match &self.body {

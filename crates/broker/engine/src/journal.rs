@@ -37,6 +37,9 @@ pub struct Entry {
     pub payload: Bytes,
 }
 
+/// What an engine may add to the payload of an entry when it stores it, in bytes.
+pub const ENTRY_OVERHEAD_BYTES: u64 = 25;
+
 /// The state of a journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JournalState {
@@ -90,6 +93,12 @@ pub trait Journal: Send {
     /// The number of rounds that may be submitted now, beside those in flight. If it is 0, the waker is called when a
     /// further round is accepted. The local engine has one round in flight, and none while it is behind with its segment files.
     fn free_slots(&self) -> usize;
+
+    /// The size of the largest round that the engine can store and read again, in bytes. Each entry counts with its payload and
+    /// [`ENTRY_OVERHEAD_BYTES`]. A larger round would never become durable, nor would any later one, so the caller must not submit it.
+    fn round_bytes_max(&self) -> u64 {
+        u32::MAX.into()
+    }
 
     /// Submits the next round and returns its number, which is higher than that of every earlier round. An engine may write
     /// rounds without entries of its own in between.

@@ -30,8 +30,8 @@ pub use file_system::simulated::{Bugs, Operation, SECTOR_BYTES, SimulatedFileSys
 pub use file_system::unchanged::UnchangedFolder;
 pub use file_system::{Concurrency, File, FileHandle, FileSystem, Listed, LockGuard, OpenMode};
 pub use journal::{
-    AcquireError, DamagedRound, Entry, Journal, JournalState, Place, RecoveredRound, RoundNumber, Space,
-    StreamId, TornTail, Waker,
+    AcquireError, DamagedRound, ENTRY_OVERHEAD_BYTES, Entry, Journal, JournalState, Place, RecoveredRound,
+    RoundNumber, Space, StreamId, TornTail, Waker,
 };
 pub use local::{
     Copied, CopyError, Covered, DocumentReader, Durability, EngineState, FlushMode, LocalEngine,

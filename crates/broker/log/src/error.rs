@@ -62,6 +62,16 @@ pub enum AppendError {
         /// `segment.bytes` of the partition.
         segment_bytes: u64,
     },
+    /// The batch is larger than one write to the journal can be.
+    #[error(
+        "the batch has {size_bytes} bytes; the store of a cluster takes at most {max_bytes}, so send smaller batches"
+    )]
+    LargerThanRound {
+        /// Bytes of the batch.
+        size_bytes: usize,
+        /// The largest batch that the journal takes.
+        max_bytes: usize,
+    },
     /// A newer instance of the producer has a higher epoch.
     #[error("the producer epoch is older than the current epoch {}", known.0)]
     StaleProducerEpoch {

@@ -516,13 +516,18 @@ impl PartitionLog {
         taken
     }
 
-    /// Removes and returns the changes that free space. They only concern durable records, so they may overtake batches that wait for space.
-    pub(crate) fn take_pending_that_frees_space(&mut self) -> Vec<Pending> {
-        let (taken, left): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.pending).into_iter().partition(Pending::frees_space);
-        self.pending = left.into();
-        self.changes_in_flight += taken.len();
-        taken
+    /// Removes and returns the next change that frees space, if it fits. Such changes only concern durable records, so they may overtake
+    /// batches that wait for space.
+    pub(crate) fn take_pending_that_frees_space(
+        &mut self,
+        fits: impl FnOnce(&Pending) -> bool,
+    ) -> Option<Pending> {
+        let index = self.pending.iter().position(Pending::frees_space)?;
+        if !fits(&self.pending[index]) {
+            return None;
+        }
+        self.changes_in_flight += 1;
+        self.pending.remove(index)
     }
 
     /// Whether a change of the partition, such as a higher log start, is not durable yet.

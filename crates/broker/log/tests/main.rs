@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 
 mod append_and_read;
+mod bounds;
 mod checked_files;
 mod checkpoint_steps;
 mod client_batches;

@@ -175,6 +175,7 @@ pub(crate) fn of_append(error: &AppendError) -> Refusal {
         AppendError::Overloaded | AppendError::Unopened => ErrorCode::NotEnoughReplicas,
         AppendError::MoreThanOneBatch | AppendError::OffsetTaken { .. } => ErrorCode::InvalidRecord,
         AppendError::LargerThanSegment { .. } => ErrorCode::RecordListTooLarge,
+        AppendError::LargerThanRound { .. } => ErrorCode::MessageTooLarge,
         AppendError::StaleProducerEpoch { .. } => ErrorCode::InvalidProducerEpoch,
         AppendError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
         AppendError::OutsideTransaction => ErrorCode::InvalidTxnState,

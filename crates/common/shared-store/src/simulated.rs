@@ -88,6 +88,17 @@ impl SimulatedStore {
         self.state().faults = faults;
     }
 
+    /// Lowers the size of the largest object from [`crate::OBJECT_BYTES_MAX`]. Each creation of a larger one fails, as in a real store.
+    pub fn limit_objects(&self, bytes_max: usize) {
+        self.state().object_bytes_max = bytes_max;
+    }
+
+    /// How many creations have failed because their objects were too large.
+    #[must_use]
+    pub fn oversized_objects(&self) -> u64 {
+        self.state().oversized_objects
+    }
+
     /// Lets time pass up to `now`, which counts from the beginning of the simulation: requests end, and their users are woken.
     pub fn advance_to(&self, now: Duration) {
         loop {

@@ -12,7 +12,7 @@ use super::trimming::Trimming;
 use super::verification::{Settled, Verdict, Verification};
 use crate::codec::Version;
 use crate::keys::{self, ObjectRef};
-use crate::object::{Body, ENTRY_BYTES, Object, VERSION_1_ROUNDS_IN_FLIGHT};
+use crate::object::{Body, ENTRY_BYTES, Object, ROUND_HEADER_BYTES_MAX, VERSION_1_ROUNDS_IN_FLIGHT};
 use crate::takeover::{ClosedVolume, JournalEnd, Taken, opening_of};
 use crate::{Contender, ROUNDS_IN_FLIGHT_MAX, VolumeSettings};
 
@@ -236,6 +236,10 @@ impl JournalCore {
         let most =
             if self.version == Version::One { VERSION_1_ROUNDS_IN_FLIGHT } else { ROUNDS_IN_FLIGHT_MAX };
         self.settings.rounds_in_flight.min(most).saturating_sub(rounds as usize)
+    }
+
+    pub(crate) fn round_bytes_max(&self) -> u64 {
+        (self.settings.object_bytes_max - ROUND_HEADER_BYTES_MAX) as u64
     }
 
     pub(crate) fn state(&self) -> JournalState {

@@ -183,7 +183,7 @@ impl LogSet {
             return Ok(());
         }
         let directory = self.partitions.unused_directory(id, directory);
-        let mut partition = PartitionLog::new(id, directory.clone(), kind, config);
+        let mut partition = PartitionLog::new(id, directory.clone(), kind, self.within_rounds(config));
         partition.begin_epoch(self.leader_epoch());
         let slot = self.partitions.insert(partition);
         self.queue_change(slot, JournalEntry::CreatePartition { kind, directory }, PartitionChange::Created);
@@ -201,10 +201,17 @@ impl LogSet {
     /// Sets the kind and the settings of a partition, after a start and when the configuration of the topic changes. Ignores unknown
     /// partitions.
     pub fn configure(&mut self, id: TopicPartition, kind: LogKind, config: PartitionConfig) {
+        let config = self.within_rounds(config);
         if let Some(partition) = self.partitions.get_mut(id) {
             // A partition that waits in the lane of its old kind leaves it with the next round.
             partition.configure(kind, config);
         }
+    }
+
+    /// The settings with a `max.message.bytes` that the journal can store. It also limits what coordinators and a recompression build.
+    fn within_rounds(&self, config: PartitionConfig) -> PartitionConfig {
+        let max_message_bytes = config.max_message_bytes.min(self.rounds.batch_bytes_max());
+        PartitionConfig { max_message_bytes, ..config }
     }
 
     /// Deletes a partition. Readers and writers no longer find it; its files are removed when the deletion is durable. Also works on a
@@ -309,6 +316,10 @@ impl LogSet {
         now: Now,
     ) -> Result<Appended, AppendError> {
         let context = self.append_context(now);
+        let max_bytes = self.rounds.batch_bytes_max();
+        if batch.len() > max_bytes {
+            return Err(AppendError::LargerThanRound { size_bytes: batch.len(), max_bytes });
+        }
         if origin == AppendOrigin::Client && self.rounds.pending_bytes > self.settings.max_pending_bytes {
             return Err(AppendError::Overloaded);
         }
@@ -350,7 +361,8 @@ impl LogSet {
     }
 
     fn append_context(&self, now: Now) -> AppendContext {
-        let max_run_bytes = MAX_RUN_BYTES.min(self.settings.max_round_bytes);
+        let max_run_bytes =
+            MAX_RUN_BYTES.min(self.settings.max_round_bytes).min(self.rounds.batch_bytes_max() as u64);
         AppendContext { now, max_run_bytes }
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use milepost_engine::{Entry, Journal, JournalState, RoundNumber, Space};
+use milepost_engine::{ENTRY_OVERHEAD_BYTES, Entry, Journal, JournalState, RoundNumber, Space};
 use milepost_model::{Instant, LeaderEpoch, Now, TopicPartition};
 
 use super::LogSet;
@@ -14,9 +14,16 @@ use crate::partition::PartitionLog;
 use crate::runs::{PartitionChange, Pending, Run};
 use crate::settings::LogKind;
 
+/// The size of a segment in a journal entry.
+const SEGMENT_ID_BYTES: u64 = 12;
+/// What a round needs for a run beside its batches: its entry, and the entry that begins its segment.
+const RUN_OVERHEAD_BYTES: u64 = 2 * ENTRY_OVERHEAD_BYTES + SEGMENT_ID_BYTES;
+
 /// The journal, and everything on its way there.
 pub(super) struct Rounds {
     pub(super) journal: Box<dyn Journal>,
+    /// See [`Journal::round_bytes_max`].
+    stored_bytes_max: u64,
     /// Partitions with something pending, internal ones and users'.
     lanes: [VecDeque<usize>; 2],
     /// The last round had no space for any run of the users.
@@ -57,17 +64,18 @@ enum Completion {
 }
 
 /// A round as it is put together.
-#[derive(Default)]
 struct Selection {
     entries: Vec<Entry>,
     completions: Vec<(usize, Completion)>,
     bytes: u64,
+    stored_bytes_max: u64,
 }
 
 impl Rounds {
     pub(super) fn new(mut journal: Box<dyn Journal>) -> Self {
         let space = journal.space();
         Self {
+            stored_bytes_max: journal.round_bytes_max(),
             journal,
             lanes: [VecDeque::new(), VecDeque::new()],
             users_waited: false,
@@ -86,6 +94,22 @@ impl Rounds {
     /// The epoch of this start.
     pub(super) fn epoch(&self) -> LeaderEpoch {
         LeaderEpoch(i32::try_from(self.journal.epoch()).unwrap_or(i32::MAX))
+    }
+
+    /// The largest batch that fits into a round.
+    pub(super) fn batch_bytes_max(&self) -> usize {
+        usize::try_from(self.stored_bytes_max - RUN_OVERHEAD_BYTES).unwrap_or(usize::MAX)
+    }
+
+    /// An empty round with memory for an entry of each partition that waits.
+    fn begin_selection(&self) -> Selection {
+        let partitions = self.lanes.iter().map(VecDeque::len).sum();
+        Selection {
+            entries: Vec::with_capacity(partitions),
+            completions: Vec::with_capacity(partitions),
+            bytes: 0,
+            stored_bytes_max: self.stored_bytes_max,
+        }
     }
 
     /// Whether anything waits for a round.
@@ -219,7 +243,7 @@ impl LogSet {
         if let Some(slot) = self.rounds.first.and_then(|id| self.partitions.slot(id)) {
             let partition = self.partitions.at_mut(slot);
             while let Some(next) = partition.next_pending() {
-                if !selection.entries.is_empty() && selection.bytes + next.size_bytes() > max_bytes {
+                if !selection.has_room(next, max_bytes) {
                     return false;
                 }
                 let Some(run) = partition.take_pending() else { break };
@@ -231,12 +255,7 @@ impl LogSet {
     }
 
     fn select_within_bounds(&mut self) -> Selection {
-        let partitions = self.rounds.lanes.iter().map(VecDeque::len).sum();
-        let mut selection = Selection {
-            entries: Vec::with_capacity(partitions),
-            completions: Vec::with_capacity(partitions),
-            bytes: 0,
-        };
+        let mut selection = self.rounds.begin_selection();
         let whole = self.settings.max_round_bytes;
         if !self.take_first(whole, &mut selection) {
             return selection;
@@ -268,7 +287,7 @@ impl LogSet {
                 partition.set_in_lane(false);
                 continue;
             };
-            if !selection.entries.is_empty() && selection.bytes + next.size_bytes() > max_bytes {
+            if !selection.has_room(next, max_bytes) {
                 lane.push_front(slot);
                 return;
             }
@@ -284,13 +303,15 @@ impl LogSet {
     }
 
     fn select_what_frees_space(&mut self) -> Selection {
-        let mut selection = Selection::default();
+        let mut selection = self.rounds.begin_selection();
         for lane in &mut self.rounds.lanes {
             let partitions = &mut self.partitions;
             lane.retain(|slot| {
                 let partition = partitions.at_mut(*slot);
-                for run in partition.take_pending_that_frees_space() {
-                    selection.add(*slot, partition.id(), run);
+                while let Some(change) =
+                    partition.take_pending_that_frees_space(|change| selection.has_room(change, u64::MAX))
+                {
+                    selection.add(*slot, partition.id(), change);
                 }
                 let has_more = partition.next_pending().is_some();
                 partition.set_in_lane(has_more);
@@ -376,7 +397,9 @@ impl LogSet {
         if partition.is_deleting() || partition.offline().is_some() || must_wait {
             return;
         }
-        let segments = partition.segments_below_log_start();
+        let mut segments = partition.segments_below_log_start();
+        // The entry must fit into a round. The other segments follow when it is durable.
+        segments.truncate(self.rounds.batch_bytes_max() / SEGMENT_ID_BYTES as usize);
         if !segments.is_empty() {
             let change = PartitionChange::SegmentsRemoved(segments.clone());
             self.queue_change(slot, JournalEntry::RemoveSegments(segments), change);
@@ -399,6 +422,13 @@ impl LogSet {
 }
 
 impl Selection {
+    /// Whether the round takes this item too, if it may have `max_bytes` of payload. It takes any first item.
+    fn has_room(&self, next: &Pending, max_bytes: u64) -> bool {
+        let bytes = self.bytes + next.size_bytes();
+        let stored_bytes = bytes + (self.completions.len() as u64 + 1) * RUN_OVERHEAD_BYTES;
+        self.entries.is_empty() || (bytes <= max_bytes && stored_bytes <= self.stored_bytes_max)
+    }
+
     fn add(&mut self, slot: usize, id: TopicPartition, pending: Pending) {
         self.bytes += pending.size_bytes();
         match pending {

@@ -25,13 +25,17 @@ pub(crate) struct FarStore {
 impl FarStore {
     pub(crate) fn new(seed: u64, faults: StoreFaults) -> Self {
         // Only closed volumes are trimmed, so they are small.
-        let settings = VolumeSettings { volume_rounds_max: 50, ..VolumeSettings::default() };
-        Self {
-            store: SimulatedStore::new(seed, faults),
-            settings,
-            attempts: Cell::new(0),
-            clock_ms: Cell::new(0),
-        }
+        Self::with_settings(
+            seed,
+            faults,
+            VolumeSettings { volume_rounds_max: 50, ..VolumeSettings::default() },
+        )
+    }
+
+    pub(crate) fn with_settings(seed: u64, faults: StoreFaults, settings: VolumeSettings) -> Self {
+        let store = SimulatedStore::new(seed, faults);
+        store.limit_objects(settings.object_bytes_max);
+        Self { store, settings, attempts: Cell::new(0), clock_ms: Cell::new(0) }
     }
 
     /// Takes the journal over, with an empty cache.

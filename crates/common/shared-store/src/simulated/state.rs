@@ -6,12 +6,14 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::StoreFaults;
-use crate::{Ended, Failure, KEYS_PER_LIST_MAX, Key, Reply, Request, RequestId, Waker};
+use crate::{Ended, Failure, KEYS_PER_LIST_MAX, Key, OBJECT_BYTES_MAX, Reply, Request, RequestId, Waker};
 
 pub(super) struct State {
     pub(super) faults: StoreFaults,
     pub(super) now: Duration,
     pub(super) objects: BTreeMap<Key, Bytes>,
+    pub(super) object_bytes_max: usize,
+    pub(super) oversized_objects: u64,
     pub(super) requests: u64,
     pub(super) reconnections: u64,
     dice: u64,
@@ -47,6 +49,8 @@ impl State {
             faults,
             now: Duration::ZERO,
             objects: BTreeMap::new(),
+            object_bytes_max: OBJECT_BYTES_MAX,
+            oversized_objects: 0,
             requests: 0,
             reconnections: 0,
             dice: seed,
@@ -94,6 +98,14 @@ impl State {
         if self.chance(self.faults.refused_percent) {
             let ended = Ended { id, result: failed("the store refuses requests") };
             self.plan(ends_at, Event::Answers { user, ended });
+            return id;
+        }
+        if let Request::Create { key, bytes } = &request
+            && bytes.len() > self.object_bytes_max
+        {
+            self.oversized_objects += 1;
+            let result = failed(&format!("{key} has more than {} bytes", self.object_bytes_max));
+            self.plan(ends_at, Event::Answers { user, ended: Ended { id, result } });
             return id;
         }
         let is_create = matches!(request, Request::Create { .. });
