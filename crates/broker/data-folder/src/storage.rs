@@ -13,6 +13,9 @@ use milepost_log::read_covered;
 
 pub use milepost_engine::{Durability, FlushMode};
 
+/// The file descriptors that a server holds for its journal. Its two threads need one each at a time.
+const JOURNAL_DESCRIPTORS: usize = 8;
+
 /// The data folder, and what an acknowledgement promises.
 #[derive(Clone, Debug)]
 pub struct DataFolder {
@@ -93,6 +96,7 @@ pub fn open(folder: &DataFolder) -> Result<Engine, AcquireError> {
         flush: folder.flush,
         loss,
         read_covered: Some(read_covered),
+        kept_descriptors: JOURNAL_DESCRIPTORS,
         ..LocalSettings::default()
     };
     raise_open_files_max();

@@ -25,7 +25,7 @@ mod segments;
 pub use distinct_folders::DistinctFolders;
 pub use file_system::ignoring_case::IgnoringCase;
 pub use file_system::private::{create_private_folder, make_private};
-pub use file_system::real::{RealFileSystem, grow_descriptor_table, raise_open_files_max};
+pub use file_system::real::{RealFileSystem, grow_descriptor_table, open_files_max, raise_open_files_max};
 pub use file_system::simulated::{Bugs, Operation, SECTOR_BYTES, SimulatedFileSystem};
 pub use file_system::unchanged::UnchangedFolder;
 pub use file_system::{Concurrency, File, FileHandle, FileSystem, Listed, LockGuard, OpenMode};
@@ -36,7 +36,7 @@ pub use journal::{
 pub use local::{
     Copied, CopyError, Covered, DocumentReader, Durability, EngineState, FlushMode, LocalEngine,
     LocalSettings, LossPolicy, MAX_OPEN_FILES, Mismatch, NewFolder, ReadCovered, ReadFiles, SKIPPED_EPOCHS,
-    restore_epoch,
+    descriptors_for_clients, restore_epoch,
 };
 pub use memory::{FileAccesses, MemoryDisk, MemoryEngine, Pace};
 pub use ownership::{OwnershipProof, ProofNumber, ProofRequest};

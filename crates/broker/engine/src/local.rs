@@ -31,6 +31,7 @@ mod contents;
 mod continuity;
 mod copy;
 mod core;
+mod descriptors;
 mod flush;
 mod folder;
 mod frame;
@@ -52,7 +53,10 @@ pub use contents::Mismatch;
 pub use continuity::{SKIPPED_EPOCHS, restore_epoch};
 pub use copy::{Copied, CopyError, DocumentReader, ReadFiles};
 pub use new_folder::{EngineState, NewFolder};
-pub use settings::{Covered, Durability, FlushMode, LocalSettings, LossPolicy, MAX_OPEN_FILES, ReadCovered};
+pub use settings::{
+    Covered, Durability, FlushMode, LocalSettings, LossPolicy, MAX_OPEN_FILES, ReadCovered,
+    descriptors_for_clients,
+};
 
 use self::core::{Core, locked};
 use folder::Format;
@@ -163,6 +167,7 @@ impl LocalEngine {
         rewrite_unsynced_frames(&*system, &recovered)?;
         let core = Arc::new(Core::new(system, settings, Box::new((first_lock, second_lock))));
         let failed = |action: &str, path: &str, error| io_error(&*core.system, action, path, error);
+        core.keep_descriptors();
         adopt(&core, &mut recovered)?;
         let writer =
             Writer::start(&core, &recovered).map_err(|error| failed("create a file in", JOURNAL, error))?;

@@ -39,7 +39,7 @@ async fn accept(shared: Rc<Shared>, socket: TcpListener, entrance: Rc<Entrance>)
             Err(error) => {
                 // The process has no file descriptor left, or the client has disconnected. The listener must continue, and must not
                 // try again without a pause.
-                tracing::warn!("cannot accept a connection: {error}");
+                shared.log(Notice::new("cannot accept a connection".to_owned(), error.to_string()).warning());
                 tokio::time::sleep(std::time::Duration::from_millis(50)).await;
             }
         }

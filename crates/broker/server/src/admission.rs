@@ -45,8 +45,11 @@ pub(super) fn admit_forwarded(
 fn enter(shared: &Shared, peer: SocketAddr) -> Result<Admitted, String> {
     let node = shared.node.borrow();
     let open = shared.cluster.as_ref().map_or(node.connection_count(), |clustered| clustered.clients.get());
-    let place =
-        shared.peers.enter(&node.settings().connections, open + shared.handshakes.under_way(), peer.ip())?;
+    let open = open + shared.handshakes.under_way();
+    // A forwarded connection has a second socket, which leads to the owner.
+    let forwarded = shared.cluster.as_ref().map_or(0, |clustered| clustered.clients.get());
+    shared.peers.check_descriptors(open + forwarded.saturating_sub(node.connection_count()))?;
+    let place = shared.peers.enter(&node.settings().connections, open, peer.ip())?;
     Ok(Admitted { peer, principal: Principal::default(), is_forwarded: false, unproven: None, _place: place })
 }
 

@@ -117,7 +117,7 @@ impl Shared {
         let shared = Rc::new(Self {
             request_max: RequestMax::of(settings),
             network: Network::start(settings.network_threads).map_err(ServeError::Runtime)?,
-            peers: Rc::default(),
+            peers: Rc::new(Peers::within(milepost_engine::open_files_max())),
             metrics_wanted: MetricsWanted::default(),
             audit: audit.transpose().map_err(ServeError::Runtime)?,
             idle_max_ms: settings.connections_max_idle_ms,

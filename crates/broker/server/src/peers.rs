@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use milepost_engine::descriptors_for_clients;
 use milepost_model::Instant;
 use tokio::net::TcpStream;
 
@@ -26,6 +27,8 @@ pub(super) struct Peers {
     held: Cell<usize>,
     /// The number of clients that have not shown who they are.
     unproven: Cell<usize>,
+    /// How many files and connections the process may have open; `None` without a limit.
+    open_files_max: Option<u64>,
 }
 
 /// One of the clients that must still show who they are, by TLS or a login. It counts until this value is dropped.
@@ -60,6 +63,25 @@ impl Drop for Place {
 }
 
 impl Peers {
+    pub(super) fn within(open_files_max: Option<u64>) -> Self {
+        Self { open_files_max, ..Self::default() }
+    }
+
+    /// Checks whether one more connection leaves enough file descriptors for the storage, if clients have this many sockets.
+    ///
+    /// # Errors
+    /// Why the connection must be closed, for the log.
+    pub(super) fn check_descriptors(&self, sockets: usize) -> Result<(), String> {
+        let Some(open_files_max) = self.open_files_max else { return Ok(()) };
+        let sockets_max = descriptors_for_clients(open_files_max);
+        if sockets + self.held.get() < sockets_max {
+            return Ok(());
+        }
+        Err(format!(
+            "the limit of {open_files_max} open files leaves {sockets_max} for connections; raise it with ulimit -n or LimitNOFILE"
+        ))
+    }
+
     /// Takes a place for one more connection from this address.
     ///
     /// # Errors
@@ -143,6 +165,14 @@ mod tests {
         drop(first);
         drop(peers.enter(&limits, 2, greedy).unwrap());
         assert_eq!(peers.enter(&limits, 9, other).unwrap_err(), "max.connections (9) reached");
+    }
+
+    #[test]
+    fn connections_leave_descriptors_for_the_storage() {
+        let peers = Peers::within(Some(1024));
+        assert_eq!(peers.check_descriptors(639), Ok(()));
+        assert!(peers.check_descriptors(640).unwrap_err().contains("1024 open files leaves 640"));
+        assert_eq!(Peers::within(None).check_descriptors(1 << 30), Ok(()));
     }
 
     #[test]

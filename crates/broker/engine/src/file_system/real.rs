@@ -29,6 +29,12 @@ pub fn raise_open_files_max() -> Option<u64> {
         // If the system refuses, the current limit stays.
         let _refused = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
     }
+    open_files_max()
+}
+
+/// The number of files and connections that the process may have open; `None` without a limit.
+#[must_use]
+pub fn open_files_max() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }
 
@@ -216,7 +222,7 @@ impl FileSystem for RealFileSystem {
     }
 
     fn open_files_max(&self) -> Option<u64> {
-        getrlimit(Resource::Nofile).current
+        open_files_max()
     }
 
     fn place(&self, path: &str) -> String {

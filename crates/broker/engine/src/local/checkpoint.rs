@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::{Buf, BufMut};
 
@@ -15,21 +15,21 @@ use super::core::{Core, locked};
 use super::names::{CHECKPOINT, CHECKPOINT_TEMPORARY};
 use super::settings::Durability;
 use super::{io_error, place};
-use crate::file_system::{
-    File, FileHandle, FileSystem, OpenMode, is_full, is_out_of_descriptors, read_full, write_all,
-};
+use crate::file_system::{File, FileSystem, OpenMode, is_full, is_out_of_descriptors, read_full, write_all};
 use crate::{AcquireError, CheckpointState, StoreError};
 
 const MAGIC: [u8; 8] = *b"MILEPCKP";
 const FORMAT_VERSION: u32 = 1;
 const WRAPPER_BYTES: usize = 24;
 
+/// The path of a file, and its handle if it is open. A checkpoint keeps no file open, because that would double the descriptors of segments.
+type FileToSync = (Arc<str>, Option<Weak<dyn File>>);
+
 /// What a checkpoint makes durable.
 pub(super) struct CheckpointJob {
     /// The queued writes with lower numbers belong to the files.
     pub(super) writes_below: u64,
-    /// Their paths, with handles where they are open.
-    pub(super) files: Vec<(Arc<str>, Option<FileHandle>)>,
+    pub(super) files: Vec<FileToSync>,
     pub(super) directories: BTreeSet<String>,
     pub(super) document: Vec<u8>,
 }
@@ -181,7 +181,7 @@ pub(super) fn perform(core: &Core, job: CheckpointJob) {
 
 fn make(
     core: &Core,
-    files: Vec<(Arc<str>, Option<FileHandle>)>,
+    files: Vec<FileToSync>,
     directories: &BTreeSet<String>,
     document: &[u8],
 ) -> Result<(), Failure> {
@@ -190,6 +190,7 @@ fn make(
     }
     sync_journal(core)?;
     for (path, handle) in files {
+        let handle = handle.and_then(|handle| handle.upgrade());
         let handle = match handle.map_or_else(|| core.system.open(&path, OpenMode::Existing), Ok) {
             Ok(handle) => handle,
             Err(error) if is_gone(&error) => continue,

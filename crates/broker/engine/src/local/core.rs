@@ -94,6 +94,7 @@ pub(super) struct Core {
     pub(super) changed_directories: Mutex<BTreeSet<String>>,
     /// With [`super::Durability::Os`], the current journal file and the last round in it.
     pub(super) unsynced: Mutex<Option<(FileHandle, u64)>>,
+    pub(super) kept_descriptors: Mutex<Vec<FileHandle>>,
     pub(super) journal_waker: Mutex<Option<Waker>>,
     pub(super) store_waker: Mutex<Option<Waker>>,
     poison: Mutex<Option<String>>,
@@ -115,6 +116,7 @@ impl Core {
             writes: WriteQueue::default(),
             changed_directories: Mutex::default(),
             unsynced: Mutex::default(),
+            kept_descriptors: Mutex::default(),
             journal_waker: Mutex::default(),
             store_waker: Mutex::default(),
             poison: Mutex::default(),

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 
@@ -12,7 +12,7 @@ use super::core::{Core, locked};
 use super::maintenance::Maintenance;
 use super::names::is_segment_part;
 use super::write_queue::{Write, WriteThread};
-use crate::file_system::{FileHandle, Listed, OpenMode, is_out_of_descriptors, write_all};
+use crate::file_system::{File, FileHandle, Listed, OpenMode, is_out_of_descriptors, write_all};
 use crate::{CheckpointState, Device, FileId, FileName, RoundNumber, SegmentStore, StoreError, Waker};
 
 /// In each round, the caller itself may write 1/64 of the size of the queue: 128 KiB by default. That takes about as long as
@@ -37,9 +37,9 @@ impl Handles {
         Some(Arc::clone(handle))
     }
 
-    /// Like [`Handles::get`], but does not count as a use.
-    fn if_open(&self, file: FileId) -> Option<FileHandle> {
-        self.by_file.get(&file).map(|(_, handle)| Arc::clone(handle))
+    /// Like [`Handles::get`], but neither counts as a use nor keeps the file open.
+    fn if_open(&self, file: FileId) -> Option<Weak<dyn File>> {
+        self.by_file.get(&file).map(|(_, handle)| Arc::downgrade(handle))
     }
 
     fn put(&mut self, file: FileId, handle: FileHandle, limit: usize) {

@@ -50,6 +50,20 @@ pub type ReadCovered = fn(&[u8]) -> Option<Covered>;
 /// once a second, and a closed file must then be opened again.
 pub const MAX_OPEN_FILES: usize = 16_384;
 
+/// Segment files take the limit of open files divided by this number.
+const SEGMENT_PARTS: u64 = 4;
+/// The limit divided by this number, up to the second one, stays free for the journal, checkpoints, removed files, the store and monitoring.
+const OTHER_PARTS: u64 = 8;
+const OTHER_DESCRIPTORS_MAX: u64 = 2_048;
+
+/// How many descriptors a server has for its clients if the process may open `open_files_max` files and connections.
+#[must_use]
+pub fn descriptors_for_clients(open_files_max: u64) -> usize {
+    let for_segments = (open_files_max / SEGMENT_PARTS).min(MAX_OPEN_FILES as u64);
+    let for_others = (open_files_max / OTHER_PARTS).min(OTHER_DESCRIPTORS_MAX);
+    usize::try_from(open_files_max - for_segments - for_others).unwrap_or(usize::MAX)
+}
+
 /// The settings of the local engine. Sizes are in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct LocalSettings {
@@ -71,9 +85,11 @@ pub struct LocalSettings {
     /// The size of the queue from which another thread writes segment files. With 0, the caller writes them. It should not exceed the
     /// reserve, so that a full device has room for the queue.
     pub write_queue_bytes: u64,
-    /// The number of segment files that are kept open, beside the few of the journal. `None` means half of the process's limit,
+    /// The number of segment files that are kept open, beside the few of the journal. `None` means a quarter of the process's limit,
     /// and at most [`MAX_OPEN_FILES`].
     pub open_files: Option<usize>,
+    /// How many file descriptors the engine holds for its journal, in case the process has none left.
+    pub kept_descriptors: usize,
     /// The lowest epoch of this start. Data that was imported has epochs of its own, which must be lower.
     pub least_epoch: u32,
     /// The lowest epoch of this start if the data may have gone back: the folder is a backup, or a loss is accepted.
@@ -96,6 +112,7 @@ impl Default for LocalSettings {
             rounds_per_file: None,
             write_queue_bytes: 0,
             open_files: None,
+            kept_descriptors: 0,
             least_epoch: 0,
             restore_epoch: 0,
             read_covered: None,
@@ -104,11 +121,10 @@ impl Default for LocalSettings {
 }
 
 impl LocalSettings {
-    /// The number of segment files to keep open if the process may open `open_files_max`. The other half is for
-    /// connections.
+    /// The number of segment files to keep open if the process may open `open_files_max`.
     pub(super) fn open_files_within(&self, open_files_max: Option<u64>) -> usize {
-        let half = open_files_max.map_or(usize::MAX, |max| usize::try_from(max / 2).unwrap_or(usize::MAX));
-        self.open_files.unwrap_or(half.clamp(1, MAX_OPEN_FILES))
+        let share = usize::try_from(open_files_max.unwrap_or(u64::MAX) / SEGMENT_PARTS).unwrap_or(usize::MAX);
+        self.open_files.unwrap_or(share.clamp(1, MAX_OPEN_FILES))
     }
 
     /// The size of the reserve file.

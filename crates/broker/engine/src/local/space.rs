@@ -138,12 +138,12 @@ impl Core {
         let temporary = JournalName::Temporary(number).path();
         let path = JournalName::Spare(number).path();
         let size_bytes = size_bytes.next_multiple_of(FRAME_ALIGNMENT_BYTES as u64);
-        let opened = self.system.open(&temporary, OpenMode::Emptied);
+        let opened = self.open_for_journal(&temporary, OpenMode::Emptied);
         let filled = opened.and_then(|file| fill_with_zeros(&*file, size_bytes));
         let renamed = filled.and_then(|()| self.system.rename(&temporary, &path));
         let (left, made) = match renamed {
             Err(error) => (&temporary, Err(error)),
-            Ok(()) => (&path, self.system.sync_directory(JOURNAL)),
+            Ok(()) => (&path, self.sync_journal_folder()),
         };
         if let Err(error) = made {
             // Otherwise each further attempt would take the same space again.
@@ -198,16 +198,16 @@ impl Core {
         // A backup holds a lock on the files that it still reads. After a removal it can read on; new rounds would destroy the content.
         let keep = file.size_bytes == self.file_bytes()
             && locked(&self.spares).ready.len() < max_spares
-            && !self.system.is_locked(&path)?;
+            && !self.with_descriptor(|| self.system.is_locked(&path))?;
         let spare_path = JournalName::Spare(self.next_spare_number()).path();
         let renamed = if keep { self.system.rename(&path, &spare_path) } else { Ok(()) };
         // If there is no space for a new name, removing the file frees some.
         if !keep || renamed.as_ref().is_err_and(is_full) {
             self.system.remove(&path)?;
-            return self.system.sync_directory(JOURNAL);
+            return self.sync_journal_folder();
         }
         renamed?;
-        self.system.sync_directory(JOURNAL)?;
+        self.sync_journal_folder()?;
         let spare = Spare { path: spare_path, size_bytes: file.size_bytes, filled: Filled::Recycled };
         let mut spares = locked(&self.spares);
         spares.failed = false;
@@ -217,7 +217,7 @@ impl Core {
 
     /// Opens a spare file, to write its header.
     pub(super) fn open_spare(&self, spare: &Spare) -> io::Result<FileHandle> {
-        self.system.open(&spare.path, OpenMode::Existing)
+        self.open_for_journal(&spare.path, OpenMode::Existing)
     }
 
     /// Notes whether the complete reserve file exists.
@@ -262,8 +262,7 @@ impl Core {
     /// Creates the reserve file. On a full device there is none then; any other failure poisons the engine.
     pub(super) fn make_reserve(&self) {
         let made = self
-            .system
-            .open(RESERVE, OpenMode::Emptied)
+            .open_for_journal(RESERVE, OpenMode::Emptied)
             .and_then(|file| fill_with_zeros(&*file, self.settings.reserve_file_bytes()));
         let present = made.is_ok();
         let result = match made {

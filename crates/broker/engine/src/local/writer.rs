@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::core::{Core, LiveFile, locked};
 use super::frame::{FileHeader, FileIdentity, FramePlace, HEADER_BLOCK_BYTES, encode_frame, frame_bytes};
-use super::names::{JOURNAL, JournalName};
+use super::names::JournalName;
 use super::recovery::Recovered;
 use super::settings::Durability;
 use super::settings::LossPolicy;
@@ -151,7 +151,7 @@ fn activate(core: &Core, spare: &Spare, header: FileHeader) -> io::Result<(FileH
     write_all(&*file, &bytes, 0)?;
     file.sync_data()?;
     core.system.rename(&spare.path, &JournalName::Numbered(header.number).path())?;
-    core.system.sync_directory(JOURNAL)?;
+    core.sync_journal_folder()?;
     let live =
         LiveFile { number: header.number, first_round: header.first_round, size_bytes: spare.size_bytes };
     locked(&core.progress).files.push_back(live);

@@ -46,7 +46,7 @@ impl Notice {
     }
 
     /// A line whose client is not known.
-    pub(crate) fn new(what: String, why: String) -> Self {
+    pub fn new(what: String, why: String) -> Self {
         let (user, address) = Default::default();
         Self { is_warning: false, user, address, api: None, what, peer: None, why, count: 1, is_mixed: false }
     }

@@ -354,12 +354,31 @@ fn a_file_that_disappears_is_reported_missing_and_affects_no_other() {
 }
 
 #[test]
-fn half_of_the_open_files_of_the_process_are_for_segments() {
+fn the_journal_goes_on_although_the_process_has_no_descriptor_left() {
+    let system = SimulatedFileSystem::new(1);
+    let settings = LocalSettings { kept_descriptors: 2, ..LocalSettings::small() };
+    let mut engine = open_with(&system, settings).unwrap();
+    system.set_open_files_max(Some(100));
+    let connections: Vec<_> =
+        std::iter::from_fn(|| system.open("milepost.format", OpenMode::Existing).ok()).collect();
+
+    // Each round needs a new file.
+    for _ in 0..10 {
+        let round = engine.journal.submit(vec![entry(1, 1, &[7; 20 << 10])]);
+        assert_eq!(engine.journal.poll(), JournalState::Durable(round));
+    }
+    drop((engine, connections));
+    assert_eq!(open(&system).unwrap().journal.poll().durable(), Some(RoundNumber(10)));
+}
+
+#[test]
+fn a_quarter_of_the_open_files_of_the_process_are_for_segments() {
+    assert_eq!([1024, 1 << 20].map(descriptors_for_clients), [640, (1 << 20) - MAX_OPEN_FILES - 2048]);
     let automatic = LocalSettings::default();
     let within = |max| automatic.open_files_within(max);
     assert_eq!(
         [within(Some(1024)), within(Some(1 << 20)), within(None)],
-        [512, MAX_OPEN_FILES, MAX_OPEN_FILES]
+        [256, MAX_OPEN_FILES, MAX_OPEN_FILES]
     );
     assert_eq!(LocalSettings { open_files: Some(7), ..automatic }.open_files_within(Some(1024)), 7);
 }
