@@ -5,8 +5,8 @@
 //! bytes and the rules are still the same.
 
 use milepost_batch::{
-    AppendRules, BatchView, Codec, Compression, Cost, InvalidBatch, RecordsSummary, ValidBatch, recompress,
-    validate_client_batch_within,
+    AppendRules, BatchView, Codec, Compression, Cost, Framing, InvalidBatch, RecordsSummary, ValidBatch,
+    recompress, validate_client_batch_within,
 };
 
 use crate::error::AppendError;
@@ -25,7 +25,7 @@ pub struct BatchRules {
 #[derive(Clone, Debug)]
 pub(crate) struct Storable {
     pub(crate) valid: ValidBatch,
-    /// The batch with the compression of the topic, if the client used another one.
+    /// The batch with the compression of the topic, if the client used another one, or with the usual framing.
     pub(crate) recompressed: Option<Vec<u8>>,
 }
 
@@ -68,7 +68,7 @@ impl BatchRules {
     /// Checks one batch.
     #[must_use]
     pub fn check(self, batch: &BatchView<'_>) -> BatchCheck {
-        self.check_within(batch, &mut { self.opened_bytes_max })
+        self.check_with(batch, self.storable(batch, &mut { self.opened_bytes_max }))
     }
 
     /// Checks one batch if that takes no longer than `budget_ns`, from which the time is subtracted. Both are estimates
@@ -81,12 +81,16 @@ impl BatchRules {
             return None;
         }
         let mut rest_bytes = bytes_max;
-        let check = self.check_within(batch, &mut rest_bytes);
+        let valid = validate_client_batch_within(batch, &self.append, &mut rest_bytes);
         // A failed attempt costs as much as a success.
         *budget_ns = budget_ns.saturating_sub(cost.ns(bytes_max - rest_bytes));
-        let is_too_large =
-            matches!(check.result, Err(AppendError::Invalid(InvalidBatch::DecompressesTooLarge { .. })));
-        (!is_too_large).then_some(check)
+        match valid {
+            Err(InvalidBatch::DecompressesTooLarge { .. }) => None,
+            // The estimate does not include a second compression with the client's codec.
+            Ok(ValidBatch { framing: Framing::Odd, .. }) => None,
+            Ok(valid) => Some(self.check_with(batch, self.compressed_as_stored(batch, valid))),
+            Err(invalid) => Some(self.check_with(batch, Err(AppendError::Invalid(invalid)))),
+        }
     }
 
     /// Checks a batch by what another thread has found in it. `None`: it must be opened again, to compress it or to name what is wrong.
@@ -96,8 +100,7 @@ impl BatchRules {
             return None;
         }
         let valid = summary.validate(batch, &self.append, self.opened_bytes_max)?;
-        let result = Ok(Storable { valid, recompressed: None });
-        Some(BatchCheck { rules: self, batch: (batch.crc(), batch.size_bytes()), result })
+        Some(self.check_with(batch, Ok(Storable { valid, recompressed: None })))
     }
 
     fn cost(&self, batch: &BatchView<'_>) -> Cost {
@@ -108,12 +111,10 @@ impl BatchRules {
         }
     }
 
-    fn check_within(self, batch: &BatchView<'_>, budget_bytes: &mut usize) -> BatchCheck {
-        let result = self.storable(batch, budget_bytes);
+    fn check_with(self, batch: &BatchView<'_>, result: Result<Storable, AppendError>) -> BatchCheck {
         BatchCheck { rules: self, batch: (batch.crc(), batch.size_bytes()), result }
     }
 
-    /// The size limit applies to the batch as the client sent it and as it is stored.
     pub(crate) fn storable(
         &self,
         batch: &BatchView<'_>,
@@ -121,8 +122,19 @@ impl BatchRules {
     ) -> Result<Storable, AppendError> {
         let valid =
             validate_client_batch_within(batch, &self.append, budget_bytes).map_err(AppendError::Invalid)?;
-        let Some(compression) = self.wanted_compression(batch) else {
-            return Ok(Storable { valid, recompressed: None });
+        self.compressed_as_stored(batch, valid)
+    }
+
+    /// The size limit applies to the batch as the client sent it and as it is stored.
+    fn compressed_as_stored(
+        &self,
+        batch: &BatchView<'_>,
+        valid: ValidBatch,
+    ) -> Result<Storable, AppendError> {
+        let compression = match (self.wanted_compression(batch), valid.framing) {
+            (Some(wanted), _) => wanted,
+            (None, Framing::Odd) => batch.codec().map_err(AppendError::NotABatch)?.into(),
+            (None, Framing::Usual) => return Ok(Storable { valid, recompressed: None }),
         };
         let recompressed = recompress(batch, compression).map_err(AppendError::NotABatch)?;
         let (size_bytes, max_bytes) = (recompressed.len(), self.append.max_message_bytes);

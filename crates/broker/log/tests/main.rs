@@ -18,6 +18,7 @@ mod downloads;
 mod engine_rounds;
 mod failed_checkpoint;
 mod far_store;
+mod framings;
 mod ignored_case;
 mod kafka_transactions;
 mod lost_files;

@@ -4,6 +4,7 @@
 //! claim that its input could not fulfil.
 
 mod cost;
+mod framing;
 mod lz4;
 mod snappy;
 #[cfg(feature = "libzstd")]
@@ -15,6 +16,8 @@ use std::fmt;
 use std::io::{self, Read, Write};
 
 pub use cost::Cost;
+pub use framing::Framing;
+pub(crate) use framing::excessive_zstd_window;
 #[cfg(not(feature = "libzstd"))]
 use zstandard_in_rust as zstandard;
 
@@ -89,7 +92,7 @@ impl Codec {
     /// # Errors
     /// [`BatchError::Undecodable`] and [`BatchError::DecompressesTooLarge`].
     pub fn decompress(self, input: &[u8], max_bytes: usize) -> Result<Vec<u8>, BatchError> {
-        self.decompress_within(input, &mut { max_bytes })
+        self.decompress_within(input, &mut { max_bytes }).map(|(records, _)| records)
     }
 
     /// Decompresses to at most `budget_bytes`, from which the work is subtracted. A stream that is invalid at its end costs as
@@ -98,28 +101,26 @@ impl Codec {
         self,
         input: &[u8],
         budget_bytes: &mut usize,
-    ) -> Result<Vec<u8>, BatchError> {
+    ) -> Result<(Vec<u8>, Framing), BatchError> {
         let max_bytes = *budget_bytes;
         let mut out = Vec::new();
         let outcome = match self {
             Self::None if input.len() > max_bytes => Err(Failure::TooLarge),
             Self::None => {
                 out.extend_from_slice(input);
-                Ok(())
+                Ok(Framing::Usual)
             }
-            Self::Gzip => {
-                read_bounded(flate2::read::MultiGzDecoder::new(input), input.len(), &mut out, max_bytes)
-            }
+            Self::Gzip => decompress_gzip(input, &mut out, max_bytes),
             Self::Snappy => snappy::decompress(input, &mut out, max_bytes),
-            Self::Lz4 => lz4::decompress(input, &mut out, max_bytes),
-            Self::Zstd => zstandard::decompress(input, &mut out, max_bytes),
+            Self::Lz4 => lz4::decompress(input, &mut out, max_bytes).map(|()| framing::of_lz4(input)),
+            Self::Zstd => zstandard::decompress(input, &mut out, max_bytes).map(|()| framing::of_zstd(input)),
         };
         // A decoder that fails does not report how much it wrote to the buffer, nor how much of a block it decompressed.
         let spent_bytes =
             if outcome.is_ok() { out.len() } else { out.capacity() + self.block_bytes_max(input) };
         *budget_bytes = max_bytes.saturating_sub(spent_bytes);
         match outcome {
-            Ok(()) => Ok(out),
+            Ok(framing) => Ok((out, framing)),
             Err(Failure::TooLarge) => Err(BatchError::DecompressesTooLarge { max_bytes }),
             Err(Failure::Undecodable(reason)) => Err(BatchError::Undecodable { codec: self, reason }),
         }
@@ -183,6 +184,17 @@ impl From<io::Error> for Failure {
     }
 }
 
+/// Reads all members of a gzip stream.
+fn decompress_gzip(input: &[u8], out: &mut Vec<u8>, max_bytes: usize) -> Result<Framing, Failure> {
+    let mut rest = input;
+    read_bounded(flate2::bufread::GzDecoder::new(&mut rest), input.len(), out, max_bytes)?;
+    if rest.is_empty() {
+        return Ok(Framing::Usual);
+    }
+    read_bounded(flate2::bufread::MultiGzDecoder::new(rest), 0, out, max_bytes)?;
+    Ok(Framing::Odd)
+}
+
 /// Reads `decoder` to its end, or stops at the first byte above the limit.
 fn read_bounded(
     decoder: impl Read,
@@ -191,7 +203,7 @@ fn read_bounded(
     max_bytes: usize,
 ) -> Result<(), Failure> {
     out.reserve_exact(input_bytes.saturating_mul(USUAL_RATIO).min(max_bytes));
-    decoder.take(max_bytes as u64 + 1).read_to_end(out)?;
+    decoder.take((max_bytes - out.len()) as u64 + 1).read_to_end(out)?;
     if out.len() > max_bytes { Err(Failure::TooLarge) } else { Ok(()) }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! A batch stays as the client sent it. [`BatchView`] reads its header in place, [`stamp`] writes the fields
 //! that only a broker knows, [`validate_client_batch`] decides whether a client's batch may be appended, and
-//! [`Records`] reads its records if necessary. A batch is compressed again only if its topic requires another codec
-//! ([`recompress`]). [`BatchBuilder`] builds the batches of coordinators.
+//! [`Records`] reads its records if necessary. A batch is compressed again only if its topic requires another codec or its
+//! [`Framing`] is odd ([`recompress`]). [`BatchBuilder`] builds the batches of coordinators.
 //!
 //! The crate does not know requests, files or clocks, and never trusts a length: invalid bytes cause an error,
 //! never a panic, and [`MAX_DECOMPRESSED_BYTES`] limits the size of decompressed records. `log`, `coordinator` and the
@@ -26,7 +26,7 @@ mod view;
 
 pub use aborted::aborted_batches;
 pub use builder::{BatchBuilder, BatchOptions, BuilderFull, MAX_BUILT_RECORDS_BYTES};
-pub use codec::{Codec, Cost, MAX_DECOMPRESSED_BYTES};
+pub use codec::{Codec, Cost, Framing, MAX_DECOMPRESSED_BYTES};
 pub use control::{ControlType, Marker, build_marker};
 pub use error::{BatchError, Malformed};
 pub use layout::{HEADER_BYTES, TimestampType};

@@ -1,4 +1,4 @@
-//! Compresses a batch with another codec, if the `compression.type` of its topic requires that. The bytes of the records do not
+//! Compresses a batch again, if the `compression.type` of its topic or an odd framing requires that. The bytes of the records do not
 //! change. In the header, only the codec, the length and the checksum change.
 
 use crate::layout::{self, HEADER_BYTES, LENGTH_PREFIX_BYTES};

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use milepost_model::{Offset, Timestamp};
 
 use crate::varint::{take_varint, take_varlong};
-use crate::{BatchError, BatchView, Codec, Malformed, TimestampType};
+use crate::{BatchError, BatchView, Codec, Framing, Malformed, TimestampType};
 
 /// The records of one batch, in its own bytes or decompressed.
 #[derive(Debug)]
@@ -13,20 +13,24 @@ pub struct Records<'a> {
     batch: BatchView<'a>,
     count: u32,
     bytes: Cow<'a, [u8]>,
+    pub(crate) framing: Framing,
 }
 
 impl<'a> Records<'a> {
     pub(crate) fn open(batch: BatchView<'a>, budget_bytes: &mut usize) -> Result<Self, BatchError> {
         let count = u32::try_from(batch.record_count())
             .map_err(|_| BatchError::Record { index: 0, reason: Malformed::NegativeCount })?;
-        let bytes = match batch.codec()? {
+        let (bytes, framing) = match batch.codec()? {
             Codec::None => {
                 *budget_bytes = budget_bytes.saturating_sub(batch.payload().len());
-                Cow::Borrowed(batch.payload())
+                (Cow::Borrowed(batch.payload()), Framing::Usual)
             }
-            codec => Cow::Owned(codec.decompress_within(batch.payload(), budget_bytes)?),
+            codec => {
+                let (bytes, framing) = codec.decompress_within(batch.payload(), budget_bytes)?;
+                (Cow::Owned(bytes), framing)
+            }
         };
-        Ok(Self { batch, count, bytes })
+        Ok(Self { batch, count, bytes, framing })
     }
 
     /// The records in order. The iterator ends after an error.

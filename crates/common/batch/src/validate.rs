@@ -7,10 +7,11 @@
 
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
+use crate::codec::excessive_zstd_window;
 use crate::layout::NONE;
 use crate::{
-    BatchError, BatchView, Codec, MAX_DECOMPRESSED_BYTES, Malformed, TimestampType, set_log_append_time,
-    set_max_timestamp, stamp,
+    BatchError, BatchView, Codec, Framing, MAX_DECOMPRESSED_BYTES, Malformed, Records, TimestampType,
+    set_log_append_time, set_max_timestamp, stamp,
 };
 
 /// The maximum number of invalid records that an error lists.
@@ -72,6 +73,8 @@ pub struct ValidBatch {
     pub max_timestamp: Timestamp,
     /// The necessary change of the header.
     pub change: HeaderChange,
+    /// If it is odd, the batch must be [compressed again](crate::recompress) before the append.
+    pub framing: Framing,
 }
 
 /// The change of a header before the append, besides offset and epoch. Every change but `Keep` updates the checksum.
@@ -216,20 +219,41 @@ pub fn validate_client_batch_within(
     budget_bytes: &mut usize,
 ) -> Result<ValidBatch, InvalidBatch> {
     check_header(batch, rules)?;
-    Ok(accept(batch, rules, check_records(batch, rules, budget_bytes)?))
+    check_window(batch)?;
+    let records = batch.records_within(budget_bytes).map_err(refusal)?;
+    let max_timestamp = check_records(batch, &records, rules)?;
+    Ok(accept(batch, rules, max_timestamp, records.framing))
 }
 
-fn accept(batch: &BatchView<'_>, rules: &AppendRules, max_timestamp: Timestamp) -> ValidBatch {
+/// A small Zstandard frame can be decompressed without the window that it asks for. Consumers that read it as a stream refuse it.
+fn check_window(batch: &BatchView<'_>) -> Result<(), InvalidBatch> {
+    if batch.codec() != Ok(Codec::Zstd) {
+        return Ok(());
+    }
+    let Some(window_bytes) = excessive_zstd_window(batch.payload()) else { return Ok(()) };
+    let reason = format!("a frame asks for a window of {window_bytes} bytes; use one of at most 128 MiB");
+    Err(InvalidBatch::Undecodable { codec: Codec::Zstd, reason })
+}
+
+fn accept(
+    batch: &BatchView<'_>,
+    rules: &AppendRules,
+    max_timestamp: Timestamp,
+    framing: Framing,
+) -> ValidBatch {
     let record_count = batch.record_count();
     match rules.timestamp_type {
-        TimestampType::LogAppendTime => {
-            ValidBatch { record_count, max_timestamp: rules.now, change: HeaderChange::LogAppendTime }
-        }
+        TimestampType::LogAppendTime => ValidBatch {
+            record_count,
+            max_timestamp: rules.now,
+            change: HeaderChange::LogAppendTime,
+            framing,
+        },
         TimestampType::CreateTime => {
             let kept =
                 batch.timestamp_type() == TimestampType::CreateTime && batch.max_timestamp() == max_timestamp;
             let change = if kept { HeaderChange::Keep } else { HeaderChange::MaxTimestamp };
-            ValidBatch { record_count, max_timestamp, change }
+            ValidBatch { record_count, max_timestamp, change, framing }
         }
     }
 }
@@ -247,7 +271,7 @@ pub struct RecordsSummary {
 
 impl RecordsSummary {
     /// Reads the records if that takes no longer than `budget_ns`, from which the time is subtracted. Both are estimates. `None`: it
-    /// would take longer, or the records are invalid.
+    /// would take longer, the records are invalid, or their framing is odd.
     #[must_use]
     pub fn of_short(batch: &BatchView<'_>, budget_ns: &mut usize) -> Option<Self> {
         let cost = batch.opening_cost();
@@ -263,7 +287,11 @@ impl RecordsSummary {
             lacks_key: false,
             timestamps: None,
         };
-        for record in &records.ok()? {
+        let records = records.ok()?;
+        if records.framing == Framing::Odd || check_window(batch).is_err() {
+            return None;
+        }
+        for record in &records {
             let record = record.ok()?;
             summary.lacks_key |= record.key.is_none();
             if record.timestamp != NO_TIMESTAMP {
@@ -290,7 +318,7 @@ impl RecordsSummary {
             && is_allowed(NO_TIMESTAMP)
             && self.timestamps.is_none_or(|(lowest, highest)| is_allowed(lowest) && is_allowed(highest));
         let max_timestamp = self.timestamps.map_or(NO_TIMESTAMP, |(_, highest)| highest.max(NO_TIMESTAMP));
-        is_valid.then(|| accept(batch, rules, max_timestamp))
+        is_valid.then(|| accept(batch, rules, max_timestamp, Framing::Usual))
     }
 }
 
@@ -324,14 +352,13 @@ fn check_header(batch: &BatchView<'_>, rules: &AppendRules) -> Result<(), Invali
 /// header, each delta is above the previous one, and none is outside of the range.
 fn check_records(
     batch: &BatchView<'_>,
+    records: &Records<'_>,
     rules: &AppendRules,
-    budget_bytes: &mut usize,
 ) -> Result<Timestamp, InvalidBatch> {
-    let records = batch.records_within(budget_bytes).map_err(refusal)?;
     let mut faults = Vec::new();
     let mut any_timestamp_fault = false;
     let mut max_timestamp = NO_TIMESTAMP;
-    for (index, record) in (0u32..).zip(&records) {
+    for (index, record) in (0u32..).zip(records) {
         let record = record.map_err(refusal)?;
         max_timestamp = max_timestamp.max(record.timestamp);
         let reason = if rules.keys == KeyRule::Required && record.key.is_none() {

@@ -1,7 +1,7 @@
 //! The checks of a client's batch: a batch for each error, and the order if two apply.
 
 use milepost_batch::{
-    AppendRules, BatchBuilder, BatchError, BatchOptions, BatchView, Codec, Header, HeaderChange,
+    AppendRules, BatchBuilder, BatchError, BatchOptions, BatchView, Codec, Framing, Header, HeaderChange,
     InvalidBatch, KeyRule, Malformed, RecordFault, RecordFaultReason, RecordsSummary, TimestampRange,
     TimestampType, ValidBatch, set_log_append_time, set_max_timestamp, stamp, validate_client_batch,
     validate_client_batch_within,
@@ -48,7 +48,15 @@ fn a_valid_batch_does_not_change() {
     for codec in [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let bytes = batch(codec, &[NOW.0, NOW.0 - 5, -1]);
         let valid = validate(&bytes, &rules()).unwrap();
-        assert_eq!(valid, ValidBatch { record_count: 3, max_timestamp: NOW, change: HeaderChange::Keep });
+        assert_eq!(
+            valid,
+            ValidBatch {
+                record_count: 3,
+                max_timestamp: NOW,
+                change: HeaderChange::Keep,
+                framing: Framing::Usual
+            }
+        );
         assert_eq!(valid.log_append_time(), None);
         let mut stored = bytes.clone();
         valid.stamp(&mut stored, Offset(77), LeaderEpoch(5));

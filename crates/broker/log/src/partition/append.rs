@@ -1,7 +1,7 @@
 //! Appending to one partition: check the batch and its producer, begin a new segment if necessary, set the offset, accept.
 
 use bytes::BytesMut;
-use milepost_batch::{BatchView, HeaderChange, Marker, TimestampType, ValidBatch, build_marker};
+use milepost_batch::{BatchView, Framing, HeaderChange, Marker, TimestampType, ValidBatch, build_marker};
 use milepost_model::{LeaderEpoch, Now, Offset, ProducerIdentity, Timestamp};
 
 use super::PartitionLog;
@@ -63,6 +63,7 @@ impl PartitionLog {
                     record_count: batch.record_count(),
                     max_timestamp: batch.max_timestamp(),
                     change: HeaderChange::Keep,
+                    framing: Framing::Usual,
                 },
                 recompressed: None,
             },
@@ -118,7 +119,8 @@ impl PartitionLog {
             TimestampType::CreateTime => HeaderChange::Keep,
             TimestampType::LogAppendTime => HeaderChange::LogAppendTime,
         };
-        let valid = ValidBatch { record_count: 1, max_timestamp: context.now.wall, change };
+        let valid =
+            ValidBatch { record_count: 1, max_timestamp: context.now.wall, change, framing: Framing::Usual };
         Ok((self.accept_new(&batch, &valid, self.next_place(), context), bytes.len()))
     }
 

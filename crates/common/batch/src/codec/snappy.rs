@@ -4,7 +4,7 @@
 
 use std::io;
 
-use super::Failure;
+use super::{Failure, Framing};
 
 const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 /// The version of the framing, and the oldest version that a reader must support.
@@ -29,19 +29,26 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     Ok(())
 }
 
-pub(super) fn decompress(input: &[u8], out: &mut Vec<u8>, max_bytes: usize) -> Result<(), Failure> {
+pub(super) fn decompress(input: &[u8], out: &mut Vec<u8>, max_bytes: usize) -> Result<Framing, Failure> {
     if !input.starts_with(&MAGIC) {
-        return append_block(input, out, max_bytes);
+        return append_block(input, out, max_bytes).map(|()| Framing::Usual);
     }
     let mut rest = input.get(HEADER_BYTES..).ok_or_else(|| undecodable("the framing header is truncated"))?;
+    // kafka-python takes a header with other versions for a bare block.
+    let mut framing =
+        if input[MAGIC.len()..HEADER_BYTES] == VERSIONS { Framing::Usual } else { Framing::Odd };
     while let Some((prefix, behind)) = rest.split_first_chunk::<4>() {
         let length = u32::from_be_bytes(*prefix) as usize;
         let (block, behind) =
             behind.split_at_checked(length).ok_or_else(|| undecodable("a chunk is truncated"))?;
+        let before_bytes = out.len();
         append_block(block, out, max_bytes)?;
+        if out.len() == before_bytes {
+            framing = Framing::Odd;
+        }
         rest = behind;
     }
-    if rest.is_empty() { Ok(()) } else { Err(undecodable("a chunk length is truncated")) }
+    if rest.is_empty() { Ok(framing) } else { Err(undecodable("a chunk length is truncated")) }
 }
 
 /// Decodes one raw block and appends it to `out`.
