@@ -194,6 +194,11 @@ pub trait SegmentStore: Send {
     /// creates it again when there is space.
     fn release_reserve(&mut self);
 
+    /// About how much memory the store needs to find the content of its files. It is cheap.
+    fn memory_bytes(&self) -> usize {
+        0
+    }
+
     /// Returns the location of the files, and the space there now.
     fn device(&self) -> Device;
 

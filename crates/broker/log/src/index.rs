@@ -1,9 +1,16 @@
-//! An index file of a segment: entries of a fixed width, in order, searched in memory.
+//! An index file of a segment: entries of a fixed width, in order.
 //!
-//! The first search loads the entries that were in the file when it was opened; appends need none of them. `segment` decides
-//! when an entry is added.
+//! The newest entries are in memory, for the readers at the end of a log. A search for an older one reads the file, so the memory of
+//! an index does not grow with its segment. `segment` decides when an entry is added.
+
+use std::ops::Range;
 
 use milepost_engine::{FileId, SegmentStore, StoreError};
+
+/// How many written entries stay in memory at least. They cover 256 KiB of a log with the default `index.interval.bytes`.
+const KEPT_ENTRIES: usize = 64;
+/// A search in a file reads this many entries at once, which takes about as long as to read one.
+const ENTRIES_PER_READ: u32 = 512;
 
 /// One entry of an index file.
 pub(crate) trait IndexEntry: Copy {
@@ -35,7 +42,7 @@ impl<E: IndexEntry> Index<E> {
         self.entries.push(entry);
     }
 
-    /// The bytes of the entries `from..to`, which must have been pushed since the index was opened.
+    /// The bytes of the entries `from..to`, which must not be written yet.
     pub(crate) fn encoded(&self, from: u32, to: u32) -> Vec<u8> {
         let range = (from - self.unloaded) as usize..(to - self.unloaded) as usize;
         let mut out = Vec::with_capacity(range.len() * E::WIDTH);
@@ -51,10 +58,7 @@ impl<E: IndexEntry> Index<E> {
 
     /// Reads the entries that are only in the file.
     pub(crate) fn load(&mut self, store: &dyn SegmentStore, file: FileId) -> Result<(), StoreError> {
-        let mut bytes = vec![0; self.unloaded as usize * E::WIDTH];
-        let read = store.read(file, 0, &mut bytes)?;
-        bytes.truncate(read);
-        let mut entries: Vec<E> = bytes.chunks_exact(E::WIDTH).map(E::decode).collect();
+        let mut entries = read_entries(store, file, 0..self.unloaded)?;
         entries.append(&mut self.entries);
         self.entries = entries;
         self.unloaded = 0;
@@ -67,16 +71,70 @@ impl<E: IndexEntry> Index<E> {
         self.entries = Vec::new();
     }
 
+    /// Forgets most of the first `written` entries, which are in the file.
+    pub(crate) fn release_old(&mut self, written: u32) {
+        let written_here = (written.saturating_sub(self.unloaded) as usize).min(self.entries.len());
+        if written_here < 2 * KEPT_ENTRIES - 1 {
+            return;
+        }
+        let count = self.len();
+        self.entries.drain(..written_here - KEPT_ENTRIES);
+        self.entries.shrink_to(2 * KEPT_ENTRIES);
+        self.unloaded = count - u32::try_from(self.entries.len()).expect("there are fewer than before");
+    }
+
     /// The entries that are loaded or were pushed.
     pub(crate) fn loaded(&self) -> &[E] {
         &self.entries
     }
 
-    /// The last loaded entry for which `is_at_or_before` holds; it must hold for a prefix of the entries.
-    pub(crate) fn last_where(&self, is_at_or_before: impl Fn(&E) -> bool) -> Option<E> {
-        let end = self.entries.partition_point(is_at_or_before);
-        self.entries[..end].last().copied()
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.entries.capacity() * size_of::<E>()
     }
+
+    /// Whether [`Index::last_in_memory`] finds the last entry for which `is_at_or_before` holds. It must hold for a prefix of the entries.
+    pub(crate) fn has_in_memory(&self, is_at_or_before: impl Fn(&E) -> bool) -> bool {
+        self.is_loaded() || self.entries.first().is_some_and(is_at_or_before)
+    }
+
+    pub(crate) fn last_in_memory(&self, is_at_or_before: impl Fn(&E) -> bool) -> Option<E> {
+        last_where(&self.entries, is_at_or_before)
+    }
+
+    /// The same among the entries that are only in the file.
+    pub(crate) fn last_in_file(
+        &self,
+        store: &dyn SegmentStore,
+        file: FileId,
+        is_at_or_before: impl Fn(&E) -> bool,
+    ) -> Result<Option<E>, StoreError> {
+        let mut candidates = 0..self.unloaded;
+        while candidates.end - candidates.start > ENTRIES_PER_READ {
+            let middle = candidates.start.midpoint(candidates.end);
+            if read_entries(store, file, middle..middle + 1)?.first().is_some_and(&is_at_or_before) {
+                candidates.start = middle;
+            } else {
+                candidates.end = middle;
+            }
+        }
+        Ok(last_where(&read_entries(store, file, candidates)?, is_at_or_before))
+    }
+}
+
+fn last_where<E: Copy>(entries: &[E], is_at_or_before: impl Fn(&E) -> bool) -> Option<E> {
+    let end = entries.partition_point(is_at_or_before);
+    entries[..end].last().copied()
+}
+
+/// The entries with these numbers, as far as the file has them.
+fn read_entries<E: IndexEntry>(
+    store: &dyn SegmentStore,
+    file: FileId,
+    numbers: Range<u32>,
+) -> Result<Vec<E>, StoreError> {
+    let mut bytes = vec![0; numbers.len() * E::WIDTH];
+    let read = store.read(file, u64::from(numbers.start) * E::WIDTH as u64, &mut bytes)?;
+    Ok(bytes[..read].chunks_exact(E::WIDTH).map(E::decode).collect())
 }
 
 /// Kafka's `.index`: the batch at a file position ends with an offset.

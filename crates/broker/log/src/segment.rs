@@ -192,6 +192,8 @@ impl Segment {
         let bytes = self.written.log_bytes..=self.accepted.log_bytes;
         assert!(bytes.contains(&end.log_bytes), "only accepted batches are written, in order");
         self.written = end;
+        self.index.release_old(end.index_entries);
+        self.time_index.release_old(end.time_entries);
     }
 
     /// The time from which retention counts the age of the durable records: their largest timestamp or, if they have none, the time

@@ -5,9 +5,10 @@ use crate::support;
 use std::sync::Arc;
 
 use crate::support::*;
+use milepost_batch::BatchView;
 use milepost_engine::{LocalEngine, LocalSettings, MemoryDisk, Operation, SimulatedFileSystem};
-use milepost_log::{LogKind, LogSet, LogSettings, PartitionConfig};
-use milepost_model::{Budget, PartitionIndex, TopicId, TopicPartition};
+use milepost_log::{FirstBatch, IsolationLevel, LogKind, LogSet, LogSettings, PartitionConfig};
+use milepost_model::{Budget, Offset, PartitionIndex, TopicId, TopicPartition};
 
 fn id(number: i32) -> TopicPartition {
     TopicPartition { topic: TopicId([1; 16]), partition: PartitionIndex(number) }
@@ -219,4 +220,32 @@ fn restarts_without_writes_do_not_pile_up_journal_files() {
         assert_eq!(system.files().keys().filter(|path| path.ends_with(".journal")).count(), 1);
         stop_cleanly(set, now(0));
     }
+}
+
+#[test]
+fn the_indexes_of_an_active_segment_stay_small_and_still_find_every_batch() {
+    const BATCHES: i64 = 5_000;
+    let disk = MemoryDisk::new();
+    let (mut set, _) = open(&disk);
+    let id = create(&mut set, 1, PartitionConfig { index_interval_bytes: 1, ..PartitionConfig::default() });
+    for number in 0..BATCHES {
+        append(&mut set, id, &batch_at(START_MS + number, &[b"a"])).expect("appends");
+        if number % 100 == 99 {
+            settle(&mut set, now(1));
+        }
+    }
+    assert!((1..=4_000).contains(&set.segments_bytes()), "{} bytes", set.segments_bytes());
+
+    for offset in (0..BATCHES).rev() {
+        let before = disk.file_accesses().reads;
+        let read = set.read(id, Offset(offset), 1, FirstBatch::AlwaysWhole, IsolationLevel::ReadUncommitted);
+        assert_eq!(
+            BatchView::parse(&read.expect("reads")).expect("is whole").0.base_offset(),
+            Offset(offset)
+        );
+        assert!(disk.file_accesses().reads - before <= 10, "offset {offset}");
+    }
+    set.delete_partition(id);
+    settle(&mut set, now(1));
+    assert_eq!(set.segments_bytes(), 0);
 }

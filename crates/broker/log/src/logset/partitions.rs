@@ -11,6 +11,7 @@ use milepost_engine::FileName;
 use milepost_model::TopicPartition;
 
 use crate::partition::PartitionLog;
+use crate::segment::Segment;
 
 /// The seed of the hash table. Its order never leaves this module.
 const TABLE_SEED: u64 = 0x6d69_6c65_706f_7374;
@@ -30,6 +31,9 @@ pub(super) struct Partitions {
     directories: BTreeMap<DirectoryKey, Option<usize>>,
     /// The producers of all slots.
     producer_count: usize,
+    /// The memory of the indexes of the last segment in each slot, as last measured, and the sum.
+    index_bytes_of: Vec<usize>,
+    index_bytes: usize,
 }
 
 impl Default for Partitions {
@@ -40,6 +44,8 @@ impl Default for Partitions {
             by_id: HashMap::with_hasher(FixedState::with_seed(TABLE_SEED)),
             directories: BTreeMap::new(),
             producer_count: 0,
+            index_bytes_of: Vec::new(),
+            index_bytes: 0,
         }
     }
 }
@@ -100,6 +106,18 @@ impl Partitions {
         self.producer_count
     }
 
+    /// Measures the indexes of the active segment in this slot again.
+    pub(super) fn measure_indexes(&mut self, slot: usize) {
+        let bytes = self.used(slot).and_then(|log| log.segments().back()).map_or(0, Segment::index_bytes);
+        self.index_bytes =
+            self.index_bytes + bytes - std::mem::replace(&mut self.index_bytes_of[slot], bytes);
+    }
+
+    /// The memory of the indexes of all active segments.
+    pub(super) fn index_bytes(&self) -> usize {
+        self.index_bytes
+    }
+
     /// The partition in a slot; `None` if the slot is free.
     pub(super) fn used(&self, slot: usize) -> Option<&PartitionLog> {
         self.slots[slot].as_ref()
@@ -137,9 +155,11 @@ impl Partitions {
             }
             None => {
                 self.slots.push(Some(partition));
+                self.index_bytes_of.push(0);
                 self.slots.len() - 1
             }
         };
+        self.measure_indexes(slot);
         self.by_id.insert(id, slot);
         self.directories.insert(directory, Some(slot));
         slot
@@ -154,6 +174,7 @@ impl Partitions {
     pub(super) fn free(&mut self, slot: usize) -> PartitionLog {
         let partition = self.slots[slot].take().expect("only used slots are named");
         self.free_slots.push(slot);
+        self.measure_indexes(slot);
         self.producer_count -= partition.producers().len();
         self.directories.insert(key(partition.shared_directory()), None);
         partition

@@ -376,6 +376,7 @@ impl LogSet {
                 let removed = partition.take_segments(&segments);
                 self.upkeep.removals.push_back(Removal::of_segments(partition, removed.segments));
                 self.note_dropped(slot, removed.runs);
+                self.partitions.measure_indexes(slot);
                 // The log start may have passed further segments meanwhile.
                 self.queue_removal_below_log_start(slot);
             }

@@ -153,6 +153,7 @@ impl LogSet {
         let written = with_reserve(store, |store| partition.write_tail(store, buffer));
         let (id, left_bytes) = (partition.id(), partition.tail().unwritten_bytes());
         self.note_written(slot, before_bytes - left_bytes);
+        self.partitions.measure_indexes(slot);
         self.keep_written(slot, first);
         self.note_open_sealed(id);
         match &written {

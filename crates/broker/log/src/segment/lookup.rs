@@ -1,4 +1,4 @@
-//! Searches in the indexes of a segment, which load the entries that are only in the files.
+//! Searches in the indexes of a segment.
 
 use std::sync::Arc;
 
@@ -17,9 +17,14 @@ impl Segment {
         directory: &Arc<str>,
         offset: Offset,
     ) -> Result<u64, StoreError> {
-        self.offset_entries(store, directory)?;
         let distance = offset.0 - self.id.base_offset.0;
-        let entry = self.index.last_where(|entry| i64::from(entry.relative_offset) <= distance);
+        let is_at_or_before = |entry: &OffsetEntry| i64::from(entry.relative_offset) <= distance;
+        let entry = if self.index.has_in_memory(is_at_or_before) {
+            self.index.last_in_memory(is_at_or_before)
+        } else {
+            let file = self.open(store, directory, FileKind::OffsetIndex)?;
+            self.index.last_in_file(store, file, is_at_or_before)?
+        };
         Ok(entry.map_or(0, |entry| u64::from(entry.position)))
     }
 
@@ -33,9 +38,20 @@ impl Segment {
         if self.accepted.timestamp_coverage != TimestampCoverage::Complete {
             return Ok(self.id.base_offset);
         }
-        self.time_entries(store, directory)?;
-        let entry = self.time_index.last_where(|entry| entry.timestamp_ms <= timestamp.0);
+        let is_at_or_before = |entry: &TimeEntry| entry.timestamp_ms <= timestamp.0;
+        let entry = if self.time_index.has_in_memory(is_at_or_before) {
+            self.time_index.last_in_memory(is_at_or_before)
+        } else {
+            let file = self.open(store, directory, FileKind::TimeIndex)?;
+            self.time_index.last_in_file(store, file, is_at_or_before)?
+        };
         Ok(self.id.base_offset.plus(entry.map_or(0, |entry| i64::from(entry.relative_offset))))
+    }
+
+    /// The memory of the indexes. Each reader of committed records loads all aborted transactions, so they always count.
+    pub(crate) fn index_bytes(&self) -> usize {
+        let aborted_bytes = self.accepted.abort_entries as usize * size_of::<AbortEntry>();
+        self.index.memory_bytes() + self.time_index.memory_bytes() + aborted_bytes
     }
 
     /// All entries of the offset index.

@@ -89,7 +89,7 @@ const MEMORY_LIMIT: Metric = Metric::gauge(
 const MEMORY_STATE: Metric = Metric::gauge(
     "milepost_memory_state_bytes",
     &["of"],
-    "Estimated memory of what clients store: groups, transactions, topics, producers or settings.",
+    "Estimated memory of what clients store: groups, transactions, topics, producers, settings or segments.",
 );
 const MEMORY_FULL: Metric = Metric::gauge(
     "milepost_memory_full",
@@ -401,6 +401,7 @@ fn write_memory(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
         ("topics", stored.topics_bytes),
         ("producers", stored.producers_bytes),
         ("settings", stored.settings_bytes),
+        ("segments", stored.segments_bytes),
     ];
     write_each(page, &MEMORY_STATE, state.map(|(of, bytes)| (of, bytes as u64)))?;
     page.write_one(&MEMORY_FULL, counters.room != Room::Plenty)

@@ -34,6 +34,8 @@ pub struct StoredState {
     pub producers_bytes: usize,
     /// The settings of groups, quotas and users.
     pub settings_bytes: usize,
+    /// The indexes of active segments, and in a cluster the places of all segment files in the store.
+    pub segments_bytes: usize,
 }
 
 impl StoredState {
@@ -44,6 +46,7 @@ impl StoredState {
             topics_bytes: metadata.topics_bytes(),
             producers_bytes: logs.producers_bytes(),
             settings_bytes: metadata.settings_bytes(),
+            segments_bytes: logs.segments_bytes(),
         }
     }
 
@@ -55,6 +58,7 @@ impl StoredState {
             + self.topics_bytes
             + self.producers_bytes
             + self.settings_bytes
+            + self.segments_bytes
     }
 }
 
@@ -181,14 +185,21 @@ impl MemoryLog {
                  larger subscriptions, assignments and transactions"
             }
         };
-        let StoredState { groups_bytes, transactions_bytes, topics_bytes, producers_bytes, settings_bytes } =
-            memory.stored;
+        let StoredState {
+            groups_bytes,
+            transactions_bytes,
+            topics_bytes,
+            producers_bytes,
+            settings_bytes,
+            segments_bytes,
+        } = memory.stored;
         tracing::warn!(
             groups_bytes,
             transactions_bytes,
             topics_bytes,
             producers_bytes,
             settings_bytes,
+            segments_bytes,
             limit_bytes = memory.max_bytes,
             "the memory is full: refusing {refused}; delete groups or topics, or raise milepost.memory.max.bytes"
         );
