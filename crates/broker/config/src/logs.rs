@@ -12,6 +12,7 @@ const CLEANED_KEY_BYTES_MAX: usize = 60;
 pub fn log_settings(settings: &BrokerSettings) -> LogSettings {
     LogSettings {
         checkpoint_journal_bytes: settings.checkpoint_journal_bytes,
+        max_journal_bytes: settings.memory.journal_bytes.map_or(u64::MAX, |bytes| bytes as u64),
         producer_id_expiration_ms: settings.producer_expiration_ms,
         retention_check_interval_ms: settings.retention_check_interval_ms,
         cleaner_backoff_ms: settings.cleaner_backoff_ms,
@@ -31,6 +32,8 @@ const CLUSTER_CHECKPOINT_ROUNDS: u64 = 1_000;
 pub fn cluster_log_settings(settings: &BrokerSettings, store: &str) -> LogSettings {
     let is_set = |name| settings.values.get(broker_setting(name)).1 > Source::Default;
     let mut logs = LogSettings { checkpoint_rounds: CLUSTER_CHECKPOINT_ROUNDS, ..log_settings(settings) };
+    // Records stay in the cache until a checkpoint has uploaded them.
+    logs.max_journal_bytes = logs.max_journal_bytes.min(settings.store_cache_bytes / 2);
     if !is_set("milepost.checkpoint.journal.bytes") {
         logs.checkpoint_journal_bytes = CLUSTER_CHECKPOINT_BYTES;
     }

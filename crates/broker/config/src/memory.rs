@@ -49,6 +49,8 @@ pub struct MemoryLimits {
     pub state_bytes: Option<usize>,
     /// One request, or its answer, while the server handles it; `None` without a ceiling.
     pub one_request_bytes: Option<usize>,
+    /// The journal since the last checkpoint, which a takeover reads; `None` without a ceiling.
+    pub journal_bytes: Option<usize>,
 }
 
 impl MemoryLimits {
@@ -79,6 +81,7 @@ impl MemoryLimits {
             history_bytes,
             state_bytes: Some(rest_bytes - history_bytes),
             one_request_bytes: Some(ceiling / 4),
+            journal_bytes: Some(ceiling / 4),
             ..buffers
         }
     }
@@ -104,6 +107,7 @@ impl MemoryLimits {
             recent_records_bytes: share(DEFAULT_MAX_RECENT_BYTES as usize),
             state_bytes: None,
             one_request_bytes: None,
+            journal_bytes: None,
         }
     }
 
@@ -215,6 +219,7 @@ mod tests {
             history_bytes: 287 * MIB,
             state_bytes: Some((3_072 - 776 - 287) * MIB),
             one_request_bytes: Some(768 * MIB),
+            journal_bytes: Some(768 * MIB),
             ..unlimited
         };
         assert_eq!(limits(Some(4_096), &[]), Ok(large));

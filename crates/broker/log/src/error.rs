@@ -42,6 +42,9 @@ pub enum AppendError {
     /// Too many bytes wait for a round. Try again later.
     #[error("too many pending writes")]
     Overloaded,
+    /// The journal has reached its limit, because no checkpoint has ended. Appends succeed again after the next one.
+    #[error("the checkpoints of the server are behind, so it takes no records for now; run milepost doctor")]
+    CheckpointsBehind,
     /// The bytes are not a valid batch.
     #[error("invalid record batch: {0}")]
     NotABatch(BatchError),

@@ -25,7 +25,7 @@ pub const DEFAULT_MAX_RECENT_BYTES: u64 = 2 * DEFAULT_MAX_ROUND_BYTES;
 /// How long a run waits at most until it is written to its segment file, in milliseconds.
 pub const WRITE_BEHIND_MS: u64 = 1000;
 
-/// Journal bytes after which a checkpoint begins. They bound the time of a recovery.
+/// Journal bytes after which a checkpoint begins, unless its document is large. They bound the time of a recovery.
 pub const DEFAULT_CHECKPOINT_JOURNAL_BYTES: u64 = 64 << 20;
 
 /// The number of bytes that may wait for a round. Above it, batches of clients are refused.
@@ -40,7 +40,7 @@ pub const MAX_UNSYNCED_SEALED_SEGMENTS: usize = 256;
 /// The maximum size of a segment, even if `segment.bytes` is larger: an index entry has 31 bits for a position.
 pub const MAX_SEGMENT_BYTES: u64 = i32::MAX as u64;
 
-/// The time between a failed checkpoint and the next one, in milliseconds.
+/// The time between a failed checkpoint and the next one, in milliseconds. It doubles with each further failure.
 pub const CHECKPOINT_RETRY_MS: u64 = 1000;
 
 /// The maximum number of distinct keys in one pass of the cleaner. Later segments wait for the next pass. A key needs 25 to 60
@@ -68,6 +68,9 @@ pub struct LogSettings {
     pub max_round_bytes: u64,
     /// Journal bytes between checkpoints, see [`DEFAULT_CHECKPOINT_JOURNAL_BYTES`].
     pub checkpoint_journal_bytes: u64,
+    /// The most that the journal should have since the last checkpoint, because a takeover reads it into memory. It can still reach twice
+    /// `checkpoint_journal_bytes`.
+    pub max_journal_bytes: u64,
     /// Rounds between checkpoints. In a store far away, a recovery needs a request for each round, however small it is.
     pub checkpoint_rounds: u64,
     /// The shortest time from the beginning of a round to that of the next one, unless that is full. A store may charge for each round.
@@ -99,6 +102,7 @@ impl Default for LogSettings {
         Self {
             max_round_bytes: DEFAULT_MAX_ROUND_BYTES,
             checkpoint_journal_bytes: DEFAULT_CHECKPOINT_JOURNAL_BYTES,
+            max_journal_bytes: u64::MAX,
             checkpoint_rounds: u64::MAX,
             round_interval_ms: 0,
             max_pending_bytes: DEFAULT_MAX_PENDING_BYTES,

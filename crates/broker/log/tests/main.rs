@@ -23,6 +23,7 @@ mod ignored_case;
 mod kafka_transactions;
 mod lost_files;
 mod lost_journal;
+mod pace;
 mod recovery;
 mod retention;
 mod support;

@@ -172,7 +172,9 @@ pub(crate) fn of_append(error: &AppendError) -> Refusal {
             ErrorCode::KafkaStorageError
         }
         // Kafka has no word for "too busy"; this one makes every producer wait and try again.
-        AppendError::Overloaded | AppendError::Unopened => ErrorCode::NotEnoughReplicas,
+        AppendError::Overloaded | AppendError::CheckpointsBehind | AppendError::Unopened => {
+            ErrorCode::NotEnoughReplicas
+        }
         AppendError::MoreThanOneBatch | AppendError::OffsetTaken { .. } => ErrorCode::InvalidRecord,
         AppendError::LargerThanSegment { .. } => ErrorCode::RecordListTooLarge,
         AppendError::LargerThanRound { .. } => ErrorCode::MessageTooLarge,

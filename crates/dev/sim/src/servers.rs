@@ -34,6 +34,7 @@ impl Servers {
         settings.turns = turn_sizes(seed);
         let logs = LogSettings {
             checkpoint_journal_bytes: dice.pick(&[2000, 8000, 30_000]),
+            max_journal_bytes: Rng::new(seed, "journal").pick(&[0, 20_000, u64::MAX]),
             max_round_bytes: dice.pick(&[1500, 20_000, 4 << 20]),
             early_cleaning_bytes: dice.pick(&[1500, 6000, 10 << 20]),
             max_unwritten_bytes: dice.pick(&[0, 2000, 5000]),

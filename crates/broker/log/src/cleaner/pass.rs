@@ -57,6 +57,10 @@ impl PassError {
 pub(crate) enum PassProgress {
     /// The next step can follow.
     More,
+    /// The partition has got new segments, which replace this many bytes.
+    Offered {
+        replaced_bytes: u64,
+    },
     /// New segments wait for a checkpoint, and for readers that need the old ones.
     Publishing,
     /// A job has the map and some batches.
@@ -178,6 +182,16 @@ impl Pass {
         }
     }
 
+    /// Begins the next group although the segments of the last one still wait for a checkpoint. Returns whether it has.
+    pub(crate) fn continue_early(&mut self, partition: &PartitionLog) -> bool {
+        let Stage::Publishing { next } = self.stage else { return false };
+        if next == self.sources.len() || !partition.takes_replacement() {
+            return false;
+        }
+        self.begin_group(partition, next);
+        true
+    }
+
     /// Whether the pass has written all its segments.
     pub(crate) fn is_written(&self) -> bool {
         matches!(self.stage, Stage::Publishing { next } if next == self.sources.len())
@@ -238,10 +252,13 @@ impl Pass {
         if let Stage::Rewriting { source, group, outputs, .. } = &mut self.stage
             && *source == group.end
         {
+            if !partition.takes_replacement() {
+                return Ok(PassProgress::Publishing);
+            }
             let added = outputs.finish(store)?;
-            partition.offer_replacement(self.sources[group.clone()].to_vec(), added);
+            let replaced_bytes = partition.offer_replacement(&self.sources[group.clone()], added);
             self.stage = Stage::Publishing { next: group.end };
-            return Ok(PassProgress::Publishing);
+            return Ok(PassProgress::Offered { replaced_bytes });
         }
         let (Stage::Mapping { source, .. } | Stage::Rewriting { source, .. }) = self.stage else {
             return Ok(PassProgress::More);

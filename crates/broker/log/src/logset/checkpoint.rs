@@ -15,6 +15,8 @@ use crate::settings::{CHECKPOINT_RETRY_MS, MAX_OPEN_SEALED_SEGMENTS, MAX_UNSYNCE
 
 /// How long a checkpoint that the store wants waits, so that many deletions share it and ordinary rounds have the store in between.
 const FOR_STORE_DELAY_MS: u64 = 10_000;
+/// The longest time between a failed checkpoint and the next one, each of which describes all state.
+const RETRY_MAX_MS: u64 = 16_000;
 
 /// The state of the checkpoints. At most one is being prepared or written.
 #[derive(Default)]
@@ -26,17 +28,23 @@ pub(super) struct Checkpointing {
     /// The round that the last finished checkpoint covers.
     covered: RoundNumber,
     /// Journal bytes since the last checkpoint was begun.
-    journal_bytes: u64,
+    pub(super) journal_bytes: u64,
     /// The journal bytes that the current checkpoint covers.
-    covered_bytes: u64,
+    pub(super) covered_bytes: u64,
+    /// The size of the last document.
+    pub(super) document_bytes: u64,
+    /// When the last checkpoint ended, or the logs were opened.
+    pub(super) ended_at: Instant,
     /// A checkpoint is requested, however few bytes it covers: after a recovery, or for a clean stop.
     wanted: bool,
-    /// Segments of the cleaner wait for a checkpoint, even if no round is uncovered.
-    wanted_for_replacement: bool,
+    /// Segments of the cleaner wait for a checkpoint, even if no round is uncovered. They replace this many bytes.
+    pub(super) replaced_bytes: Option<u64>,
     /// When the checkpoint begins that the store wants.
     for_store_at: Option<Instant>,
     stopping: bool,
     retry_at: Option<Instant>,
+    /// The pause after the last checkpoint; 0 unless it has failed.
+    retry_ms: u64,
 }
 
 struct Running {
@@ -46,8 +54,8 @@ struct Running {
 }
 
 impl Checkpointing {
-    pub(super) fn new(covered: RoundNumber, journal_bytes: u64) -> Self {
-        Self { covered, journal_bytes, ..Self::default() }
+    pub(super) fn new(covered: RoundNumber, journal_bytes: u64, document_bytes: u64, now: Instant) -> Self {
+        Self { covered, journal_bytes, document_bytes, ended_at: now, ..Self::default() }
     }
 
     /// Whether a checkpoint is being prepared or written.
@@ -71,14 +79,14 @@ impl Checkpointing {
         self.stopping
     }
 
-    pub(super) fn want_for_replacement(&mut self) {
-        self.wanted_for_replacement = !self.is_running();
+    /// Further segments of the cleaner wait. They replace this many bytes; `u64::MAX` asks for a checkpoint at once.
+    pub(super) fn want_for_replacement(&mut self, replaced_bytes: u64) {
+        self.replaced_bytes = Some(self.replaced_bytes.unwrap_or(0).saturating_add(replaced_bytes));
     }
 
-    /// When to begin the checkpoint that the cleaner's segments or the store wait for.
-    pub(super) fn next_wanted(&self) -> Option<Instant> {
-        let wanted = if self.wanted_for_replacement { Some(Instant::default()) } else { self.for_store_at };
-        wanted.map(|at| at.max(self.retry_at.unwrap_or_default()))
+    /// Shortens the pause after a failure to that after a first one.
+    fn end_long_pause(&mut self, now: Instant) {
+        self.retry_at = self.retry_at.map(|at| at.min(now.plus_ms(CHECKPOINT_RETRY_MS)));
     }
 
     pub(super) fn count_journal_bytes(&mut self, bytes: u64) {
@@ -90,7 +98,11 @@ impl LogSet {
     /// Requests a last checkpoint, which begins when everything accepted is durable. Poll and begin rounds until
     /// [`LogSet::is_cleanly_stopped`]; append nothing more.
     pub fn begin_clean_stop(&mut self, now: Now) {
-        self.upkeep.checkpointing.stopping = true;
+        if !std::mem::replace(&mut self.upkeep.checkpointing.stopping, true) {
+            // A stop has a time limit, which a long pause after failures would use up.
+            self.upkeep.checkpointing.end_long_pause(now.monotonic);
+        }
+        self.end_wait_for_checkpoint(now.monotonic);
         self.checkpoint_if_due(now);
     }
 
@@ -117,6 +129,21 @@ impl LogSet {
             && checkpointing.covered >= self.rounds.last_change
     }
 
+    /// Whether a durable round has changed a partition since the last finished checkpoint.
+    pub(super) fn has_uncovered_changes(&self) -> bool {
+        self.upkeep.checkpointing.covered < self.rounds.last_change
+    }
+
+    /// When to begin the checkpoint that the cleaner's segments or the store wait for.
+    pub(super) fn next_checkpoint_at(&self) -> Option<Instant> {
+        let checkpointing = &self.upkeep.checkpointing;
+        if checkpointing.is_running() {
+            return None;
+        }
+        let wanted_at = Instant::earliest(&[self.replacements_due_at(), checkpointing.for_store_at])?;
+        Some(wanted_at.max(checkpointing.retry_at.unwrap_or_default()))
+    }
+
     /// Begins a checkpoint if one is due.
     pub(super) fn checkpoint_if_due(&mut self, now: Now) {
         if self.upkeep.checkpointing.is_running() || self.ended.is_some() {
@@ -130,10 +157,9 @@ impl LogSet {
             *for_store_at = Some(now.monotonic.plus_ms(FOR_STORE_DELAY_MS));
         }
         let checkpointing = &self.upkeep.checkpointing;
-        let uncovered = checkpointing.covered < self.rounds.last_change;
         let due = checkpointing.wanted
-            || checkpointing.journal_bytes >= self.settings.checkpoint_journal_bytes
-            || self.rounds.durable.0.saturating_sub(checkpointing.covered.0) >= self.settings.checkpoint_rounds
+            || checkpointing.journal_bytes >= self.interval_bytes()
+            || self.rounds.durable.0.saturating_sub(checkpointing.covered.0) >= self.interval_rounds()
             || self.rounds.space == Space::Full
             // The last one also makes the removal of files durable.
             || (checkpointing.stopping
@@ -142,7 +168,9 @@ impl LogSet {
                 && self.upkeep.removals.is_empty())
             // Only synced segments are closed, so the open ones above the limit are not synced.
             || self.upkeep.open_sealed.len() > MAX_OPEN_SEALED_SEGMENTS + MAX_UNSYNCED_SEALED_SEGMENTS;
-        if (uncovered && due) || checkpointing.next_wanted().is_some_and(|at| at <= now.monotonic) {
+        if (self.has_uncovered_changes() && due)
+            || self.next_checkpoint_at().is_some_and(|at| at <= now.monotonic)
+        {
             self.begin_checkpoint();
         }
     }
@@ -154,7 +182,7 @@ impl LogSet {
         checkpointing.covered_bytes =
             std::mem::replace(&mut checkpointing.journal_bytes, later_bytes) - later_bytes;
         checkpointing.wanted = false;
-        checkpointing.wanted_for_replacement = false;
+        checkpointing.replaced_bytes = None;
         checkpointing.for_store_at = None;
         checkpointing.content = Some(CheckpointContent::new(self.rounds.durable));
     }
@@ -165,7 +193,9 @@ impl LogSet {
         let Some(content) = checkpointing.content.take() else { return };
         checkpointing.running = Some(Running { covers: content.covers, synced: content.segments });
         let files: Vec<_> = content.files.into_iter().collect();
-        self.store.begin_checkpoint(&files, content.document.finish());
+        let document = content.document.finish();
+        checkpointing.document_bytes = document.len() as u64;
+        self.store.begin_checkpoint(&files, document);
     }
 
     /// Checks the running checkpoint. When it is done, its rounds are removed from the journal.
@@ -175,32 +205,44 @@ impl LogSet {
         }
         match self.store.poll_checkpoint() {
             CheckpointState::Running => {}
-            CheckpointState::Done => {
-                if let Some(done) = self.upkeep.checkpointing.running.take() {
-                    self.upkeep.checkpointing.covered = done.covers;
-                    self.upkeep.checkpointing.retry_at = None;
-                    self.rounds.journal.trim(done.covers.next());
-                    self.replacements_are_durable();
-                    self.close_sealed();
-                }
-            }
+            CheckpointState::Done => self.checkpoint_done(now),
             CheckpointState::Idle => self.checkpoint_failed(now, "the store has no running checkpoint"),
             CheckpointState::Failed(reason) => self.checkpoint_failed(now, &reason),
         }
+    }
+
+    fn checkpoint_done(&mut self, now: Now) {
+        let checkpointing = &mut self.upkeep.checkpointing;
+        let Some(done) = checkpointing.running.take() else { return };
+        checkpointing.covered = done.covers;
+        checkpointing.covered_bytes = 0;
+        checkpointing.ended_at = now.monotonic;
+        checkpointing.retry_at = None;
+        checkpointing.retry_ms = 0;
+        self.rounds.journal.trim(done.covers.next());
+        self.replacements_are_durable();
+        self.close_sealed();
     }
 
     /// The old checkpoint stays valid and the journal is kept, so nothing is lost. The checkpoint is repeated later. If the store is
     /// poisoned, its next write fails and poisons the log.
     fn checkpoint_failed(&mut self, now: Now, reason: &str) {
         tracing::warn!(%reason, "a checkpoint failed, trying again");
-        let Some(failed) = self.upkeep.checkpointing.running.take() else { return };
-        self.upkeep.checkpointing.journal_bytes += self.upkeep.checkpointing.covered_bytes;
-        self.upkeep.checkpointing.wanted = true;
-        self.upkeep.checkpointing.retry_at = Some(now.monotonic.plus_ms(CHECKPOINT_RETRY_MS));
+        let checkpointing = &mut self.upkeep.checkpointing;
+        let Some(failed) = checkpointing.running.take() else { return };
+        checkpointing.journal_bytes += std::mem::take(&mut checkpointing.covered_bytes);
+        checkpointing.wanted = true;
+        // On a full disk, only a checkpoint frees the journal, so the pause stays short.
+        let is_urgent = checkpointing.stopping || self.rounds.space == Space::Full;
+        let longest_ms = if is_urgent { CHECKPOINT_RETRY_MS } else { RETRY_MAX_MS };
+        checkpointing.retry_ms = (2 * checkpointing.retry_ms).clamp(CHECKPOINT_RETRY_MS, longest_ms);
+        checkpointing.retry_at = Some(now.monotonic.plus_ms(checkpointing.retry_ms));
         for slot in self.upkeep.cleaning.replacing() {
             // The old segments are still the valid ones.
             let partition = self.partitions.at_mut(slot);
-            partition.advance_replacement(ReplacementStage::InCheckpoint, ReplacementStage::Written);
+            if partition.advance_replacement(ReplacementStage::InCheckpoint, ReplacementStage::Written) {
+                self.upkeep.checkpointing.want_for_replacement(u64::MAX);
+            }
         }
         let synced: BTreeSet<_> = failed.synced.into_iter().collect();
         for slot in synced.iter().map(|(slot, _)| *slot).collect::<BTreeSet<_>>() {

@@ -26,7 +26,7 @@ const CATCH_UP_STEPS: usize = 32;
 /// With more work than this left, the cleaner is behind. The largest round causes half as much.
 const OWED_BYTES_MAX: usize = 64 << 20;
 /// New segments exist beside the old ones until a checkpoint names them. No further pass begins while they are this many times as large as
-/// [`crate::LogSettings::checkpoint_journal_bytes`].
+/// the journal between two checkpoints.
 const WRITTEN_CHECKPOINTS_MAX: u64 = 2;
 
 /// The state of the cleaner.
@@ -35,8 +35,10 @@ pub(super) struct Cleaning {
     pass: Option<Pass>,
     /// A pass over a user's log that is interrupted by one over an internal log.
     paused: Option<Pass>,
-    /// Internal logs whose pass has written everything. The next pass need not wait for their checkpoint, which takes long under load.
-    written: Vec<TopicPartition>,
+    /// Logs whose pass has written everything. The next pass does not wait for their checkpoint, so many passes share one.
+    written: BTreeSet<TopicPartition>,
+    /// Those of the written logs whose new segments have replaced the old ones since the last step.
+    swapped: Vec<TopicPartition>,
     /// Internal logs that have grown too large, and logs of which a cleaning was requested.
     early: VecDeque<TopicPartition>,
     /// The bytes that the cleaner has to process to keep pace with the growth of compacted logs.
@@ -128,7 +130,9 @@ impl LogSet {
             // More writes of the cleaner would keep the rounds waiting. The journal's waker reports the end.
             return false;
         }
-        self.finish_written(now);
+        for id in std::mem::take(&mut self.upkeep.cleaning.swapped) {
+            self.finish_pass(id, now);
+        }
         let time = self.wall_clock(now).settled();
         let may_begin = self.rounds.space == Space::Ready && self.upkeep.leftovers.is_none();
         if may_begin {
@@ -168,20 +172,17 @@ impl LogSet {
                 self.upkeep.cleaning.pass = Some(pass);
                 true
             }
-            Ok(PassProgress::Publishing) => {
+            Ok(PassProgress::Offered { replaced_bytes }) => {
                 self.upkeep.cleaning.replacing.extend(self.partitions.slot(id));
                 self.upkeep.cleaning.idle.extend(pass.take_idle_part().map(|idle| (id, idle)));
-                self.request_checkpoint_for(id);
+                // Somebody waits for a requested cleaning.
+                let is_requested = self.log(id).is_some_and(PartitionLog::is_cleaning_wanted);
+                let replaced_bytes = if is_requested { u64::MAX } else { replaced_bytes };
+                self.upkeep.checkpointing.want_for_replacement(replaced_bytes);
                 self.swap_too_early(id);
-                let ends = kind == LogKind::Internal && pass.is_written() && self.has_room_for_another_pass();
-                if ends {
-                    self.upkeep.cleaning.written.push(id);
-                    self.discard(pass);
-                } else {
-                    self.upkeep.cleaning.pass = Some(pass);
-                }
-                ends
+                self.leave_written(pass, now)
             }
+            Ok(PassProgress::Publishing) => self.leave_written(pass, now),
             Ok(PassProgress::Finished) => {
                 self.discard(pass);
                 self.finish_pass(id, now);
@@ -199,31 +200,25 @@ impl LogSet {
         pass.discard(self.store.as_mut(), &mut self.upkeep.cleaning.spent);
     }
 
-    /// Requests the checkpoint that names the new segments of a log. Those that are durable wait for readers, not for another one.
-    fn request_checkpoint_for(&mut self, id: TopicPartition) {
-        let is_written = |it: &Replacement| it.stage == ReplacementStage::Written;
-        if self.log(id).and_then(PartitionLog::replacement).is_some_and(is_written) {
-            self.upkeep.checkpointing.want_for_replacement();
+    /// Decides what follows while the new segments of a pass wait for a checkpoint. Returns whether the cleaner can go on at once.
+    fn leave_written(&mut self, mut pass: Pass, now: Now) -> bool {
+        let partition = self.log(pass.id()).expect("the pass has just used its log");
+        if pass.is_written() && partition.replacement().is_some() && self.has_room_for_another_pass() {
+            self.upkeep.cleaning.written.insert(pass.id());
+            self.discard(pass);
+            return true;
         }
+        let is_deferred = self.replacements_due_at().is_some_and(|due| now.monotonic < due);
+        let goes_on = is_deferred && pass.continue_early(partition);
+        self.upkeep.cleaning.pass = Some(pass);
+        goes_on
     }
 
     fn has_room_for_another_pass(&self) -> bool {
         let slots = self.upkeep.cleaning.replacing.iter();
         let added = slots.filter_map(|slot| self.partitions.at(*slot).replacement()).flat_map(|it| &it.added);
         let added_bytes: u64 = added.map(|segment| segment.durable().log_bytes).sum();
-        added_bytes / WRITTEN_CHECKPOINTS_MAX < self.settings.checkpoint_journal_bytes
-    }
-
-    /// Finishes the passes whose last segments have replaced the old ones.
-    fn finish_written(&mut self, now: Now) {
-        for id in std::mem::take(&mut self.upkeep.cleaning.written) {
-            if self.log(id).is_some_and(|log| log.offline().is_none() && log.replacement().is_some()) {
-                self.request_checkpoint_for(id);
-                self.upkeep.cleaning.written.push(id);
-            } else {
-                self.finish_pass(id, now);
-            }
-        }
+        added_bytes / WRITTEN_CHECKPOINTS_MAX < self.interval_bytes()
     }
 
     /// Requests the cleaning of a log up to its current end, whatever its settings are. [`PartitionLog::is_cleaning_wanted`] and
@@ -234,6 +229,9 @@ impl LogSet {
             return;
         }
         partition.roll_now(now.wall);
+        if partition.replacement().is_some() {
+            self.upkeep.checkpointing.want_for_replacement(u64::MAX);
+        }
         if partition.want_cleaning() {
             self.upkeep.cleaning.early.push_back(id);
         }
@@ -294,6 +292,7 @@ impl LogSet {
         let is_over = |pass: &mut Pass| pass.id() == id;
         let cleaning = &mut self.upkeep.cleaning;
         cleaning.idle.remove(&id);
+        cleaning.written.remove(&id);
         for pass in [cleaning.pass.take_if(is_over), cleaning.paused.take_if(is_over)].into_iter().flatten() {
             self.discard(pass);
         }
@@ -464,6 +463,12 @@ impl LogSet {
                 self.swap_if_ready(slot);
             }
         }
+        // The checkpoint may have named segments that were written after it began.
+        let mut replacing = self.upkeep.cleaning.replacing.iter();
+        let is_written = |replacement: &Replacement| replacement.stage == ReplacementStage::Written;
+        if !replacing.any(|slot| self.partitions.at(*slot).replacement().is_some_and(is_written)) {
+            self.upkeep.checkpointing.replaced_bytes = None;
+        }
     }
 
     /// Replaces segments before a checkpoint names the new ones: the planted bug `SegmentsReplacedEarly`.
@@ -485,6 +490,9 @@ impl LogSet {
             self.upkeep.cleaning.replacing.remove(&slot);
             self.upkeep.removals.push_back(Removal::of_segments(partition, removed.segments));
             let id = partition.id();
+            if self.upkeep.cleaning.written.remove(&id) {
+                self.upkeep.cleaning.swapped.push(id);
+            }
             self.note_dropped(slot, removed.runs);
             self.note_open_sealed(id);
         }

@@ -15,6 +15,7 @@ mod document;
 mod downloads;
 mod entries;
 mod leftovers;
+mod pace;
 mod partitions;
 mod producer_expiry;
 mod recent;
@@ -55,6 +56,7 @@ use cleaning::Cleaning;
 use downloads::Downloads;
 use entries::JournalEntry;
 use leftovers::Leftovers;
+use pace::Pace;
 use partitions::Partitions;
 use recent::RecentRuns;
 use removal::Removal;
@@ -94,6 +96,7 @@ struct Upkeep {
     recent: RecentRuns,
     downloads: Downloads,
     checkpointing: Checkpointing,
+    pace: Pace,
     cleaning: Cleaning,
     /// Files to remove, a few at each poll.
     removals: VecDeque<Removal>,
@@ -122,6 +125,7 @@ impl Upkeep {
             recent: RecentRuns::default(),
             downloads: Downloads::default(),
             checkpointing,
+            pace: Pace::default(),
             cleaning: Cleaning::new(now),
             removals: VecDeque::new(),
             leftovers: None,
@@ -323,6 +327,9 @@ impl LogSet {
         if origin == AppendOrigin::Client && self.rounds.pending_bytes > self.settings.max_pending_bytes {
             return Err(AppendError::Overloaded);
         }
+        if origin == AppendOrigin::Client && self.refuses_producers() {
+            return Err(AppendError::CheckpointsBehind);
+        }
         let (appended, size_bytes) =
             self.partitions.change_producers(slot, |log| log.append(batch, origin, checking, context))?;
         if !appended.duplicate {
@@ -518,8 +525,12 @@ impl LogSet {
         if goes_on {
             Some(Instant::default())
         } else {
-            let checkpoint = self.upkeep.checkpointing.next_wanted();
-            Instant::earliest(&[self.next_write(), self.next_round_at(), checkpoint])
+            Instant::earliest(&[
+                self.next_write(),
+                self.next_round_at(),
+                self.next_checkpoint_at(),
+                self.producers_wait_until(),
+            ])
         }
     }
 
@@ -561,6 +572,7 @@ impl LogSet {
             self.write_if_due(now, budget);
             self.checkpoint_if_due(now);
             self.collect_content(budget);
+            self.adjust_pace(now);
         }
         advanced.sort_unstable();
         advanced.dedup();

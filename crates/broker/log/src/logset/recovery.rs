@@ -70,7 +70,9 @@ impl LogSet {
         let mut rounds = Rounds::new(engine.journal);
         rounds.durable = rounds.journal.poll().durable().unwrap_or_default().max(recovered.last_round);
         rounds.last_change = recovered.last_round;
-        let checkpointing = Checkpointing::new(covered, rounds.journal.untrimmed_bytes());
+        let encoded = engine.checkpoint.unwrap_or_default();
+        let journal_bytes = rounds.journal.untrimmed_bytes();
+        let checkpointing = Checkpointing::new(covered, journal_bytes, encoded.len() as u64, now.monotonic);
         let mut set = Self {
             store: engine.segments,
             partitions: Partitions::default(),
@@ -89,7 +91,6 @@ impl LogSet {
             // An engine that proves its ownership at once frees this space before the partitions are written.
             report.files_removed = set.remove_leftovers(&mut Budget::new(usize::MAX))?.unwrap_or_default();
         }
-        let encoded = engine.checkpoint.unwrap_or_default();
         set.recover_partitions((&recovered, &encoded), &mut replay, &existing, now, &mut report)?;
         drop(encoded);
         if may_miss_timestamps {

@@ -169,16 +169,22 @@ impl LogSet {
     /// Whether [`LogSet::begin_round`] would submit a round with appends now.
     #[must_use]
     pub fn is_round_due(&self, now: Now) -> bool {
-        self.can_begin_round() && !self.is_in_interval(now) && !self.waits_for_segments()
+        self.can_begin_round() && !self.is_in_interval(now) && !self.has_only_waiting_users()
     }
 
     /// Shortens the interval between rounds for a second, because clients already wait for a change of the owner.
     pub fn hurry(&mut self, now: Instant) {
         (self.rounds.interval_end, self.rounds.hurry_end) = (None, now.plus_ms(HURRY_MS));
+        self.end_wait_for_checkpoint(now);
     }
 
-    fn waits_for_segments(&self) -> bool {
-        self.is_behind_with_segments() && self.rounds.lanes[LogKind::Internal as usize].is_empty()
+    /// Whether rounds take only internal logs for now.
+    fn must_users_wait(&self) -> bool {
+        self.is_behind_with_segments() || self.producers_wait_until().is_some()
+    }
+
+    fn has_only_waiting_users(&self) -> bool {
+        self.must_users_wait() && self.rounds.lanes[LogKind::Internal as usize].is_empty()
     }
 
     fn is_in_interval(&self, now: Now) -> bool {
@@ -188,17 +194,17 @@ impl LogSet {
 
     /// When a round begins that only waits for the end of the interval.
     pub(super) fn next_round_at(&self) -> Option<Instant> {
-        self.rounds.interval_end.filter(|_| self.can_begin_round())
+        self.rounds.interval_end.filter(|_| self.can_begin_round() && !self.has_only_waiting_users())
     }
 
     /// Submits a round with a bounded number of pending bytes, internal logs first, unless the journal has as many rounds in
     /// flight as it allows or the interval after the last one has not ended.
-    /// It has only internal logs while [`LogSet::is_behind_with_segments`]. On a full disk the round has only changes that free space.
+    /// It has only internal logs while [`LogSet::is_behind_with_segments`], and for a while when checkpoints are behind. On a full disk the round has only changes that free space.
     /// Returns whether a round was submitted. Call it after every [`LogSet::poll`].
     pub fn begin_round(&mut self, now: Now) -> bool {
         if self.ended.is_some()
             || !self.has_work()
-            || self.waits_for_segments()
+            || self.has_only_waiting_users()
             || self.is_in_interval(now)
             || self.rounds.journal.free_slots() == 0
         {
@@ -260,7 +266,7 @@ impl LogSet {
         if !self.take_first(whole, &mut selection) {
             return selection;
         }
-        if self.is_behind_with_segments() {
+        if self.must_users_wait() {
             self.take_from_lane(LogKind::Internal, whole, &mut selection);
             return selection;
         }

@@ -34,11 +34,23 @@ impl PartitionLog {
         self.replacement.as_ref()
     }
 
-    /// Keeps new segments of the cleaner until a checkpoint names them.
-    pub(crate) fn offer_replacement(&mut self, mut removed: Vec<SegmentId>, added: Vec<Segment>) {
-        assert!(self.replacement.is_none(), "one replacement at a time");
-        removed.sort_unstable();
-        self.replacement = Some(Replacement { removed, added, stage: ReplacementStage::Written });
+    /// Whether the log takes further segments of the cleaner, because no checkpoint has begun to name earlier ones.
+    pub(crate) fn takes_replacement(&self) -> bool {
+        self.replacement.as_ref().is_none_or(|replacement| replacement.stage == ReplacementStage::Written)
+    }
+
+    /// Keeps new segments of the cleaner until a checkpoint names them. They follow those that already wait. Returns the size of the
+    /// segments that they replace.
+    pub(crate) fn offer_replacement(&mut self, removed: &[SegmentId], added: Vec<Segment>) -> u64 {
+        assert!(self.takes_replacement(), "a checkpoint names a replacement as a whole");
+        let found = removed.iter().filter_map(|segment| self.segment_index(*segment));
+        let replaced_bytes = found.map(|index| self.segments[index].durable().log_bytes).sum();
+        let empty = Replacement { removed: Vec::new(), added: Vec::new(), stage: ReplacementStage::Written };
+        let replacement = self.replacement.get_or_insert(empty);
+        replacement.removed.extend(removed);
+        replacement.removed.sort_unstable();
+        replacement.added.extend(added);
+        replaced_bytes
     }
 
     /// Moves the replacement to the stage `to`, if there is one at the stage `from`. Returns whether there was.

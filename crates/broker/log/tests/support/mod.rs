@@ -7,6 +7,7 @@ pub(crate) mod history;
 pub(crate) mod model;
 pub(crate) mod rng;
 pub(crate) mod store;
+pub(crate) mod watched;
 
 use std::collections::BTreeSet;
 
