@@ -21,6 +21,7 @@ mod memory;
 mod ownership;
 mod replay;
 mod segments;
+mod tasks;
 
 pub use distinct_folders::DistinctFolders;
 pub use file_system::ignoring_case::IgnoringCase;
@@ -44,6 +45,7 @@ pub use replay::{FoundRound, Replay, RoundReader};
 pub use segments::{
     CheckpointState, Device, DownloadId, FileId, FileName, LOCAL_DOWNLOADS_MIN, SegmentStore, StoreError,
 };
+pub use tasks::{StoreReport, Task, TaskRecord, TaskReport};
 
 /// An opened engine: both halves, the last checkpoint, and the rounds since.
 pub struct Engine {

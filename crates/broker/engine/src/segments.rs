@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::Waker;
+use crate::{StoreReport, Waker};
 
 /// The name of a segment file: a folder below the data folder, and a file name in it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -193,6 +193,11 @@ pub trait SegmentStore: Send {
     /// Removes the reserve file, so that a checkpoint, a deletion or a durable round still fits on a full device. The engine
     /// creates it again when there is space.
     fn release_reserve(&mut self);
+
+    /// The state of the engine's background work.
+    fn report(&self) -> StoreReport {
+        StoreReport::default()
+    }
 
     /// About how much memory the store needs to find the content of its files. It is cheap.
     fn memory_bytes(&self) -> usize {

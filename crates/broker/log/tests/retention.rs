@@ -1,7 +1,8 @@
 //! Segments that are too old or too many are removed, the oldest first, and never one that must be kept.
 
 use crate::support::{
-    START_MS, append, batch_at, create, now, numbered, open_with, read_all, settle, stop_cleanly,
+    START_MS, append, batch, batch_at, create, now, numbered, open_with, read_all, settle, stop_cleanly,
+    watched,
 };
 use milepost_engine::MemoryDisk;
 use milepost_log::{CleanupPolicy, LogSet, LogSettings, PartitionConfig};
@@ -159,4 +160,37 @@ fn each_poll_checks_some_logs() {
         polls += 1;
     }
     assert!((5..20).contains(&polls), "{polls} polls");
+}
+
+#[test]
+fn a_failed_removal_is_repeated_and_other_removals_do_not_hide_it() {
+    use std::sync::atomic::Ordering::Relaxed;
+
+    let (mut set, watch) = watched::open_watched(&MemoryDisk::new(), LogSettings::default());
+    let ids = [1, 2].map(|number| create(&mut set, number, PartitionConfig::default()));
+    for id in ids {
+        append(&mut set, id, &batch(&[b"a"])).expect("appends");
+    }
+    settle(&mut set, now(1));
+    settle(&mut set, now(2_000));
+    let removal = |set: &LogSet| {
+        let mut tasks = set.report().tasks.into_iter();
+        tasks.find(|report| report.task == milepost_engine::Task::FileRemoval).expect("is reported")
+    };
+
+    watch.removals_fail.store(true, Relaxed);
+    for id in ids {
+        set.delete_partition(id);
+    }
+    settle(&mut set, now(2_000));
+    settle(&mut set, now(12_000));
+    let report = removal(&set);
+    assert_eq!((report.backlog, report.record.successes, report.record.failures), (1, 0, 2));
+    assert!(report.record.last_error.expect("has one").contains("topic1-0"));
+
+    watch.removals_fail.store(false, Relaxed);
+    settle(&mut set, now(22_000));
+    assert_eq!((removal(&set).backlog, removal(&set).record.successes), (0, 1));
+    create(&mut set, 1, PartitionConfig::default());
+    assert_eq!(set.log(ids[0]).expect("is there").directory(), "topic1-0", "the folder is free again");
 }

@@ -128,6 +128,7 @@ apis! {
     ApiVersions: api_versions, Describes, Exempt, [], nothing;
     DescribeCluster: describe_cluster, Describes, Exempt, [], nothing;
     DescribeServers: describe_servers, Describes, Exempt, [cluster: DESCRIBE_CLUSTER], nothing;
+    DescribeTasks: describe_tasks, Describes, Exempt, [cluster: DESCRIBE_CLUSTER_OR_CONFIGS], nothing;
     AlterCluster: alter_cluster, Nothing, ByWrite, [cluster: ALTER_CLUSTER], cluster::altered;
     DescribeQuorum: describe_quorum, Describes, Needed, [cluster: DESCRIBE_CLUSTER], nothing;
     DescribeLogDirs: describe_log_dirs, Reads, Needed, [topic: DESCRIBE_CLUSTER, cluster: DESCRIBE_CLUSTER], nothing;

@@ -41,6 +41,7 @@ pub use milepost_metadata::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
 pub use node::{ClusterStatus, Event, Node, Phase};
 pub use owner::memory::StoredState;
 pub use owner::opening::{LogOpener, OpenedLogs, StartError};
+pub use owner::tasks::{Background, TaskStatus};
 pub use quotas::Meter;
 pub use recovery::report_recovery;
 pub use request::{Admission, ConnectionId};

@@ -1,6 +1,7 @@
 //! `milepost cluster`: the servers that share a store.
 
 use clap::{Args, Subcommand};
+use milepost_client::tasks::{self, Background, Wanted};
 use milepost_client::{ClientError, Cluster, servers};
 use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
@@ -161,15 +162,19 @@ fn connect(flags: &ClusterFlags) -> Result<(Cluster, servers::Status), Failure> 
 
 fn status(flags: &Status) -> Result<(), Failure> {
     flags.report.check_columns(ServerRow::COLUMNS)?;
-    let (_, status) = connect(&flags.cluster)?;
+    let (mut cluster, status) = connect(&flags.cluster)?;
+    let background = tasks::background(&mut cluster, Wanted::All)?;
     let has_words = flags.report.is_for_any_words();
     if has_words {
         let store = if status.is_store_reachable { "answers" } else { "does not answer" };
         let (id, level) = (visible(&status.cluster_id), status.format_level);
         let warning = if status.store_has_standby == Some(false) { NO_STANDBY } else { "" };
-        output::print(&format!("cluster {id}, format level {level}; the store {store}\n{warning}\n"))?;
+        let behind = background.as_ref().map(background_warnings).unwrap_or_default();
+        output::print(&format!(
+            "cluster {id}, format level {level}; the store {store}\n{warning}{behind}\n"
+        ))?;
     }
-    let document = ClusterStatus::from(status);
+    let document = ClusterStatus::new(status, background);
     flags.report.show(
         &document,
         ServerRow::COLUMNS,
@@ -182,6 +187,29 @@ fn status(flags: &Status) -> Result<(), Failure> {
         output::print(&format!("\n{takeovers}"))?;
     }
     Ok(())
+}
+
+/// A line for each problem of the background work.
+fn background_warnings(background: &Background) -> String {
+    let mut warnings = Vec::new();
+    for task in background.tasks.iter().filter(|task| task.is_stalled) {
+        let cause = task.present_error().unwrap_or("it reports no error");
+        let seconds = task.waiting_ms / 1_000;
+        warnings.push(format!("the task {} has made no progress for {seconds} s: {cause}", task.name));
+    }
+    if background.refuses_producers {
+        warnings.push(format!(
+            "the journal has {} bytes since the last checkpoint, so the cluster refuses records until the next one",
+            background.journal_bytes
+        ));
+    }
+    if let Some(max_bytes) = background.near_checkpoint_limit() {
+        warnings.push(format!(
+            "a checkpoint has {} bytes, and this format level allows {max_bytes}; run milepost cluster upgrade",
+            background.checkpoint_bytes
+        ));
+    }
+    warnings.iter().map(|warning| format!("warning: {}\n", visible(warning))).collect()
 }
 
 fn hand_over(flags: &HandOver) -> Result<(), Failure> {

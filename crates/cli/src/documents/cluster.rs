@@ -1,6 +1,7 @@
 //! The output of `milepost cluster`.
 
 use milepost_client::servers::Status;
+use milepost_client::tasks;
 use milepost_data_folder::import::Salvaged;
 use milepost_engine_shared::Remains;
 use serde::Serialize;
@@ -29,6 +30,68 @@ pub(crate) struct ClusterStatus {
     pub(crate) servers: Vec<Server>,
     /// The last ten takeovers, oldest first; none below format level 2.
     pub(crate) takeovers: Vec<Takeover>,
+    /// The background work of the owner; null if it is too old to tell.
+    background: Option<Background>,
+}
+
+/// The background work of a server.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct Background {
+    /// Size of the journal that no checkpoint covers.
+    journal_bytes: i64,
+    /// Size of the journal above which producers slow down.
+    journal_limit_bytes: i64,
+    /// Whether the server refuses records because its checkpoints are behind.
+    journal_full: bool,
+    /// Size of the last manifest.
+    checkpoint_bytes: i64,
+    /// Size of the largest manifest; null from format level 6 on.
+    checkpoint_limit_bytes: Option<i64>,
+    /// The background tasks.
+    tasks: Vec<Task>,
+}
+
+/// A background task.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct Task {
+    /// Name of the task.
+    name: String,
+    /// Work that waits, in the unit of the task.
+    backlog: i64,
+    /// How long that work has waited without progress.
+    waiting_ms: i64,
+    /// Whether it has waited so long that somebody must look.
+    stalled: bool,
+    /// Time since the last progress; null without any.
+    success_age_ms: Option<i64>,
+    /// Reason of the last failure; null without one.
+    last_error: Option<String>,
+    /// Time since the last failure; null without one.
+    error_age_ms: Option<i64>,
+}
+
+impl From<tasks::Background> for Background {
+    fn from(background: tasks::Background) -> Self {
+        let tasks = background.tasks.into_iter().map(|task| Task {
+            name: task.name,
+            backlog: task.backlog,
+            waiting_ms: task.waiting_ms,
+            stalled: task.is_stalled,
+            success_age_ms: task.success_age_ms,
+            last_error: task.last_error,
+            error_age_ms: task.error_age_ms,
+        });
+        Self {
+            journal_bytes: background.journal_bytes,
+            journal_limit_bytes: background.journal_max_bytes,
+            journal_full: background.refuses_producers,
+            checkpoint_bytes: background.checkpoint_bytes,
+            checkpoint_limit_bytes: background.checkpoint_max_bytes,
+            tasks: tasks.collect(),
+        }
+    }
 }
 
 /// A server.
@@ -65,8 +128,8 @@ pub(crate) struct Takeover {
     pub(crate) cause: String,
 }
 
-impl From<Status> for ClusterStatus {
-    fn from(status: Status) -> Self {
+impl ClusterStatus {
+    pub(crate) fn new(status: Status, background: Option<tasks::Background>) -> Self {
         let servers = status.servers.into_iter().map(|one| Server {
             name: one.name,
             id: one.id,
@@ -92,6 +155,7 @@ impl From<Status> for ClusterStatus {
             store_synchronous_standby: status.store_has_standby,
             servers: servers.collect(),
             takeovers: takeovers.collect(),
+            background: background.map(Background::from),
         }
     }
 }

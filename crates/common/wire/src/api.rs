@@ -20,7 +20,7 @@ use crate::messages::{
     describe_holds::DescribeHoldsRequest, describe_log_dirs::DescribeLogDirsRequest,
     describe_producers::DescribeProducersRequest, describe_quorum::DescribeQuorumRequest,
     describe_servers::DescribeServersRequest, describe_suspect_commits::DescribeSuspectCommitsRequest,
-    describe_topic_partitions::DescribeTopicPartitionsRequest,
+    describe_tasks::DescribeTasksRequest, describe_topic_partitions::DescribeTopicPartitionsRequest,
     describe_transactions::DescribeTransactionsRequest,
     describe_user_scram_credentials::DescribeUserScramCredentialsRequest, elect_leaders::ElectLeadersRequest,
     end_txn::EndTxnRequest, fetch::FetchRequest, find_coordinator::FindCoordinatorRequest,
@@ -216,6 +216,7 @@ apis! {
     DescribeSuspectCommits = 32003, advertised 0, served 0 - 0, flexible Some(0), DescribeSuspectCommitsRequest<'a>;
     AcknowledgeSkips     = 32004, advertised 0, served 0 - 0, flexible Some(0), AcknowledgeSkipsRequest<'a>;
     DescribeHolds        = 32005, advertised 0, served 0 - 0, flexible Some(0), DescribeHoldsRequest<'a>;
+    DescribeTasks        = 32006, advertised 0, served 0 - 0, flexible Some(0), DescribeTasksRequest;
 
     @known
     ShareGroupDescribe   = 77, known 1 - 1, flexible Some(0);

@@ -40,6 +40,7 @@ mod silent_brokers;
 pub mod stamps;
 pub mod start;
 mod stop;
+pub mod tasks;
 mod topic_partition;
 pub mod topics;
 pub mod transactions;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use milepost_engine::{CheckpointState, FileId, RoundNumber, Space};
+use milepost_engine::{CheckpointState, FileId, RoundNumber, Space, TaskRecord};
 use milepost_model::{Instant, Now};
 
 use super::LogSet;
@@ -33,6 +33,7 @@ pub(super) struct Checkpointing {
     pub(super) covered_bytes: u64,
     /// The size of the last document.
     pub(super) document_bytes: u64,
+    pub(super) all_documents_bytes: u64,
     /// When the last checkpoint ended, or the logs were opened.
     pub(super) ended_at: Instant,
     /// A checkpoint is requested, however few bytes it covers: after a recovery, or for a clean stop.
@@ -45,6 +46,7 @@ pub(super) struct Checkpointing {
     retry_at: Option<Instant>,
     /// The pause after the last checkpoint; 0 unless it has failed.
     retry_ms: u64,
+    pub(super) record: TaskRecord,
 }
 
 struct Running {
@@ -61,6 +63,11 @@ impl Checkpointing {
     /// Whether a checkpoint is being prepared or written.
     pub(super) fn is_running(&self) -> bool {
         self.content.is_some() || self.running.is_some()
+    }
+
+    /// Whether a checkpoint is running, or has failed and waits for its next attempt.
+    pub(super) fn is_unfinished(&self) -> bool {
+        self.is_running() || self.retry_at.is_some()
     }
 
     /// Whether the preparation of a checkpoint can go on at once.
@@ -124,7 +131,7 @@ impl LogSet {
         checkpointing.stopping
             && !self.has_work()
             && !self.rounds.is_in_flight()
-            && self.upkeep.removals.is_empty()
+            && !self.upkeep.removals.has_work()
             && !checkpointing.is_running()
             && checkpointing.covered >= self.rounds.last_change
     }
@@ -165,7 +172,7 @@ impl LogSet {
             || (checkpointing.stopping
                 && !self.has_work()
                 && !self.rounds.is_in_flight()
-                && self.upkeep.removals.is_empty())
+                && !self.upkeep.removals.has_work())
             // Only synced segments are closed, so the open ones above the limit are not synced.
             || self.upkeep.open_sealed.len() > MAX_OPEN_SEALED_SEGMENTS + MAX_UNSYNCED_SEALED_SEGMENTS;
         if (self.has_uncovered_changes() && due)
@@ -195,6 +202,7 @@ impl LogSet {
         let files: Vec<_> = content.files.into_iter().collect();
         let document = content.document.finish();
         checkpointing.document_bytes = document.len() as u64;
+        checkpointing.all_documents_bytes += checkpointing.document_bytes;
         self.store.begin_checkpoint(&files, document);
     }
 
@@ -219,6 +227,7 @@ impl LogSet {
         checkpointing.ended_at = now.monotonic;
         checkpointing.retry_at = None;
         checkpointing.retry_ms = 0;
+        checkpointing.record.note_success();
         self.rounds.journal.trim(done.covers.next());
         self.replacements_are_durable();
         self.close_sealed();
@@ -231,6 +240,7 @@ impl LogSet {
         let checkpointing = &mut self.upkeep.checkpointing;
         let Some(failed) = checkpointing.running.take() else { return };
         checkpointing.journal_bytes += std::mem::take(&mut checkpointing.covered_bytes);
+        checkpointing.record.note_failure(reason);
         checkpointing.wanted = true;
         // On a full disk, only a checkpoint frees the journal, so the pause stays short.
         let is_urgent = checkpointing.stopping || self.rounds.space == Space::Full;

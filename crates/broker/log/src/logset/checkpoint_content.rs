@@ -78,7 +78,9 @@ impl LogSet {
             let Some(slot) = self.partitions.next_slot(content.last) else {
                 return self.write_checkpoint();
             };
-            let is_collected = self.collect_partition(slot, budget).is_ok();
+            let collected = self.collect_partition(slot, budget);
+            let is_collected =
+                collected.inspect_err(|error| self.upkeep.checkpointing.record.note_failure(error)).is_ok();
             if let Some(content) = &mut self.upkeep.checkpointing.content {
                 content.is_blocked = !is_collected;
             }

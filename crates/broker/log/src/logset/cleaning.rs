@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use milepost_engine::Space;
+use milepost_engine::{Space, Task, TaskRecord, TaskReport};
 use milepost_model::{Budget, Instant, Now, Offset, SteadyTime, Sweep, TopicPartition};
 
 use super::LogSet;
@@ -56,6 +56,9 @@ pub(super) struct Cleaning {
     dirtiest: Option<(TopicPartition, f64)>,
     /// When the early ones are retried after a full disk.
     next_early: Instant,
+    /// The logs that the cleaner cannot read.
+    unreadable: BTreeSet<TopicPartition>,
+    record: TaskRecord,
 }
 
 impl Cleaning {
@@ -73,6 +76,11 @@ impl Cleaning {
     /// The slots of the partitions with segments that wait for a checkpoint, or for readers.
     pub(super) fn replacing(&self) -> Vec<usize> {
         self.replacing.iter().copied().collect()
+    }
+
+    pub(super) fn report(&self) -> TaskReport {
+        let backlog = self.pass.iter().chain(&self.paused).count() + self.unreadable.len();
+        self.record.report(Task::Compaction, backlog as u64)
     }
 
     /// A partition is gone.
@@ -161,6 +169,10 @@ impl LogSet {
                 other
             }
         };
+        let has_advanced = matches!(step, Ok(PassProgress::More | PassProgress::Offered { .. }));
+        if has_advanced && self.upkeep.cleaning.unreadable.is_empty() {
+            self.upkeep.cleaning.record.note_success();
+        }
         match step {
             // The next call after the download or the job continues.
             Err(PassError::Read(ReadError::NotLocal)) | Ok(PassProgress::AwaitingJob) => {
@@ -293,6 +305,7 @@ impl LogSet {
         let cleaning = &mut self.upkeep.cleaning;
         cleaning.idle.remove(&id);
         cleaning.written.remove(&id);
+        cleaning.unreadable.remove(&id);
         for pass in [cleaning.pass.take_if(is_over), cleaning.paused.take_if(is_over)].into_iter().flatten() {
             self.discard(pass);
         }
@@ -435,6 +448,7 @@ impl LogSet {
         self.upkeep.cleaning.search.schedule(now.monotonic, backoff_ms);
         let Some(slot) = self.partitions.slot(id) else { return };
         let partition = self.partitions.at_mut(slot);
+        self.upkeep.cleaning.record.note_failure(format_args!("{}: {error}", partition.directory()));
         if error.may_pass() {
             tracing::warn!(partition = %id, %error, "log compaction failed, trying again");
             self.upkeep.cleaning.next_early = now.monotonic.plus_ms(backoff_ms);
@@ -444,6 +458,7 @@ impl LogSet {
         } else {
             tracing::error!(partition = %id, %error, "cannot compact a log; it stays uncompacted until the next start");
             partition.set_uncleanable(error.to_string());
+            self.upkeep.cleaning.unreadable.insert(id);
         }
         self.queue_removal_below_log_start(slot);
     }
@@ -488,7 +503,7 @@ impl LogSet {
         let partition = self.partitions.at_mut(slot);
         if let Some(removed) = partition.replace_segments() {
             self.upkeep.cleaning.replacing.remove(&slot);
-            self.upkeep.removals.push_back(Removal::of_segments(partition, removed.segments));
+            self.upkeep.removals.push(Removal::of_segments(partition, removed.segments));
             let id = partition.id();
             if self.upkeep.cleaning.written.remove(&id) {
                 self.upkeep.cleaning.swapped.push(id);

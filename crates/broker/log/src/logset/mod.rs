@@ -25,6 +25,7 @@ mod retention;
 mod round;
 mod salvage;
 mod sealed;
+mod tasks;
 #[cfg(test)]
 mod testing;
 mod time_searches;
@@ -34,7 +35,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use milepost_batch::Marker;
-use milepost_engine::{Device, ProofNumber, RoundNumber, SegmentStore, Space, Waker};
+use milepost_engine::{Device, ProofNumber, RoundNumber, SegmentStore, Space, TaskRecord, Waker};
 use milepost_model::{
     Budget, ClockWatch, Instant, LeaderEpoch, Now, Offset, ProducerIdentity, Sweep, TopicPartition,
     TransactionEnd,
@@ -59,7 +60,7 @@ use leftovers::Leftovers;
 use pace::Pace;
 use partitions::Partitions;
 use recent::RecentRuns;
-use removal::Removal;
+use removal::Removals;
 use round::Rounds;
 use write_behind::WriteBehind;
 
@@ -98,8 +99,7 @@ struct Upkeep {
     checkpointing: Checkpointing,
     pace: Pace,
     cleaning: Cleaning,
-    /// Files to remove, a few at each poll.
-    removals: VecDeque<Removal>,
+    removals: Removals,
     /// Unused files that were found at the start, until they are removed.
     leftovers: Option<Leftovers>,
     /// Sealed segments with open files, oldest first.
@@ -112,6 +112,7 @@ struct Upkeep {
     producer_expiry: Sweep<producer_expiry::Place>,
     /// The search for segments past their retention.
     retention: Sweep<usize>,
+    retention_record: TaskRecord,
 }
 
 impl Upkeep {
@@ -127,13 +128,14 @@ impl Upkeep {
             checkpointing,
             pace: Pace::default(),
             cleaning: Cleaning::new(now),
-            removals: VecDeque::new(),
+            removals: Removals::default(),
             leftovers: None,
             open_sealed: VecDeque::new(),
             clock: ClockWatch::of_new_data(now),
             is_clock_suspicious: false,
             producer_expiry,
             retention,
+            retention_record: TaskRecord::default(),
         }
     }
 }
@@ -530,6 +532,7 @@ impl LogSet {
                 self.next_round_at(),
                 self.next_checkpoint_at(),
                 self.producers_wait_until(),
+                self.upkeep.removals.retry_at,
             ])
         }
     }

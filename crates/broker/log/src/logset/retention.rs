@@ -65,6 +65,7 @@ impl LogSet {
                 .map(|end| holds.as_mut().map_or(end, |holds| holds.removable(log, end)));
             let begins_at = removable.filter(|end| *end > log.log_start_offset());
             self.retain_one(slot, begins_at, now);
+            self.upkeep.retention_record.note_success();
         }
     }
 

@@ -380,7 +380,7 @@ impl LogSet {
             PartitionChange::SegmentsRemoved(segments) => {
                 let partition = self.partitions.at_mut(slot);
                 let removed = partition.take_segments(&segments);
-                self.upkeep.removals.push_back(Removal::of_segments(partition, removed.segments));
+                self.upkeep.removals.push(Removal::of_segments(partition, removed.segments));
                 self.note_dropped(slot, removed.runs);
                 self.partitions.measure_indexes(slot);
                 // The log start may have passed further segments meanwhile.
@@ -392,7 +392,7 @@ impl LogSet {
                 self.upkeep.cleaning.forget(slot);
                 self.finish_description(slot);
                 let partition = self.partitions.free(slot);
-                self.upkeep.removals.push_back(Removal::of_partition(partition));
+                self.upkeep.removals.push(Removal::of_partition(partition));
             }
         }
     }

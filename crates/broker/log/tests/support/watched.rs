@@ -1,4 +1,4 @@
-//! A segment store whose checkpoints a test counts, and makes fail.
+//! A segment store whose checkpoints a test counts, and whose work it makes fail.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -15,6 +15,8 @@ use super::now;
 pub(crate) struct Watch {
     /// Checkpoints fail without syncing anything.
     pub(crate) checkpoints_fail: AtomicBool,
+    /// Files in the folder `topic1-0` cannot be removed.
+    pub(crate) removals_fail: AtomicBool,
     /// The checkpoints that were begun, and the size of their documents.
     pub(crate) checkpoints: AtomicUsize,
     pub(crate) document_bytes: AtomicUsize,
@@ -55,6 +57,10 @@ impl SegmentStore for Watched {
     }
 
     fn remove(&mut self, name: &FileName) -> Result<(), StoreError> {
+        if self.watch.removals_fail.load(Ordering::Relaxed) && &*name.directory == "topic1-0" {
+            let source = std::io::ErrorKind::PermissionDenied.into();
+            return Err(StoreError::Io { action: format!("remove {name}"), source });
+        }
         self.store.remove(name)
     }
 

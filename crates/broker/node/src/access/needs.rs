@@ -56,6 +56,9 @@ pub(crate) const ALTER_CONFIGS: &[Right] = &[Right::Named(AlterConfigs)];
 pub(crate) const ALTER_CLUSTER: &[Right] = &[Right::Cluster(Alter)];
 pub(crate) const DESCRIBE_CLUSTER: &[Right] = &[Right::Cluster(Describe)];
 pub(crate) const DESCRIBE_CLUSTER_CONFIGS: &[Right] = &[Right::Cluster(DescribeConfigs)];
+/// `cluster status` needs the first right for its other questions, and `doctor` the second.
+pub(crate) const DESCRIBE_CLUSTER_OR_CONFIGS: &[Right] =
+    &[Right::Cluster(Describe), Right::Cluster(DescribeConfigs)];
 pub(crate) const CLUSTER_ACTION: &[Right] = &[Right::Cluster(ClusterAction)];
 pub(crate) const ALTER_CLUSTER_CONFIGS: &[Right] = &[Right::Cluster(AlterConfigs)];
 pub(crate) const DESCRIBE_OR_AS_BROKER: &[Right] = &[Right::Cluster(ClusterAction), Right::Named(Describe)];

@@ -41,6 +41,7 @@ pub(crate) mod describe_producers;
 pub(crate) mod describe_quorum;
 pub(crate) mod describe_servers;
 pub(crate) mod describe_suspect_commits;
+pub(crate) mod describe_tasks;
 pub(crate) mod describe_topic_partitions;
 pub(crate) mod describe_transactions;
 pub(crate) mod describe_user_scram_credentials;

@@ -14,6 +14,7 @@ use crate::history::counts::HistoryCounts;
 use crate::logins::LoginCounts;
 use crate::owner::memory::StoredState;
 use crate::owner::shards::Shards;
+use crate::owner::tasks::Background;
 
 /// What was counted since the start, and what exists now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,6 +55,8 @@ pub struct Counters {
     pub history: Option<HistoryCounts>,
     /// The storage; `None` while another server owns the journal.
     pub storage: Option<StorageState>,
+    /// The background work; `None` while another server owns the journal.
+    pub background: Option<Background>,
 }
 
 /// The state of the storage.

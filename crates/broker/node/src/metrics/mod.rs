@@ -3,6 +3,7 @@
 //! Where dashboards for Kafka brokers expect a name, it is used: that of Kafka's JMX metric after the usual conversion. The others begin
 //! with `milepost_`.
 
+mod background;
 pub(crate) mod collecting;
 pub(crate) mod counters;
 
@@ -288,7 +289,7 @@ const SERVER_METRICS: &[Metric] = &[
 
 /// Every metric of the server.
 pub fn all_metrics() -> impl Iterator<Item = &'static Metric> {
-    KAFKA_METRICS.iter().chain(SERVER_METRICS).chain(PROCESS_METRICS)
+    KAFKA_METRICS.iter().chain(SERVER_METRICS).chain(background::METRICS).chain(PROCESS_METRICS)
 }
 
 /// Writes the page. `metrics` is `None` while the server recovers its data.
@@ -302,6 +303,7 @@ pub fn write(page: &mut Page<'_>, metrics: Option<&Metrics>, started: SystemTime
     let Some(metrics) = metrics else { return Ok(()) };
     write_requests(page, &metrics.counters)?;
     write_storage(page, &metrics.counters)?;
+    background::write(page, metrics.counters.background.as_ref())?;
     write_memory(page, &metrics.counters)?;
     write_groups(page, &metrics.counters)?;
     write_transactions(page, &metrics.counters)?;

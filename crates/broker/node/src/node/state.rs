@@ -34,6 +34,7 @@ use crate::owner::round_times::RoundTimes;
 use crate::owner::routing::Routing;
 use crate::owner::settings::LiveSettings;
 use crate::owner::shards::Shards;
+use crate::owner::tasks::{Background, TaskTable};
 use crate::owner::topic_logs::TopicLogs;
 use crate::quotas::Quotas;
 use crate::quotas::charges::Charges;
@@ -140,6 +141,7 @@ pub(super) struct Ownership {
     pub(super) metadata: MetadataLog,
     pub(super) shards: Shards,
     pub(super) markers: MarkerWrites,
+    pub(super) tasks: TaskTable,
     pub(super) history: History,
     pub(super) held: HeldBytes,
     pub(super) fetch_sessions: FetchSessions,
@@ -264,6 +266,12 @@ impl Node {
         let stored =
             self.ownership.as_ref().map(|owned| StoredState::of(&owned.logs, &owned.metadata, &owned.shards));
         Memory::new(stored.unwrap_or_default(), self.settings().memory.state_bytes)
+    }
+
+    /// The background work; `None` without an ownership.
+    pub(crate) fn background(&self, _: &ClusterPermit<'_>) -> Option<Background> {
+        let owned = self.ownership.as_ref()?;
+        Some(owned.tasks.background(&owned.logs, self.called_at()))
     }
 
     pub(crate) fn metadata(&self) -> MetadataView<'_> {

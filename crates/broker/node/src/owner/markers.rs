@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use milepost_batch::Marker;
+use milepost_engine::{Task, TaskRecord, TaskReport};
 use milepost_log::{AppendError, LogSet, MarkerEpoch};
 use milepost_metadata::MetadataImage;
 use milepost_model::{
@@ -37,6 +38,9 @@ pub(crate) struct MarkerWrites {
     by_partition: BTreeMap<TopicPartition, UntilDurable<(Arc<str>, u64)>>,
     /// When to write the markers of which transactional id.
     by_deadline: BTreeSet<(Instant, Arc<str>)>,
+    /// The numbers of the transactions in `works`.
+    numbers: BTreeSet<u64>,
+    record: TaskRecord,
 }
 
 /// The markers of one transaction.
@@ -61,6 +65,10 @@ impl MarkerWrites {
     /// When markers are due next; in the past if a step could not write all.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.by_deadline.first().map(|(deadline, _)| *deadline)
+    }
+
+    pub(crate) fn report(&self) -> TaskReport {
+        self.record.report(Task::TransactionMarkers, self.works.len() as u64)
     }
 
     /// Whether the next step has markers to write.
@@ -91,14 +99,20 @@ impl MarkerWrites {
             due_at: None,
             pause_ms: RETRY_MIN_MS,
         };
+        self.numbers.insert(work.number);
         self.works.insert(Arc::clone(&id), work);
         self.schedule(now, &id);
     }
 
     fn end(&mut self, id: &Arc<str>) {
-        if let Some(Work { due_at: Some(at), .. }) = self.works.remove(id) {
+        let Some(work) = self.works.remove(id) else { return };
+        if let Some(at) = work.due_at {
             self.by_deadline.remove(&(at, Arc::clone(id)));
         }
+        if self.numbers.first() == Some(&work.number) {
+            self.record.note_success();
+        }
+        self.numbers.remove(&work.number);
     }
 
     fn schedule(&mut self, at: Instant, id: &Arc<str>) {
@@ -233,6 +247,7 @@ impl MarkerWrites {
             }
             Err(error) => {
                 tracing::debug!("cannot write a transaction marker of {id:?} yet, trying again: {error}");
+                self.record.note_failure(format_args!("{topic}-{index}: {error}"));
                 if let Some(work) = self.works.get_mut(id) {
                     work.failed.push(partition);
                 }

@@ -18,4 +18,5 @@ pub(crate) mod round_times;
 pub(crate) mod routing;
 pub(crate) mod settings;
 pub(crate) mod shards;
+pub(crate) mod tasks;
 pub(crate) mod topic_logs;

@@ -36,6 +36,7 @@ pub mod describe_quorum;
 pub mod describe_servers;
 pub mod describe_share_group_offsets;
 pub mod describe_suspect_commits;
+pub mod describe_tasks;
 pub mod describe_topic_partitions;
 pub mod describe_transactions;
 pub mod describe_user_scram_credentials;

@@ -144,6 +144,7 @@ cases! {
     describe_suspect_commits: DescribeSuspectCommitsRequest, DescribeSuspectCommitsResponse;
     acknowledge_skips: AcknowledgeSkipsRequest, AcknowledgeSkipsResponse;
     describe_holds: DescribeHoldsRequest, DescribeHoldsResponse;
+    describe_tasks: DescribeTasksRequest, DescribeTasksResponse;
     read_history: ReadHistoryRequest, ReadHistoryResponse;
     streams_group_describe: StreamsGroupDescribeRequest, StreamsGroupDescribeResponse;
 }

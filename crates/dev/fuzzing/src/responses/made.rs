@@ -14,6 +14,7 @@ use milepost_wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup,
     DescribeShareGroupOffsetsResponsePartition, DescribeShareGroupOffsetsResponseTopic,
 };
+use milepost_wire::messages::describe_tasks::{DescribeTasksResponse, DescribedTask};
 use milepost_wire::messages::heartbeat::HeartbeatResponse;
 use milepost_wire::messages::share_group_describe::{
     DescribedShareGroup, DescribedShareGroupMember, ShareGroupDescribeResponse,
@@ -36,11 +37,18 @@ pub(super) fn answer(api: ApiKey, version: i16) -> Option<Vec<u8>> {
         ApiKey::DescribeShareGroupOffsets => share_offsets().encode(&mut body, version),
         ApiKey::AlterShareGroupOffsets => altered_share_offsets().encode(&mut body, version),
         ApiKey::DescribeServers => servers().encode(&mut body, version),
+        ApiKey::DescribeTasks => tasks().encode(&mut body, version),
         ApiKey::AlterCluster => AlterClusterResponse::default().encode(&mut body, version),
         _ => return None,
     };
     encoded.expect("the client asks in a known version");
     Some(body)
+}
+
+/// The ages in the answer of a server would make each recording different.
+fn tasks() -> DescribeTasksResponse<'static> {
+    let task = DescribedTask { name: "checkpoint", last_error: Some("refused"), ..Default::default() };
+    DescribeTasksResponse { tasks: vec![task], ..Default::default() }
 }
 
 fn servers() -> DescribeServersResponse<'static> {

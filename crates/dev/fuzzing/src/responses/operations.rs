@@ -10,7 +10,7 @@ use milepost_client::topics::{self, NewTopic};
 use milepost_client::{
     ClientError, Cluster, Fetched, GroupEvent, GroupMember, GroupOptions, Hash, Isolation, Login, Options,
     OutgoingRecord, Polled, Producer, ProducerOptions, Reader, Security, TopicPartition, User, acls, epochs,
-    history, servers, stamps, transactions, users,
+    history, servers, stamps, tasks, transactions, users,
 };
 use milepost_model::{Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp};
 
@@ -105,6 +105,7 @@ fn change_topics(cluster: &mut Cluster) -> Result<(), ClientError> {
 
 fn manage_cluster(cluster: &mut Cluster) -> Result<(), ClientError> {
     _ = servers::status(cluster);
+    _ = tasks::background(cluster, tasks::Wanted::All);
     _ = servers::hand_over(cluster, "b");
     Ok(())
 }

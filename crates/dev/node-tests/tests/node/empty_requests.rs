@@ -105,6 +105,7 @@ fn every_version_of_every_api_answers_a_request_that_names_nothing() {
         read_history::ReadHistoryRequest,
         acknowledge_skips::AcknowledgeSkipsRequest,
         describe_holds::DescribeHoldsRequest,
+        describe_tasks::DescribeTasksRequest,
         alter_cluster::AlterClusterRequest,
         describe_client_quotas::DescribeClientQuotasRequest,
         alter_client_quotas::AlterClientQuotasRequest,

@@ -44,6 +44,7 @@ use milepost_wire::messages::describe_quorum::{
 };
 use milepost_wire::messages::describe_servers::DescribeServersRequest;
 use milepost_wire::messages::describe_suspect_commits::DescribeSuspectCommitsRequest;
+use milepost_wire::messages::describe_tasks::DescribeTasksRequest;
 use milepost_wire::messages::describe_topic_partitions::{self, DescribeTopicPartitionsRequest};
 use milepost_wire::messages::describe_transactions::DescribeTransactionsRequest;
 use milepost_wire::messages::describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
@@ -301,6 +302,7 @@ fn of_the_cluster() -> Vec<(ApiKey, Ask)> {
         // Behind the end of its log, because the history follows the other requests in the background.
         one(ApiKey::ReadHistory, 0, ReadHistoryRequest { offset: i64::MAX, ..Default::default() }),
         one(ApiKey::AcknowledgeSkips, 0, AcknowledgeSkipsRequest::default()),
+        one(ApiKey::DescribeTasks, 0, DescribeTasksRequest::default()),
         one(ApiKey::DescribeHolds, 0, DescribeHoldsRequest::default()),
         one(ApiKey::AlterCluster, 0, AlterClusterRequest::default()),
         one(ApiKey::ListConfigResources, 1, ListConfigResourcesRequest::default()),

@@ -89,6 +89,7 @@ const TOLD: &[(&[ErrorCode], &[ApiKey])] = &[
             ApiKey::DescribeLogDirs,
             ApiKey::DescribeQuorum,
             ApiKey::DescribeServers,
+            ApiKey::DescribeTasks,
             ApiKey::AlterCluster,
             ApiKey::DescribeUserScramCredentials,
             ApiKey::ElectLeaders,

@@ -31,6 +31,7 @@ use crate::owner::protection;
 use crate::owner::round_times::RoundTimes;
 use crate::owner::settings::LiveSettings;
 use crate::owner::shards::Shards;
+use crate::owner::tasks::TaskTable;
 use crate::quotas::Quotas;
 use crate::schedule::coordinators::CoordinatorWaits;
 use crate::schedule::disk::DurableWaits;
@@ -146,6 +147,7 @@ fn lead(node: &mut Node, opened: OpenedLogs, now: Now) -> Result<(), StartError>
         history: History::new(shards.groups(), hash_key),
         shards,
         markers: MarkerWrites::default(),
+        tasks: TaskTable::default(),
         fetch_sessions: FetchSessions::new(settings.fetch_sessions_max, settings.memory.fetch_sessions_bytes),
         producer_ids,
         topic_logs,

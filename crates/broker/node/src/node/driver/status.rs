@@ -92,6 +92,7 @@ pub(super) fn counters(node: &Node) -> Counters {
     Counters {
         round_time: owned.round_times.latency().clone(),
         history: Some(owned.history.counts(&owned.logs, node.called_at())),
+        background: Some(owned.tasks.background(&owned.logs, node.called_at())),
         storage: Some(StorageState { space: owned.logs.space(), device: owned.logs.device() }),
         ..of_process.with_shards(&owned.shards)
     }

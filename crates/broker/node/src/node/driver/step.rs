@@ -63,6 +63,9 @@ pub(super) fn step(node: &mut Node, now: Now, clock: Clock<'_>, done: Done<'_>) 
     if node.is_owner() {
         node.memory_log.note(&node.memory(), now.monotonic);
     }
+    if let Some(Ownership { tasks, logs, markers, .. }) = &mut node.ownership {
+        tasks.update(logs, markers, now.monotonic);
+    }
     continue_collecting(node, now, clock, done);
     let cleans_on = logs_to_clean(node).is_some_and(|logs| logs.clean_briefly(now, CLEAN_BYTES_PER_STEP));
     done("compaction");
