@@ -35,6 +35,22 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} refuses new groups, topics and producers because its memory is full"
+      - alert: MilepostJournalFull
+        expr: milepost_journal_full == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} refuses records because its checkpoints are behind"
+      - alert: MilepostTaskStalled
+        expr: milepost_task_stalled == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The task {{ $labels.task }} of {{ $labels.instance }} makes no progress"
+      - alert: MilepostCheckpointNearLimit
+        expr: milepost_checkpoint_size_bytes / milepost_checkpoint_limit_bytes >= 0.5
+        labels: { severity: warning }
+        annotations:
+          summary: "A checkpoint of {{ $labels.instance }} has {{ $value | humanizePercentage }} of the size that its format level allows"
       - alert: MilepostPartitionOffline
         expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0
         for: 1m

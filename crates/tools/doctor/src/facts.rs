@@ -48,6 +48,41 @@ pub struct ClusterFacts {
     pub is_disk_full: bool,
     /// What is wrong with the recorded history.
     pub blindness: Vec<Blindness>,
+    /// What a milepost server tells about its background work and its memory.
+    pub server: ServerFacts,
+}
+
+/// The background work and the memory of a milepost server. The default is a healthy one.
+#[derive(Clone, Debug, Default)]
+pub struct ServerFacts {
+    /// The tasks that the server judges as stalled.
+    pub stalled_tasks: Vec<StalledTask>,
+    /// The journal since the last checkpoint, if the server refuses records because of it.
+    pub full_journal: Option<Usage>,
+    /// The last checkpoint, if it has reached half of its limit.
+    pub large_checkpoint: Option<Usage>,
+    /// What clients have stored, if the server refuses more.
+    pub full_memory: Option<Usage>,
+}
+
+/// A background task whose work has waited too long.
+#[derive(Clone, Debug)]
+pub struct StalledTask {
+    /// Its name.
+    pub name: String,
+    /// How long it has made no progress.
+    pub waiting_ms: i64,
+    /// Its last error in that time.
+    pub error: Option<String>,
+}
+
+/// A size and its limit.
+#[derive(Clone, Copy, Debug)]
+pub struct Usage {
+    /// The size.
+    pub bytes: i64,
+    /// The limit.
+    pub max_bytes: i64,
 }
 
 /// Why a recorded history may lack skips.

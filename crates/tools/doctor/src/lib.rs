@@ -21,7 +21,8 @@ pub use elsewhere::Elsewhere;
 pub use expiry::expires;
 pub use facts::{
     Blindness, ClusterFacts, CommitFacts, Earlier, Facts, GroupFacts, GroupKind, HoldFacts, Log, LogFacts,
-    PartitionFacts, Position, Replicas, Retention, SkipFacts, SuspectFacts, Suspicion, TopicFacts,
+    PartitionFacts, Position, Replicas, Retention, ServerFacts, SkipFacts, StalledTask, SuspectFacts,
+    Suspicion, TopicFacts, Usage,
 };
 pub use finding::{Command, Extent, Finding, Fix, Severity, Subject};
 pub use info::{Need, RuleInfo};

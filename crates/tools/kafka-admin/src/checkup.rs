@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::{
     self, GroupDescription, GroupKind, Pending, Retention, SuspectCommits, Suspicion,
 };
+use milepost_client::tasks::{self, Background, Wanted};
 use milepost_client::topics::{self, Settings};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, servers};
 use milepost_doctor as doctor;
@@ -65,6 +66,7 @@ pub fn gather_with(
     let mut checkup = Checkup::default();
     checkup.look_at_cluster(cluster)?;
     checkup.look_at_store(cluster)?;
+    checkup.look_at_server(cluster)?;
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     for part in names.chunks(GROUPS_AT_ONCE) {
         let groups = collect::groups(cluster, part, Detail::Members)?;
@@ -84,6 +86,26 @@ pub fn retention(own: Option<Retention>) -> doctor::Retention {
         None => doctor::Retention::OfCluster,
         Some(Retention::Minutes(minutes)) => doctor::Retention::OwnMs(i64::from(minutes) * MINUTE_MS),
         Some(Retention::Forever) => doctor::Retention::Forever,
+    }
+}
+
+/// `background` has only the stalled tasks.
+fn server_facts(background: &Background) -> doctor::ServerFacts {
+    let stalled = background.tasks.iter().map(|task| doctor::StalledTask {
+        name: task.name.clone(),
+        waiting_ms: task.waiting_ms,
+        error: task.present_error().map(str::to_owned),
+    });
+    let journal = doctor::Usage { bytes: background.journal_bytes, max_bytes: background.journal_max_bytes };
+    let checkpoint = |max_bytes| doctor::Usage { bytes: background.checkpoint_bytes, max_bytes };
+    let memory = background
+        .state_max_bytes
+        .map(|max_bytes| doctor::Usage { bytes: background.state_bytes, max_bytes });
+    doctor::ServerFacts {
+        stalled_tasks: stalled.collect(),
+        full_journal: background.refuses_producers.then_some(journal),
+        large_checkpoint: background.near_checkpoint_limit().map(checkpoint),
+        full_memory: if background.is_memory_full { memory } else { None },
     }
 }
 
@@ -181,6 +203,17 @@ impl Checkup {
             Err(ClientError::NoVersion { .. }) => {}
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             Err(error) => self.miss("the store", Reason::from(error)),
+        }
+        Ok(())
+    }
+
+    fn look_at_server(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        match tasks::background(cluster, Wanted::Stalled) {
+            Ok(background) => {
+                self.facts.cluster.server = background.as_ref().map(server_facts).unwrap_or_default()
+            }
+            Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+            Err(error) => self.miss("background tasks", Reason::from(error)),
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 mod below_log_start;
 mod beyond_log_end;
 mod blind_history;
+mod checkpoint_near_limit;
 mod commit_storm;
 mod commit_without_epoch;
 mod commits_refused;
@@ -37,9 +38,12 @@ mod position_elsewhere;
 mod rare_commits;
 mod reader_without_membership;
 mod rebalances_without_progress;
+mod records_refused;
 mod rewinds;
+mod server_memory_full;
 mod shrinking_margin;
 mod skipped_records;
+mod stalled_task;
 mod store_without_standby;
 mod stuck_rebalance;
 mod topic_gone;
@@ -68,6 +72,10 @@ pub const RULES: &[Rule] = &[
     offsets_topic_one_replica::RULE,
     store_without_standby::RULE,
     commits_refused::RULE,
+    records_refused::RULE,
+    server_memory_full::RULE,
+    stalled_task::RULE,
+    checkpoint_near_limit::RULE,
     offsets_topic_below_min_in_sync::RULE,
     offsets_topic_under_replicated::RULE,
     offsets_topic_not_compacted::RULE,

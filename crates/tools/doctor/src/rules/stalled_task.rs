@@ -1,0 +1,56 @@
+//! A background task of a milepost server makes no progress.
+
+use super::{Hit, Rule};
+use crate::facts::Facts;
+use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
+use crate::time::span;
+
+pub(super) const RULE: Rule = Rule {
+    info: RuleInfo {
+        id: "stalled-task",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::MilepostServer),
+        finds: "a [background task](../operations.md#background-tasks) of a milepost server has made no progress for too long",
+        why: "the disk or the store fills up, deleted data stays, or transactions do not end",
+        fix: "remove the cause that the error names; the task then continues by itself, except that compaction needs a restart",
+    },
+    check,
+};
+
+fn check(facts: &Facts) -> Vec<Hit> {
+    let stalled = facts.cluster.server.stalled_tasks.iter().map(|task| {
+        let cause = task.error.as_deref().unwrap_or("it reports no error");
+        format!("the task {} has made no progress for {}: {cause}", task.name, span(task.waiting_ms))
+    });
+    // Findings with the same rule and subject count as one, so one message names all tasks.
+    let message = stalled.collect::<Vec<_>>().join("; ");
+    if message.is_empty() {
+        return Vec::new();
+    }
+    vec![Hit::cluster(message, Fix::ByHand(RULE.info.fix.to_owned()))]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::StalledTask;
+    use crate::testing::findings;
+
+    #[test]
+    fn each_stalled_task_is_named_with_its_error() {
+        let task = |name: &str, error: Option<&str>| StalledTask {
+            name: name.to_owned(),
+            waiting_ms: 600_000,
+            error: error.map(str::to_owned),
+        };
+        let stalled = vec![task("checkpoint", Some("access denied")), task("erasure", None)];
+        assert_eq!(
+            findings(&RULE, |facts| facts.cluster.server.stalled_tasks = stalled),
+            [
+                "the task checkpoint has made no progress for 10 minutes: access denied; the task erasure has made no progress for 10 minutes: it reports no error"
+            ]
+        );
+    }
+}
