@@ -192,7 +192,7 @@ class Play:
         keys = self.store.keys()
         # Nothing may prove the loss of the last six rounds.
         rounds = [key for key in keys if key.startswith("journal/")][-30:-7]
-        lost = dice.choice(rounds + [key for key in keys if key.startswith(("segment/", "checkpoint/"))][-10:] or [f"journal/0/{1:020}/{0:020}"])
+        lost = dice.choice(rounds + [key for key in keys if key.startswith(("segment/", "checkpoint/", "piece/"))][-10:] or [f"journal/0/{1:020}/{0:020}"])
         self.store.rename(lost, f"lost/{lost}")
         takeovers = self.takeovers()
         server.spawn()

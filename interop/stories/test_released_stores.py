@@ -97,5 +97,5 @@ def opens_whole(stores, address, level):  # noqa: F811
     asked(server, lambda line: wire.commit(line, "billing", {("orders", 0): (18, "")})["orders", 0])
     server.kill()
     server.join()
-    check(5, 18)
+    check(6, 18)
     server.kill()

@@ -4,6 +4,8 @@
 use bytes::{Buf, BufMut, Bytes};
 use milepost_engine::RoundNumber;
 
+use crate::keys::ObjectRef;
+
 const CRC_BYTES: usize = 4;
 
 /// The bytes are not what this server writes.
@@ -24,13 +26,15 @@ pub(crate) fn finish(mut out: Vec<u8>) -> Bytes {
     out.into_boxed_slice().into()
 }
 
-/// A version of the formats of journal objects and manifests. Both are always read.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// A version of the formats of journal objects and manifests. All are always read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Version {
     #[default]
     One = 1,
     /// From format level 3 on.
     Two = 2,
+    /// Only manifests have it, from format level 6 on.
+    Three = 3,
 }
 
 /// Checks and removes the checksum, the magic number and the version.
@@ -43,6 +47,7 @@ pub(crate) fn begin(mut bytes: Bytes, magic: u32) -> Result<(Version, Bytes), In
     match bytes.try_get_u8() {
         Ok(1) => Ok((Version::One, bytes)),
         Ok(2) => Ok((Version::Two, bytes)),
+        Ok(3) => Ok((Version::Three, bytes)),
         Ok(other) => Err(Invalid::Version(other)),
         Err(_) => Err(Invalid::Damaged),
     }
@@ -64,6 +69,37 @@ pub(crate) fn get_text(from: &mut Bytes) -> Result<String, Invalid> {
 
 pub(crate) fn get_u64(from: &mut Bytes) -> Result<u64, Invalid> {
     from.try_get_u64_le().map_err(|_| Invalid::Damaged)
+}
+
+pub(crate) fn put_ref(out: &mut Vec<u8>, object: &ObjectRef) {
+    out.put_u64_le(object.volume);
+    out.put_u64_le(object.count);
+}
+
+pub(crate) fn get_ref(from: &mut Bytes) -> Result<ObjectRef, Invalid> {
+    Ok(ObjectRef { volume: get_u64(from)?, count: get_u64(from)? })
+}
+
+/// Writes a count u32 and the elements.
+pub(crate) fn put_list<T>(
+    out: &mut Vec<u8>,
+    elements: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>,
+    put: impl Fn(&mut Vec<u8>, T),
+) {
+    let elements = elements.into_iter();
+    out.put_u32_le(u32::try_from(elements.len()).expect("fewer than 4 billion of anything fit in memory"));
+    for element in elements {
+        put(out, element);
+    }
+}
+
+/// The count sizes no allocation, because it may be damaged.
+pub(crate) fn get_list<T>(
+    from: &mut Bytes,
+    get: impl Fn(&mut Bytes) -> Result<T, Invalid>,
+) -> Result<Vec<T>, Invalid> {
+    let count = from.try_get_u32_le().map_err(|_| Invalid::Damaged)?;
+    (0..count).map(|_| get(from)).collect()
 }
 
 pub(crate) fn get_round(from: &mut Bytes) -> Result<RoundNumber, Invalid> {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_engine::{AcquireError, Copied, CopyError, EngineState, FileName, NewFolder};
 use milepost_shared_store::{Reply, Request, Store};
 
-use crate::files::{Manifest, load_manifest};
+use crate::files::{Manifest, catch_up};
 use crate::keys::{self, ObjectRef};
 use crate::requests::{MISSING, Requests};
 use crate::takeover::{End, Head, Sealed};
@@ -36,9 +36,10 @@ pub fn export(
     tell: &mut dyn FnMut(Copied),
 ) -> Result<Copied, CopyError> {
     let mut export = Export { requests: Requests(store), to, written: BTreeSet::new(), tell };
+    let mut manifest = Manifest::default();
     let mut missed = None;
     for _ in 0..ATTEMPTS_MAX {
-        match export.attempt() {
+        match export.attempt(&mut manifest) {
             Ok(Some(state)) => {
                 let files = state.files.len() + 1;
                 let bytes = export.to.finish(&state)? + state.files.values().sum::<u64>();
@@ -64,7 +65,7 @@ struct Export<'a> {
 
 impl Export<'_> {
     /// Copies the files of the present moment. `None` if the journal has just moved to another volume.
-    fn attempt(&mut self) -> Result<Option<EngineState>, AcquireError> {
+    fn attempt(&mut self, manifest: &mut Manifest) -> Result<Option<EngineState>, AcquireError> {
         let Some(Head { volume, end }) = self.requests.find_head()? else {
             return Err(self.requests.without_journal());
         };
@@ -74,9 +75,9 @@ impl Export<'_> {
         }
         let (End::Open { free: objects } | End::Closed { objects, .. }) = end;
         let found = self.requests.load(&Sealed { volume, objects })?;
-        let (manifest, document) = load_manifest(self.requests.0, found.checkpoint)?;
-        self.copy_files(&manifest)?;
-        let files = manifest.files.into_iter().map(|(name, file)| (name, file.length())).collect();
+        let document = catch_up(self.requests.0, found.checkpoint, manifest)?;
+        self.copy_files(manifest)?;
+        let files = manifest.files().all().iter().map(|(name, file)| (name.clone(), file.length())).collect();
         Ok(Some(EngineState {
             document,
             files,
@@ -96,8 +97,9 @@ impl Export<'_> {
         let objects = missing.chunk_by(|one, next| one.object == next.object).rev();
         let last_of_file: BTreeMap<_, _> =
             objects.clone().flatten().map(|piece| (&piece.file, piece)).collect();
-        let (of, bytes) = (manifest.files.len() + 1, self.written.iter().map(|piece| piece.length).sum());
-        let mut progress = Copied { files: manifest.files.len() - last_of_file.len(), of, bytes };
+        let (of, bytes) =
+            (manifest.files().all().len() + 1, self.written.iter().map(|piece| piece.length).sum());
+        let mut progress = Copied { files: manifest.files().all().len() - last_of_file.len(), of, bytes };
         let mut result = Ok(());
         for pieces in objects {
             let key = keys::part(pieces[0].object);
@@ -123,9 +125,9 @@ impl Export<'_> {
 
 fn pieces(manifest: &Manifest) -> BTreeSet<Piece> {
     let mut pieces = BTreeSet::new();
-    for (name, file) in &manifest.files {
+    for (name, file) in manifest.files().all() {
         let mut in_file = 0;
-        for extent in &file.0 {
+        for extent in file.extents() {
             let (object, in_object, length) = (extent.object, extent.at, extent.length);
             pieces.insert(Piece { object, in_object, length, file: name.clone(), in_file });
             in_file = in_file.saturating_add(length);

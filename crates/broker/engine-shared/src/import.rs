@@ -9,7 +9,7 @@ use milepost_shared_store::Store;
 
 use crate::VolumeSettings;
 use crate::codec::Version;
-use crate::files::{Extent, Manifest, StoredFile};
+use crate::files::{Extent, Manifest, piece_of};
 use crate::keys::{self, ObjectRef};
 use crate::object::{Body, Object};
 use crate::requests::{Outcome, Requests};
@@ -84,18 +84,18 @@ pub(crate) fn begin_volume(
     };
     let mut manifest = Manifest::default();
     for (name, length_bytes) in std::mem::take(&mut from.files) {
-        let stored = parts.add(&mut from, &name, length_bytes)?;
-        manifest.files.insert(name, stored);
+        let extents = parts.add(&mut from, &name, length_bytes)?;
+        manifest.write_file(&name, 0, &extents);
     }
     parts.upload()?;
     let Parts { mut requests, object, .. } = parts;
-    requests.upload(&keys::manifest(object), &manifest.encode(&from.document, Version::One))?;
+    let root = upload_manifest(&mut requests, &mut manifest, from.document, object, settings)?;
     let opening = Object {
         attempt,
         epoch: from.epoch,
         round: from.covered.next(),
         trimmed_below: from.covered.next(),
-        checkpoint: Some(object),
+        checkpoint: Some(root),
         settled_below: None,
         // Without an address, the first server takes over at once.
         body: Body::Opening { node: IMPORTER.to_owned(), about: Bytes::new() },
@@ -104,6 +104,26 @@ pub(crate) fn begin_volume(
         Outcome::Created => Ok(()),
         Outcome::Taken(_) => Err(ImportError::InUse(requests.0.place())),
     }
+}
+
+/// Uploads the manifest with the names after `last`, and returns that of its root. It has version 1, which every server reads, unless that
+/// is too large.
+fn upload_manifest(
+    requests: &mut Requests<'_>,
+    manifest: &mut Manifest,
+    document: Vec<u8>,
+    mut last: ObjectRef,
+    settings: &VolumeSettings,
+) -> Result<ObjectRef, AcquireError> {
+    let document = Bytes::from(document);
+    let mut encode =
+        |version| manifest.draft(version, settings.slice_bytes).encode(&document, settings, &mut last);
+    let encoded = encode(Version::One).or_else(|_| encode(Version::Three)).expect("pieces hold any size");
+    for (name, content) in &encoded.pieces {
+        requests.upload(&keys::piece(*name), &piece_of(content))?;
+    }
+    requests.upload(&keys::manifest(encoded.root.name), &encoded.root_bytes)?;
+    Ok(encoded.root.name)
 }
 
 /// Packs files into objects, and uploads one after the other.
@@ -123,9 +143,9 @@ impl Parts<'_> {
         from: &mut WholeCheckpoint,
         name: &FileName,
         length_bytes: u64,
-    ) -> Result<StoredFile, ImportError> {
+    ) -> Result<Vec<Extent>, ImportError> {
         let file = from.segments.open(name, length_bytes)?;
-        let (mut stored, mut done) = (StoredFile::default(), 0);
+        let (mut extents, mut done) = (Vec::new(), 0);
         while done < length_bytes {
             let at = self.bytes.len();
             let length = (length_bytes - done).min((self.bytes_max - at) as u64);
@@ -134,7 +154,7 @@ impl Parts<'_> {
                 let reason = "the file has become shorter".to_owned();
                 return Err(StoreError::Missing { file: name.clone(), reason }.into());
             }
-            stored.0.push(Extent { object: self.object, at: at as u64, length });
+            extents.push(Extent { object: self.object, at: at as u64, length });
             done += length;
             if self.bytes.len() == self.bytes_max {
                 self.upload()?;
@@ -142,7 +162,7 @@ impl Parts<'_> {
         }
         from.segments.close(file);
         self.progress.files += 1;
-        Ok(stored)
+        Ok(extents)
     }
 
     fn upload(&mut self) -> Result<(), AcquireError> {

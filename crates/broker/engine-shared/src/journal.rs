@@ -22,6 +22,8 @@ pub(crate) use core::JournalCore;
 
 /// The first format level whose servers read version 2 of rounds and manifests.
 const VERSION_2_FROM_LEVEL: i16 = 3;
+/// The first format level whose servers read manifests in pieces and chains.
+const VERSION_3_FROM_LEVEL: i16 = 6;
 
 /// The journal of an owner, for the threads beside the one that writes. Without an engine it does nothing.
 #[derive(Clone, Default)]
@@ -47,9 +49,12 @@ impl Progress {
 
     /// Tells the durable format level of the cluster, which decides the version of further objects.
     pub fn set_format_level(&self, level: i16) {
-        if level >= VERSION_2_FROM_LEVEL {
-            self.0.upgrade().inspect(|core| locked(core).use_version(Version::Two));
-        }
+        let version = match level {
+            VERSION_3_FROM_LEVEL.. => Version::Three,
+            VERSION_2_FROM_LEVEL.. => Version::Two,
+            _ => return,
+        };
+        self.0.upgrade().inspect(|core| locked(core).use_version(version));
     }
 }
 

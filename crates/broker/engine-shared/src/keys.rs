@@ -3,7 +3,8 @@
 //! ```text
 //! journal/0/<volume>/0                  the opening; never deleted
 //! journal/0/<volume>/<number>           rounds from 1 on, then the seal, which is never deleted
-//! checkpoint/0/<volume>-<count>         manifests
+//! checkpoint/0/<volume>-<count>         manifests, or their roots
+//! piece/0/<volume>-<count>              pieces of manifests
 //! segment/0/<volume>-<count>            parts of segment files
 //! ```
 //!
@@ -16,6 +17,14 @@ use milepost_shared_store::Key;
 pub(crate) struct ObjectRef {
     pub(crate) volume: u64,
     pub(crate) count: u64,
+}
+
+impl ObjectRef {
+    /// Counts on, and returns the new name.
+    pub(crate) fn take_next(&mut self) -> Self {
+        self.count += 1;
+        *self
+    }
 }
 
 fn key(text: &str) -> Key {
@@ -64,20 +73,27 @@ pub(crate) fn manifest(of: ObjectRef) -> Key {
     key(&format!("checkpoint/0/{:020}-{:012}", of.volume, of.count))
 }
 
+/// A piece of a manifest.
+pub(crate) fn piece(of: ObjectRef) -> Key {
+    key(&format!("piece/0/{:020}-{:012}", of.volume, of.count))
+}
+
 /// Parts of segment files.
 pub(crate) fn part(of: ObjectRef) -> Key {
     key(&format!("segment/0/{:020}-{:012}", of.volume, of.count))
 }
 
-/// The beginnings of the keys of all manifests and parts.
-pub(crate) fn checkpoint_folders() -> [Key; 2] {
-    [key("checkpoint/0/"), key("segment/0/")]
+/// The beginnings of the keys of all manifests, pieces and parts.
+pub(crate) fn checkpoint_folders() -> [Key; 3] {
+    [key("checkpoint/0/"), key("piece/0/"), key("segment/0/")]
 }
 
-/// The object with the key of a manifest or of parts.
+/// The object with the key of a manifest, a piece or parts.
 pub(crate) fn parse_checkpoint(key: &Key) -> Option<ObjectRef> {
-    let (_, name) =
-        key.as_str().split_once("/0/").filter(|(folder, _)| ["checkpoint", "segment"].contains(folder))?;
+    let (_, name) = key
+        .as_str()
+        .split_once("/0/")
+        .filter(|(folder, _)| ["checkpoint", "piece", "segment"].contains(folder))?;
     let (volume, count) = name.split_once('-')?;
     Some(ObjectRef { volume: volume.parse().ok()?, count: count.parse().ok()? })
 }

@@ -7,7 +7,7 @@
 //! takeover cannot open or seal a place that was in use before.
 //!
 //! Segment files are written and read in a local cache. A checkpoint uploads what is new of them, with a manifest that names
-//! everything. It counts once a durable round names the manifest.
+//! the changes and the earlier manifests to which it adds them. It counts once a durable round names the manifest.
 //!
 //! A [`Standby`] keeps copies of everything that a takeover reads.
 //!
@@ -43,7 +43,7 @@ pub use salvage::{Remains, find_missing};
 pub use standby::{Followed, Standby};
 pub use takeover::{JournalEnd, Owner, find_owner};
 
-use files::{Checkpoint, FileCopies, Manifest, StoreSegments};
+use files::{Checkpoint, FileCopies, Root, StoreSegments};
 use journal::{JournalCore, VolumeJournal};
 
 /// The largest number of rounds in flight. A successor reads this many objects at the end of a volume to find the seal.
@@ -61,8 +61,14 @@ pub struct VolumeSettings {
     pub volume_bytes_max: u64,
     /// The same, after this many rounds.
     pub volume_rounds_max: u64,
-    /// The size of the uploaded objects with parts of segment files.
+    /// The size of the uploaded objects with parts of segment files, and of the pieces of manifests.
     pub part_bytes: usize,
+    /// About how much of the unchanged files each manifest repeats, so that earlier manifests can be deleted.
+    pub slice_bytes: usize,
+    /// The longest extent at the end of a file that is uploaded again together with new bytes.
+    pub merged_bytes_max: u64,
+    /// The longest extent. Only benchmarks lower it, to make a store with many extents out of little data.
+    pub extent_bytes_max: u64,
     /// The largest object that the store takes. Only tests lower it.
     pub object_bytes_max: usize,
     /// The size of the local cache. Data that is not uploaded yet can exceed it.
@@ -96,6 +102,16 @@ pub(crate) enum Bug {
     GapIsEnd,
     /// An owner acknowledges on a new connection without a look at its last objects.
     NewConnectionTrusted,
+    /// A checkpoint does not wait for the pieces of its manifest.
+    RootBeforePieces,
+    /// A manifest leaves out the oldest one that it needs.
+    ChainCutEarly,
+    /// A new owner takes the manifests of earlier owners for leftovers.
+    ChainRemovedAsLeftovers,
+    /// An extent that erasure has moved does not count as a change.
+    MovedExtentLeftOut,
+    /// The changes of a failed checkpoint are missing in the next one.
+    ChangesForgottenAfterFailure,
 }
 
 impl VolumeSettings {
@@ -124,6 +140,9 @@ impl Default for VolumeSettings {
             volume_bytes_max: 256 << 20,
             volume_rounds_max: 10_000,
             part_bytes: 8 << 20,
+            slice_bytes: 1 << 20,
+            merged_bytes_max: 1 << 20,
+            extent_bytes_max: u64::MAX,
             object_bytes_max: OBJECT_BYTES_MAX,
             cache_bytes_max: 10 << 30,
             recent_bytes_max: 64 << 20,
@@ -172,8 +191,7 @@ fn engine(
 ) -> (Engine, Progress) {
     let replay = Replay::in_memory(taken.begins_at, taken.rounds.clone());
     let volume = taken.volume;
-    let core =
-        Arc::new(Mutex::new(JournalCore::new(connect(), contender, settings, taken, manifest.part_keys())));
+    let core = Arc::new(Mutex::new(JournalCore::new(connect(), contender, settings, taken, manifest.keys())));
     let segments = StoreSegments::new(Arc::clone(&core), connect(), copies, manifest, volume, settings);
     let progress = Progress(Arc::downgrade(&core));
     let journal = Box::new(VolumeJournal::new(core));
@@ -184,7 +202,8 @@ fn engine(
 pub fn decode_any(content: &[u8]) {
     let bytes = codec::finish(content.to_vec());
     let _object = object::Object::decode(bytes.clone());
-    let _manifest = Manifest::decode(bytes);
+    let name = keys::ObjectRef { volume: u64::MAX, count: 0 };
+    let _manifest = Root::decode(name, bytes).and_then(|root| root.decode_inline());
 }
 
 /// Locks a mutex, also after a thread panicked: each change below a lock is complete before anything can panic.

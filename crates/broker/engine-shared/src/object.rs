@@ -96,6 +96,9 @@ impl Object {
 
     pub(crate) fn decode(bytes: Bytes) -> Result<Self, Invalid> {
         let (version, mut rest) = codec::begin(bytes, MAGIC)?;
+        if version > Version::Two {
+            return Err(Invalid::Version(version as u8));
+        }
         let kind = rest.try_get_u8().map_err(|_| Invalid::Damaged)?;
         let attempt = rest.try_get_u128_le().map_err(|_| Invalid::Damaged)?;
         let epoch = rest.try_get_u32_le().map_err(|_| Invalid::Damaged)?;

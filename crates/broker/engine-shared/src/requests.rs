@@ -196,7 +196,7 @@ impl Requests<'_> {
         match invalid {
             Invalid::Version(version) => AcquireError::Version {
                 found: format!("version {version} of {key}"),
-                expected: "version 1 or 2".to_owned(),
+                expected: "an earlier version".to_owned(),
             },
             Invalid::Damaged => self.corrupt(key, "the object is damaged"),
         }

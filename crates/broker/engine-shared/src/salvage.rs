@@ -8,12 +8,12 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use milepost_engine::{
-    AcquireError, Copied, Covered, FileName, RecoveredRound, RoundNumber, WholeCheckpoint,
+    AcquireError, Copied, DocumentReader, FileName, RecoveredRound, RoundNumber, WholeCheckpoint,
 };
-use milepost_shared_store::{Key, Reply, Request, Store};
+use milepost_shared_store::{Key, Request, Store};
 
 use crate::codec::Invalid;
-use crate::files::{Checkpoint, Extent, Manifest};
+use crate::files::{Checkpoint, Extent, Manifest, unless_lost};
 use crate::import::{IMPORTER, ImportError, begin_volume, is_imported};
 use crate::keys::{self, ObjectRef};
 use crate::object::{Body, NOT_READ, Object, UNSETTLED};
@@ -59,6 +59,9 @@ pub struct Remains {
     pub lost_rounds: Vec<RangeInclusive<u64>>,
     /// The parts of segment files that are missing.
     pub lost_parts: Vec<String>,
+    /// The files of the checkpoint of which only a lost manifest tells all places, each with its length. The store may have their bytes,
+    /// but nothing finds them.
+    pub hidden_files: BTreeMap<FileName, u64>,
     /// The highest epoch of an owner.
     pub epoch: u32,
     manifest: Manifest,
@@ -87,14 +90,11 @@ impl Remains {
         Ok(())
     }
 
-    /// Reads the journal and the checkpoint. `read_covered` tells which rounds a document covers.
+    /// Reads the journal and the checkpoint.
     ///
     /// # Errors
     /// [`AcquireError::Io`] while the store does not answer.
-    pub fn read(
-        store: &mut dyn Store,
-        read_covered: fn(&[u8]) -> Option<Covered>,
-    ) -> Result<Self, AcquireError> {
+    pub fn read(store: &mut dyn Store, reader: DocumentReader) -> Result<Self, AcquireError> {
         let mut requests = Requests(store);
         let mut volumes: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for (volume, number) in requests.list_all(&keys::journal())?.iter().filter_map(keys::parse) {
@@ -104,7 +104,7 @@ impl Remains {
             return Err(requests.without_journal());
         };
         let (manifest, document) = requests.newest_checkpoint(newest_volume)?;
-        let covered = document.as_deref().and_then(read_covered);
+        let covered = document.as_deref().and_then(reader.covered);
         let mut journal = Journal {
             from: covered.map_or(1, |covered| covered.round.0 + 1),
             epoch: covered.map_or(0, |covered| covered.epoch),
@@ -118,7 +118,12 @@ impl Remains {
         let lost_parts = requests.missing(&manifest.part_keys())?.iter().map(Key::to_string).collect();
         let (lost_rounds, epoch) = (journal.gaps(), journal.epoch);
         let rounds = journal.rounds.into_values().collect();
-        Ok(Self { document, rounds, lost_rounds, lost_parts, epoch, manifest, newest_volume })
+        let named = document.as_deref().and_then(reader.files).unwrap_or_default();
+        let is_hidden = |(name, length): &(FileName, u64)| {
+            manifest.files().get(name).is_none_or(|file| file.length() < *length || !file.is_known())
+        };
+        let hidden_files = named.into_iter().filter(is_hidden).collect();
+        Ok(Self { document, rounds, lost_rounds, lost_parts, hidden_files, epoch, manifest, newest_volume })
     }
 
     /// The content of a file of the checkpoint, in pieces. `None` stands for a piece that is lost.
@@ -130,16 +135,20 @@ impl Remains {
         store: &mut dyn Store,
         name: &FileName,
     ) -> Result<Vec<Option<Bytes>>, AcquireError> {
-        let Some(file) = self.manifest.files.get(name) else { return Ok(vec![None]) };
+        let Some(file) = self.manifest.files().get(name) else { return Ok(vec![None]) };
         let read = |Extent { object, at, length }: &Extent| Request::Get {
             key: keys::part(*object),
             part: Some(*at..at + length),
         };
-        let pieces = Requests(store).read_all(&file.0.iter().map(read).collect::<Vec<_>>())?;
+        let pieces = Requests(store).read_all(&file.extents().iter().map(read).collect::<Vec<_>>())?;
         let whole = |(piece, extent): (Option<Bytes>, &Extent)| {
             piece.filter(|piece| piece.len() as u64 == extent.length)
         };
-        Ok(pieces.into_iter().zip(&file.0).map(whole).collect())
+        let mut pieces: Vec<_> = pieces.into_iter().zip(file.extents()).map(whole).collect();
+        if self.hidden_files.get(name).is_some_and(|length| file.length() < *length) {
+            pieces.push(None);
+        }
+        Ok(pieces)
     }
 
     /// Makes this checkpoint the whole content of the cluster. `attempt` is a random number.
@@ -253,15 +262,16 @@ impl Requests<'_> {
         }
     }
 
-    /// The newest manifest that can be read. Even one that no round names describes acknowledged rounds only.
+    /// The newest manifest whose document can be read. Even one that no round names describes acknowledged rounds only.
     fn newest_checkpoint(&mut self, newest_volume: u64) -> Result<Checkpoint, AcquireError> {
-        let [folder, _] = keys::checkpoint_folders();
+        let [folder, ..] = keys::checkpoint_folders();
         let manifests: BTreeSet<ObjectRef> =
             self.list_all(&folder)?.iter().filter_map(keys::parse_checkpoint).collect();
         // The manifest of an import is the oldest one of its volume, and counts only if the opening names it.
         let mut manifests: Vec<_> = manifests.into_iter().filter(|of| of.volume <= newest_volume).collect();
         manifests.sort_by_key(|of| (of.volume, !is_imported(*of)));
         for of in manifests.into_iter().rev() {
+            let Some((root, document)) = unless_lost(self.read_checkpoint(of))? else { continue };
             let mut openings = Vec::new();
             for volume in of.volume..=newest_volume {
                 openings.extend(self.read_intact(volume, &[0])?.remove(&0));
@@ -275,13 +285,7 @@ impl Requests<'_> {
             if is_unfinished || openings.iter().filter(is_import).any(is_earlier) {
                 continue;
             }
-            let key = keys::manifest(of);
-            let Reply::Found(bytes) = self.ask(&Request::Get { key: key.clone(), part: None })? else {
-                continue;
-            };
-            if let Some((manifest, document)) = self.unless_damaged(&key, Some(Manifest::decode(bytes)))? {
-                return Ok((manifest, Some(document)));
-            }
+            return Ok((self.read_damaged_chain(&root)?, Some(document)));
         }
         Ok(Default::default())
     }

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use milepost_engine::{AcquireError, Engine, RoundNumber, SegmentStore};
-use milepost_shared_store::{Key, Store};
+use milepost_shared_store::Store;
 
-use crate::files::{self, Checkpoint, FileCopies, Manifest};
+use crate::files::{self, FileCopies, Manifest, Root};
 use crate::inventory::Inventory;
 use crate::journal::Progress;
 use crate::keys::{self, ObjectRef};
@@ -39,6 +39,8 @@ pub struct Standby {
     objects: Mutex<ObjectCopies>,
     /// `None` after the takeover.
     files: Mutex<Option<FileCopies>>,
+    /// The files of the last checkpoint that it has followed; `None` during and after a takeover.
+    manifest: Mutex<Option<Manifest>>,
 }
 
 #[derive(Default)]
@@ -48,8 +50,6 @@ struct Position {
     pace: u64,
     /// What the copies were last completed for; `None` if objects were skipped since.
     completed: Option<Needs>,
-    /// The parts of the checkpoint at that time.
-    parts: BTreeSet<Key>,
     /// The round behind the last one that this standby has seen.
     next_round: RoundNumber,
     /// A loss that [`Standby::verify`] has not reported yet.
@@ -82,7 +82,13 @@ impl Standby {
     pub fn new(cache: Box<dyn SegmentStore>, settings: VolumeSettings) -> Self {
         let files = Mutex::new(Some(FileCopies::new(cache, settings.cache_bytes_max)));
         let objects = Mutex::new(ObjectCopies::new(settings.copies_bytes_max));
-        Self { settings, position: Mutex::default(), objects, files }
+        Self {
+            settings,
+            position: Mutex::default(),
+            objects,
+            files,
+            manifest: Mutex::new(Some(Manifest::default())),
+        }
     }
 
     /// Copies the new objects of the journal, and some of the segment files that are missing. Waits for the store, and changes nothing in it.
@@ -156,7 +162,32 @@ impl Standby {
         told: Option<JournalEnd>,
     ) -> Result<(Engine, Progress), AcquireError> {
         let mut store = connect();
-        let copying = &mut Copying::new(&mut *store, &self.objects);
+        let mut manifest = locked(&self.manifest).take().unwrap_or_default();
+        let (taken, document) = match self.open_volume(&mut *store, connect, contender, told, &mut manifest) {
+            Ok(opened) => opened,
+            Err(error) => {
+                *locked(&self.manifest) = Some(manifest);
+                return Err(error);
+            }
+        };
+        let mut copies = locked(&self.files).take().expect("a standby takes over once");
+        if locked(&self.position).completed.is_some() {
+            // If this fails, readers download what they need, and report their own failures.
+            let _copied = copy_newest(&mut *store, &mut copies, &manifest);
+        }
+        Ok(crate::engine(connect, contender, self.settings, taken, (manifest, document), copies))
+    }
+
+    /// Makes the contender the owner, and brings the manifest to the last checkpoint. Returns the document of that too.
+    fn open_volume(
+        &self,
+        store: &mut dyn Store,
+        connect: &dyn Fn() -> Box<dyn Store>,
+        contender: &Contender,
+        told: Option<JournalEnd>,
+        manifest: &mut Manifest,
+    ) -> Result<(Taken, Option<Vec<u8>>), AcquireError> {
+        let copying = &mut Copying::new(store, &self.objects);
         let known = locked(&self.position).head.clone();
         let head = match told {
             Some(JournalEnd { volume, free }) => {
@@ -172,24 +203,20 @@ impl Standby {
         };
         let source = if told.is_some() { Source::Told } else { Source::Seen };
         let mut requests = Requests(copying);
-        let (taken, loaded) = match head {
+        let (taken, document) = match head {
             Some(head) => {
-                self.seal_and_load(&mut requests, connect, head, source, contender).inspect_err(|error| {
-                    if matches!(error, AcquireError::Owned { owner } if owner == takeover::QUICKER) {
-                        // The way from the known end to the real one may have a gap. Only listings get past that.
-                        locked(&self.position).head = None;
-                    }
-                })?
+                self.seal_and_load(&mut requests, connect, (head, source), contender, manifest).inspect_err(
+                    |error| {
+                        if matches!(error, AcquireError::Owned { owner } if owner == takeover::QUICKER) {
+                            // The way from the known end to the real one may have a gap. Only listings get past that.
+                            locked(&self.position).head = None;
+                        }
+                    },
+                )?
             }
-            None => (requests.begin_journal()?, Default::default()),
+            None => (requests.begin_journal()?, files::catch_up(requests.0, None, manifest)?),
         };
-        let taken = requests.open(contender, taken)?;
-        let mut copies = locked(&self.files).take().expect("a standby takes over once");
-        if locked(&self.position).completed.is_some() {
-            // If this fails, readers download what they need, and report their own failures.
-            let _copied = copy_newest(&mut *store, &mut copies, &loaded.0);
-        }
-        Ok(crate::engine(connect, contender, self.settings, taken, loaded, copies))
+        Ok((requests.open(contender, taken)?, document))
     }
 
     /// Everything of a takeover but the opening. It fails if the store lacks an object that the new owner needs.
@@ -197,28 +224,28 @@ impl Standby {
         &self,
         requests: &mut Requests<'_>,
         connect: &dyn Fn() -> Box<dyn Store>,
-        head: Head,
-        source: Source,
+        (head, source): (Head, Source),
         contender: &Contender,
-    ) -> Result<(Taken, Checkpoint), AcquireError> {
+        manifest: &mut Manifest,
+    ) -> Result<(Taken, Option<Vec<u8>>), AcquireError> {
         let head = requests.confirm_head(head)?;
-        // The search for the known parts runs beside the seal.
+        // The search for the known objects runs beside the seal.
         let mut beside = connect();
-        let known =
-            if source == Source::Seen { locked(&self.position).parts.clone() } else { BTreeSet::new() };
+        let known = if source == Source::Seen { manifest.keys() } else { BTreeSet::new() };
         let inventory = Inventory::begin(&mut *beside, &known, BTreeSet::new());
         let sealed = requests.seal(&head, source, contender, &self.settings);
         let sealed = sealed.map_err(|error| requests.unless_late(head.volume, error))?;
         let load = || {
             let taken = requests.load(&sealed)?;
-            let loaded = files::load_manifest(requests.0, taken.checkpoint)?;
+            let document = files::catch_up(requests.0, taken.checkpoint, manifest)?;
             if source == Source::Seen {
                 let missing = Requests(&mut *beside).finish(inventory)?;
-                let mut doubtful = loaded.0.part_keys();
+                manifest.note_missing(&missing);
+                let mut doubtful = manifest.part_keys();
                 doubtful.retain(|part| missing.contains(part) || !known.contains(part));
                 requests.require(&doubtful)?;
             }
-            Ok((taken, loaded))
+            Ok((taken, document))
         };
         load().map_err(|error| requests.unless_late(sealed.volume, error))
     }
@@ -272,14 +299,19 @@ impl Standby {
         let seen = position.next_round;
         drop(position);
         let taken = Requests(&mut copying).load(&Sealed { volume, objects })?;
-        let (manifest, _) = files::load_manifest(&mut copying, taken.checkpoint)?;
+        // A takeover needs the document again, but of the chain only what it gives.
+        let checkpoint =
+            taken.checkpoint.map(|name| Requests(&mut copying).read_checkpoint(name)).transpose()?;
+        let root = checkpoint.map(|(root, _)| root);
         copying.forget_unread_before(&last_key);
-        if let Some(files) = locked(&self.files).as_mut() {
-            files.adopt(&manifest).map_err(cache_failed)?;
+        if let Some(root) = root
+            && !self.follow_chain(&mut Requests(store), &root)?
+        {
+            return Ok(());
         }
         let mut position = locked(&self.position);
-        (position.completed, position.parts, position.next_round) =
-            (Some(needs), manifest.part_keys(), taken.next_round);
+        position.completed = Some(needs);
+        position.next_round = taken.next_round;
         if let Some(opened) = taken.closed.last().filter(|opened| is_next_volume && opened.first_round < seen)
         {
             let (first, last) = (opened.first_round.0, seen.0 - 1);
@@ -288,6 +320,28 @@ impl Standby {
             ));
         }
         Ok(())
+    }
+
+    /// Applies the manifests of this root's chain that the standby lacks. Returns `false` if a takeover has come in between.
+    fn follow_chain(&self, requests: &mut Requests<'_>, root: &Root) -> Result<bool, AcquireError> {
+        loop {
+            let mut shared = locked(&self.manifest);
+            let Some(manifest) = shared.as_mut() else { return Ok(false) };
+            let known = manifest.newest();
+            if known == Some(root.name) {
+                manifest.complete_or_forget(root, requests)?;
+                if let Some(files) = locked(&self.files).as_mut() {
+                    files.adopt(manifest).map_err(cache_failed)?;
+                }
+                return Ok(true);
+            }
+            drop(shared);
+
+            let links = requests.read_links_after(root, known)?;
+            if let Some((manifest, links)) = locked(&self.manifest).as_mut().zip(links) {
+                manifest.apply_links(links);
+            }
+        }
     }
 
     /// The size of the objects in memory.

@@ -134,7 +134,7 @@ fn outrun() -> AcquireError {
 impl Requests<'_> {
     /// What the first owner of a new store begins with. A store with the checkpoint of a server is not new.
     pub(crate) fn begin_journal(&mut self) -> Result<Taken, AcquireError> {
-        let [manifests, _] = keys::checkpoint_folders();
+        let [manifests, ..] = keys::checkpoint_folders();
         let listed = self.list(&manifests, manifests.clone())?;
         if listed.iter().filter_map(keys::parse_checkpoint).any(|manifest| !is_imported(manifest)) {
             let error =

@@ -8,7 +8,8 @@ use milepost_client::Stop;
 use milepost_cluster::{Connect, running_owner};
 use milepost_config::Loader;
 use milepost_data_folder::check::Severity;
-use milepost_data_folder::import::{Damaged, Salvaged, read_covered, read_data_folder, salvage};
+use milepost_data_folder::import::{Damaged, Salvaged, read_covered, read_data_folder, read_files, salvage};
+use milepost_engine::DocumentReader;
 use milepost_engine_shared::{ImportError, Remains, VolumeSettings, find_missing};
 use milepost_kafka_admin::counted;
 use milepost_server::SystemClock;
@@ -89,7 +90,8 @@ fn accept(flags: &AcceptLoss, remote: &RemoteStore, missing: &str) -> Result<Rep
     }
     let folder = tempfile::TempDir::with_prefix("milepost-accept-loss-")
         .map_err(|error| failed(format!("cannot create a temporary folder: {error}")))?;
-    let remains = Remains::read(store, read_covered).map_err(failed)?;
+    let remains =
+        Remains::read(store, DocumentReader { covered: read_covered, files: read_files }).map_err(failed)?;
     let mut meter = Meter::default();
     let salvaged = rebuild(flags, remote, &remains, folder.path(), &mut meter);
     meter.end();
@@ -158,6 +160,9 @@ fn losses(report: &Report) -> String {
             "lost: {} with parts of segment files",
             counted(report.lost_segment_objects.len(), "object")
         ));
+    }
+    for file in &report.hidden_files {
+        lines.push(format!("lost: the places of some or all bytes of {file}, which a lost manifest had"));
     }
     for lost in &report.lost_offsets {
         let offsets = range("offset", lost.first.to_string(), lost.last.to_string());

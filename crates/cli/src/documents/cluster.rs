@@ -174,6 +174,8 @@ pub(crate) struct ClusterAcceptLoss {
     pub(crate) lost_rounds: Vec<LostRounds>,
     /// Keys of the objects with parts of segment files that are gone.
     pub(crate) lost_segment_objects: Vec<String>,
+    /// Segment files of which some or all bytes cannot be found, because a manifest is gone.
+    pub(crate) hidden_files: Vec<String>,
     /// Gaps in the logs, those of internal topics included. What a log has lost at its end leaves a gap only as far as a group has committed.
     pub(crate) lost_offsets: Vec<LostOffsets>,
     /// Topics whose settings are gone, but not their records.
@@ -252,6 +254,7 @@ impl ClusterAcceptLoss {
             missing: Some(missing.to_owned()),
             lost_rounds: rounds.collect(),
             lost_segment_objects: remains.lost_parts.clone(),
+            hidden_files: remains.hidden_files.keys().map(ToString::to_string).collect(),
             lost_offsets: offsets.collect(),
             recreated_topics: salvaged.recreated,
             deleted_topics: salvaged.deleted,

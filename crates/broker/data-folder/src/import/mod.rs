@@ -23,7 +23,7 @@ use milepost_model::Now;
 pub use batches::{Batches, TornEnd};
 pub use data_folder::{is_data_folder, read_data_folder};
 pub use error::ImportError;
-pub use milepost_log::read_covered;
+pub use milepost_log::{read_covered, read_files};
 pub use salvage::{AbortedTransaction, Damaged, LostOffsets, ReadFile, Salvaged, salvage};
 pub use source::is_brokers_folder;
 

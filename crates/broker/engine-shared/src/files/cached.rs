@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use milepost_engine::{FileId, FileName, SegmentStore, StoreError};
 
-use super::manifest::StoredFile;
+use super::stored::StoredFile;
 
 /// Files are downloaded in blocks of this size.
 pub(super) const BLOCK_BYTES: u64 = 1 << 20;
@@ -16,8 +16,10 @@ pub(super) struct CachedFile {
     /// Tells it from an earlier file with the same name.
     pub(super) generation: u64,
     pub(super) length: u64,
-    /// The beginning of the file, as far as it is uploaded.
-    pub(super) stored: StoredFile,
+    /// The manifest in memory has this many bytes of its beginning.
+    pub(super) stored_bytes: u64,
+    /// The bytes that the running checkpoint uploads, as far as nothing has changed them since.
+    uploading: Option<Range<u64>>,
     /// Everything from here on is in the cache, because this server wrote it.
     pub(super) written_from: u64,
     /// Downloaded blocks before that.
@@ -31,16 +33,16 @@ pub(super) struct CachedFile {
 impl CachedFile {
     /// A new, empty file.
     pub(super) fn created(generation: u64, cache: FileId) -> Self {
-        Self { cache: Some(cache), ..Self::stored(generation, StoredFile::default()) }
+        Self { cache: Some(cache), ..Self::stored(generation, 0) }
     }
 
     /// A file that only the store has.
-    pub(super) fn stored(generation: u64, stored: StoredFile) -> Self {
-        let length = stored.length();
+    pub(super) fn stored(generation: u64, length: u64) -> Self {
         Self {
             generation,
             length,
-            stored,
+            stored_bytes: length,
+            uploading: None,
             written_from: length,
             blocks: BTreeSet::new(),
             cache: None,
@@ -57,15 +59,53 @@ impl CachedFile {
 
     pub(super) fn truncate(&mut self, length: u64) {
         self.length = length;
-        self.stored.truncate(length);
-        self.written_from = self.written_from.min(length);
+        self.note_changed_from(length);
     }
 
     /// Bytes were written to the cache at this position.
     pub(super) fn note_written(&mut self, range: &Range<u64>) {
         self.length = self.length.max(range.end);
-        self.stored.truncate(range.start);
-        self.written_from = self.written_from.min(range.start);
+        self.note_changed_from(range.start);
+    }
+
+    fn note_changed_from(&mut self, position: u64) {
+        self.stored_bytes = self.stored_bytes.min(position);
+        self.written_from = self.written_from.min(position);
+        if let Some(uploading) = &mut self.uploading {
+            uploading.end = uploading.end.min(position);
+        }
+    }
+
+    /// A checkpoint begins to upload the file, of which the manifest has `stored`. Returns from where. An extent at the end is uploaded
+    /// again if it is not longer than the bytes behind it, nor than `merged_bytes_max`. So a file that grows slowly has few extents.
+    pub(super) fn begin_upload(&mut self, stored: Option<&StoredFile>, merged_bytes_max: u64) -> u64 {
+        let mut from = self.stored_bytes;
+        let extents = stored.into_iter().flat_map(StoredFile::backwards);
+        for (position, _) in extents.skip_while(|(position, _)| *position >= self.stored_bytes) {
+            let is_short = from - position <= (self.length - from).min(merged_bytes_max);
+            if !is_short || position < self.written_from {
+                break;
+            }
+            from = position;
+        }
+        self.uploading = Some(from..self.length);
+        from
+    }
+
+    /// The manifest in memory has the uploaded bytes.
+    pub(super) fn finish_upload(&mut self) {
+        if let Some(uploaded) = self.uploading.take() {
+            self.stored_bytes = uploaded.end;
+        }
+    }
+
+    pub(super) fn cancel_upload(&mut self) {
+        self.uploading = None;
+    }
+
+    /// The cache may drop the bytes before this position. A running checkpoint reads some stored bytes again.
+    pub(super) fn evictable_end(&self) -> u64 {
+        self.uploading.as_ref().map_or(self.stored_bytes, |uploading| uploading.start.min(self.stored_bytes))
     }
 
     /// The blocks that must be downloaded before this part can be read; empty if it is in the cache.
@@ -83,7 +123,7 @@ impl CachedFile {
 
     /// Whether the store has everything of it.
     pub(super) fn is_stored(&self) -> bool {
-        self.stored.length() == self.length
+        self.stored_bytes == self.length
     }
 
     /// How much of it is in the cache, about.
@@ -112,14 +152,10 @@ pub(super) fn remove_at_once(cache: &mut dyn SegmentStore, name: &FileName) -> R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files::manifest::Extent;
-    use crate::keys::ObjectRef;
 
     #[test]
     fn what_was_written_here_needs_no_download() {
-        let object = ObjectRef { volume: 1, count: 1 };
-        let stored = StoredFile(vec![Extent { object, at: 0, length: 3 * BLOCK_BYTES + 5 }]);
-        let mut file = CachedFile::stored(1, stored);
+        let mut file = CachedFile::stored(1, 3 * BLOCK_BYTES + 5);
         let end = file.length;
         assert_eq!(file.missing(&(0..10)), 0..1);
         assert_eq!(file.missing(&(BLOCK_BYTES - 1..end)), 0..4);

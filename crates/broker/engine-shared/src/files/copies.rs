@@ -9,7 +9,8 @@ use milepost_engine::{AcquireError, FileId, FileName, SegmentStore, StoreError};
 use milepost_shared_store::{Request, Store};
 
 use super::cached::{CachedFile, remove_at_once};
-use super::manifest::{Extent, Manifest, StoredFile};
+use super::manifest::Manifest;
+use super::stored::{Extent, StoredFile};
 use crate::keys;
 use crate::requests::Requests;
 
@@ -36,12 +37,12 @@ struct FileCopy {
 
 impl FileCopy {
     fn copied_bytes(&self) -> u64 {
-        self.stored.0[..self.copied].iter().map(|extent| extent.length).sum()
+        self.stored.extents()[..self.copied].iter().map(|extent| extent.length).sum()
     }
 
     /// The copied extents with which this file begins too.
     fn valid_for(&self, file: &StoredFile) -> impl Iterator<Item = &Extent> {
-        let pairs = self.stored.0[..self.copied].iter().zip(&file.0);
+        let pairs = self.stored.extents()[..self.copied].iter().zip(file.extents());
         pairs.take_while(|(copied, named)| copied == named).map(|(copied, _)| copied)
     }
 }
@@ -54,8 +55,10 @@ impl FileCopies {
 
     /// Keeps the files of this checkpoint from now on; the smallest ones if not all fit.
     pub(crate) fn adopt(&mut self, manifest: &Manifest) -> Result<(), StoreError> {
+        let from_first =
+            manifest.files().all().range(FileName { directory: INTERNAL.into(), name: "".into() }..);
         let mut internal: Vec<_> =
-            manifest.files.iter().filter(|(name, _)| name.directory.starts_with(INTERNAL)).collect();
+            from_first.take_while(|(name, _)| name.directory.starts_with(INTERNAL)).collect();
         internal.sort_by_cached_key(|(_, file)| file.length());
         let (mut bytes, room_bytes) = (0, self.room_bytes());
         let fits = |(_, file): &(_, &StoredFile)| {
@@ -106,7 +109,7 @@ impl FileCopies {
     /// The extents to copy next, in the order of their files.
     pub(crate) fn wanted(&self) -> Vec<(FileName, Extent)> {
         let missing = self.files.iter().flat_map(|(name, copy)| {
-            copy.stored.0[copy.copied..].iter().map(|extent| (name.clone(), *extent))
+            copy.stored.extents()[copy.copied..].iter().map(|extent| (name.clone(), *extent))
         });
         let mut bytes = 0;
         let fits = |(_, extent): &(_, Extent)| {
@@ -124,7 +127,7 @@ impl FileCopies {
         contents: &[Bytes],
     ) -> Result<(), StoreError> {
         for ((name, extent), bytes) in wanted.iter().zip(contents) {
-            let is_next = |copy: &&mut FileCopy| copy.stored.0.get(copy.copied) == Some(extent);
+            let is_next = |copy: &&mut FileCopy| copy.stored.extents().get(copy.copied) == Some(extent);
             let Some(copy) = self.files.get_mut(name).filter(is_next) else { continue };
             self.cache.write(copy.id, copy.copied_bytes(), bytes)?;
             copy.copied += 1;
@@ -137,8 +140,8 @@ impl FileCopies {
         mut self,
         manifest: &Manifest,
     ) -> (Box<dyn SegmentStore>, BTreeMap<FileName, CachedFile>) {
-        let files = manifest.files.iter().map(|(name, stored)| {
-            let mut file = CachedFile::stored(0, stored.clone());
+        let files = manifest.files().all().iter().map(|(name, stored)| {
+            let mut file = CachedFile::stored(0, stored.length());
             if let Some(copy) = self.files.remove(name) {
                 file.note_copied(copy.id, copy.valid_for(stored).map(|extent| extent.length).sum());
             }

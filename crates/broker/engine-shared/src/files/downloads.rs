@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bytes::Bytes;
-use milepost_engine::{DownloadId, FileName, LOCAL_DOWNLOADS_MIN};
+use milepost_engine::{DownloadId, FileName, LOCAL_DOWNLOADS_MIN, StoreError, Task, TaskRecord, TaskReport};
 use milepost_shared_store::{Reply, Request, RequestId, Store};
 
 use super::cached::{BLOCK_BYTES, CachedFile};
+use super::stored::StoredFile;
 use crate::keys::{self, ObjectRef};
 
 /// A range of blocks of a file.
@@ -40,6 +41,7 @@ pub(super) struct Downloads {
     missed: Option<(ObjectRef, bool)>,
     /// The newest ones that succeeded, which must stay in the cache.
     newest: VecDeque<Download>,
+    record: TaskRecord,
 }
 
 impl Downloads {
@@ -48,7 +50,7 @@ impl Downloads {
         &mut self,
         store: &mut dyn Store,
         name: &FileName,
-        file: &CachedFile,
+        (file, stored): (&CachedFile, &StoredFile),
         blocks: Range<u64>,
     ) -> DownloadId {
         let covers = |download: &&Download| {
@@ -63,7 +65,7 @@ impl Downloads {
         let id = DownloadId(self.last_id);
         let wanted = blocks.start * BLOCK_BYTES..(blocks.end * BLOCK_BYTES).min(file.written_from);
         let (mut open, mut begin) = (0, 0);
-        for extent in &file.stored.0 {
+        for extent in stored.extents() {
             let (from, to) = (wanted.start.max(begin), wanted.end.min(begin + extent.length));
             if from < to {
                 let part = extent.at + from - begin..extent.at + to - begin;
@@ -95,11 +97,25 @@ impl Downloads {
         }
         let download = self.running.iter_mut().find(|download| download.id == id)?;
         download.open -= 1;
-        let Ok(Reply::Found(bytes)) = result else {
-            download.has_failed = true;
-            return None;
+        let reason = match result {
+            Ok(Reply::Found(bytes)) => {
+                return Some(Arrived {
+                    file: download.file.clone(),
+                    generation: download.generation,
+                    at,
+                    bytes,
+                });
+            }
+            Ok(_) => format!("the store lacks {}", keys::part(part)),
+            Err(failure) => failure.reason,
         };
-        Some(Arrived { file: download.file.clone(), generation: download.generation, at, bytes })
+        download.has_failed = true;
+        self.record.note_failure(reason);
+        None
+    }
+
+    pub(super) fn report(&self) -> TaskReport {
+        self.record.report(Task::Download, self.running.len() as u64)
     }
 
     /// A part that the store lacks; once, however often readers try.
@@ -118,6 +134,7 @@ impl Downloads {
                 all.push((id, None));
                 continue;
             }
+            self.record.note_success();
             self.newest.push_back(download.clone());
             all.push((id, Some(download)));
         }
@@ -126,7 +143,13 @@ impl Downloads {
         all
     }
 
-    /// The bytes of a file could not be written to the cache.
+    /// Bytes that have arrived could not be written to the cache.
+    pub(super) fn note_unwritten(&mut self, file: &FileName, error: &StoreError) {
+        self.record.note_failure(error);
+        self.fail(file);
+    }
+
+    /// The cache lacks what has arrived of the running downloads of a file.
     pub(super) fn fail(&mut self, file: &FileName) {
         let downloads = self.running.iter_mut().filter(|download| download.file == *file);
         downloads.for_each(|download| download.has_failed = true);

@@ -1,74 +1,130 @@
 //! The data of a deleted partition leaves the store. A part has bytes of many files, so a checkpoint copies what is still in use to a new
-//! part, and the old one is deleted like any other that no manifest names.
+//! part, and the old one is deleted like any other that no file uses.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::ops::Bound;
 
-use super::manifest::{Extent, Manifest, StoredFile};
-use crate::keys::ObjectRef;
+use bytes::Bytes;
+use milepost_engine::{FileName, TaskRecord};
+use milepost_shared_store::{Ended, Reply, Request, RequestId, Store};
+
+use super::manifest::Manifest;
+use super::stored::Extent;
+use crate::keys::{self, ObjectRef};
 
 /// How many parts one checkpoint copies, 256 MiB by default. The journal grows meanwhile.
 const PARTS_PER_CHECKPOINT: usize = 32;
+/// After this many failed reads in a row, a part is left to the next checkpoint.
+const DOWNLOAD_ATTEMPTS_MAX: u32 = 5;
+/// How many extents one step of the search looks at: about a millisecond.
+const SEARCHED_PER_STEP: usize = 20_000;
 
-/// Which parts have bytes of which folder, where the extents of its files do not tell.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Holders {
-    /// For each folder, the parts with bytes that were uploaded again, or whose file was removed.
-    pub(super) of: BTreeMap<Arc<str>, BTreeSet<ObjectRef>>,
-    /// The parts with bytes of removed folders.
-    pub(super) to_erase: BTreeSet<ObjectRef>,
+/// An extent, and where its file has it.
+pub(super) struct Placed {
+    pub(super) file: FileName,
+    pub(super) index: usize,
+    pub(super) position: u64,
+    pub(super) extent: Extent,
 }
 
-/// Where extents have moved, by their old part and their position in it.
-pub(super) type Moves = BTreeMap<(ObjectRef, u64), (ObjectRef, u64)>;
+/// What an erasure does next.
+pub(super) enum Erasing {
+    /// It has searched some files, and goes on with the next call.
+    Searching,
+    /// It waits for the store.
+    Waiting,
+    /// Copy these extents out of the content of their part.
+    Copy {
+        part: ObjectRef,
+        content: Bytes,
+        extents: Vec<Placed>,
+    },
+    Done,
+}
 
-impl Holders {
-    /// These extents of a folder are not in use any more, except for those with which `kept` begins.
-    pub(super) fn note_unused(&mut self, directory: &Arc<str>, extents: &[Extent], kept: &[Extent]) {
-        let same = extents.iter().zip(kept).take_while(|(old, new)| old == new).count();
-        if same < extents.len() {
-            self.of
-                .entry(Arc::clone(directory))
-                .or_default()
-                .extend(extents[same..].iter().map(|extent| extent.object));
+/// The erasure of one checkpoint. No file changes meanwhile.
+pub(super) struct Erasure {
+    /// The parts that are not copied yet, each with its extents.
+    parts: BTreeMap<ObjectRef, Vec<Placed>>,
+    /// The files that are not searched yet; `None` after the last one.
+    unsearched: Option<Bound<FileName>>,
+    /// The read of the first part.
+    downloading: Option<RequestId>,
+    downloaded: Option<Bytes>,
+    /// How many reads in a row have failed.
+    failures: u32,
+    /// Whether it has left a part to the next checkpoint.
+    pub(super) has_skipped: bool,
+}
+
+impl Erasure {
+    pub(super) fn new(manifest: &Manifest) -> Self {
+        let parts = manifest.parts_to_erase().iter().take(PARTS_PER_CHECKPOINT);
+        let parts: BTreeMap<_, _> = parts.map(|part| (*part, Vec::new())).collect();
+        let unsearched = if parts.is_empty() { None } else { Some(Bound::Unbounded) };
+        Self { parts, unsearched, downloading: None, downloaded: None, failures: 0, has_skipped: false }
+    }
+
+    pub(super) fn next(&mut self, store: &mut dyn Store, manifest: &Manifest) -> Erasing {
+        if let Some(from) = self.unsearched.take() {
+            self.search(manifest, from);
+            return Erasing::Searching;
         }
+        if let Some(content) = self.downloaded.take()
+            && let Some((part, extents)) = self.parts.pop_first()
+        {
+            return Erasing::Copy { part, content, extents };
+        }
+        let Some(part) = self.parts.keys().next() else { return Erasing::Done };
+        if self.downloading.is_none() {
+            self.downloading = Some(store.begin(Request::Get { key: keys::part(*part), part: None }));
+        }
+        Erasing::Waiting
     }
 
-    pub(super) fn note_removed(&mut self, directory: &str) {
-        self.to_erase.extend(self.of.remove(directory).unwrap_or_default());
-    }
-}
-
-impl Manifest {
-    /// Forgets the parts that no file uses. They are deleted when this manifest counts.
-    pub(super) fn forget_unused_parts(&mut self) {
-        let used = self.objects();
-        self.holders.to_erase.retain(|part| used.contains(part));
-        self.holders.of.retain(|_, parts| {
-            parts.retain(|part| used.contains(part));
-            !parts.is_empty()
-        });
-    }
-
-    /// The parts that the next checkpoint erases, each with the position and the length of its extents.
-    pub(super) fn next_to_erase(&self) -> BTreeMap<ObjectRef, Vec<(u64, u64)>> {
-        let parts = self.holders.to_erase.iter().take(PARTS_PER_CHECKPOINT);
-        let mut parts: BTreeMap<_, Vec<_>> = parts.map(|part| (*part, Vec::new())).collect();
-        for extent in self.files.values().flat_map(|file| &file.0) {
-            if let Some(extents) = parts.get_mut(&extent.object) {
-                extents.push((extent.at, extent.length));
+    /// Looks for the extents of the parts in some more files.
+    fn search(&mut self, manifest: &Manifest, from: Bound<FileName>) {
+        let mut searched = 0;
+        for (name, file) in manifest.files().all().range((from, Bound::Unbounded)) {
+            let mut position = 0;
+            for (index, extent) in file.extents().iter().enumerate() {
+                if let Some(found) = self.parts.get_mut(&extent.object) {
+                    found.push(Placed { file: name.clone(), index, position, extent: *extent });
+                }
+                position += extent.length;
+            }
+            searched += 1 + file.extents().len();
+            if searched >= SEARCHED_PER_STEP {
+                self.unsearched = Some(Bound::Excluded(name.clone()));
+                return;
             }
         }
-        parts
     }
-}
 
-impl StoredFile {
-    pub(super) fn follow(&mut self, moves: &Moves) {
-        for extent in &mut self.0 {
-            if let Some(moved) = moves.get(&(extent.object, extent.at)) {
-                (extent.object, extent.at) = *moved;
+    /// Handles the answer if it is to its read. A part that the store keeps refusing must not stop the checkpoint.
+    pub(super) fn answered(&mut self, ended: Ended, record: &mut TaskRecord) {
+        if self.downloading.take_if(|id| *id == ended.id).is_none() {
+            return;
+        }
+        let failure = match ended.result {
+            Ok(reply) => {
+                self.failures = 0;
+                self.downloaded =
+                    Some(if let Reply::Found(content) = reply { content } else { Bytes::new() });
+                return;
             }
+            Err(failure) => failure,
+        };
+        self.failures += 1;
+        if self.failures >= DOWNLOAD_ATTEMPTS_MAX
+            && let Some((part, _)) = self.parts.pop_first()
+        {
+            tracing::warn!(
+                "cannot erase the data of a deleted topic from {} now: {failure}",
+                keys::part(part)
+            );
+            record.note_failure(failure);
+            self.has_skipped = true;
         }
     }
 }

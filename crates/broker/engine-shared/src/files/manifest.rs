@@ -1,176 +1,263 @@
-//! Which files a checkpoint has, and where their content is.
+//! What the manifests of a store say: which files there are, where their content is, and which parts hold bytes that must be erased.
 //!
-//! ```text
-//! magic "MPck" · version u8 · document (length u32, bytes) · files u32 ×
-//!     (directory, name (each a length u32 and bytes) · length u64 · extents u32 × (volume u64 · count u64 · at u64 · length u64)) ·
-//!     in version 2: directories u32 × (directory · parts) · the parts to erase · CRC u32
-//! parts: u32 × (volume u64 · count u64)
-//! ```
+//! A reader builds this by applying a [chain](super::chain) of manifests. An owner changes it as soon as the parts of a checkpoint are
+//! durable, and remembers what no published manifest has yet. So a failed checkpoint keeps its changes for the next one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use bytes::{Buf, BufMut, Bytes};
 use milepost_engine::FileName;
 use milepost_shared_store::Key;
 
-use super::erasure::Holders;
-use crate::codec::{self, Invalid, Version, get_bytes, get_text, get_u64, put_bytes};
+use super::chain::Chain;
+use super::changes::{Changes, FileCuts};
+use super::root::{Draft, Root};
+use super::stored::{Extent, StoredFiles, UNKNOWN};
+use crate::codec::{Invalid, Version};
 use crate::keys::{self, ObjectRef};
 
-const MAGIC: u32 = u32::from_le_bytes(*b"MPck");
+mod drafting;
 
-/// A part of a file: bytes of an uploaded object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Extent {
-    pub(crate) object: ObjectRef,
-    /// Where it begins in the object.
-    pub(crate) at: u64,
-    pub(crate) length: u64,
-}
+/// The memory of an owner for a file, an extent, a part, and a part that holds unused bytes of one folder.
+const FILE_MEMORY_BYTES: usize = 700;
+const EXTENT_MEMORY_BYTES: usize = size_of::<Extent>();
+const PART_MEMORY_BYTES: usize = 160;
+const HOLDER_MEMORY_BYTES: usize = 32;
 
-/// A file as the store has it: its extents, one behind the other.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct StoredFile(pub(crate) Vec<Extent>);
-
-impl StoredFile {
-    pub(crate) fn length(&self) -> u64 {
-        self.0.iter().map(|extent| extent.length).sum()
-    }
-
-    /// Cuts the end off.
-    pub(crate) fn truncate(&mut self, length: u64) {
-        let mut rest = length;
-        self.0.retain_mut(|extent| {
-            extent.length = extent.length.min(rest);
-            rest -= extent.length;
-            extent.length > 0
-        });
-    }
-}
-
-/// The files of a checkpoint.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// The files of a store.
+#[derive(Debug, Default)]
 pub(crate) struct Manifest {
-    pub(crate) files: BTreeMap<FileName, StoredFile>,
-    /// Version 1 does not store this.
-    pub(crate) holders: Holders,
+    files: StoredFiles,
+    /// For each folder, the parts with bytes that were uploaded again, or whose file was removed. A part that no file uses any more
+    /// stays here until a manifest repeats the folder.
+    holders: BTreeMap<Arc<str>, BTreeSet<ObjectRef>>,
+    holder_count: usize,
+    /// The parts with bytes of removed folders.
+    to_erase: BTreeSet<ObjectRef>,
+    chain: Chain,
+    unpublished: Unpublished,
+}
+
+/// What has changed since the newest published manifest.
+#[derive(Debug, Default)]
+struct Unpublished {
+    cuts: FileCuts,
+    /// The files with new extents, each with the length before those.
+    files: BTreeMap<FileName, u64>,
+    /// The folders with new holders; `None` if the next manifest must have all of them.
+    folders: BTreeMap<Arc<str>, Option<BTreeSet<ObjectRef>>>,
+    /// The parts that are new or have lost their last extent. Those without an extent are deleted when the next manifest counts.
+    doubtful_parts: BTreeSet<ObjectRef>,
+    /// The store has lost an object of the chain, so the next manifest must not need it.
+    is_chain_broken: bool,
 }
 
 impl Manifest {
-    /// The objects that the files are in.
-    pub(crate) fn objects(&self) -> BTreeSet<ObjectRef> {
-        self.files.values().flat_map(|file| &file.0).map(|extent| extent.object).collect()
+    pub(crate) fn files(&self) -> &StoredFiles {
+        &self.files
     }
 
-    /// The keys of these objects.
+    /// The last manifest that was applied or published.
+    pub(crate) fn newest(&self) -> Option<ObjectRef> {
+        self.chain.newest()
+    }
+
+    /// Its version. A later one never has a lower version.
+    pub(super) fn version(&self) -> Version {
+        self.chain.version
+    }
+
+    /// The size of its root.
+    pub(super) fn root_bytes(&self) -> u64 {
+        self.chain.root_bytes
+    }
+
     pub(crate) fn part_keys(&self) -> BTreeSet<Key> {
-        self.objects().into_iter().map(keys::part).collect()
+        self.files.parts().map(keys::part).collect()
     }
 
-    pub(crate) fn encode(&self, document: &[u8], version: Version) -> Bytes {
-        let mut out = Vec::with_capacity(document.len() + 128 * self.files.len() + 64);
-        out.put_u32_le(MAGIC);
-        out.put_u8(version as u8);
-        put_bytes(&mut out, document);
-        put_count(&mut out, self.files.len());
-        for (name, file) in &self.files {
-            put_bytes(&mut out, name.directory.as_bytes());
-            put_bytes(&mut out, name.name.as_bytes());
-            put_count(&mut out, file.0.len());
-            for Extent { object, at, length } in &file.0 {
-                [object.volume, object.count, *at, *length]
-                    .into_iter()
-                    .for_each(|field| out.put_u64_le(field));
+    /// The keys of all parts, manifests and pieces that a successor needs.
+    pub(crate) fn keys(&self) -> BTreeSet<Key> {
+        self.files.parts().map(keys::part).chain(self.chain.keys()).collect()
+    }
+
+    /// Whether the files or the published chain need this object.
+    pub(super) fn needs(&self, object: ObjectRef) -> bool {
+        self.files.uses(object) || self.unpublished.doubtful_parts.contains(&object) || self.chain.has(object)
+    }
+
+    pub(super) fn parts_to_erase(&self) -> &BTreeSet<ObjectRef> {
+        &self.to_erase
+    }
+
+    /// Whether a checkpoint must follow even if clients write nothing.
+    pub(super) fn wants_checkpoint(&self) -> bool {
+        !self.to_erase.is_empty() || self.unpublished.is_chain_broken
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.files.all().len() * FILE_MEMORY_BYTES
+            + self.files.extent_count() * EXTENT_MEMORY_BYTES
+            + self.files.part_count() * PART_MEMORY_BYTES
+            + self.holder_count * HOLDER_MEMORY_BYTES
+    }
+
+    /// Replaces the holders of a folder, and returns the old ones.
+    fn replace_holders(&mut self, folder: &Arc<str>, parts: BTreeSet<ObjectRef>) -> BTreeSet<ObjectRef> {
+        let old = self.holders.remove(folder).unwrap_or_default();
+        self.holder_count = self.holder_count + parts.len() - old.len();
+        if !parts.is_empty() {
+            self.holders.insert(Arc::clone(folder), parts);
+        }
+        old
+    }
+
+    /// Returns whether the part is new to the folder.
+    fn add_holder(&mut self, folder: &Arc<str>, part: ObjectRef) -> bool {
+        let is_new = self.holders.entry(Arc::clone(folder)).or_default().insert(part);
+        if is_new {
+            self.holder_count += 1;
+        }
+        is_new
+    }
+}
+
+/// What readers do.
+impl Manifest {
+    /// Applies the next manifest of a chain.
+    pub(super) fn apply(&mut self, root: &Root, cuts: FileCuts, changes: &Changes) {
+        self.apply_cuts(&cuts);
+        for file in &changes.files {
+            self.files.write(&file.name, file.kept_bytes, &file.extents);
+        }
+        for folder in &changes.folders {
+            if folder.is_whole {
+                self.replace_holders(&folder.folder, folder.parts.iter().copied().collect());
+                continue;
+            }
+            for part in &folder.parts {
+                self.add_holder(&folder.folder, *part);
             }
         }
-        if version == Version::Two {
-            put_count(&mut out, self.holders.of.len());
-            for (directory, parts) in &self.holders.of {
-                put_bytes(&mut out, directory.as_bytes());
-                put_parts(&mut out, parts);
+        self.to_erase = changes.to_erase.iter().copied().collect();
+        self.chain.add(root, cuts, changes);
+    }
+
+    pub(super) fn apply_cuts(&mut self, cuts: &FileCuts) {
+        for (name, kept_bytes) in cuts {
+            self.files.cut(name, *kept_bytes);
+        }
+    }
+
+    /// Checks that the chain of this root, which was applied last, has given exactly the files of its checkpoint.
+    pub(super) fn complete(&mut self, root: &Root) -> Result<(), Invalid> {
+        self.chain.shorten_to(root);
+        let has_all = root.totals.is_none_or(|totals| totals == self.files.totals());
+        if has_all && !self.files.uses(UNKNOWN) { Ok(()) } else { Err(Invalid::Damaged) }
+    }
+
+    /// Lets the next manifest have everything whole if the store lacks an object of the chain. A standby still knows its content.
+    pub(crate) fn note_missing(&mut self, missing: &BTreeSet<Key>) {
+        self.unpublished.is_chain_broken |= self.chain.keys().any(|key| missing.contains(&key));
+    }
+}
+
+/// What an owner does.
+impl Manifest {
+    /// The store has this new part.
+    pub(super) fn note_uploaded(&mut self, part: ObjectRef) {
+        self.unpublished.doubtful_parts.insert(part);
+    }
+
+    /// Keeps at most this many bytes of a file, because the others are not its content any more. With 0 it removes the file. Returns the
+    /// number of extents that are gone.
+    pub(super) fn cut_file(&mut self, name: &FileName, kept_bytes: u64) -> usize {
+        let Some(file) = self.files.get(name) else { return 0 };
+        if kept_bytes > 0 && kept_bytes >= file.length() {
+            return 0;
+        }
+        let cut = self.unpublished.cuts.entry(name.clone()).or_insert(kept_bytes);
+        *cut = kept_bytes.min(*cut);
+        if kept_bytes == 0 {
+            self.unpublished.files.remove(name);
+        } else {
+            self.note_changed(name, kept_bytes);
+        }
+        let dropped = self.files.cut(name, kept_bytes);
+        self.note_unused(&name.directory, &dropped);
+        dropped.len()
+    }
+
+    /// Replaces the bytes of a file from `kept_bytes` on by extents that begin with the same content.
+    pub(crate) fn write_file(&mut self, name: &FileName, kept_bytes: u64, extents: &[Extent]) {
+        self.note_changed(name, kept_bytes);
+        let dropped = self.files.write(name, kept_bytes, extents);
+        self.note_unused(&name.directory, &dropped);
+    }
+
+    /// Erasure has copied the extent with this index and this position in its file.
+    pub(super) fn move_extent(&mut self, name: &FileName, (index, position): (usize, u64), to: Extent) {
+        self.note_changed(name, position);
+        self.files.relocate(name, index, to);
+    }
+
+    /// Erasure has copied all extents of this part that the store still has.
+    pub(super) fn note_erased(&mut self, part: ObjectRef) {
+        self.to_erase.remove(&part);
+        self.unpublished.doubtful_parts.insert(part);
+    }
+
+    /// The parts with bytes of this folder must be erased.
+    pub(super) fn remove_folder(&mut self, folder: &Arc<str>) -> usize {
+        let holders = self.replace_holders(folder, BTreeSet::new());
+        if !holders.is_empty() {
+            self.unpublished.folders.insert(Arc::clone(folder), None);
+        }
+        self.to_erase.extend(holders.iter().filter(|part| self.files.uses(**part)));
+        holders.len()
+    }
+
+    /// These extents have bytes of a folder, and belong to no file.
+    pub(super) fn note_unused(&mut self, folder: &Arc<str>, extents: &[Extent]) {
+        for part in extents.iter().map(|extent| extent.object) {
+            if !self.files.uses(part) {
+                self.note_erased(part);
+                continue;
             }
-            put_parts(&mut out, &self.holders.to_erase);
-        }
-        codec::finish(out)
-    }
-
-    /// Returns the document too.
-    pub(crate) fn decode(bytes: Bytes) -> Result<(Self, Vec<u8>), Invalid> {
-        let (version, mut rest) = codec::begin(bytes, MAGIC)?;
-        let document = get_bytes(&mut rest)?.to_vec();
-        let mut files = BTreeMap::new();
-        for _ in 0..get_count(&mut rest)? {
-            let name = FileName { directory: get_text(&mut rest)?.into(), name: get_text(&mut rest)?.into() };
-            let mut extents = Vec::new();
-            for _ in 0..get_count(&mut rest)? {
-                let object = ObjectRef { volume: get_u64(&mut rest)?, count: get_u64(&mut rest)? };
-                extents.push(Extent { object, at: get_u64(&mut rest)?, length: get_u64(&mut rest)? });
+            if !self.holders.contains_key(folder) {
+                self.unpublished.folders.insert(Arc::clone(folder), None);
             }
-            files.insert(name, StoredFile(extents));
-        }
-        let mut holders = Holders::default();
-        if version == Version::Two {
-            for _ in 0..get_count(&mut rest)? {
-                holders.of.insert(get_text(&mut rest)?.into(), get_parts(&mut rest)?);
+            if self.add_holder(folder, part) {
+                let added =
+                    self.unpublished.folders.entry(Arc::clone(folder)).or_insert(Some(BTreeSet::new()));
+                if let Some(added) = added {
+                    added.insert(part);
+                }
             }
-            holders.to_erase = get_parts(&mut rest)?;
-        }
-        if rest.is_empty() { Ok((Self { files, holders }, document)) } else { Err(Invalid::Damaged) }
-    }
-}
-
-fn put_parts(out: &mut Vec<u8>, parts: &BTreeSet<ObjectRef>) {
-    put_count(out, parts.len());
-    parts.iter().flat_map(|part| [part.volume, part.count]).for_each(|field| out.put_u64_le(field));
-}
-
-fn get_parts(from: &mut Bytes) -> Result<BTreeSet<ObjectRef>, Invalid> {
-    (0..get_count(from)?).map(|_| Ok(ObjectRef { volume: get_u64(from)?, count: get_u64(from)? })).collect()
-}
-
-fn put_count(out: &mut Vec<u8>, count: usize) {
-    out.put_u32_le(u32::try_from(count).expect("a checkpoint has less than 4 billion files"));
-}
-
-fn get_count(from: &mut Bytes) -> Result<u32, Invalid> {
-    from.try_get_u32_le().map_err(|_| Invalid::Damaged)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn extent(count: u64, at: u64, length: u64) -> Extent {
-        Extent { object: ObjectRef { volume: 3, count }, at, length }
-    }
-
-    #[test]
-    fn a_manifest_comes_back_and_damage_is_found() {
-        let name = |name: &str| FileName { directory: "t-0".into(), name: name.into() };
-        let log = StoredFile(vec![extent(1, 0, 10), extent(2, 5, 7)]);
-        let files = [(name("0.log"), log), (name("0.index"), StoredFile::default())].into();
-        let mut manifest = Manifest { files, holders: Holders::default() };
-        let old = manifest.encode(b"document", Version::One);
-        assert_eq!(Manifest::decode(old), Ok((manifest.clone(), b"document".to_vec())));
-        let parts = manifest.objects();
-        manifest.holders = Holders { of: [("u-0".into(), parts.clone())].into(), to_erase: parts };
-        let bytes = manifest.encode(b"document", Version::Two);
-        assert_eq!(Manifest::decode(bytes.clone()), Ok((manifest.clone(), b"document".to_vec())));
-        assert_eq!(manifest.objects().len(), 2);
-        for at in 0..bytes.len() {
-            let mut damaged = bytes.to_vec();
-            damaged[at] ^= 1;
-            assert_eq!(Manifest::decode(damaged.into()), Err(Invalid::Damaged));
         }
     }
 
-    #[test]
-    fn a_file_is_cut_within_an_extent() {
-        let mut file = StoredFile(vec![extent(1, 0, 10), extent(2, 5, 7), extent(3, 0, 1)]);
-        file.truncate(12);
-        assert_eq!(file, StoredFile(vec![extent(1, 0, 10), extent(2, 5, 2)]));
-        assert_eq!(file.length(), 12);
-        file.truncate(0);
-        assert_eq!(file, StoredFile::default());
+    fn note_changed(&mut self, name: &FileName, from: u64) {
+        let kept_bytes = self.unpublished.files.entry(name.clone()).or_insert(from);
+        *kept_bytes = from.min(*kept_bytes);
+    }
+
+    /// A durable round names the manifest of this draft. Returns the objects that nothing needs any more.
+    pub(super) fn publish(&mut self, root: &Root, draft: Draft) -> Vec<Key> {
+        let parts = std::mem::take(&mut self.unpublished).doubtful_parts;
+        let mut unused = self.chain.add(root, draft.cuts.own, &draft.changes);
+        unused.extend(self.chain.shorten_to(root));
+        unused.extend(parts.into_iter().filter(|part| !self.files.uses(*part)).map(keys::part));
+        unused
+    }
+
+    #[cfg(test)]
+    pub(super) fn forget_changes(&mut self) {
+        self.unpublished = Unpublished::default();
+    }
+
+    #[cfg(test)]
+    pub(super) fn move_extent_unnoted(&mut self, name: &FileName, index: usize, to: Extent) {
+        self.files.relocate(name, index, to);
     }
 }

@@ -1,32 +1,37 @@
 //! A running checkpoint: uploads what is new of its files, copies the parts that must be erased, uploads the manifest, and
-//! waits until the journal names it.
+//! waits until the journal names it. It changes the [`Manifest`] in memory as soon as the parts of a stage are durable.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use milepost_engine::FileName;
-use milepost_shared_store::{Key, Reply, Request, RequestId, Store};
+use milepost_engine::{FileName, TaskRecord};
+use milepost_shared_store::{Ended, Store};
 
-use super::erasure::Moves;
-use super::manifest::{Extent, Manifest, StoredFile};
+use super::creations::Creations;
+use super::erasure::{Erasing, Erasure, Placed};
+use super::manifest::Manifest;
+use super::root::{Draft, Encoded, Root, TooLarge, piece_of};
+use super::stored::Extent;
+use crate::VolumeSettings;
 use crate::codec::Version;
 use crate::keys::{self, ObjectRef};
 
 /// How many bytes one step reads from the cache, so that it takes no longer than a few milliseconds.
 pub(super) const STEP_BYTES: u64 = 2 << 20;
-/// How many parts are uploaded at the same time. They are in memory, and share the network with rounds.
-const PARTS_IN_FLIGHT_MAX: usize = 4;
-/// After this many failed reads in a row, a part is left to the next checkpoint.
-const DOWNLOAD_ATTEMPTS_MAX: u32 = 5;
+/// A change of the manifest in memory takes about as long as reading this many bytes: for a file, and for each of its extents.
+const FILE_WORK_BYTES: u64 = 4 << 10;
+const EXTENT_WORK_BYTES: u64 = 512;
 
-/// A file of the checkpoint that has new bytes.
+/// A file of the checkpoint that has changed.
 #[derive(Clone, Debug)]
 pub(super) struct Changed {
     pub(super) name: FileName,
     pub(super) generation: u64,
-    /// What the store has of it, as far as it stays.
-    pub(super) stored: StoredFile,
+    /// The store has this much of its content.
+    pub(super) stored_bytes: u64,
+    /// The upload begins here. Short extents before `stored_bytes` are uploaded again.
+    pub(super) kept_bytes: u64,
     /// Its length when the checkpoint began.
     pub(super) length: u64,
 }
@@ -39,51 +44,76 @@ pub(super) struct Removed {
     pub(super) directories: BTreeSet<Arc<str>>,
 }
 
-/// A part or a manifest.
-pub(super) struct Uploaded {
-    pub(super) key: Key,
-    pub(super) bytes: Bytes,
-    /// The count of connections when its upload began.
-    pub(super) connections: u64,
+/// What a checkpoint works with.
+pub(super) struct Means<'a> {
+    pub(super) store: &'a mut dyn Store,
+    pub(super) manifest: &'a mut Manifest,
+    pub(super) creations: &'a mut Creations,
+    pub(super) erasure_record: &'a mut TaskRecord,
+    /// The name of the last object of this ownership.
+    pub(super) last_object: &'a mut ObjectRef,
+    /// The newest version that the format level allows.
+    pub(super) version: Version,
+    /// The size of the last manifest.
+    pub(super) manifest_bytes: &'a mut u64,
 }
 
 /// What the checkpoint does next.
 pub(super) enum Next {
     /// Read this many bytes of a file from this position, for [`Upload::add`].
     Read { file: Changed, at: u64, length: u64 },
+    /// The manifest in memory has all bytes of this file now.
+    Recorded(Changed),
+    /// It has done work that takes as long as reading this many bytes, and can go on.
+    Worked(u64),
     /// Wait for an answer of the store.
     Wait,
     /// The manifest is stored; the journal must name it.
     Publish(ObjectRef),
 }
 
+enum Stage {
+    Removing,
+    Reading,
+    /// All parts with new bytes are durable.
+    Recording,
+    Erasing(Erasure),
+    /// All copies of the erasure are durable.
+    Moving,
+    /// The manifest is on its way to the store.
+    Describing {
+        draft: Draft,
+        encoded: Encoded,
+    },
+    /// So is its root.
+    Publishing {
+        draft: Draft,
+        root: Root,
+    },
+}
+
 /// A running checkpoint.
 pub(super) struct Upload {
-    document: Vec<u8>,
-    /// The files that still have bytes to read, the first one in part.
-    unread: VecDeque<Changed>,
-    /// Files whose new bytes are all read.
-    changed: Vec<Changed>,
-    /// Files that were removed while they were read.
-    abandoned: Vec<Changed>,
+    settings: VolumeSettings,
+    stage: Stage,
+    document: Bytes,
     removed: Removed,
-    version: Version,
-    part_bytes: usize,
-    /// The object that is being filled.
-    part: (ObjectRef, Vec<u8>),
-    /// Objects without a good answer.
-    creating: BTreeMap<RequestId, Uploaded>,
-    /// From the time when all files are read.
-    manifest: Option<Manifest>,
-    /// The parts that are not copied yet, each with the position and the length of its extents.
-    to_erase: BTreeMap<ObjectRef, Vec<(u64, u64)>>,
-    /// The read of the first of them.
-    downloading: Option<RequestId>,
-    downloaded: Option<Reply>,
-    /// How many reads in a row have failed.
-    failures: u32,
-    moves: Moves,
-    manifest_ref: Option<ObjectRef>,
+    /// The files that still have bytes to read.
+    unread: VecDeque<Changed>,
+    /// The new extents of the first of them, and their length.
+    extents: Vec<Extent>,
+    read_bytes: u64,
+    /// The files whose new bytes are all read.
+    read: VecDeque<(Changed, Vec<Extent>)>,
+    /// The folders and the new extents of files that were removed while they were read.
+    abandoned: Vec<(Arc<str>, Vec<Extent>)>,
+    /// The part that is being filled.
+    part: Option<(ObjectRef, Vec<u8>)>,
+    /// The parts that the manifest in memory does not know yet.
+    new_parts: Vec<ObjectRef>,
+    /// The extents that erasure has copied, with their new places, and the parts that they were in.
+    moved: Vec<Placed>,
+    erased: Vec<ObjectRef>,
 }
 
 impl Upload {
@@ -91,203 +121,273 @@ impl Upload {
         files: VecDeque<Changed>,
         removed: Removed,
         document: Vec<u8>,
-        version: Version,
-        part_bytes: usize,
-        first: ObjectRef,
+        settings: VolumeSettings,
     ) -> Self {
         Self {
-            document,
-            unread: files,
-            changed: Vec::new(),
-            abandoned: Vec::new(),
+            settings,
+            stage: Stage::Removing,
+            document: document.into(),
             removed,
-            version,
-            part_bytes,
-            part: (first, Vec::new()),
-            creating: BTreeMap::new(),
-            manifest: None,
-            to_erase: BTreeMap::new(),
-            downloading: None,
-            downloaded: None,
-            failures: 0,
-            moves: Moves::new(),
-            manifest_ref: None,
+            unread: files,
+            extents: Vec::new(),
+            read_bytes: 0,
+            read: VecDeque::new(),
+            abandoned: Vec::new(),
+            part: None,
+            new_parts: Vec::new(),
+            moved: Vec::new(),
+            erased: Vec::new(),
         }
     }
 
-    /// Continues, and returns what the caller must do. `published` is the manifest of the checkpoint before.
-    pub(super) fn next(
-        &mut self,
-        store: &mut dyn Store,
-        published: &Manifest,
-        new_object: &mut impl FnMut() -> ObjectRef,
-    ) -> Next {
+    /// Continues, and returns what the caller must do. A failure shows in the [`Creations`].
+    pub(super) fn next(&mut self, means: &mut Means<'_>) -> Next {
+        if means.creations.is_failing() {
+            return Next::Wait;
+        }
+        match &self.stage {
+            Stage::Removing => self.remove_next(means.manifest),
+            Stage::Reading => self.read_next(means),
+            Stage::Recording => self.record_next(means.manifest),
+            Stage::Erasing(_) => self.erase_next(means),
+            Stage::Moving => self.move_next(means),
+            Stage::Describing { .. } => self.describe_next(means),
+            Stage::Publishing { root, .. } if means.creations.are_durable() => Next::Publish(root.name),
+            Stage::Publishing { .. } => Next::Wait,
+        }
+    }
+
+    fn enter(&mut self, stage: Stage) -> Next {
+        self.stage = stage;
+        Next::Worked(0)
+    }
+
+    /// The files come first, because their parts become holders of their folders.
+    fn remove_next(&mut self, manifest: &mut Manifest) -> Next {
+        if let Some(name) = self.removed.files.pop_first() {
+            return worked_on(manifest.cut_file(&name, 0));
+        }
+        if let Some(folder) = self.removed.directories.pop_first() {
+            return worked_on(manifest.remove_folder(&folder));
+        }
+        self.enter(Stage::Reading)
+    }
+
+    fn read_next(&mut self, means: &mut Means<'_>) -> Next {
         while let Some(file) = self.unread.front() {
-            if self.creating.len() >= PARTS_IN_FLIGHT_MAX {
+            let at = file.kept_bytes + self.read_bytes;
+            if at >= file.length {
+                let extents = self.take_extents();
+                self.read.extend(self.unread.pop_front().map(|file| (file, extents)));
+                continue;
+            }
+            if !means.creations.has_room() {
                 return Next::Wait;
             }
-            let at = file.stored.length();
-            if at < file.length {
-                let room = self.part_bytes.saturating_sub(self.part.1.len()).max(1) as u64;
-                let length = (file.length - at).min(room).min(STEP_BYTES);
-                return Next::Read { file: file.clone(), at, length };
-            }
-            self.changed.extend(self.unread.pop_front());
+            let length =
+                (file.length - at).min(self.room_bytes()).min(STEP_BYTES).min(self.settings.extent_bytes_max);
+            return Next::Read { file: file.clone(), at, length };
         }
-        if self.manifest.is_none() {
-            let manifest = self.describe(published);
-            self.to_erase = manifest.next_to_erase();
-            self.manifest = Some(manifest);
-        }
-        if !self.copy_parts(store, new_object) {
-            return Next::Wait;
-        }
-        if !self.part.1.is_empty() {
-            self.store_part(store, new_object());
-        }
-        if !self.creating.is_empty() {
-            return Next::Wait;
-        }
-        if let Some(object) = self.manifest_ref {
-            return Next::Publish(object);
-        }
-        let (object, manifest) = (new_object(), self.manifest.get_or_insert_default());
-        if !self.moves.is_empty() {
-            manifest.files.values_mut().for_each(|file| file.follow(&self.moves));
-            manifest.forget_unused_parts();
-        }
-        let bytes = manifest.encode(&self.document, self.version);
-        self.manifest_ref = Some(object);
-        self.create(store, keys::manifest(object), bytes);
-        Next::Wait
-    }
-
-    /// The manifest before any part is erased.
-    fn describe(&self, published: &Manifest) -> Manifest {
-        let Manifest { mut files, mut holders } = published.clone();
-        for name in &self.removed.files {
-            holders.note_unused(&name.directory, &files.remove(name).unwrap_or_default().0, &[]);
-        }
-        self.removed.directories.iter().for_each(|directory| holders.note_removed(directory));
-        for Changed { name, stored, .. } in &self.changed {
-            let before = files.insert(name.clone(), stored.clone()).unwrap_or_default();
-            holders.note_unused(&name.directory, &before.0, &stored.0);
-        }
-        for Changed { name, stored, .. } in &self.abandoned {
-            holders.note_unused(&name.directory, &stored.0, &[]);
-        }
-        let mut manifest = Manifest { files, holders };
-        manifest.forget_unused_parts();
-        manifest
-    }
-
-    /// Copies the extents of the parts to erase, one part after the other. Returns whether all are copied.
-    fn copy_parts(&mut self, store: &mut dyn Store, new_object: &mut impl FnMut() -> ObjectRef) -> bool {
-        if let Some(reply) = self.downloaded.take()
-            && let Some((old, extents)) = self.to_erase.pop_first()
-        {
-            let content = if let Reply::Found(content) = reply { content } else { Bytes::new() };
-            for (at, length) in extents {
-                // What the store has lost stays where it was, so that a takeover notices.
-                let Some(bytes) = content.get(at as usize..(at + length) as usize) else { continue };
-                let (new, part) = &mut self.part;
-                self.moves.insert((old, at), (*new, part.len() as u64));
-                part.extend_from_slice(bytes);
-                if part.len() >= self.part_bytes {
-                    self.store_part(store, new_object());
-                }
-            }
-            self.manifest.get_or_insert_default().holders.to_erase.remove(&old);
-        }
-        let Some(next) = self.to_erase.keys().next() else { return true };
-        if self.downloading.is_none() && self.creating.len() < PARTS_IN_FLIGHT_MAX {
-            self.downloading = Some(store.begin(Request::Get { key: keys::part(*next), part: None }));
-        }
-        false
+        if self.finish_parts(means) { self.enter(Stage::Recording) } else { Next::Wait }
     }
 
     /// Adds the bytes that [`Next::Read`] asked for. `None`: the file was removed meanwhile, and a durable record says so.
-    pub(super) fn add(
-        &mut self,
-        store: &mut dyn Store,
-        bytes: Option<&[u8]>,
-        new_object: &mut impl FnMut() -> ObjectRef,
-    ) {
-        let Some(file) = self.unread.front_mut() else { return };
+    pub(super) fn add(&mut self, means: &mut Means<'_>, bytes: Option<&[u8]>) {
         let Some(bytes) = bytes else {
-            self.abandoned.extend(self.unread.pop_front());
+            let extents = self.take_extents();
+            self.abandoned.extend(self.unread.pop_front().map(|file| (file.name.directory, extents)));
             return;
         };
-        let (object, part) = &mut self.part;
-        let (at, length) = (part.len() as u64, bytes.len() as u64);
-        part.extend_from_slice(bytes);
-        match file.stored.0.last_mut().filter(|last| last.object == *object && last.at + last.length == at) {
-            Some(last) => last.length += length,
-            None => file.stored.0.push(Extent { object: *object, at, length }),
-        }
-        if part.len() >= self.part_bytes {
-            self.store_part(store, new_object());
-        }
-    }
-
-    fn store_part(&mut self, store: &mut dyn Store, next: ObjectRef) {
-        let (object, bytes) = std::mem::replace(&mut self.part, (next, Vec::new()));
-        self.create(store, keys::part(object), bytes.into_boxed_slice().into());
-    }
-
-    fn create(&mut self, store: &mut dyn Store, key: Key, bytes: Bytes) {
-        let connections = store.connections_opened();
-        let id = store.begin(Request::Create { key: key.clone(), bytes: bytes.clone() });
-        self.creating.insert(id, Uploaded { key, bytes, connections });
-    }
-
-    /// Handles the answer to one of its requests, and returns the object if the store has it now. Nobody else uses these keys, so an object
-    /// that exists is its own.
-    pub(super) fn answered(
-        &mut self,
-        store: &mut dyn Store,
-        request: RequestId,
-        result: &Result<Reply, milepost_shared_store::Failure>,
-    ) -> Option<Uploaded> {
-        if self.downloading.take_if(|id| *id == request).is_some() {
-            self.note_downloaded(result);
-        }
-        let object = self.creating.remove(&request)?;
-        let again = match result {
-            Ok(Reply::Created | Reply::Found(_)) => return Some(object),
-            // Only a look tells whether the object exists.
-            Ok(Reply::NotCreated) | Err(_) => Request::Get { key: object.key.clone(), part: Some(0..1) },
-            Ok(_) => Request::Create { key: object.key.clone(), bytes: object.bytes.clone() },
-        };
-        let id = store.begin(again);
-        self.creating.insert(id, object);
-        None
-    }
-
-    /// A part that the store keeps refusing must not stop the checkpoint. The next one tries again.
-    fn note_downloaded(&mut self, result: &Result<Reply, milepost_shared_store::Failure>) {
-        self.failures = if result.is_ok() { 0 } else { self.failures + 1 };
-        match result {
-            Ok(reply) => self.downloaded = Some(reply.clone()),
-            Err(failure) if self.failures >= DOWNLOAD_ATTEMPTS_MAX => {
-                if let Some((part, _)) = self.to_erase.pop_first() {
-                    tracing::warn!(
-                        "cannot erase the data of a deleted topic from {} now: {failure}",
-                        keys::part(part)
-                    );
-                }
+        let new = self.fill_part(means, bytes);
+        self.read_bytes += new.length;
+        let bytes_max = self.settings.extent_bytes_max;
+        match self.extents.last_mut() {
+            Some(last) if last.object == new.object && last.length + new.length <= bytes_max => {
+                last.length += new.length
             }
-            Err(_) => {}
+            _ => self.extents.push(new),
         }
     }
 
-    /// Gives the checkpoint up. Returns what it would have removed.
-    pub(super) fn cancel(self) -> Removed {
-        self.removed
+    fn take_extents(&mut self) -> Vec<Extent> {
+        self.read_bytes = 0;
+        std::mem::take(&mut self.extents)
     }
 
-    /// The files as the checkpoint has them, with their generations, the extents that have moved since, and the new manifest.
-    pub(super) fn finish(self) -> (Vec<Changed>, Moves, Manifest) {
-        (self.changed, self.moves, self.manifest.unwrap_or_default())
+    /// How many bytes the part still takes.
+    fn room_bytes(&self) -> u64 {
+        let filled_bytes = self.part.as_ref().map_or(0, |(_, part)| part.len());
+        self.settings.part_bytes.saturating_sub(filled_bytes).max(1) as u64
     }
+
+    /// Adds bytes to the part, and uploads it if it is full then. Returns their place.
+    fn fill_part(&mut self, means: &mut Means<'_>, bytes: &[u8]) -> Extent {
+        if bytes.len() as u64 > self.room_bytes() {
+            self.store_part(means);
+        }
+        let (object, part) = self.part.get_or_insert_with(|| (means.last_object.take_next(), Vec::new()));
+        let extent = Extent { object: *object, at: part.len() as u64, length: bytes.len() as u64 };
+        part.extend_from_slice(bytes);
+        if part.len() >= self.settings.part_bytes {
+            self.store_part(means);
+        }
+        extent
+    }
+
+    fn store_part(&mut self, means: &mut Means<'_>) {
+        let Some((object, bytes)) = self.part.take() else { return };
+        self.new_parts.push(object);
+        means.creations.begin(means.store, keys::part(object), bytes.into_boxed_slice().into());
+    }
+
+    /// Uploads the last part. Returns whether all are durable, and belong to the manifest in memory.
+    fn finish_parts(&mut self, means: &mut Means<'_>) -> bool {
+        self.store_part(means);
+        if !means.creations.are_durable() {
+            return false;
+        }
+        means.creations.keep();
+        for part in self.new_parts.drain(..) {
+            means.manifest.note_uploaded(part);
+        }
+        true
+    }
+
+    /// The abandoned files come last, because only a part that some file uses can be a holder.
+    fn record_next(&mut self, manifest: &mut Manifest) -> Next {
+        if let Some((file, extents)) = self.read.pop_front() {
+            manifest.cut_file(&file.name, file.stored_bytes);
+            manifest.write_file(&file.name, file.kept_bytes, &extents);
+            return Next::Recorded(file);
+        }
+        if let Some((folder, extents)) = self.abandoned.pop() {
+            manifest.note_unused(&folder, &extents);
+            return worked_on(extents.len());
+        }
+        self.enter(Stage::Erasing(Erasure::new(manifest)))
+    }
+
+    fn erase_next(&mut self, means: &mut Means<'_>) -> Next {
+        let Stage::Erasing(erasure) = &mut self.stage else { return Next::Wait };
+        if !means.creations.has_room() {
+            return Next::Wait;
+        }
+        let has_skipped = erasure.has_skipped;
+        match erasure.next(means.store, means.manifest) {
+            Erasing::Searching => Next::Worked(STEP_BYTES),
+            Erasing::Waiting => Next::Wait,
+            Erasing::Copy { part, content, extents } => {
+                for placed in extents {
+                    let Extent { at, length, .. } = placed.extent;
+                    // What the store has lost stays where it was, so that a takeover notices.
+                    let Some(bytes) = content.get(at as usize..(at + length) as usize) else { continue };
+                    let extent = self.fill_part(means, bytes);
+                    self.moved.push(Placed { extent, ..placed });
+                }
+                self.erased.push(part);
+                Next::Worked(content.len() as u64)
+            }
+            Erasing::Done if self.finish_parts(means) => {
+                if !self.erased.is_empty() && !has_skipped {
+                    means.erasure_record.note_success();
+                }
+                self.enter(Stage::Moving)
+            }
+            Erasing::Done => Next::Wait,
+        }
+    }
+
+    fn move_next(&mut self, means: &mut Means<'_>) -> Next {
+        if let Some(Placed { file, index, position, extent }) = self.moved.pop() {
+            #[cfg(test)]
+            if self.settings.has_bug(crate::Bug::MovedExtentLeftOut) {
+                means.manifest.move_extent_unnoted(&file, index, extent);
+                return worked_on(0);
+            }
+            means.manifest.move_extent(&file, (index, position), extent);
+            return worked_on(0);
+        }
+        for part in self.erased.drain(..) {
+            means.manifest.note_erased(part);
+        }
+        self.describe(means)
+    }
+
+    /// Encodes the manifest.
+    fn describe(&mut self, means: &mut Means<'_>) -> Next {
+        let draft = means.manifest.draft(means.version, self.settings.slice_bytes);
+        #[cfg(test)]
+        let draft = self.cut_early(draft);
+        match draft.encode(&std::mem::take(&mut self.document), &self.settings, means.last_object) {
+            Ok(encoded) => {
+                *means.manifest_bytes = encoded.size_bytes;
+                self.enter(Stage::Describing { draft, encoded })
+            }
+            Err(TooLarge(size_bytes)) => {
+                *means.manifest_bytes = size_bytes;
+                means.creations.fail(format!(
+                    "the manifest has {size_bytes} bytes, and the format level allows {}; update all servers, and run milepost \
+                     cluster upgrade",
+                    self.settings.object_bytes_max
+                ));
+                Next::Wait
+            }
+        }
+    }
+
+    #[cfg(test)]
+    fn cut_early(&self, mut draft: Draft) -> Draft {
+        if self.settings.has_bug(crate::Bug::ChainCutEarly) && !draft.earlier.is_empty() {
+            draft.earlier.remove(0);
+        }
+        draft
+    }
+
+    /// Uploads the pieces, and the root when they are durable.
+    fn describe_next(&mut self, means: &mut Means<'_>) -> Next {
+        let Stage::Describing { encoded, .. } = &mut self.stage else { return Next::Wait };
+        if means.creations.has_room()
+            && let Some((name, content)) = encoded.pieces.pop_front()
+        {
+            #[cfg(test)]
+            if self.settings.has_bug(crate::Bug::RootBeforePieces) {
+                let (key, bytes) = (keys::piece(name), piece_of(&content));
+                means.store.begin(milepost_shared_store::Request::Create { key, bytes });
+                return Next::Worked(0);
+            }
+            means.creations.begin(means.store, keys::piece(name), piece_of(&content));
+            return Next::Worked(content.len() as u64);
+        }
+        if means.creations.are_durable()
+            && let Stage::Describing { draft, encoded } = std::mem::replace(&mut self.stage, Stage::Moving)
+        {
+            means.creations.begin(means.store, keys::manifest(encoded.root.name), encoded.root_bytes);
+            self.stage = Stage::Publishing { draft, root: encoded.root };
+        }
+        Next::Wait
+    }
+
+    /// Handles an answer that may be to the read of an erasure.
+    pub(super) fn answered(&mut self, ended: Ended, erasure_record: &mut TaskRecord) {
+        if let Stage::Erasing(erasure) = &mut self.stage {
+            erasure.answered(ended, erasure_record);
+        }
+    }
+
+    /// The manifest that the journal names now.
+    pub(super) fn finish(self) -> (Root, Draft) {
+        let Stage::Publishing { draft, root } = self.stage else {
+            panic!("only a stored manifest is published")
+        };
+        (root, draft)
+    }
+}
+
+/// The work on a file or a folder with this many extents or parts.
+pub(super) fn work_bytes(extents: usize) -> u64 {
+    FILE_WORK_BYTES + extents as u64 * EXTENT_WORK_BYTES
+}
+
+fn worked_on(extents: usize) -> Next {
+    Next::Worked(work_bytes(extents))
 }

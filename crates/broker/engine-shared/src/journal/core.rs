@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use milepost_engine::{Entry, JournalState, ProofNumber, RoundNumber, Space, Waker};
+use milepost_engine::{Entry, JournalState, ProofNumber, RoundNumber, Space, TaskReport, Waker};
 use milepost_shared_store::{Ended, Key, Reply, Request, RequestId, Store};
 
 use super::proofs::Proofs;
@@ -103,13 +103,13 @@ pub(crate) struct JournalCore {
 }
 
 impl JournalCore {
-    /// `parts` are those of the checkpoint that the owner begins with.
+    /// `objects` are those of the checkpoint that the owner begins with.
     pub(crate) fn new(
         store: Box<dyn Store>,
         contender: &Contender,
         settings: VolumeSettings,
         taken: Taken,
-        mut parts: BTreeSet<Key>,
+        objects: BTreeSet<Key>,
     ) -> Self {
         let settled = Settled {
             place: (taken.volume, 0),
@@ -119,12 +119,11 @@ impl JournalCore {
             trimmed_below: taken.trimmed_below,
             proven: ProofNumber::default(),
         };
-        parts.extend(taken.checkpoint.map(keys::manifest));
         let verification = Verification::new(
             settled,
             &opening_of(contender, &taken),
             taken.predecessor,
-            parts,
+            objects,
             settings.recent_bytes_max,
         );
         let trimming = Trimming::new(taken.closed, taken.trimmed_below);
@@ -198,7 +197,18 @@ impl JournalCore {
     pub(crate) fn verify(&mut self) {
         if !self.is_fenced {
             self.verification.request(&mut *self.store, self.settled, &self.trimming);
+            self.sweep.resume(&mut *self.store);
         }
+    }
+
+    /// The state of the deletions of rounds.
+    pub(crate) fn reports(&self) -> [TaskReport; 2] {
+        [self.trimming.report(self.verification.confirmed().trimmed_below), self.sweep.report()]
+    }
+
+    /// The size of all objects that this ownership has created.
+    pub(crate) fn written_bytes(&self) -> u64 {
+        self.verification.created_bytes()
     }
 
     /// Why the owner has stopped for good.
@@ -326,7 +336,7 @@ impl JournalCore {
             round,
             trimmed_below: self.trim_wanted,
             checkpoint: self.manifest,
-            settled_below: (self.version == Version::Two)
+            settled_below: (self.version >= Version::Two)
                 .then(|| self.writes.front().map_or(self.next_number, |first| first.place.1)),
             body,
         };
@@ -370,8 +380,9 @@ impl JournalCore {
                 }
                 Err(failure) => {
                     // Rounds can be written although the store deletes nothing.
-                    if !matches!(purpose, Purpose::Delete(_)) {
-                        self.delay = Some(failure.reason);
+                    match &purpose {
+                        Purpose::Delete(key) => self.trimming.note_refused(key, &failure),
+                        _ => self.delay = Some(failure.reason),
                     }
                     self.repeat(purpose);
                 }
@@ -461,7 +472,7 @@ impl JournalCore {
                 self.is_fenced |= !self.is_own(bytes);
             }
             (Purpose::Look(_), _) => self.is_looking = false,
-            (Purpose::Delete(_), _) => self.trimming.note_deleted(),
+            (Purpose::Delete(key), _) => self.trimming.note_deleted(&key),
         }
     }
 

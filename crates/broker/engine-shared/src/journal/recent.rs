@@ -1,6 +1,6 @@
 //! The objects that an owner has created last, so that it can write them again if the store goes back in time.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use milepost_shared_store::Key;
@@ -21,8 +21,8 @@ impl Recent {
     }
 
     /// Forgets all other objects.
-    pub(super) fn keep(&mut self, keys: &BTreeSet<Key>) {
-        self.objects.retain(|(key, _)| keys.contains(key));
+    pub(super) fn keep(&mut self, is_kept: impl Fn(&Key) -> bool) {
+        self.objects.retain(|(key, _)| is_kept(key));
         self.size_bytes = self.objects.iter().map(|(_, bytes)| ENTRY_BYTES + bytes.len()).sum();
     }
 

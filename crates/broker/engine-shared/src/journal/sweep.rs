@@ -2,6 +2,7 @@
 //!
 //! Each owner sweeps once, with one request at a time. It looks at each object first, because seals must stay.
 
+use milepost_engine::{Task, TaskRecord, TaskReport};
 use milepost_shared_store::{Ended, KEYS_PER_LIST_MAX, Key, Reply, Request, RequestId, Store};
 
 use crate::keys;
@@ -14,13 +15,35 @@ pub(super) struct Sweep {
     /// The next requests, the first one last. There are no more than the keys of one listing.
     waiting: Vec<Request>,
     in_flight: Option<(RequestId, Request)>,
+    /// A listing that has failed, until [`Sweep::resume`].
+    failed_listing: Option<Request>,
+    record: TaskRecord,
 }
 
 impl Sweep {
     /// `end` is `None` if there was no earlier owner.
     pub(super) fn new(end: Option<(u64, u64)>) -> Self {
         let waiting = end.filter(|end| *end > (1, 1)).map(|_| listing(None)).into_iter().collect();
-        Self { end: end.unwrap_or_default(), waiting, in_flight: None }
+        Self {
+            end: end.unwrap_or_default(),
+            waiting,
+            in_flight: None,
+            failed_listing: None,
+            record: TaskRecord::default(),
+        }
+    }
+
+    /// Repeats a listing that has failed. Call it every few seconds.
+    pub(super) fn resume(&mut self, store: &mut dyn Store) {
+        if let Some(listing) = self.failed_listing.take() {
+            self.waiting.push(listing);
+            self.begin_next(store);
+        }
+    }
+
+    pub(super) fn report(&self) -> TaskReport {
+        let backlog = self.waiting.len() + self.in_flight.iter().len() + self.failed_listing.iter().len();
+        self.record.report(Task::JournalSweep, backlog as u64)
     }
 
     pub(super) fn begin_next(&mut self, store: &mut dyn Store) {
@@ -32,9 +55,14 @@ impl Sweep {
     /// Handles the answer if it is to a request of the sweep.
     pub(super) fn answered(&mut self, ended: &Ended) {
         let Some((_, request)) = self.in_flight.take_if(|(id, _)| *id == ended.id) else { return };
+        match &ended.result {
+            Ok(_) => self.record.note_success(),
+            Err(failure) => self.record.note_failure(failure),
+        }
         match (request, &ended.result) {
-            // Listings are expensive, and repeating them would keep a busy store busy. The next owner sweeps again.
-            (request, Err(_)) if !matches!(request, Request::List { .. }) => self.waiting.push(request),
+            // Listings are expensive, and repeating them at once would keep a busy store busy.
+            (listing @ Request::List { .. }, Err(_)) => self.failed_listing = Some(listing),
+            (request, Err(_)) => self.waiting.push(request),
             (_, Ok(Reply::Listed(found))) => self.listed(found),
             (Request::Get { key, .. }, Ok(Reply::Found(start))) if object::begins_round(start) => {
                 self.waiting.push(Request::Delete { key });

@@ -1,9 +1,9 @@
 //! Deletes the rounds that a published checkpoint covers, in closed volumes only.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
-use milepost_engine::RoundNumber;
-use milepost_shared_store::Key;
+use milepost_engine::{RoundNumber, Task, TaskRecord, TaskReport};
+use milepost_shared_store::{Failure, Key};
 
 use crate::keys;
 use crate::takeover::ClosedVolume;
@@ -18,13 +18,23 @@ pub(super) struct Trimming {
     /// The next object of the first volume to delete. The opening stays.
     next: u64,
     in_flight: usize,
+    /// Those in flight whose last attempt has failed.
+    refused: BTreeSet<Key>,
+    record: TaskRecord,
 }
 
 impl Trimming {
     /// `trimmed_below`: the rounds before this one are left to the sweep.
     pub(super) fn new(closed: Vec<ClosedVolume>, trimmed_below: RoundNumber) -> Self {
         let first = closed.first().map_or(RoundNumber(1), |volume| volume.first_round);
-        Self { closed: closed.into(), next: 1 + trimmed_below.0.saturating_sub(first.0), in_flight: 0 }
+        let next = 1 + trimmed_below.0.saturating_sub(first.0);
+        Self {
+            closed: closed.into(),
+            next,
+            in_flight: 0,
+            refused: BTreeSet::new(),
+            record: TaskRecord::default(),
+        }
     }
 
     /// The volume and the number of the next object to delete.
@@ -60,8 +70,24 @@ impl Trimming {
         })
     }
 
-    pub(super) fn note_deleted(&mut self) {
+    pub(super) fn note_deleted(&mut self, key: &Key) {
         self.in_flight -= 1;
+        self.refused.remove(key);
+        if self.refused.is_empty() {
+            self.record.note_success();
+        }
+    }
+
+    /// A deletion has failed, and is repeated.
+    pub(super) fn note_refused(&mut self, key: &Key, failure: &Failure) {
+        self.refused.insert(key.clone());
+        self.record.note_failure(failure);
+    }
+
+    pub(super) fn report(&self, trimmed_below: RoundNumber) -> TaskReport {
+        let next = self.closed.front().map_or(0, |first| first.first_round.0 + self.next - 1);
+        let end = self.closed.back().map_or(0, |last| last.first_round.0 + last.rounds).min(trimmed_below.0);
+        self.record.report(Task::JournalDeletion, end.saturating_sub(next) + self.in_flight as u64)
     }
 }
 
@@ -78,8 +104,8 @@ mod tests {
         let mut deleted = Vec::new();
         for below in [RoundNumber(12), RoundNumber(14)] {
             while let Some(key) = trimming.next(below) {
+                trimming.note_deleted(&key);
                 deleted.push(key);
-                trimming.note_deleted();
             }
         }
         // Round 10 was deleted before, and round 14 is not covered.

@@ -106,7 +106,7 @@ pub(super) struct Verification {
     reduced_at: RoundNumber,
     /// The objects since the last verification began, and the one before them.
     unverified: Vec<Key>,
-    /// The manifests and parts that the owner has not given up.
+    /// The manifests, pieces and parts that the owner has not given up.
     checkpoint_objects: BTreeSet<Key>,
     /// Objects that were written again with an unclear answer.
     doubtful: BTreeSet<Key>,
@@ -117,6 +117,7 @@ pub(super) struct Verification {
     /// Acknowledgements go on behind this volume.
     repaired: Option<u64>,
     has_ended: bool,
+    created_bytes: u64,
 }
 
 impl Verification {
@@ -145,6 +146,7 @@ impl Verification {
             suspicion: None,
             repaired: None,
             has_ended: false,
+            created_bytes: 0,
         };
         verification.note_created(keys::object(settled.place.0, 0), opening.encode(), 0);
         verification
@@ -153,6 +155,11 @@ impl Verification {
     /// What the owner may acknowledge.
     pub(super) fn confirmed(&self) -> &Settled {
         &self.confirmed
+    }
+
+    /// The size of all objects that the owner has created.
+    pub(super) fn created_bytes(&self) -> u64 {
+        self.created_bytes
     }
 
     /// Why acknowledgements are stopped, for people.
@@ -175,6 +182,7 @@ impl Verification {
 
     /// `connections` is their count when the creation began. If it has risen since, the answer may be that of a store that is gone.
     pub(super) fn note_created(&mut self, key: Key, bytes: Bytes, connections: u64) {
+        self.created_bytes += bytes.len() as u64;
         self.connections = self.connections.min(connections);
         if let Some(run) = &mut self.run {
             run.connections = run.connections.min(connections);
@@ -248,9 +256,9 @@ impl Verification {
         }
         if std::mem::replace(&mut self.reduced_at, written.trimmed_below) != written.trimmed_below {
             // Only needed objects are written again, and no other object becomes needed later.
-            let needed = self.needed(&written, trimming);
-            self.recent_journal.keep(&needed);
-            self.recent_uploads.keep(&needed);
+            let needed = self.needed_of_journal(&written, trimming);
+            self.recent_journal.keep(|key| needed.contains(key));
+            self.recent_uploads.keep(|key| self.checkpoint_objects.contains(key));
         }
         if self.run.is_none() {
             if !is_verified {
@@ -290,6 +298,12 @@ impl Verification {
 
     /// The objects that a successor reads, or needs later.
     fn needed(&self, written: &Settled, trimming: &Trimming) -> BTreeSet<Key> {
+        let mut needed = self.needed_of_journal(written, trimming);
+        needed.extend(self.checkpoint_objects.iter().cloned());
+        needed
+    }
+
+    fn needed_of_journal(&self, written: &Settled, trimming: &Trimming) -> BTreeSet<Key> {
         let Settled { place: (volume, _), first_round, durable, trimmed_below, .. } = *written;
         let open = ClosedVolume { volume, first_round, rounds: durable.next().0 - first_round.0 };
         let all: Vec<_> = trimming.closed().chain([open]).collect();
@@ -299,12 +313,7 @@ impl Verification {
         // Rounds that have overtaken others are acknowledged later.
         let is_later = |key: &&Key| keys::parse(key).is_some_and(|place| place > written.place);
         let later = self.recent_journal.iter().map(|(key, _)| key).filter(is_later).cloned();
-        rounds
-            .map(|(_, key)| key)
-            .chain(firsts)
-            .chain(later)
-            .chain(self.checkpoint_objects.iter().cloned())
-            .collect()
+        rounds.map(|(_, key)| key).chain(firsts).chain(later).collect()
     }
 
     fn continue_run(

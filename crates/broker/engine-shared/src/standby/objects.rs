@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use milepost_shared_store::{Ended, Key, Reply, Request, RequestId, Store, Waker};
 
-use crate::{codec, locked};
+use crate::{codec, keys, locked};
 
 /// Objects that the store has shown.
 pub(super) struct ObjectCopies {
@@ -60,10 +60,10 @@ impl<'s> Copying<'s> {
         self.ahead.insert(key, id);
     }
 
-    /// Drops the copies before this key that this connection has not read. Manifests come before the journal.
+    /// Drops the copies that this connection has not read, except those of the journal from this key on.
     pub(super) fn forget_unread_before(self, end: &Key) {
         let mut copies = locked(self.copies);
-        copies.objects.retain(|key, _| key >= end || self.read.contains(key));
+        copies.objects.retain(|key, _| (key >= end && keys::parse(key).is_some()) || self.read.contains(key));
         copies.size_bytes = copies.objects.values().map(Bytes::len).sum();
     }
 }

@@ -1,7 +1,7 @@
 //! A store that loses objects or goes back in time.
 
 use milepost_engine::conformance::{entry, name};
-use milepost_engine::{FoundRound, Journal, JournalState, RoundNumber};
+use milepost_engine::{DocumentReader, FoundRound, Journal, JournalState, RoundNumber};
 use milepost_shared_store::{Key, Request, ask};
 
 use super::standbys::{checkpoint, fresh, read, warm_up, write_file, write_rounds};
@@ -263,7 +263,7 @@ fn the_remains_have_the_rounds_behind_a_gap_and_name_the_lost_ones() {
     storage.store.go_back_to(objects);
     let store = &mut *storage.store.connect();
     Remains::seal(store, 7).unwrap();
-    let remains = Remains::read(store, |_| None).unwrap();
+    let remains = Remains::read(store, DocumentReader { covered: |_| None, files: |_| None }).unwrap();
     assert_eq!(remains.lost_rounds, [3..=3, 11..=20, 45..=45]);
     assert_eq!(remains.rounds.len(), 33);
     owner.journal.submit(Vec::new());

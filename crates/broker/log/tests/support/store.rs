@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use milepost_engine::{
     AcquireError, CheckpointState, Device, DownloadId, Engine, FileId, FileName, MemoryDisk, MemoryEngine,
-    SegmentStore, StoreError, Waker,
+    SegmentStore, StoreError, StoreReport, Waker,
 };
 use milepost_engine_shared::{Contender, VolumeSettings, take_over};
 use milepost_shared_store::{SimulatedStore, StoreFaults};
@@ -136,6 +136,10 @@ impl SegmentStore for BlockingReads {
 
     fn poll_checkpoint(&mut self) -> CheckpointState {
         self.inner.poll_checkpoint()
+    }
+
+    fn report(&self) -> StoreReport {
+        self.inner.report()
     }
 
     fn release_reserve(&mut self) {

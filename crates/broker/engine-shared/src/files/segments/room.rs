@@ -3,7 +3,7 @@
 
 use milepost_engine::{FileName, Space, StoreError};
 
-use super::{State, kept};
+use super::State;
 use crate::files::cached::{CachedFile, remove_at_once};
 use crate::locked;
 
@@ -34,7 +34,7 @@ impl State {
             return;
         }
         let evictable = |(name, file): &(&FileName, &CachedFile)| {
-            file.cache.is_some() && file.is_stored() && !self.downloads.protects(name)
+            file.cache.is_some() && file.evictable_end() == file.length && !self.downloads.protects(name)
         };
         let mut by_use: Vec<_> =
             self.files.iter().filter(evictable).map(|(name, file)| (file.used_at, name.clone())).collect();
@@ -109,8 +109,7 @@ impl State {
     /// Evicts the beginnings of growing files too, and the newest downloads last. Returns whether it has found anything.
     fn evict_for_space(&mut self) -> Result<bool, StoreError> {
         let evictable = self.files.iter().filter_map(|(name, file)| {
-            // A running checkpoint may read some stored bytes again.
-            let end = if self.is_uploading { kept(file).length() } else { file.stored.length() };
+            let end = file.evictable_end();
             let tail_bytes = file.length - end;
             let bytes = file.cached_bytes().saturating_sub(tail_bytes);
             let fits = tail_bytes == 0 || (tail_bytes <= TAIL_BYTES_MAX && self.tail.is_none());

@@ -1,0 +1,175 @@
+//! Drives the checkpoints of an owner.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use milepost_engine::{CheckpointState, FileName, StoreError};
+
+use super::{State, StoreSegments};
+use crate::codec::Version;
+use crate::files::upload::{Changed, Means, Next, STEP_BYTES, Upload, work_bytes};
+use crate::keys::ObjectRef;
+use crate::locked;
+
+/// How far a step has come.
+enum Stepped {
+    /// Another step has something to do at once.
+    Paused,
+    Waiting,
+    /// The journal must name this manifest.
+    Stored(ObjectRef),
+}
+
+impl StoreSegments {
+    pub(super) fn begin_upload(&mut self, names: BTreeSet<FileName>, document: Vec<u8>) {
+        assert!(self.upload.is_none(), "one checkpoint runs at a time");
+        let state = self.state.get_mut();
+        let mut changed = VecDeque::new();
+        for name in names {
+            let Some(file) = state.files.get_mut(&name) else { continue };
+            let stored = state.manifest.files().get(&name).filter(|_| !self.removed.files.contains(&name));
+            // A new file is part of the checkpoint even if it is empty.
+            if file.is_stored() && stored.is_some_and(|stored| stored.length() == file.length) {
+                continue;
+            }
+            let kept_bytes = file.begin_upload(stored, self.settings.merged_bytes_max);
+            let (generation, stored_bytes, length) = (file.generation, file.stored_bytes, file.length);
+            changed.push_back(Changed { name, generation, stored_bytes, kept_bytes, length });
+        }
+        self.upload = Some(Upload::new(changed, std::mem::take(&mut self.removed), document, self.settings));
+        // The first step comes with the next poll.
+        self.wake();
+    }
+
+    pub(super) fn continue_upload(&mut self) -> CheckpointState {
+        self.answer();
+        let Some(upload) = &mut self.upload else { return CheckpointState::Idle };
+        let state = self.state.get_mut();
+        match state.step(upload) {
+            Ok(Stepped::Paused) => self.wake(),
+            Ok(Stepped::Waiting) => {}
+            Ok(Stepped::Stored(manifest)) => {
+                let mut core = locked(&state.core);
+                core.publish(manifest);
+                if core.has_published(manifest) {
+                    drop(core);
+                    self.finish_upload();
+                    return CheckpointState::Done;
+                }
+            }
+            Err(error) => state.creations.fail(error.to_string()),
+        }
+        self.end_if_failed()
+    }
+
+    /// The journal names the manifest. What only earlier ones need is deleted.
+    fn finish_upload(&mut self) {
+        let Some((root, draft)) = self.upload.take().map(Upload::finish) else { return };
+        let state = self.state.get_mut();
+        state.creations.keep();
+        let unused = state.manifest.publish(&root, draft);
+        state.delete(unused);
+        state.leftovers.search_once(&mut *state.store, state.last_object.volume);
+        state.evict(self.settings.cache_bytes_max);
+    }
+
+    fn end_if_failed(&mut self) -> CheckpointState {
+        let state = self.state.get_mut();
+        let Some((reason, unused)) = state.creations.take_failure() else { return CheckpointState::Running };
+        self.upload = None;
+        state.delete(unused);
+        for file in state.files.values_mut() {
+            file.cancel_upload();
+        }
+        #[cfg(test)]
+        if self.settings.has_bug(crate::Bug::ChangesForgottenAfterFailure) {
+            state.manifest.forget_changes();
+        }
+        CheckpointState::Failed(reason)
+    }
+
+    /// Takes the answers of the store.
+    pub(super) fn answer(&mut self) {
+        let state = self.state.get_mut();
+        state.receive();
+        for ended in state.of_upload.drain(..) {
+            if let Some(upload) = &mut self.upload {
+                upload.answered(ended, &mut state.erasure_record);
+            }
+        }
+    }
+
+    fn wake(&self) {
+        if let Some(waker) = &self.waker {
+            waker();
+        }
+    }
+}
+
+impl State {
+    /// The version of the next manifest. A new owner learns the format level later than its first checkpoint may end.
+    pub(super) fn version(&self) -> Version {
+        locked(&self.core).version().max(self.manifest.version())
+    }
+
+    fn means(&mut self, version: Version) -> Means<'_> {
+        Means {
+            store: &mut *self.store,
+            manifest: &mut self.manifest,
+            creations: &mut self.creations,
+            erasure_record: &mut self.erasure_record,
+            last_object: &mut self.last_object,
+            version,
+            manifest_bytes: &mut self.manifest_bytes,
+        }
+    }
+
+    /// Continues the checkpoint for a few milliseconds.
+    fn step(&mut self, upload: &mut Upload) -> Result<Stepped, StoreError> {
+        let version = self.version();
+        let mut done_bytes = 0;
+        while done_bytes < STEP_BYTES {
+            done_bytes += match upload.next(&mut self.means(version)) {
+                Next::Read { file, at, length } => {
+                    let bytes = self.read_cached(&file, at, length)?;
+                    upload.add(&mut self.means(version), bytes.as_deref());
+                    length
+                }
+                Next::Recorded(Changed { name, generation, .. }) => {
+                    if let Some(file) = self.files.get_mut(&name).filter(|file| file.generation == generation)
+                    {
+                        file.finish_upload();
+                    }
+                    work_bytes(1)
+                }
+                Next::Worked(bytes) => bytes,
+                Next::Wait => return Ok(Stepped::Waiting),
+                Next::Publish(manifest) => return Ok(Stepped::Stored(manifest)),
+            };
+        }
+        Ok(Stepped::Paused)
+    }
+
+    /// Reads new bytes of a file for a checkpoint; `None` if the file was removed. Only the cache has these bytes, so a checkpoint without
+    /// them would lose them.
+    fn read_cached(
+        &self,
+        Changed { name, generation, .. }: &Changed,
+        at: u64,
+        length: u64,
+    ) -> Result<Option<Vec<u8>>, StoreError> {
+        let Some(file) = self.files.get(name).filter(|file| file.generation == *generation) else {
+            return Ok(None);
+        };
+        if let Some(bytes) = self.in_tail(name, at, length as usize) {
+            return Ok(Some(bytes.to_vec()));
+        }
+        let missing = |reason: String| StoreError::Missing { file: name.clone(), reason };
+        let cache = file.cache.ok_or_else(|| missing("the cache does not have the file".to_owned()))?;
+        let mut bytes = vec![0; length as usize];
+        let read = self.cache.read(cache, at, &mut bytes)?;
+        if read < bytes.len() {
+            return Err(missing(format!("the cache has {read} of {length} bytes at position {at}")));
+        }
+        Ok(Some(bytes))
+    }
+}
