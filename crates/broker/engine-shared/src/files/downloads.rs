@@ -18,6 +18,8 @@ pub(super) struct Download {
     pub(super) file: FileName,
     pub(super) generation: u64,
     pub(super) blocks: Range<u64>,
+    /// All blocks of the read that began it.
+    read_blocks: Range<u64>,
     /// How many requests have no answer yet.
     open: usize,
     has_failed: bool,
@@ -45,14 +47,16 @@ pub(super) struct Downloads {
 }
 
 impl Downloads {
-    /// Begins to download these blocks, unless that is under way.
+    /// Begins to download the missing blocks of this part of a file, unless that is under way.
     pub(super) fn begin(
         &mut self,
         store: &mut dyn Store,
         name: &FileName,
         (file, stored): (&CachedFile, &StoredFile),
-        blocks: Range<u64>,
+        part: &Range<u64>,
     ) -> DownloadId {
+        let blocks = file.missing(part);
+        let read_blocks = part.start / BLOCK_BYTES..part.end.div_ceil(BLOCK_BYTES);
         let covers = |download: &&Download| {
             download.file == *name
                 && download.generation == file.generation
@@ -76,7 +80,15 @@ impl Downloads {
             begin += extent.length;
         }
         let (file, generation) = (name.clone(), file.generation);
-        self.running.push(Download { id, file, generation, blocks, open, has_failed: open == 0 });
+        self.running.push(Download {
+            id,
+            file,
+            generation,
+            blocks,
+            read_blocks,
+            open,
+            has_failed: open == 0,
+        });
         id
     }
 
@@ -155,8 +167,10 @@ impl Downloads {
         downloads.for_each(|download| download.has_failed = true);
     }
 
-    /// Whether a file must stay in the cache because of one of the newest downloads.
-    pub(super) fn protects(&self, file: &FileName) -> bool {
-        self.newest.iter().chain(&self.running).any(|download| download.file == *file)
+    /// The blocks of a file that must stay in the cache, because the reads of the newest downloads need them.
+    pub(super) fn protected_blocks(&self, file: &FileName) -> impl Iterator<Item = u64> {
+        let downloads =
+            self.newest.iter().chain(&self.running).filter(move |download| download.file == *file);
+        downloads.flat_map(|download| download.read_blocks.clone())
     }
 }

@@ -1,7 +1,7 @@
 //! The segment store of an owner.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex};
 
@@ -28,7 +28,7 @@ use crate::{VolumeSettings, locked};
 mod checkpoints;
 mod room;
 
-/// How often the cache is measured while downloads fill it once. That visits every file.
+/// How often the cache is measured while downloads and writes fill it once. That visits every file.
 const MEASUREMENTS_PER_CACHE: u64 = 64;
 
 /// One half of the engine. A read may begin a download, so everything that it needs is in a cell.
@@ -49,8 +49,11 @@ struct State {
     cache: Box<dyn SegmentStore>,
     files: BTreeMap<FileName, CachedFile>,
     downloads: Downloads,
-    /// Bytes that arrived since the cache was last measured.
-    downloaded_bytes: u64,
+    /// The bytes that were written to the cache since it was last measured.
+    added_bytes: u64,
+    /// The evicted files whose removal has failed.
+    unremoved: BTreeSet<FileName>,
+    eviction_record: TaskRecord,
     ended: Vec<DownloadId>,
     /// Where the store has the files.
     manifest: Manifest,
@@ -88,7 +91,9 @@ impl StoreSegments {
             store,
             cache,
             files,
-            downloaded_bytes: 0,
+            added_bytes: 0,
+            unremoved: BTreeSet::new(),
+            eviction_record: TaskRecord::default(),
             downloads: Downloads::default(),
             ended: Vec::new(),
             of_upload: Vec::new(),
@@ -149,6 +154,7 @@ impl State {
     }
 
     fn write_cached(&mut self, name: &FileName, at: u64, bytes: &[u8]) -> Result<(), StoreError> {
+        self.added_bytes += bytes.len() as u64;
         self.with_room(bytes.len(), |state| {
             let cache = state.cache_file(name)?;
             state.cache.write(cache, at, bytes)
@@ -190,7 +196,6 @@ impl State {
         if !is_present {
             return;
         }
-        self.downloaded_bytes += bytes.len() as u64;
         if let Err(error) = self.write_cached(file, *at, bytes) {
             // The next read finds the blocks missing and begins again.
             self.downloads.note_unwritten(file, &error);
@@ -254,10 +259,9 @@ impl SegmentStore for StoreSegments {
         if part.is_empty() {
             return Ok(0);
         }
-        let blocks = file.missing(&part);
-        if !blocks.is_empty() {
+        if !file.missing(&part).is_empty() {
             let stored = state.manifest.files().get(name).ok_or_else(missing)?;
-            let download = state.downloads.begin(&mut *state.store, name, (file, stored), blocks);
+            let download = state.downloads.begin(&mut *state.store, name, (file, stored), &part);
             return Err(StoreError::NotLocal(download));
         }
         let count = usize::try_from(part.end - part.start).unwrap_or(into.len());
@@ -279,7 +283,7 @@ impl SegmentStore for StoreSegments {
                 "the store {store} lacks {key}, so its records cannot be read; unless another server has taken over, {REMEDY}"
             );
         }
-        if state.downloaded_bytes > self.settings.cache_bytes_max / MEASUREMENTS_PER_CACHE {
+        if state.added_bytes > self.settings.cache_bytes_max / MEASUREMENTS_PER_CACHE {
             state.evict(self.settings.cache_bytes_max);
         }
         state.look_for_space();
@@ -297,7 +301,7 @@ impl SegmentStore for StoreSegments {
         self.removed.files.insert(name.clone());
         if let Some(cache) = file.cache {
             state.cache.close(cache);
-            state.cache.remove(name)?;
+            state.cache.remove(name).inspect_err(|_| _ = state.unremoved.insert(name.clone()))?;
         }
         Ok(())
     }
@@ -310,6 +314,7 @@ impl SegmentStore for StoreSegments {
         }
         self.removed.directories.insert(directory.into());
         locked(&self.core).erase_rounds();
+        state.remove_evicted_again();
         state.cache.remove_directory(directory)
     }
 
@@ -339,6 +344,7 @@ impl SegmentStore for StoreSegments {
         let own = [
             state.creations.report(),
             state.downloads.report(),
+            state.eviction_report(),
             state.erasure_record.report(Task::Erasure, state.manifest.parts_to_erase().len() as u64),
             state.deletions.report(),
             state.leftovers.report(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_engine::conformance::name;
-use milepost_engine::{Device, FileId, FileName, Space, StoreError, Waker};
+use milepost_engine::{Device, FileId, FileName, LOCAL_DOWNLOADS_MIN, Space, StoreError, Waker};
 
 use super::standbys::{checkpoint, fresh, read, warm_up, write_file, write_rounds};
 use super::*;
@@ -207,4 +207,37 @@ fn the_copies_of_a_standby_leave_space_for_a_hand_over() {
     let contender = Contender { node: "standby".to_owned(), about: Bytes::new(), attempt: 99 };
     let (mut successor, _) = standby.take_over(&|| storage.store.connect(), &contender, None).unwrap();
     assert!(read(&mut storage, &mut successor, &large, 2 * STEP) == content(2));
+}
+
+/// The file grows during each checkpoint, and a reader follows far behind, so no moment has it stored and unused.
+#[test]
+fn the_cache_keeps_its_limit_while_a_file_grows_and_is_read() {
+    let settings = VolumeSettings { cache_bytes_max: 4 * MIB as u64, ..VolumeSettings::default() };
+    let mut storage = Clocked::new(StoreFaults::default(), settings);
+    let disk = Arc::new(Mutex::new(Disk { capacity_bytes: usize::MAX, ..Disk::default() }));
+    let contender = Contender { node: "a".to_owned(), about: Bytes::new(), attempt: 1_000 };
+    let mut owner = take_over(&|| storage.store.connect(), cache_on(&disk), &contender, settings).unwrap();
+    let used_bytes = || locked(&disk).used.values().sum::<usize>();
+
+    let all = content(160);
+    let file = owner.segments.create(&name("t-0", "0.log")).unwrap();
+    for (step, bytes) in all.chunks(STEP).enumerate() {
+        owner.segments.begin_checkpoint(&[file], Vec::new());
+        owner.segments.write(file, (step * STEP) as u64, bytes).unwrap();
+        while owner.segments.poll_checkpoint() != CheckpointState::Done {
+            storage.pass_time();
+        }
+        assert!(used_bytes() <= 4 * MIB, "{} bytes after step {step}", used_bytes());
+    }
+
+    let mut found = vec![0; STEP];
+    for (step, bytes) in all.chunks(STEP).enumerate() {
+        let is_local = (0..100).any(|_| {
+            storage.pass_time();
+            owner.segments.take_downloaded();
+            owner.segments.read(file, (step * STEP) as u64, &mut found).is_ok()
+        });
+        assert!(is_local && found == bytes, "step {step}");
+        assert!(used_bytes() <= (2 * LOCAL_DOWNLOADS_MIN + 1) * MIB, "{} bytes at step {step}", used_bytes());
+    }
 }

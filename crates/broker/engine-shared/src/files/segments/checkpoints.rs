@@ -157,19 +157,12 @@ impl State {
         at: u64,
         length: u64,
     ) -> Result<Option<Vec<u8>>, StoreError> {
-        let Some(file) = self.files.get(name).filter(|file| file.generation == *generation) else {
+        if self.files.get(name).is_none_or(|file| file.generation != *generation) {
             return Ok(None);
-        };
+        }
         if let Some(bytes) = self.in_tail(name, at, length as usize) {
             return Ok(Some(bytes.to_vec()));
         }
-        let missing = |reason: String| StoreError::Missing { file: name.clone(), reason };
-        let cache = file.cache.ok_or_else(|| missing("the cache does not have the file".to_owned()))?;
-        let mut bytes = vec![0; length as usize];
-        let read = self.cache.read(cache, at, &mut bytes)?;
-        if read < bytes.len() {
-            return Err(missing(format!("the cache has {read} of {length} bytes at position {at}")));
-        }
-        Ok(Some(bytes))
+        self.read_whole(name, at..at + length).map(Some)
     }
 }
