@@ -8,13 +8,16 @@ use milepost_shared_store::{SimulatedStore, StoreFaults};
 
 use super::*;
 
+mod chains;
 mod erasure;
+mod file_histories;
 mod full_cache;
 mod histories;
 mod leftovers;
 mod losses;
 mod memory;
 mod moving;
+mod refusing;
 mod standbys;
 
 /// A store whose clock a check moves.
@@ -24,11 +27,20 @@ struct Clocked {
     settings: VolumeSettings,
     now: Duration,
     attempts: u128,
+    /// The format level of its owners.
+    level: i16,
 }
 
 impl Clocked {
     fn new(faults: StoreFaults, settings: VolumeSettings) -> Self {
-        Self { store: SimulatedStore::new(7, faults), faults, settings, now: Duration::ZERO, attempts: 0 }
+        Self {
+            store: SimulatedStore::new(7, faults),
+            faults,
+            settings,
+            now: Duration::ZERO,
+            attempts: 0,
+            level: 1,
+        }
     }
 }
 
@@ -38,9 +50,11 @@ impl TestStorage for Clocked {
         let (node, attempt) = (format!("node-{}", self.attempts), self.attempts);
         let contender = Contender { node, about: Bytes::new(), attempt };
         let cache = MemoryEngine::open(&MemoryDisk::new())?.segments;
-        let engine = take_over(&|| self.store.connect(), cache, &contender, self.settings);
+        let taken = Standby::new(cache, self.settings).take_over(&|| self.store.connect(), &contender, None);
         self.now = self.now.max(self.store.now());
-        engine
+        let (engine, progress) = taken?;
+        progress.set_format_level(self.level);
+        Ok(engine)
     }
 
     fn pass_time(&mut self) {
@@ -82,6 +96,21 @@ mod troubled {
             ..VolumeSettings::default()
         };
         Clocked::new(StoreFaults::many(), settings)
+    }
+    milepost_engine::engine_tests!(fresh);
+}
+
+/// The same store, with manifests in pieces and chains.
+mod chained {
+    use super::*;
+    fn fresh() -> Clocked {
+        let settings = VolumeSettings {
+            part_bytes: 100,
+            slice_bytes: 1,
+            cache_bytes_max: 1,
+            ..VolumeSettings::default()
+        };
+        Clocked { level: 6, ..Clocked::new(StoreFaults::many(), settings) }
     }
     milepost_engine::engine_tests!(fresh);
 }

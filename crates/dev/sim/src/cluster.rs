@@ -17,6 +17,10 @@ const ATTEMPTS_MAX: usize = 10;
 const LAST_REQUESTS_MAX: u64 = 8;
 /// The rounds in flight of the first format, and a seal.
 const UNPROVEN_OBJECTS: usize = 7;
+/// The first format level with manifests in pieces and chains.
+const CHAINS_LEVEL: i16 = 6;
+/// The largest object of a store at that level. A checkpoint of any run is larger.
+const OBJECT_BYTES_MAX: usize = 4_000;
 
 pub(crate) struct Cluster {
     store: SimulatedStore,
@@ -47,15 +51,22 @@ impl Cluster {
     /// One to five servers. Volumes, parts and caches may be so small that they are always full.
     pub(crate) fn new(seed: u64, store: SimulatedStore, bug: Option<PlantedBug>) -> Self {
         let mut dice = Rng::new(seed, "cluster");
-        let settings = VolumeSettings {
+        let mut settings = VolumeSettings {
             rounds_in_flight: dice.pick(&[1, 3, 5]),
             volume_rounds_max: dice.pick(&[5, 20, 10_000]),
             part_bytes: dice.pick(&[2_000, 8 << 20]),
             cache_bytes_max: dice.pick(&[2_000, 1 << 30, 1 << 30]),
             ..VolumeSettings::default()
         };
+        let mut levels = Rng::new(seed, "level");
+        let format_level = levels.pick(&[2, 3, CHAINS_LEVEL, CHAINS_LEVEL, CHAINS_LEVEL]);
+        settings.slice_bytes = levels.pick(&[1, 2_000]);
+        if format_level == CHAINS_LEVEL {
+            settings.part_bytes = settings.part_bytes.min(OBJECT_BYTES_MAX);
+            settings.object_bytes_max = OBJECT_BYTES_MAX;
+            store.limit_objects(OBJECT_BYTES_MAX);
+        }
         let others = (0..dice.index(SERVERS_MAX)).map(|_| Other::new(settings)).collect();
-        let format_level = Rng::new(seed, "level").pick(&[2, 3]);
         Self { store, settings, format_level, bug, dice, others, attempts: 0, progress: Progress::default() }
     }
 
@@ -117,10 +128,19 @@ impl Cluster {
     }
 
     /// Some servers die at any request of their takeover, then one succeeds. The earlier owner takes its place, without copies.
+    /// The cluster may have been upgraded before.
     pub(crate) fn take_over(&mut self, counts: &mut Counts) -> Checked<Engine> {
         while self.dice.chance(3) {
             let (dying, requests) = (self.choose(), self.dice.below(LAST_REQUESTS_MAX));
             counts.contenders_died += u64::from(self.attempt(&dying, Some(requests))?.is_none());
+        }
+        if self.store.oversized_objects() > 0 {
+            return Err(Violation::new(
+                "a server has written an object that the store cannot take".to_owned(),
+            ));
+        }
+        if self.dice.chance(4) {
+            self.format_level = CHAINS_LEVEL;
         }
         let successor = self.choose();
         for _ in 0..ATTEMPTS_MAX {

@@ -14,10 +14,13 @@ fn has_secret(storage: &Clocked) -> bool {
 
 #[test]
 fn nothing_of_a_removed_folder_stays_in_rounds_or_parts() {
-    for (faults, changes_owner) in
-        [(StoreFaults::default(), false), (StoreFaults::many(), false), (StoreFaults::default(), true)]
+    let cases =
+        [(StoreFaults::default(), false), (StoreFaults::many(), false), (StoreFaults::default(), true)];
+    for (level, (faults, changes_owner)) in
+        [3, 6].into_iter().flat_map(|level| cases.map(|case| (level, case)))
     {
-        let (mut storage, mut owner, _, standby) = cluster(3, VolumeSettings::default());
+        let settings = VolumeSettings { slice_bytes: 1, ..VolumeSettings::default() };
+        let (mut storage, mut owner, _, standby) = cluster(level, settings);
         storage.store.configure(faults);
         let secret = name("deleted-0", "0.log");
         let file = owner.segments.create(&secret).unwrap();

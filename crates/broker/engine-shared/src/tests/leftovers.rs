@@ -4,6 +4,7 @@ use milepost_engine::conformance::entry;
 use milepost_engine::{CheckpointState, FileName, JournalState, RoundNumber};
 use milepost_shared_store::{Key, Reply, Request, ask};
 
+use super::refusing::Refusals;
 use super::*;
 
 fn listed(storage: &Clocked, folder: &str) -> Vec<Key> {
@@ -69,47 +70,6 @@ fn an_owner_deletes_the_rounds_that_earlier_owners_trimmed_and_left() {
     );
 }
 
-/// A store that refuses some requests.
-struct Refusing {
-    refuses: fn(&Request) -> bool,
-    store: Box<dyn Store>,
-    refused: Vec<milepost_shared_store::Ended>,
-}
-
-impl Store for Refusing {
-    fn begin(&mut self, request: Request) -> milepost_shared_store::RequestId {
-        if !(self.refuses)(&request) {
-            return self.store.begin(request);
-        }
-        let id = milepost_shared_store::RequestId(u64::MAX - self.refused.len() as u64);
-        let result = Err(milepost_shared_store::Failure { reason: "access denied".to_owned() });
-        self.refused.push(milepost_shared_store::Ended { id, result });
-        id
-    }
-
-    fn take_ended(&mut self) -> Vec<milepost_shared_store::Ended> {
-        let mut ended = self.store.take_ended();
-        ended.append(&mut self.refused);
-        ended
-    }
-
-    fn wait(&mut self, longest: std::time::Duration) {
-        self.store.wait(longest);
-    }
-
-    fn set_waker(&mut self, waker: milepost_engine::Waker) {
-        self.store.set_waker(waker);
-    }
-
-    fn place(&self) -> String {
-        self.store.place()
-    }
-
-    fn connections_opened(&self) -> u64 {
-        self.store.connections_opened()
-    }
-}
-
 #[test]
 fn a_store_that_refuses_deletions_accepts_writes() {
     let mut storage = Clocked::new(StoreFaults::default(), VolumeSettings::default());
@@ -117,10 +77,8 @@ fn a_store_that_refuses_deletions_accepts_writes() {
     write_round(&mut storage, &mut first);
     let contender = Contender { node: "second".to_owned(), about: Bytes::new(), attempt: 99 };
     let cache = MemoryEngine::open(&MemoryDisk::new()).unwrap().segments;
-    let connect = || {
-        let refuses = |request: &Request| matches!(request, Request::Delete { .. });
-        Box::new(Refusing { refuses, store: storage.store.connect(), refused: Vec::new() }) as Box<dyn Store>
-    };
+    let refusals = Refusals::new(|request| matches!(request, Request::Delete { .. }));
+    let connect = || refusals.connect(&storage.store);
     let mut second = take_over(&connect, cache, &contender, storage.settings).unwrap();
     second.journal.trim(RoundNumber(2));
     write_round(&mut storage, &mut second);
@@ -135,11 +93,9 @@ fn a_full_store_delays_the_journal_although_it_answers_reads() {
     let mut storage = Clocked::new(StoreFaults::default(), VolumeSettings::default());
     let contender = Contender { node: "a".to_owned(), about: Bytes::new(), attempt: 1 };
     let cache = MemoryEngine::open(&MemoryDisk::new()).unwrap().segments;
-    let refuses =
-        |request: &Request| matches!(request, Request::Create { key, .. } if *key == keys::object(1, 1));
-    let connect = || {
-        Box::new(Refusing { refuses, store: storage.store.connect(), refused: Vec::new() }) as Box<dyn Store>
-    };
+    let refusals =
+        Refusals::new(|request| matches!(request, Request::Create { key, .. } if *key == keys::object(1, 1)));
+    let connect = || refusals.connect(&storage.store);
     let mut owner = take_over(&connect, cache, &contender, storage.settings).unwrap();
     owner.journal.submit(vec![entry(1, 1, b"x")]);
     for _ in 0..100 {

@@ -12,7 +12,10 @@ use milepost_shared_store::{Ended, Key, Reply, Request, RequestId, ask};
 use super::*;
 
 fn small(faults: StoreFaults) -> Clocked {
-    Clocked::new(faults, VolumeSettings { volume_rounds_max: 4, part_bytes: 16, ..VolumeSettings::default() })
+    Clocked::new(
+        faults,
+        VolumeSettings { volume_rounds_max: 4, part_bytes: 16, slice_bytes: 1, ..VolumeSettings::default() },
+    )
 }
 
 /// The files after a number of steps: one grows, one gets other content, one replaces that of the step before, and one is empty.
@@ -34,7 +37,11 @@ struct Working {
 
 impl Working {
     fn new(faults: StoreFaults) -> Self {
-        let mut storage = small(faults);
+        Self::at_level(1, faults)
+    }
+
+    fn at_level(level: i16, faults: StoreFaults) -> Self {
+        let mut storage = Clocked { level, ..small(faults) };
         let mut working = Self { engine: storage.open().unwrap(), storage, steps: 0 };
         (0..3).for_each(|_| working.step());
         working
@@ -135,11 +142,10 @@ fn whole_checkpoint() -> WholeCheckpoint {
 
 #[test]
 fn a_copy_is_of_one_moment_whenever_the_owner_deletes_what_it_reads() {
-    for (faults, steps) in
-        [(StoreFaults::default(), 1), (StoreFaults::default(), 4), (StoreFaults::many(), 4)]
-    {
+    let (steady, troubled) = (StoreFaults::default(), StoreFaults::many());
+    for (level, faults, steps) in [(1, steady, 1), (1, steady, 4), (1, troubled, 4), (6, steady, 1)] {
         for interrupted_at in 1.. {
-            let (mut owner, mut requests) = (Working::new(faults), 0);
+            let (mut owner, mut requests) = (Working::at_level(level, faults), 0);
             let copy = exported(&mut Watched(owner.storage.store.connect(), |request: &Request| {
                 assert!(matches!(request, Request::Get { .. } | Request::List { .. }), "{request:?}");
                 requests += 1;
@@ -217,4 +223,15 @@ fn an_import_does_not_harm_a_cluster_that_was_quicker() {
     assert!(matches!(refused, Err(ImportError::InUse(_))), "{refused:?}");
     owner.step();
     assert_eq!(verified_steps(&mut exported(store).unwrap()), 4);
+}
+
+#[test]
+fn an_import_of_a_checkpoint_that_no_object_holds_writes_pieces() {
+    let mut storage = small(StoreFaults::default());
+    storage.settings = VolumeSettings { part_bytes: 500, object_bytes_max: 1_000, ..storage.settings };
+    storage.store.limit_objects(1_000);
+    let whole = WholeCheckpoint { document: vec![3; 5_000], ..whole_checkpoint() };
+    import(&mut *storage.store.connect(), whole, 1_000, &storage.settings, &mut |_| {}).unwrap();
+    assert_eq!(storage.open().unwrap().checkpoint, Some(vec![3; 5_000]));
+    assert_eq!(verified_steps(&mut exported(&mut *storage.store.connect()).unwrap()), 3);
 }

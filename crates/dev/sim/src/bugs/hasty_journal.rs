@@ -31,6 +31,10 @@ impl Journal for HastyJournal {
         self.inner.free_slots()
     }
 
+    fn round_bytes_max(&self) -> u64 {
+        self.inner.round_bytes_max()
+    }
+
     fn submit(&mut self, entries: Vec<Entry>) -> RoundNumber {
         self.submitted = self.inner.submit(entries);
         self.submitted
