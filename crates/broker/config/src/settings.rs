@@ -343,7 +343,7 @@ const FIRST: &[Setting] = &[
         "milepost.checkpoint.journal.bytes",
         Kind::Long { min: 1_048_576, max: 17_179_869_184 },
         "67108864",
-        "Bytes of journal between two checkpoints. A smaller value makes recovery faster. In a cluster the default is 16777216. This setting does not exist in Kafka.",
+        "Bytes of journal between two checkpoints; with a large state, the server waits longer. A smaller value makes recovery faster. In a cluster the default is 16777216. This setting does not exist in Kafka.",
     ),
     setting(
         "milepost.cluster.id",
