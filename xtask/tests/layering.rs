@@ -216,6 +216,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("consumer", &[]),
     ("measure", &[]),
     // Its members of classic groups encode subscriptions and assignments. It measures a history in a folder without a server.
+    // It cuts the files of a store into many extents.
     (
         "bench",
         &[
@@ -229,6 +230,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "measure",
             "shared-store",
             "store-backends",
+            "engine",
+            "engine-shared",
+            "log",
         ],
     ),
     // Its simulated consumers exchange subscriptions and assignments, so it knows their format.

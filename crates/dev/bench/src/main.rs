@@ -2,7 +2,7 @@
 //! measures only the disk.
 //!
 //! It uses the wire protocol alone, so that one command measures milepost and Kafka alike. It must never depend on the crates of
-//! the server, except to measure a store or a history alone, and reports when it is itself the limit.
+//! the server, except to measure a store or a history alone or to prepare a store, and reports when it is itself the limit.
 
 mod client;
 mod cluster;
@@ -11,6 +11,7 @@ mod compare;
 mod crowd;
 mod disk;
 mod error;
+mod fragments;
 mod generator;
 mod history;
 mod limited;
@@ -64,6 +65,8 @@ enum Command {
     Failover(failover::Failover),
     /// Measure a cluster of three servers beside its store alone
     Store(speed::Speed),
+    /// Give a store millions of extents, for measurements on a large store
+    FragmentStore(fragments::Fragments),
     /// Measure the size of a history, and the cost of recording it
     #[command(subcommand)]
     History(history::History),
@@ -81,6 +84,7 @@ fn main() -> ExitCode {
         Command::Compare(compare) => compare::run(compare),
         Command::Instructions(flags) => compare::instructions::run(flags),
         Command::Failover(flags) => failover::run(flags),
+        Command::FragmentStore(flags) => fragments::run(flags),
         Command::History(flags) => history::run(flags),
         Command::Bare(flags) => compare::bare::run(flags),
         Command::Store(flags) => speed::run(flags),
