@@ -523,7 +523,13 @@ fn every_request_sees_what_the_one_before_it_did() {
     for first in 0..requests.len() {
         // A shortened run still has every request in both places.
         for second in (first % step..requests.len()).step_by(step) {
-            if one_by_one(first, second) != at_once(first, second) {
+            let (mut expected, mut found) = (one_by_one(first, second), at_once(first, second));
+            // Its figures measure background work, which does not wait for any request.
+            if told[second] == ApiKey::DescribeTasks {
+                expected.pop();
+                found.pop();
+            }
+            if expected != found {
                 wrong.insert((first, second), (told[first], told[second]));
             }
         }
