@@ -184,7 +184,9 @@ fn an_idle_server_begins_the_checkpoint_of_a_pass_at_once() {
 #[test]
 fn new_segments_take_bounded_space_while_a_checkpoint_hangs() {
     let disk = MemoryDisk::new();
-    let (mut set, _) = open_with(&disk, LogSettings { checkpoint_journal_bytes: 100, ..settings() });
+    // With so short a journal, the distance between checkpoints does not grow with their document.
+    let settings = LogSettings { checkpoint_journal_bytes: 100, max_journal_bytes: 200, ..settings() };
+    let (mut set, _) = open_with(&disk, settings);
     dirty_logs(&mut set, 30);
     disk.set_pace(Pace::Held);
     let before = disk.files_bytes();

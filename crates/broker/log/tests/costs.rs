@@ -203,9 +203,10 @@ fn each_step_of_the_cleaner_looks_at_some_logs() {
     assert_eq!(reads(), before);
     assert!(set.clean(now(2000), 300));
     assert!(reads() > before, "the last log is being cleaned");
-    for _ in 0..100 {
-        set.clean(now(2000), 300);
-        settle(&mut set, now(2000));
+    // Time passes, because a small compaction waits for the checkpoint of so many logs.
+    for step in 0..100 {
+        set.clean(now(2000 + step * 100), 300);
+        settle(&mut set, now(2000 + step * 100));
     }
     assert!(support::cleaning::content(&mut set, dirty).len() < 10);
 }

@@ -26,6 +26,9 @@ fn documents_take_at_most_half_as_many_bytes_as_the_journal() {
     let settings = LogSettings { checkpoint_journal_bytes: 10_000, ..LogSettings::default() };
     let (mut set, watch) = open_watched(&MemoryDisk::new(), settings);
     add_large_state(&mut set);
+    // The requested checkpoint may have waited for a change.
+    append(&mut set, partition(255), &batch(&[b""])).unwrap();
+    settle(&mut set, now(1));
     watch.document_bytes.store(0, Relaxed);
     for _ in 0..300 {
         append(&mut set, partition(255), &batch(&[&[7; 10_000]])).unwrap();
