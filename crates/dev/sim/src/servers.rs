@@ -10,7 +10,7 @@ use milepost_node::Node;
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation};
 use crate::rng::{NodeRandom, Rng};
-use crate::world::{CONSUMER_TIMEOUT_MS, guards_commits};
+use crate::world::{CONSUMER_TIMEOUT_MS, guards_commits, journal_bytes_max};
 
 /// An interval that never ends within a run.
 pub(crate) const NEVER_MS: u64 = 1_000_000_000;
@@ -34,7 +34,7 @@ impl Servers {
         settings.turns = turn_sizes(seed);
         let logs = LogSettings {
             checkpoint_journal_bytes: dice.pick(&[2000, 8000, 30_000]),
-            max_journal_bytes: Rng::new(seed, "journal").pick(&[0, 20_000, u64::MAX]),
+            max_journal_bytes: journal_bytes_max(seed),
             max_round_bytes: dice.pick(&[1500, 20_000, 4 << 20]),
             early_cleaning_bytes: dice.pick(&[1500, 6000, 10 << 20]),
             max_unwritten_bytes: dice.pick(&[0, 2000, 5000]),

@@ -142,6 +142,8 @@ pub(crate) struct World {
     pub(crate) favours_consumers: bool,
     /// Whether the servers refuse foreign commits.
     guards_commits: bool,
+    /// Whether the limit of the journal is so small that a slow checkpoint makes the server refuse records.
+    has_short_journal: bool,
     events: VecDeque<String>,
 }
 
@@ -163,6 +165,11 @@ const CLIENTS: usize = FIRST_CONSUMER + CONSUMERS;
 /// Whether the servers of a run refuse foreign commits.
 pub(crate) fn guards_commits(seed: u64) -> bool {
     Rng::new(seed, "guard").chance(2)
+}
+
+/// The limit of the journal in the servers of a run.
+pub(crate) fn journal_bytes_max(seed: u64) -> u64 {
+    Rng::new(seed, "journal").pick(&[0, 20_000, u64::MAX])
 }
 
 impl World {
@@ -213,6 +220,7 @@ impl World {
             migrating_protocol: Protocol::Classic,
             favours_consumers: false,
             guards_commits: guards_commits(seed),
+            has_short_journal: journal_bytes_max(seed) < u64::MAX,
             events: VecDeque::new(),
         }
     }

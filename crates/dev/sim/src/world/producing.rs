@@ -358,6 +358,10 @@ impl World {
                 self.refused_first(producer, partition);
                 self.oracle.logs.refused(batch);
             }
+            ErrorCode::NotEnoughReplicas if self.has_short_journal => {
+                self.refused_first(producer, partition);
+                self.oracle.logs.refused(batch);
+            }
             code => {
                 self.counts.storage_refusals += 1;
                 self.refused_first(producer, partition);
