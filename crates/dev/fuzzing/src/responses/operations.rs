@@ -49,6 +49,7 @@ pub(super) const OPERATIONS: &[Operation] = &[
     operation(abort_hanging),
     operation(acknowledge),
     operation(holds),
+    operation(describe_tasks),
 ];
 
 pub(super) const TOPIC: &str = "orders";
@@ -103,9 +104,12 @@ fn change_topics(cluster: &mut Cluster) -> Result<(), ClientError> {
     topics::delete(cluster, &topic.name)
 }
 
+fn describe_tasks(cluster: &mut Cluster) -> Result<(), ClientError> {
+    tasks::background(cluster, tasks::Wanted::All).map(drop)
+}
+
 fn manage_cluster(cluster: &mut Cluster) -> Result<(), ClientError> {
     _ = servers::status(cluster);
-    _ = tasks::background(cluster, tasks::Wanted::All);
     _ = servers::hand_over(cluster, "b");
     Ok(())
 }
