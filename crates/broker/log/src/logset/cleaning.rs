@@ -83,6 +83,14 @@ impl Cleaning {
         self.record.report(Task::Compaction, backlog as u64)
     }
 
+    /// Progress in one log must not hide that another one cannot be read.
+    fn note_step(&mut self, step: &Result<PassProgress, PassError>) {
+        let has_advanced = matches!(step, Ok(PassProgress::More | PassProgress::Offered { .. }));
+        if has_advanced && self.unreadable.is_empty() {
+            self.record.note_success();
+        }
+    }
+
     /// A partition is gone.
     pub(super) fn forget(&mut self, slot: usize) {
         self.replacing.remove(&slot);
@@ -169,10 +177,7 @@ impl LogSet {
                 other
             }
         };
-        let has_advanced = matches!(step, Ok(PassProgress::More | PassProgress::Offered { .. }));
-        if has_advanced && self.upkeep.cleaning.unreadable.is_empty() {
-            self.upkeep.cleaning.record.note_success();
-        }
+        self.upkeep.cleaning.note_step(&step);
         match step {
             // The next call after the download or the job continues.
             Err(PassError::Read(ReadError::NotLocal)) | Ok(PassProgress::AwaitingJob) => {
