@@ -203,7 +203,7 @@ impl Upload {
         let bytes_max = self.settings.extent_bytes_max;
         match self.extents.last_mut() {
             Some(last) if last.object == new.object && last.length + new.length <= bytes_max => {
-                last.length += new.length
+                last.length += new.length;
             }
             _ => self.extents.push(new),
         }

@@ -215,9 +215,9 @@ impl LogSet {
     }
 
     /// The settings with a `max.message.bytes` that the journal can store. It also limits what coordinators and a recompression build.
-    fn within_rounds(&self, config: PartitionConfig) -> PartitionConfig {
-        let max_message_bytes = config.max_message_bytes.min(self.rounds.batch_bytes_max());
-        PartitionConfig { max_message_bytes, ..config }
+    fn within_rounds(&self, mut config: PartitionConfig) -> PartitionConfig {
+        config.max_message_bytes = config.max_message_bytes.min(self.rounds.batch_bytes_max());
+        config
     }
 
     /// Deletes a partition. Readers and writers no longer find it; its files are removed when the deletion is durable. Also works on a
