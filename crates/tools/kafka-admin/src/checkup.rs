@@ -210,7 +210,7 @@ impl Checkup {
     fn look_at_server(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         match tasks::background(cluster, Wanted::Stalled) {
             Ok(background) => {
-                self.facts.cluster.server = background.as_ref().map(server_facts).unwrap_or_default()
+                self.facts.cluster.server = background.as_ref().map(server_facts).unwrap_or_default();
             }
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             Err(error) => self.miss("background tasks", Reason::from(error)),

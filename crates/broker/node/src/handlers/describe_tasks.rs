@@ -13,7 +13,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeTa
     match permit.and_then(|permit| node.background(&permit).ok_or(ErrorCode::NotController)) {
         Ok(background) => node.respond(context.key, &describe(node, &background, request)),
         Err(error_code) => {
-            node.respond(context.key, &DescribeTasksResponse { error_code, ..Default::default() })
+            node.respond(context.key, &DescribeTasksResponse { error_code, ..Default::default() });
         }
     }
     Ok(())
