@@ -122,7 +122,9 @@ impl Remains {
         let is_hidden = |(name, length): &(FileName, u64)| {
             manifest.files().get(name).is_none_or(|file| file.length() < *length || !file.is_known())
         };
-        let hidden_files = named.into_iter().filter(is_hidden).collect();
+        // An intact manifest lacks a file too, if retention has removed it during the checkpoint.
+        let hidden_files =
+            named.into_iter().filter(|file| manifest.is_chain_broken() && is_hidden(file)).collect();
         Ok(Self { document, rounds, lost_rounds, lost_parts, hidden_files, epoch, manifest, newest_volume })
     }
 

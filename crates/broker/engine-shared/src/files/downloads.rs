@@ -167,6 +167,10 @@ impl Downloads {
         downloads.for_each(|download| download.has_failed = true);
     }
 
+    pub(super) fn is_running(&self, file: &FileName) -> bool {
+        self.running.iter().any(|download| download.file == *file)
+    }
+
     /// The blocks of a file that must stay in the cache, because the reads of the newest downloads need them.
     pub(super) fn protected_blocks(&self, file: &FileName) -> impl Iterator<Item = u64> {
         let downloads =

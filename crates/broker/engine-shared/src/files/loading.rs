@@ -117,11 +117,13 @@ impl Requests<'_> {
 
     /// Reads a chain in which objects may be lost. A file that only those describe is absent, short, or has unknown extents.
     pub(crate) fn read_damaged_chain(&mut self, newest: &Root) -> Result<Manifest, AcquireError> {
+        let mut has_losses = false;
         let mut manifest = Manifest::default();
         // While the cuts of a manifest are unknown, any older extent may have bytes that its file does not have any more.
         let mut lacks_cuts = false;
         for name in newest.earlier.iter().chain([&newest.name]) {
             let Some((root, cuts)) = unless_lost(self.read_cuts(*name))? else {
+                has_losses = true;
                 if std::mem::replace(&mut lacks_cuts, true) {
                     manifest = Manifest::default();
                 }
@@ -130,10 +132,17 @@ impl Requests<'_> {
             if std::mem::take(&mut lacks_cuts) {
                 manifest.apply_cuts(&cuts.earlier);
             }
-            let changes = unless_lost(self.read_changes(&root))?.unwrap_or_default();
-            manifest.apply(&root, cuts.own, &changes);
+            let changes = unless_lost(self.read_changes(&root))?;
+            has_losses |= changes.is_none();
+            manifest.apply(&root, cuts.own, &changes.unwrap_or_default());
         }
-        Ok(if lacks_cuts { Manifest::default() } else { manifest })
+        if lacks_cuts {
+            manifest = Manifest::default();
+        }
+        if has_losses {
+            manifest.note_broken_chain();
+        }
+        Ok(manifest)
     }
 
     fn read_cuts(&mut self, name: ObjectRef) -> Result<(Root, Cuts), AcquireError> {

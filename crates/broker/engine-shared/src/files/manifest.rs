@@ -90,6 +90,15 @@ impl Manifest {
         &self.to_erase
     }
 
+    pub(super) fn note_broken_chain(&mut self) {
+        self.unpublished.is_chain_broken = true;
+    }
+
+    /// Whether the store has lost an object of the chain.
+    pub(crate) fn is_chain_broken(&self) -> bool {
+        self.unpublished.is_chain_broken
+    }
+
     /// Whether a checkpoint must follow even if clients write nothing.
     pub(super) fn wants_checkpoint(&self) -> bool {
         !self.to_erase.is_empty() || self.unpublished.is_chain_broken

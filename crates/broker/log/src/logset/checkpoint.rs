@@ -141,13 +141,17 @@ impl LogSet {
         self.upkeep.checkpointing.covered < self.rounds.last_change
     }
 
-    /// When to begin the checkpoint that the cleaner's segments or the store wait for.
+    /// When to begin the checkpoint that the cleaner's segments or the store wait for, or to repeat one that has failed.
     pub(super) fn next_checkpoint_at(&self) -> Option<Instant> {
         let checkpointing = &self.upkeep.checkpointing;
         if checkpointing.is_running() {
             return None;
         }
-        let wanted_at = Instant::earliest(&[self.replacements_due_at(), checkpointing.for_store_at])?;
+        let wanted_at = Instant::earliest(&[
+            self.replacements_due_at(),
+            checkpointing.for_store_at,
+            checkpointing.retry_at,
+        ])?;
         Some(wanted_at.max(checkpointing.retry_at.unwrap_or_default()))
     }
 

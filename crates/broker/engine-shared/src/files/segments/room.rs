@@ -69,6 +69,10 @@ impl State {
     /// What the cache can drop of a file. The rest is copied, so it must not be longer than that.
     fn evictable(&self, name: &FileName, file: &CachedFile) -> Option<Evictable> {
         file.cache?;
+        // An eviction drops what has arrived of a download, so a reader could start it again and again.
+        if self.downloads.is_running(name) {
+            return None;
+        }
         let end = file.evictable_end();
         let is_cached =
             |block: &u64| *block * BLOCK_BYTES < end && file.missing(&block_range(*block, end)).is_empty();
