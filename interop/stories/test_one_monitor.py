@@ -84,7 +84,7 @@ def test_all_views_agree(own: Cli, own_server: Server) -> None:
     times = [one["loss_ms"] for one in statuses] + [exported_ms(own), exported_ms(own, address)]
     times += [line["loss"]["time_ms"] - line["read_ms"], forecast["partitions"][0]["loss_if_stopped"]["after_ms"]]
     assert all(loss_ms - time.time() * 1000 - 1000 <= ms <= most_ms + 1000 for ms in times), times
-    assert "g: if it goes on as now, retention may delete unread records in 5" in own.run("doctor").err
+    assert not near_losses(own), "half of the retention is left"
 
 
 def test_what_is_not_known_is_a_bound_or_has_a_reason(own: Cli, own_server: Server) -> None:

@@ -318,7 +318,15 @@ fn finding_series(polled: &Polled, kafka: Option<&Connected>, others: Option<&Ot
         obstacles.check_refusal = kafka.checks.refusal.as_deref();
         series.add_of_cluster(kafka.monitor.findings().chain(&kafka.checks.found));
     }
-    series.add_of_cluster(&visibility::findings(&obstacles));
+    if let Some(others) = others {
+        obstacles.check_failure = obstacles.check_failure.or(others.checks.failure.as_deref());
+    }
+    let first_listing = polled.poll.as_ref().and_then(|poll| poll.listings.first());
+    let system =
+        first_listing.filter(|_| polled.collected.is_none()).map_or("kafka", |listing| listing.system);
+    for finding in visibility::findings(&obstacles) {
+        series.add(system, "", finding.rule, finding.severity, true);
+    }
 
     if let Some((others, poll)) = others.zip(polled.poll.as_ref()) {
         series.add_of_addresses(others.monitor.findings().chain(&others.checks.found));

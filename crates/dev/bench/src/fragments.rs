@@ -31,7 +31,8 @@ pub(crate) struct Fragments {
 }
 
 pub(crate) fn run(flags: &Fragments) -> Result<Report, BenchError> {
-    let extents = fragment(flags).map_err(|error| BenchError::Unexpected(format!("cannot change the store: {error}")))?;
+    let extents = fragment(flags)
+        .map_err(|error| BenchError::Unexpected(format!("cannot change the store: {error}")))?;
     let mut text = String::new();
     line(&mut text, "extents", &extents.to_string());
     Ok(Report { text, verdict: Verdict::Complete })
@@ -40,10 +41,15 @@ pub(crate) fn run(flags: &Fragments) -> Result<Report, BenchError> {
 /// Returns the number of extents.
 fn fragment(flags: &Fragments) -> Result<usize, Box<dyn Error>> {
     let usual = VolumeSettings::default();
-    let tiny = VolumeSettings { part_bytes: EXTENT_BYTES * EXTENTS_PER_PART, extent_bytes_max: EXTENT_BYTES as u64, ..usual };
+    let tiny = VolumeSettings {
+        part_bytes: EXTENT_BYTES * EXTENTS_PER_PART,
+        extent_bytes_max: EXTENT_BYTES as u64,
+        ..usual
+    };
     let mut engine = take_over(&flags.store, tiny)?;
     let document = engine.checkpoint.take().ok_or("it has no checkpoint")?;
-    let is_of_topic = |name: &FileName| name.directory.rsplit_once('-').is_some_and(|(topic, _)| topic == flags.topic);
+    let is_of_topic =
+        |name: &FileName| name.directory.rsplit_once('-').is_some_and(|(topic, _)| topic == flags.topic);
     let (mut files, mut extents) = (Vec::new(), 0);
     for (name, length) in milepost_log::read_files(&document).ok_or("its checkpoint is damaged")? {
         if is_of_topic(&name) && name.name.ends_with(".log") {
@@ -69,7 +75,8 @@ fn take_over(address: &str, settings: VolumeSettings) -> Result<Engine, Box<dyn 
     let attempt = SystemTime::now().duration_since(UNIX_EPOCH)?.as_nanos();
     let contender = Contender { node: "bench".to_owned(), about: Vec::new().into(), attempt };
     let cache = MemoryEngine::open(&MemoryDisk::new())?.segments;
-    let (engine, progress) = Standby::new(cache, settings).take_over(&|| store.connect(), &contender, None)?;
+    let (engine, progress) =
+        Standby::new(cache, settings).take_over(&|| store.connect(), &contender, None)?;
     progress.set_format_level(FORMAT_LEVEL);
     Ok(engine)
 }

@@ -115,9 +115,6 @@ pub struct Check {
     pub expiry: When,
     /// The records that it has skipped.
     pub skips: Vec<Skip>,
-    /// For rules whose findings have different fixes: the command that does them all, if there is one.
-    #[serde(skip)]
-    pub merged_fixes: Vec<(&'static str, String)>,
     /// Whether the findings that need `__consumer_offsets` may be missing.
     #[serde(skip)]
     pub lacks_commits: bool,
@@ -129,20 +126,18 @@ impl Default for Check {
             findings: Vec::new(),
             expiry: When::Unknown(Why::NotTold),
             skips: Vec::new(),
-            merged_fixes: Vec::new(),
             lacks_commits: false,
         }
     }
 }
 
 /// The fix for all these findings of one rule; `None` if each needs its own.
-pub(crate) fn fix_of<'a>(check: Option<&'a Check>, alike: &[&'a Finding]) -> Option<&'a str> {
+pub(crate) fn fix_of<'a>(alike: &[&'a Finding]) -> Option<&'a str> {
     let first = alike.first()?;
     if alike.iter().all(|one| one.fix == first.fix) {
         return Some(&first.fix);
     }
-    let merged = check?.merged_fixes.iter().find(|(rule, _)| *rule == first.rule);
-    merged.map(|(_, fix)| fix.as_str())
+    first.merged_fix.as_deref()
 }
 
 /// The findings of each rule, in the order of their first ones. Acknowledged findings stand apart.
@@ -173,7 +168,10 @@ pub struct Finding {
     pub why: &'static str,
     /// What to do.
     pub fix: String,
-    /// Whether that is a command.
+    /// If the other findings of its rule and reader have other fixes: the command that does them all, if there is one.
+    #[serde(skip)]
+    pub merged_fix: Option<Arc<str>>,
+    /// Whether the fix is a command.
     pub is_command: bool,
     /// The command that shows the records in question.
     pub read: Option<String>,

@@ -10,10 +10,10 @@ pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "below-log-start",
         severity: Severity::Critical,
-        exceptions: &[(
-            Severity::Warning,
-            "for a single offset, which may have been the marker of a transaction",
-        )],
+        exceptions: &[
+            (Severity::Warning, "for a single offset, which may have been the marker of a transaction"),
+            (Severity::Notice, "for a single offset of a running group, or a topic that it no longer reads"),
+        ],
         needs: None,
         finds: "the next record to read is already deleted",
         why: "the records in between are lost; when the group next starts, auto.offset.reset applies, which may skip or repeat many more",

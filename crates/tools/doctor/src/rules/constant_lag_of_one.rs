@@ -8,6 +8,9 @@ use crate::info::RuleInfo;
 /// The minimum number of such partitions. With fewer it may be a coincidence.
 const PARTITIONS_MIN: usize = 3;
 
+/// The lag of a running group counts once its offsets have stood for this long.
+const SETTLED_MS: i64 = 60_000;
+
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "constant-lag-of-one",
@@ -22,7 +25,15 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    super::groups(facts, hit)
+    super::groups(facts, |group| if has_just_moved(group, facts) { None } else { hit(group) })
+}
+
+/// A group that keeps up is often one record behind for a moment.
+fn has_just_moved(group: &GroupFacts, facts: &Facts) -> bool {
+    let Some(now) = facts.now else { return false };
+    let mut commits = group.partitions.iter().filter_map(|partition| partition.commits);
+    group.members.is_some_and(|members| members > 0)
+        && commits.any(|commits| now.0 - commits.reached.0 < SETTLED_MS)
 }
 
 fn hit(group: &GroupFacts) -> Option<(String, Fix)> {

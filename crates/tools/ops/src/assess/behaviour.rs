@@ -91,6 +91,16 @@ impl Behaviour {
         (has_gap || !self.has_past) && !self.waits().any(Wait::has_finding)
     }
 
+    /// After a replay that has ended before the last look, the time in between must not count again.
+    pub(super) fn continue_looks_of(&mut self, watched: &Self) {
+        self.watched_since_ms = watched.watched_since_ms;
+        if watched.observed_ms > self.observed_ms {
+            self.observed_ms = watched.observed_ms;
+            self.presence = watched.presence;
+            self.member_ids.clone_from(&watched.member_ids);
+        }
+    }
+
     pub(super) fn waits(&self) -> impl Iterator<Item = &Wait> {
         self.sources.values().flat_map(|source| source.lanes.values()).filter_map(|lane| lane.wait.as_deref())
     }
@@ -262,6 +272,7 @@ impl Behaviour {
             let failures_before = state.failure_count;
             state.failure_count = lane.failure_count.or(failures_before);
 
+            state.note_end(lane.end, change.now_ms);
             if !state.has_work(lane, rhythm) || *is_dropped {
                 state.catch_up(lane, rhythm, change.now_ms);
                 continue;

@@ -112,7 +112,8 @@ pub(super) fn note(
         }
     } else {
         danger.turning_share = danger.turning_share.max(share);
-        if may_be_reading && danger.is_gaining(&nearest, lag, now_ms) {
+        // A reader that has gained may stop for a deployment.
+        if danger.is_gaining(&nearest, lag, now_ms) {
             return Risk::None;
         }
         if may_be_reading && now_ms - danger.entered_ms < SECOND_LOOK_MS {

@@ -28,7 +28,11 @@ pub(super) struct LaneState {
     pub(super) failure_count: Option<i64>,
     /// The count of offered work when the lane last advanced.
     offered_count: Option<i64>,
+    /// The end of the log, and the first look that has shown it.
+    end: Option<(u64, i64)>,
     probe: Option<Probe>,
+    /// Whether it has stood before something that may have been a record.
+    has_stood_in_doubt: bool,
     /// All unread records arrived after this time, whatever their timestamps say.
     pub(super) arrived_after_ms: Option<i64>,
     /// Whether its last commit has left old records.
@@ -84,6 +88,23 @@ impl LaneState {
         Self { mark: mark_of(position), ..Self::default() }
     }
 
+    /// Adds to a replayed lane what the looks have shown. Compaction may have left the replay with little.
+    pub(super) fn add_watched(&mut self, watched: Self) {
+        self.arrived_after_ms = self.arrived_after_ms.max(watched.arrived_after_ms);
+        self.advanced_ms = self.advanced_ms.max(watched.advanced_ms);
+        self.danger = watched.danger;
+        self.misplacement = watched.misplacement;
+        if watched.pace != Pace::Unknown {
+            self.pace = watched.pace;
+        }
+
+        let Some(mut wait) = watched.wait.filter(|_| watched.mark == self.mark) else { return };
+        if let Some(replayed) = self.wait.take() {
+            wait.extend_by(&replayed);
+        }
+        self.wait = Some(wait);
+    }
+
     pub(super) fn move_to(&mut self, position: Place<'_>) -> Movement {
         let mark = mark_of(position);
         let before = std::mem::replace(&mut self.mark, mark);
@@ -104,6 +125,7 @@ impl LaneState {
         self.probe = None;
         self.arrived_after_ms = None;
         self.last_step = 0;
+        self.end = None;
         Movement::WentBack
     }
 
@@ -111,6 +133,10 @@ impl LaneState {
     pub(super) fn end_wait(&mut self, advance: &mut Advance, is_presence_told: bool, now_ms: i64) {
         self.advanced_ms = Some(now_ms);
         self.is_resting = false;
+        if self.wait.is_none() && self.has_stood_in_doubt {
+            return;
+        }
+        advance.has_wait = true;
         let Some(wait) = self.wait.take() else {
             self.pace = Pace::Prompt;
             return;
@@ -142,9 +168,10 @@ impl LaneState {
         rhythm: &Rhythm,
         now_ms: i64,
     ) -> Option<i64> {
+        let has_stood_in_doubt = std::mem::take(&mut self.has_stood_in_doubt);
         let Some(probe) = self.probe else {
             self.has_backlog = false;
-            return Some(0);
+            return if has_stood_in_doubt { None } else { Some(0) };
         };
         let is_passed =
             lane.waiting == Waiting::Nothing || lane.number().is_some_and(|number| number >= probe.end);
@@ -158,6 +185,13 @@ impl LaneState {
         self.arrived_after_ms = Some(probe.time_ms);
         self.probe = None;
         if probe.spans_stop { None } else { Some(latency_ms) }
+    }
+
+    /// Call it at each look.
+    pub(super) fn note_end(&mut self, end: Option<u64>, now_ms: i64) {
+        if self.end.map(|(known, _)| known) != end {
+            self.end = end.map(|end| (end, now_ms));
+        }
     }
 
     /// Whether the reader should move.
@@ -179,6 +213,7 @@ impl LaneState {
         self.wait = None;
         self.probe = None;
         self.has_backlog = false;
+        self.has_stood_in_doubt = lane.waiting != Waiting::Nothing && self.advanced_ms != Some(now_ms);
         if lane.waiting != Waiting::Nothing {
             return;
         }
@@ -197,8 +232,9 @@ impl LaneState {
     /// Notes a look at which a record waits.
     pub(super) fn keep_probe(&mut self, lane: &LaneObservation<'_>, is_stopped: bool, now_ms: i64) {
         let Some(end) = lane.end else { return };
-        let probe =
-            self.probe.get_or_insert(Probe { time_ms: now_ms, end, seen_ms: now_ms, spans_stop: false });
+        // On a quiet topic, the newest record may have waited for most of its delay already.
+        let time_ms = self.end.map_or(now_ms, |(_, since_ms)| since_ms);
+        let probe = self.probe.get_or_insert(Probe { time_ms, end, seen_ms: now_ms, spans_stop: false });
         probe.seen_ms = now_ms;
         probe.spans_stop |= is_stopped;
     }

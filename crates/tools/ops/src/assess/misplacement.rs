@@ -34,6 +34,10 @@ pub(super) fn note(
     context: Context,
 ) {
     let Some(found) = found else {
+        if let Some(known) = slot {
+            // The reader may have started and jumped between two looks.
+            known.lingers |= known.is_critical && context.is_running;
+        }
         if slot.as_ref().is_some_and(|known| !known.lingers || context.now_ms - known.seen_ms >= LINGERS_MS) {
             *slot = None;
         }
@@ -72,6 +76,7 @@ pub(super) fn note(
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Context {
     pub(super) system: System,
+    pub(super) is_running: bool,
     pub(super) may_be_reading: bool,
     pub(super) now_ms: i64,
 }

@@ -10,6 +10,9 @@ use super::behaviour::{Behaviour, Source};
 use super::observation::{LaneObservation, Observation, Place, Presence, System, Waiting};
 use super::verdict;
 
+/// Samples that are further apart than this say nothing about how long records have waited in between.
+const SAMPLES_APART_MAX_MS: i64 = 90_000;
+
 /// What is recorded about a group. Every list is in the order of time.
 #[derive(Clone, Debug, Default)]
 pub struct Past {
@@ -82,7 +85,7 @@ impl Behaviour {
 
         let watched = std::mem::replace(self, replayed);
         self.has_past = true;
-        self.watched_since_ms = watched.watched_since_ms;
+        self.continue_looks_of(&watched);
         self.over_limit_since_ms = watched.over_limit_since_ms;
         self.last_findings = watched.last_findings;
         if watched.stops.learned_ms() > self.stops.learned_ms() {
@@ -117,9 +120,7 @@ impl Source {
                 self.lanes.insert(index, watched_lane);
                 continue;
             };
-            lane.arrived_after_ms = lane.arrived_after_ms.max(watched_lane.arrived_after_ms);
-            lane.danger = watched_lane.danger;
-            lane.misplacement = watched_lane.misplacement;
+            lane.add_watched(watched_lane);
         }
     }
 }
@@ -133,10 +134,7 @@ impl Past {
         }
         for lane in &self.lanes {
             for position in &lane.positions {
-                times.push(position.time_ms);
-                if position.is_next_commit {
-                    times.push(position.time_ms - 1);
-                }
+                times.extend([position.time_ms - 1, position.time_ms]);
             }
             times.extend(lane.arrival_times());
         }
@@ -194,8 +192,15 @@ impl LanePast {
             Some(next) => next.is_next_commit || next.offset == last.offset,
             None => until_ms.is_some(),
         };
+        let position = Some(Place { number: Some(last.offset), text: None });
         if last.time_ms < time_ms && !has_stayed {
-            return unread;
+            let is_far_apart =
+                later.first().is_some_and(|next| next.time_ms - last.time_ms > SAMPLES_APART_MAX_MS);
+            return if is_far_apart {
+                LaneObservation { position, waiting: Waiting::NotDue, ..unread }
+            } else {
+                unread
+            };
         }
 
         let next_commit = later.iter().find(|point| point.offset != last.offset);
@@ -208,7 +213,7 @@ impl LanePast {
             Some(_) => Waiting::Record,
         };
         LaneObservation {
-            position: Some(Place { number: Some(last.offset), text: None }),
+            position,
             end,
             waiting,
             lag: end.map(|end| Measure::exact(end - last.offset, Unit::Offsets)),

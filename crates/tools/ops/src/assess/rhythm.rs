@@ -18,8 +18,8 @@ pub(super) const PROMPT_MS: i64 = 30 * SECOND_MS;
 const WAITS_KEPT: usize = 10;
 /// A wait is far longer than usual from this many times the usual one.
 const FAR_LONGER: i64 = 3;
-/// The delay is the shortest of this many latencies, because one backlog makes a latency long too.
-const LATENCIES_KEPT: usize = 3;
+/// The delay is the median of this many latencies, because a backlog makes a latency long too.
+const LATENCIES_KEPT: usize = 5;
 /// Nobody sets the size of a batch below this.
 const BATCH_MIN: i64 = 10;
 /// A reader that stops commits the part of a batch that it has. So a step counts only if the members stay for this long around it.
@@ -53,6 +53,8 @@ pub(super) struct Rhythm {
 /// What the lanes of a topic have done between two looks.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Advance {
+    /// Whether it is known for any of them how long its record has waited.
+    pub(super) has_wait: bool,
     /// The longest wait that has ended, and when that began.
     pub(super) wait_ms: i64,
     pub(super) wait_began_ms: i64,
@@ -68,7 +70,9 @@ pub(super) struct Advance {
 
 impl Rhythm {
     pub(super) fn learn(&mut self, advance: &Advance, members_changed_ms: i64, now_ms: i64) {
-        self.learn_wait(advance, now_ms);
+        if advance.has_wait {
+            self.learn_wait(advance, now_ms);
+        }
 
         if let Some(latency_ms) = advance.latency_ms {
             push_within(&mut self.latencies_ms, latency_ms, LATENCIES_KEPT);
@@ -140,7 +144,13 @@ impl Rhythm {
 
     /// The time that every record waits.
     pub(super) fn delay_ms(&self) -> i64 {
-        self.latencies_ms.iter().copied().min().unwrap_or(0)
+        let mut sorted = [0; LATENCIES_KEPT];
+        let sorted = &mut sorted[..self.latencies_ms.len().min(LATENCIES_KEPT)];
+        for (slot, latency_ms) in sorted.iter_mut().zip(&self.latencies_ms) {
+            *slot = *latency_ms;
+        }
+        sorted.sort_unstable();
+        sorted.get(sorted.len() / 2).copied().unwrap_or(0)
     }
 
     /// The longest wait that the reader's regular habits explain.

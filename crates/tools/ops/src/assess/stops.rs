@@ -15,6 +15,8 @@ pub(super) const STOPPED_MS: i64 = 15 * MINUTE_MS;
 const RAN_MIN_MS: i64 = 10 * MINUTE_MS;
 const ADVANCES_MIN: u32 = 3;
 const RAN_PER_IDLE: i64 = 4;
+/// It no longer does after this many findings with only short runs in between.
+const FINDINGS_FOR_NEW_HABIT: u32 = 3;
 /// Older time counts half.
 const MEMORY_MS: i64 = 16 * DAY_MS;
 /// Where nothing tells whether a reader runs, a wait of this length counts as a stop.
@@ -33,6 +35,9 @@ pub(super) struct Stops {
     ran_ms: i64,
     idle_ms: i64,
     advances: u32,
+    /// The stops with a finding that have followed each other with only short runs in between, and `ran_ms` after the last one.
+    findings_in_a_row: u32,
+    ran_at_finding_ms: i64,
     /// The stops that were seen from their start, and how long records waited in them.
     count: u32,
     waited_ms: i64,
@@ -111,12 +116,7 @@ impl Stops {
         self.advances = self.advances.saturating_add(1);
 
         if stop.has_finding {
-            // The stop teaches no rhythm. But a reader that was away for a night must run for a day until it "always runs" again.
-            // Otherwise one that works in office hours would have a finding every night.
-            if stop.waited_ms >= NIGHT_MS {
-                self.ran_ms = 0;
-                self.idle_ms = NIGHT_MS;
-            }
+            self.end_stop_with_finding(&stop);
             return;
         }
 
@@ -136,6 +136,20 @@ impl Stops {
             self.count = self.count.saturating_add(1);
             self.waited_ms = self.waited_ms.saturating_add(stop.waited_ms);
         }
+    }
+
+    /// Such a stop teaches no rhythm. But a reader that has begun to rest on purpose must not have a finding at each rest.
+    fn end_stop_with_finding(&mut self, stop: &Stop) {
+        let has_run_briefly = self.ran_ms - self.ran_at_finding_ms < stop.waited_ms;
+        self.findings_in_a_row = if has_run_briefly { self.findings_in_a_row + 1 } else { 1 };
+
+        // After a night, it must run for a day until it "always runs" again.
+        if stop.waited_ms >= NIGHT_MS || self.findings_in_a_row >= FINDINGS_FOR_NEW_HABIT {
+            self.ran_ms = 0;
+            self.idle_ms = stop.waited_ms.min(NIGHT_MS);
+            self.findings_in_a_row = 0;
+        }
+        self.ran_at_finding_ms = self.ran_ms;
     }
 
     pub(super) fn note_finding(&mut self) {

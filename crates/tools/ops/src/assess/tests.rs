@@ -159,6 +159,21 @@ fn a_slot_is_stuck_only_if_it_was_offered_something() {
 }
 
 #[test]
+fn a_poor_record_of_the_past_takes_nothing_from_what_was_watched() {
+    let mut group = Group::prompt("billing");
+    let positions =
+        vec![PastPosition { time_ms: group.now_ms, offset: group.position, is_next_commit: false }];
+    let lane =
+        LanePast { topic: "orders".to_owned(), partition: PartitionIndex(3), positions, ends: Vec::new() };
+    assert_eq!(group.stand_for(Presence::Running, 6 * MINUTE_MS), []);
+
+    group.behaviour.add_past(&Past { lanes: vec![lane], ..Past::default() });
+    assert_eq!(group.stand_for(Presence::Running, MINUTE_MS), []);
+    assert!(!group.behaviour.wants_past(group.now_ms));
+    assert_eq!(group.stand_for(Presence::Running, 2 * MINUTE_MS), [("stuck", Severity::Warning, 1)]);
+}
+
+#[test]
 fn time_without_an_answer_neither_begins_nor_ends_a_finding() {
     let mut group = Group::prompt("billing");
     assert_eq!(group.stand_for(Presence::Running, 5 * MINUTE_MS), []);
@@ -181,6 +196,19 @@ fn a_reader_of_office_hours_is_a_warning_only_on_its_first_evening() {
     }
     warnings.retain(|(_, severity, _)| *severity > Severity::Notice);
     assert_eq!(warnings, [("stopped", Severity::Warning, 15)]);
+}
+
+#[test]
+fn a_service_that_becomes_an_hourly_job_is_a_warning_only_three_times() {
+    let mut group = Group::prompt("reports");
+    group.read_for(DAY_MS);
+    let mut warnings = Vec::new();
+    for _ in 0..24 {
+        warnings.extend(group.stand_for(Presence::Gone, 58 * MINUTE_MS));
+        warnings.extend(group.read_for(2 * MINUTE_MS));
+    }
+    warnings.retain(|(_, severity, _)| *severity > Severity::Notice);
+    assert_eq!(warnings.len(), 3);
 }
 
 #[test]

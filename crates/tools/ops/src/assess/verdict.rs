@@ -191,9 +191,14 @@ impl<'a> Judge<'a> {
     }
 
     fn check_position(&mut self, lane: &LaneObservation<'_>, state: &mut LaneState, is_dropped: bool) {
-        let Observation { system, time_ms, misplaced, .. } = self.observation;
+        let Observation { system, time_ms, presence, misplaced, .. } = self.observation;
         let found = misplaced.iter().find(|finding| lane.is_subject(&finding.subject));
-        let context = Context { system: *system, may_be_reading: self.may_be_reading, now_ms: *time_ms };
+        let context = Context {
+            system: *system,
+            is_running: *presence == Presence::Running,
+            may_be_reading: self.may_be_reading,
+            now_ms: *time_ms,
+        };
         misplacement::note(&mut state.misplacement, found, lane, context);
 
         let Some(known) = state.misplacement.as_deref() else { return };

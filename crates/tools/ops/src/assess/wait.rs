@@ -54,6 +54,21 @@ impl Wait {
         Self { since_ms: now_ms, began_with_rhythm, ..Self::default() }
     }
 
+    /// Takes each clock from a replay of the same wait, where that has seen more.
+    pub(super) fn extend_by(&mut self, replayed: &Self) {
+        self.since_ms = self.since_ms.min(replayed.since_ms);
+        self.waited_ms = self.waited_ms.max(replayed.waited_ms);
+        self.attended_ms = self.attended_ms.max(replayed.attended_ms);
+        self.filling_ms = self.filling_ms.max(replayed.filling_ms);
+        self.unattended_ms = self.unattended_ms.max(replayed.unattended_ms);
+        self.began_with_rhythm |= replayed.began_with_rhythm;
+        self.is_overtaken |= replayed.is_overtaken;
+        self.has_yielded |= replayed.has_yielded;
+        if replayed.failures.starts > self.failures.starts {
+            self.failures = replayed.failures;
+        }
+    }
+
     /// Counts time in which the reader was at work.
     pub(super) fn attend(&mut self, span_ms: i64, is_filling: bool) {
         if is_filling {

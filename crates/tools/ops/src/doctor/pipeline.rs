@@ -154,7 +154,7 @@ fn watch(
     examined: &mut Examined,
 ) -> Result<(Option<Arc<Poll>>, Arc<Poll>), Error> {
     let session = &pipeline.session;
-    let memory = Memory::load(session, Owner::Addresses(""), session.lag_limits()?);
+    let memory = Memory::load(session, Owner::AllAddresses, session.lag_limits()?);
     let mut monitor = Monitor::default().assessing(memory);
     let begun = Instant::now();
     let first = Arc::new(poller.poll(Effort::Thorough)?);

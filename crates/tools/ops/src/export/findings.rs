@@ -14,6 +14,9 @@ const FINDING: Metric = Metric::gauge(
     "1 while a finding of this rule holds for this reader, or for the cluster if the reader is empty; 0 while it is silenced.",
 );
 
+/// The alerts depend on these series, so a small limit on the series of groups leaves room for this many.
+const SERIES_MIN: usize = 10_000;
+
 /// One series for each rule and reader, with the worst severity among its findings.
 #[derive(Clone, Debug, Default)]
 pub struct FindingSeries(BTreeMap<(&'static str, String, &'static str), Worst>);
@@ -62,13 +65,14 @@ impl FindingSeries {
         }
     }
 
-    /// Writes at most `series_max` series, the most severe first.
+    /// Writes at most `series_max` or 10,000 series, the most severe first.
     pub fn write(&self, page: &mut Page<'_>, series_max: usize) -> fmt::Result {
         let mut all: Vec<_> = self.0.iter().collect();
         all.sort_by_key(|(_, worst)| Reverse(**worst));
-        let series = all.into_iter().take(series_max).map(|((system, reader, rule), worst)| {
-            ([*system, reader, rule, worst.severity.word()].map(Label::from), worst.is_open.into())
-        });
+        let series =
+            all.into_iter().take(series_max.max(SERIES_MIN)).map(|((system, reader, rule), worst)| {
+                ([*system, reader, rule, worst.severity.word()].map(Label::from), worst.is_open.into())
+            });
         page.write(&FINDING, series)
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use milepost_doctor::{Finding, Severity};
+use milepost_kafka_admin::counted;
 use milepost_kafka_admin::watch::Coverage;
 
 use crate::Session;
@@ -27,6 +28,8 @@ pub enum Owner<'a> {
     Cluster(&'a str),
     /// The readers below these addresses.
     Addresses(&'a str),
+    /// The readers below any addresses, for a check that only reads.
+    AllAddresses,
 }
 
 impl Owner<'_> {
@@ -35,6 +38,7 @@ impl Owner<'_> {
     fn file_name(self) -> String {
         match self {
             Self::Cluster(brokers) => format!("groups-{:016x}", stable_hash([brokers])),
+            Self::AllAddresses => Self::ADDRESSES_PREFIX.to_owned(),
             Self::Addresses(addresses) => {
                 format!("{}{:016x}", Self::ADDRESSES_PREFIX, stable_hash([addresses]))
             }
@@ -48,6 +52,8 @@ pub struct Memory {
     limits: LagLimits,
     readers: BTreeMap<String, Remembered>,
     lanes: usize,
+    /// The readers of this poll for which it has no room.
+    unremembered: usize,
     saving: Option<Saving>,
 }
 
@@ -82,14 +88,13 @@ impl Memory {
         // Without a home folder, nobody has saved anything.
         let Ok(files) = Files::of(session, EXTENSION) else { return memory };
         let names = match owner {
-            Owner::Cluster(_) => vec![owner.file_name()],
+            Owner::Cluster(_) | Owner::Addresses(_) => vec![owner.file_name()],
             // The name of such a reader is its whole address, so any of these files may have it.
-            Owner::Addresses(_) => files
-                .names()
-                .unwrap_or_default()
-                .into_iter()
-                .filter(|name| name.starts_with(Owner::ADDRESSES_PREFIX))
-                .collect(),
+            Owner::AllAddresses => {
+                let mut names = files.names().unwrap_or_default();
+                names.retain(|name| name.starts_with(Owner::ADDRESSES_PREFIX));
+                names
+            }
         };
 
         for name in names {
@@ -169,6 +174,7 @@ impl Memory {
         let has_room = self.lanes + known.behaviour.lane_count() <= LANES_MAX;
         if lanes_before == 0 && !has_room && !known.last.needs_second_look && known.last.findings.is_empty() {
             known.behaviour = Behaviour::default();
+            self.unremembered += 1;
         }
         self.lanes = self.lanes.saturating_sub(lanes_before) + known.behaviour.lane_count();
         &known.last
@@ -192,6 +198,18 @@ impl Memory {
         self.count_lanes();
         self.save_if_due();
         hidden
+    }
+
+    /// Says how many readers since the last call were judged by one look alone.
+    pub(super) fn take_lack_of_room(&mut self) -> Option<String> {
+        let count = std::mem::take(&mut self.unremembered);
+        if count == 0 {
+            return None;
+        }
+        Some(format!(
+            "cannot tell whether {} are stuck or stopped, because one process remembers at most {LANES_MAX} positions; divide the groups among exporters with --match",
+            counted(count, "reader")
+        ))
     }
 
     /// The findings of all readers, by reader.

@@ -309,6 +309,9 @@ impl Monitor {
         if let Some(problem) = &self.problem {
             outages.note_other(problem);
         }
+        if let Some(lack) = self.memory.take_lack_of_room() {
+            outages.note_other(&Reason::other(lack));
+        }
         outages.sentences(unlisted)
     }
 

@@ -1,8 +1,8 @@
 //! The results of the check of settings and histories, by reader.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use milepost_doctor::{self as doctor, Fix, GroupFacts, Retention, expires};
+use milepost_doctor::{self as doctor, GroupFacts, Retention, expires};
 use milepost_kafka_admin::{Cause, Reason};
 use milepost_ops::doctor::{Continuity, Examined, Judge, Query, examine_cluster, examine_readers};
 use milepost_ops::monitor::name_of;
@@ -12,6 +12,7 @@ use milepost_ops::{Notes, Session, clock};
 use milepost_positions::Address;
 use milepost_systems::System;
 
+use super::findings::by_reader;
 use crate::Problem;
 use crate::model::{Check, Checks, Finding, Skip, When, Why};
 
@@ -65,44 +66,21 @@ pub(super) fn of_groups(
         let is_committed = |one: &&doctor::PartitionFacts| one.position != doctor::Position::Never;
         let check = Check {
             findings: Vec::new(),
-            merged_fixes: Vec::new(),
             lacks_commits: group.partitions.iter().filter(is_committed).any(|one| one.commits.is_none()),
             expiry: expiry(checked, group),
             skips: group.skips.iter().map(skip).collect(),
         };
         checks.readers.insert(group.group.clone(), check);
     }
-    for found in &checked.examined.found {
-        match &found.subject.group {
-            Some(group) => {
-                checks
-                    .readers
-                    .entry(group.clone())
-                    .or_default()
-                    .findings
-                    .push(Finding::new(found, &checked.examined.flags));
-            }
-            None => checks.general.push(Finding::new(found, &checked.examined.flags)),
-        }
+    let Examined { found, flags, .. } = &checked.examined;
+    for (group, findings) in
+        by_reader(found.iter().filter(|finding| finding.subject.group.is_some()), flags, true)
+    {
+        checks.readers.entry(group).or_default().findings = findings;
     }
-    merge_fixes(checked, &mut checks);
+    let general = found.iter().filter(|finding| finding.subject.group.is_none());
+    checks.general.extend(general.map(|finding| Finding::new(finding, flags)));
     Ok(checks)
-}
-
-/// With 500 partitions, one command is of more use than 500.
-fn merge_fixes(checked: &Checked, checks: &mut Checks) {
-    let mut fixes: BTreeMap<(&str, &'static str), Vec<&Fix>> = BTreeMap::new();
-    for found in &checked.examined.found {
-        if let Some(group) = &found.subject.group {
-            fixes.entry((group, found.rule)).or_default().push(&found.fix);
-        }
-    }
-    for ((group, rule), all) in fixes.into_iter().filter(|(_, all)| all.iter().any(|one| *one != all[0])) {
-        if let (Some(check), Some(merged)) = (checks.readers.get_mut(group), Fix::merged(&all)) {
-            check.merged_fixes.push((rule, checked.examined.flags.fix(&merged)));
-        }
-    }
-    checks.readers.values_mut().for_each(|check| check.findings.shrink_to_fit());
 }
 
 /// Those below one address.

@@ -1,6 +1,7 @@
 //! Turns the findings of `ops` into those of the page.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use milepost_doctor::{self as doctor, Fix, over_time};
 use milepost_ops::doctor::FixFlags;
@@ -20,6 +21,7 @@ impl Finding {
             message: found.message.clone(),
             why: found.why,
             fix: flags.fix(&found.fix),
+            merged_fix: None,
             is_command: !matches!(found.fix, Fix::ByHand(_)),
             read: found.read.as_ref().map(|read| flags.command(read)),
             since_ms: found.extent.since.map(|since| since.0),
@@ -36,13 +38,13 @@ impl Finding {
     }
 }
 
-/// The findings of a monitor, by the names that their readers have on the page.
+/// The findings of a monitor or a check, by the names that their readers have on the page.
 pub(crate) fn by_reader<'a>(
     found: impl Iterator<Item = &'a doctor::Finding>,
     flags: &FixFlags,
     is_kafka: bool,
 ) -> BTreeMap<String, Vec<Finding>> {
-    let mut all: BTreeMap<String, Vec<Finding>> = BTreeMap::new();
+    let mut all: BTreeMap<String, Vec<&doctor::Finding>> = BTreeMap::new();
     for finding in found {
         let reader = finding.subject.group.clone().unwrap_or_default();
         let name = if is_kafka {
@@ -50,9 +52,29 @@ pub(crate) fn by_reader<'a>(
         } else {
             Address::parse(&reader).map_or(reader, |address| name_of(&address))
         };
-        all.entry(name).or_default().push(Finding::new(finding, flags));
+        all.entry(name).or_default().push(finding);
     }
-    all
+    all.into_iter().map(|(name, found)| (name, of_one_reader(&found, flags))).collect()
+}
+
+fn of_one_reader(found: &[&doctor::Finding], flags: &FixFlags) -> Vec<Finding> {
+    let mut fixes: BTreeMap<&str, Vec<&Fix>> = BTreeMap::new();
+    for finding in found {
+        fixes.entry(finding.rule).or_default().push(&finding.fix);
+    }
+    // With 500 partitions, one command is of more use than 500.
+    let mut merged_fixes: BTreeMap<&str, Arc<str>> = BTreeMap::new();
+    for (rule, of_rule) in fixes.into_iter().filter(|(_, of_rule)| of_rule.len() > 1) {
+        if let Some(merged) = Fix::merged(&of_rule) {
+            merged_fixes.insert(rule, flags.fix(&merged).into());
+        }
+    }
+
+    let convert = |finding: &&doctor::Finding| Finding {
+        merged_fix: merged_fixes.get(finding.rule).cloned(),
+        ..Finding::new(finding, flags)
+    };
+    found.iter().map(convert).collect()
 }
 
 /// Another partition or severity is another finding, and so is a further loss.
@@ -65,12 +87,16 @@ fn identity(found: &doctor::Finding) -> u64 {
     let topic = found.subject.topic.as_deref().unwrap_or_default();
     let partition = found.subject.partition.map(|index| index.to_string()).unwrap_or_default();
 
-    // The text of a loss tells of a further one. But a loss that is added up changes its text while it goes on.
+    // The text of a loss tells of a further one. But a loss that is added up changes its text while it goes on, so only its size counts.
     let of_systems = SYSTEMS.iter().flat_map(|system| system.rules).find(|rule| rule.info.id == found.rule);
     let is_loss = of_systems.map_or(found.rule == SKIPPED, |rule| rule.is_loss);
-    let names_its_loss =
-        is_loss && found.severity == doctor::Severity::Critical && found.extent.missed_records.is_none();
-    stable_hash([topic, &partition, severity, if names_its_loss { &found.message } else { "" }])
+    let is_certain_loss = is_loss && found.severity == doctor::Severity::Critical;
+    let size = match found.extent.missed_records {
+        Some(missed) => format!("{} digits", missed.to_string().len()),
+        None if is_certain_loss => found.message.clone(),
+        None => String::new(),
+    };
+    stable_hash([topic, &partition, severity, &size])
 }
 
 /// The fix as a change, if the page would run exactly that command.

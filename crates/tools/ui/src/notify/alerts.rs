@@ -65,8 +65,7 @@ fn alert(board: &Board, reader: Option<&str>, alike: &[&Finding]) -> Alert {
     let cluster = &board.place.name;
     let check = reader.and_then(|reader| board.checks.value.as_ref()?.readers.get(reader));
 
-    let fix = crate::model::fix_of(check, alike)
-        .map_or_else(|| format!("{}; the page has a fix for each of the others", first.fix), str::to_owned);
+    let fix = crate::model::fix_of(alike).unwrap_or(&first.fix).to_owned();
     // Half a command would do something else.
     let fix = if fix.chars().count() > TEXT_CHARS_MAX { "the page has the command".to_owned() } else { fix };
     let skips = check.filter(|_| first.rule == SKIPPED).into_iter().flat_map(|check| &check.skips);

@@ -13,6 +13,9 @@ use super::message::{Format, Message};
 use crate::model::{Place, Severity};
 use crate::patterns::{Patterns, Selector};
 
+/// Their alerts name no reader, but any team's readers may be among those that they hit.
+const RULES_FOR_ALL_TEAMS: [&str; 2] = [POLL_FAILED.id, "partition-offline"];
+
 /// How long a request may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
@@ -95,9 +98,10 @@ impl Webhook {
 
     /// Whether it is on this route, at any severity. Every team must know that nothing guards the cluster.
     pub(super) fn takes(&self, alert: &Alert) -> bool {
+        let is_for_all_teams = alert.reader.is_none() && RULES_FOR_ALL_TEAMS.contains(&alert.rule.as_str());
         self.clusters.matches(&alert.cluster)
             && self.rules.takes(Some(&alert.rule))
-            && (alert.rule == POLL_FAILED.id || self.groups.takes(alert.reader.as_deref()))
+            && (is_for_all_teams || self.groups.takes(alert.reader.as_deref()))
     }
 
     /// The error has neither the address nor the answer, which may repeat it.

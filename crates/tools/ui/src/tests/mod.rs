@@ -59,6 +59,7 @@ pub(crate) fn finding(rule: &'static str, severity: Severity) -> Finding {
         message,
         why: "it costs",
         fix,
+        merged_fix: None,
         is_command: false,
         read: None,
         since_ms: None,

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use milepost_ops::change::REASON_CHARS_MAX;
 
 use super::{Frame, Motion, command, plan, words};
-use crate::model::{Acknowledged, Check, Finding, Key, Place, SKIPPED, by_rule, fix_of};
+use crate::model::{Acknowledged, Finding, Key, Place, SKIPPED, by_rule, fix_of};
 use crate::people::Act;
 use crate::query::Query;
 
@@ -12,17 +12,11 @@ use crate::query::Query;
 const ALIKE_MAX: usize = 50;
 
 /// The findings about a reader, or else about the place, a box for each rule.
-pub(super) fn all(
-    frame: &Frame<'_>,
-    place: &Place,
-    key: Option<&Key>,
-    check: Option<&Check>,
-    findings: &[Finding],
-) -> Markup {
+pub(super) fn all(frame: &Frame<'_>, place: &Place, key: Option<&Key>, findings: &[Finding]) -> Markup {
     let reader = key.map(|key| key.name.as_str());
     html! {
         @for alike in by_rule(findings) {
-            @let (first, fix) = (alike[0], fix_of(check, &alike));
+            @let (first, fix) = (alike[0], fix_of(&alike));
             @let query = of_rule(place, key, first.rule);
             article.found.known[!first.is_open()] {
                 div { (title(frame, first)) (messages(&alike, fix.is_none())) p.soft { (words::sentence(first.why)) } }

@@ -127,7 +127,7 @@ fn parts(listing: &Listing<'_>, query: &Query, is_read: bool) -> Markup {
                 @let (label, class) = match show {
                     None => ("All readers", ""),
                     Some(Show::Losing) => ("Lost or skipped", "bad"),
-                    Some(Show::AtRisk) => ("Needs action", "warn"),
+                    Some(Show::AtRisk) => ("Stuck or at risk", "warn"),
                     Some(Show::Behind) => ("Not catching up", ""),
                     Some(Show::Unknown) => ("Unknown", ""),
                 };
@@ -230,7 +230,7 @@ fn general(frame: &Frame<'_>, board: &Board) -> Markup {
                 @if !general.is_empty() {
                     div.card {
                         header { h2 { "Findings about " (board.place.name) } }
-                        (findings::all(frame, &board.place, None, None, general))
+                        (findings::all(frame, &board.place, None, general))
                     }
                 }
                 @for words in unseen.iter().take(PROBLEMS_MAX) { p { "Not checked: " (words) } }

@@ -56,7 +56,10 @@ impl<'a> Overview<'a> {
                 by_rule(open.findings).into_iter().filter(|alike| alike[0].severity > Severity::Notice);
             lines.extend(serious.map(|alike| (*open, alike)));
         }
-        lines.sort_by_key(|(_, alike)| (!alike[0].is_open(), Reverse(alike[0].severity), alike[0].since_ms));
+        lines.sort_by_key(|(_, alike)| {
+            let first = alike[0];
+            (!first.is_open(), Reverse(first.severity), first.missed_records.is_none(), first.since_ms)
+        });
         lines
     }
 

@@ -133,7 +133,7 @@ fn found(frame: &Frame<'_>, detail: &Detail) -> Markup {
                 }
             }
             (lacking(&detail.story))
-            (findings::all(frame, &detail.place, Some(&detail.key), check, &detail.findings))
+            (findings::all(frame, &detail.place, Some(&detail.key), &detail.findings))
         }
     }
 }

@@ -74,13 +74,15 @@ impl Course {
         }
         let of_prompt_reader_ms = match trouble {
             Trouble::Overload => return Some(reader.workload.retention_ms * 99 / 100),
+            // Nobody knows yet whether this reader always runs.
+            Trouble::Stop | Trouble::Loss if !self.had_rhythm => return None,
             _ if !self.had_rhythm => HOUR + 2 * MINUTE,
             // A crash during a restart of milepost goes unseen, and later ones come only every few minutes.
             Trouble::CrashLoop if self.is_prompt_and_watched(reader) => 3 * MINUTE,
             Trouble::CrashLoop | Trouble::Hang => 10 * MINUTE,
             Trouble::Stop | Trouble::Loss => 17 * MINUTE,
         };
-        Some(of_prompt_reader_ms + 5 * reader.workload.usual_wait_ms())
+        Some(of_prompt_reader_ms + 6 * reader.workload.usual_wait_ms())
     }
 
     fn is_prompt_and_watched(&self, reader: &Reader) -> bool {

@@ -1,0 +1,125 @@
+"""`doctor`, the page, a webhook and the exporter have the same findings, and the fix of a stuck consumer works."""
+
+import json
+import pathlib
+import re
+import shlex
+import time
+import urllib.request
+
+import pytest
+from confluent_kafka import Consumer
+
+from harness import batches, team, wire
+from harness.asked import BESIDE
+from harness.cli import Cli
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.team import Receiver, Ui
+
+pytestmark = pytest.mark.own_binary
+
+FAST = ("--listen=0", "--metrics=0", "--interval=0.2", "--allow-changes")
+MINUTE_MS = 60_000
+
+
+@pytest.fixture
+def cli(pytestconfig, own_server):
+    one = Cli(pytestconfig.getoption("--cli"), own_server)
+    yield one
+    one.end()
+
+
+@pytest.fixture
+def receiver():
+    with Receiver() as one:
+        yield one
+
+
+def notify(cli, receiver, more=""):
+    path = pathlib.Path(cli.folder.name, "notify.toml")
+    path.write_text(f'begin_after_seconds = 1\nend_after_seconds = 2\n[webhooks.all]\nurl = "{receiver.url}/all"\n{more}')
+    return f"--notify={path}"
+
+
+def serious(findings, reader_field):
+    return {(one[reader_field], one["rule"], one["severity"]) for one in findings if one["severity"] != "notice"}
+
+
+def heard(receiver, path):
+    return serious([alert for body in receiver.bodies(path) for alert in body["alerts"]], "reader")
+
+
+def open_series(ui, port):
+    labels = r'(?m)^milepost_finding\{.*reader="([^"]*)",rule="([^"]*)",severity="(warning|critical)"\} 1$'
+    return set(re.findall(labels, ui.request("GET /metrics", port=port)[1]))
+
+
+def test_all_views_agree_on_rule_and_severity_and_a_silence_ends_the_alert(cli, own_server, receiver):
+    with own_server.connect() as connection:
+        for group, age_minutes in (("urgent", 50), ("soon", 40), ("payments", 10), ("calm", 10)):
+            team.fill(connection, group, 1, 100, age_ms=age_minutes * MINUTE_MS, retention_ms=60 * MINUTE_MS)
+            team.commit(connection, group, {(group, 0): 10})
+    expected = {("urgent", "near-loss", "critical"), ("soon", "near-loss", "warning"), ("payments", "behind-limit", "warning")}
+    limit = "--lag-limit=pay*=5m"
+    some = f'[webhooks.some]\nurl = "{receiver.url}/some"\ngroups = ["!urg*"]\nrules = ["!behind-limit"]\n'
+
+    assert serious(json.loads(cli.run("doctor", limit, "--format=json").out)["findings"], "group") == expected
+    ui = Ui(cli, *FAST, limit, notify(cli, receiver, some))
+    ui.addresses["exporter"] = cli.start("exporter", "--listen=0", "--interval=0.2", limit).line().split("listen=")[1]
+    wait_until(lambda: heard(receiver, "/all") == expected and heard(receiver, "/some"))
+    assert heard(receiver, "/some") == {("soon", "near-loss", "warning")}
+    assert serious(json.loads(ui.request("GET /api/findings")[1])["findings"], "reader") == expected
+    assert open_series(ui, "metrics") == expected
+    wait_until(lambda: open_series(ui, "exporter") == expected)
+
+    form = b"readers=pay*&rule=&duration=1h&reason=planned+work"
+    request = urllib.request.Request(f"{ui.addresses['ui']}/silence", form, {"Origin": ui.addresses["ui"]})
+    with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as answer:
+        assert "planned work" in answer.read().decode()
+    wait_until(lambda: [alert["status"] for alert in receiver.alerts("/all", "behind-limit")] == ["begins", "acknowledged"])
+    ui.end()
+    ui.start()
+    wait_until(lambda: ("urgent", "near-loss", "critical") in open_series(ui, "metrics"))
+    assert {reader for reader, _, _ in open_series(ui, "metrics")} == {"urgent", "soon"}
+
+
+def run_until_poison(server, processed, count):
+    """One life of a consumer that commits each record, and dies at a poison record. It ends after `count` records in all."""
+    settings = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    consumer = Consumer({"bootstrap.servers": server.bootstrap, **settings, **BESIDE})
+    consumer.subscribe(["orders"])
+    while len(processed) < count:
+        record = consumer.poll(PATIENCE_SECONDS)
+        if record.value() == b"poison":
+            time.sleep(2)
+            break
+        processed.append(record.offset())
+        consumer.commit(record, asynchronous=False)
+        time.sleep(1)
+    consumer.close()
+
+
+@pytest.mark.slow
+def test_a_crash_loop_is_announced_across_a_restart_and_its_fix_passes_only_the_bad_record(cli, own_server, receiver):
+    with own_server.connect() as connection:
+        team.fill(connection, "orders", 1, 20)
+        assert wire.produce(connection, "orders", 0, batches.batch([b"poison", b"good", b"good"]))[0] == wire.NO_ERROR
+    ui = Ui(cli, *FAST, notify(cli, receiver))
+    processed = []
+    for life in range(30):
+        run_until_poison(own_server, processed, 22)
+        if receiver.alerts("/all", "stuck"):
+            break
+        if life == 1:
+            ui.end()
+            ui.start()
+        time.sleep(8)
+
+    [alert] = receiver.alerts("/all", "stuck")
+    assert "orders:0 has stood at offset 20" in alert["cost"] and "poison" in cli.run(*shlex.split(alert["read"])[1:]).ok()
+    assert serious(json.loads(cli.run("doctor", "--format=json").out)["findings"], "group") == {("billing", "stuck", "warning")}
+    cli.run(*shlex.split(alert["fix"])[1:], "--yes").ok()
+    run_until_poison(own_server, processed, 22)
+    assert processed == [*range(20), 21, 22]
+    wait_until(lambda: [alert["status"] for alert in receiver.alerts("/all", "stuck")] == ["begins", "ends"])
+    assert heard(receiver, "/all") == {("billing", "stuck", "warning")}
