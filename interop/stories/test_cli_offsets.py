@@ -99,6 +99,7 @@ def test_the_doctor_finds_what_is_wrong_and_nothing_else(cli, shell, name, tmp_p
         "version": 1,
         "worst": None,
         "findings": [],
+        "undecided": [],
         "unseen": [],
     }
     shell("kafka-topics", "--delete", "--topic", name)

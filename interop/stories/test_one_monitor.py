@@ -114,8 +114,11 @@ def test_neither_a_reset_nor_the_loss_itself_ends_the_warning(own: Cli, own_serv
     assert status()["lag"] == 2
     own.run("group", "reset", "g", "2", "--all-topics", "--yes").ok()
     assert next(one for one in iter(status, None) if one["lag"] == 1)["loss"] == "after"
+    # A single deleted offset may be the marker of a transaction.
+    with own_server.connect() as connection:
+        assert wire.produce(connection, "g", 0, batches.batch([b"x"]))[0] == wire.NO_ERROR
     admin = AdminClient({"bootstrap.servers": own_server.bootstrap, **BESIDE})
-    for deleted in admin.delete_records([TopicPartition("g", 0, 3)]).values():
+    for deleted in admin.delete_records([TopicPartition("g", 0, 4)]).values():
         deleted.result(PATIENCE_SECONDS)
     assert next(one for one in iter(status, None) if one["has_lost"])["loss_ms"] == 0
     assert exported_ms(own) == 0

@@ -61,8 +61,8 @@ struct Probe {
     end: u64,
     /// The last look at which the reader was still before it.
     seen_ms: i64,
-    /// The latency of a reader that was stopped meanwhile is no habit.
-    spans_stop: bool,
+    /// The latency says nothing if the reader was stopped meanwhile, or out of sight.
+    has_gap: bool,
 }
 
 /// How a position has changed between two looks.
@@ -184,7 +184,7 @@ impl LaneState {
         self.has_backlog &= latency_ms > behind_after_ms(rhythm);
         self.arrived_after_ms = Some(probe.time_ms);
         self.probe = None;
-        if probe.spans_stop { None } else { Some(latency_ms) }
+        if probe.has_gap { None } else { Some(latency_ms) }
     }
 
     /// Call it at each look.
@@ -211,9 +211,14 @@ impl LaneState {
     /// Notes a look at which no record waits.
     pub(super) fn catch_up(&mut self, lane: &LaneObservation<'_>, rhythm: &mut Rhythm, now_ms: i64) {
         self.wait = None;
+        self.has_stood_in_doubt = lane.waiting != Waiting::Nothing && self.advanced_ms != Some(now_ms);
+        if let (Some(probe), None) = (&mut self.probe, lane.end) {
+            // Nothing says that the reader has passed its backlog.
+            probe.has_gap = true;
+            return;
+        }
         self.probe = None;
         self.has_backlog = false;
-        self.has_stood_in_doubt = lane.waiting != Waiting::Nothing && self.advanced_ms != Some(now_ms);
         if lane.waiting != Waiting::Nothing {
             return;
         }
@@ -234,9 +239,9 @@ impl LaneState {
         let Some(end) = lane.end else { return };
         // On a quiet topic, the newest record may have waited for most of its delay already.
         let time_ms = self.end.map_or(now_ms, |(_, since_ms)| since_ms);
-        let probe = self.probe.get_or_insert(Probe { time_ms, end, seen_ms: now_ms, spans_stop: false });
+        let probe = self.probe.get_or_insert(Probe { time_ms, end, seen_ms: now_ms, has_gap: false });
         probe.seen_ms = now_ms;
-        probe.spans_stop |= is_stopped;
+        probe.has_gap |= is_stopped;
     }
 
     pub(super) fn is_behind(&self, rhythm: &Rhythm, now_ms: i64) -> bool {

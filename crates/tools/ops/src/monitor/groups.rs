@@ -174,11 +174,8 @@ fn loss(
     now: Timestamp,
 ) -> When {
     let Ok(log) = &one.log else {
-        return if one.standing() == PositionStatus::Gone {
-            When::Never
-        } else {
-            When::Unknown(Why::NotRead)
-        };
+        let is_gone = one.standing() == PositionStatus::Gone;
+        return if is_gone { When::Never } else { When::Unknown(Why::NotRead) };
     };
     let offset = match (&one.position, one.position.next()) {
         (Position::Unknown(_), _) => return When::Unknown(Why::NotRead),
@@ -200,8 +197,6 @@ fn loss(
         }
         (_, Some(offset)) => offset,
     };
-    let is_reading = is_reading || watched.keeps_moving();
-
     if offset == log.end.offset && watched.production() == Some(0.0) {
         return When::Never;
     }
@@ -217,6 +212,7 @@ fn loss(
         stamped_per_second: None,
         deletion: retention.deletion,
     };
+    let is_reading = is_reading || watched.keeps_moving();
     let speed = if is_reading { watched.consumption() } else { Some(0.0) };
     let loss = Loss::of(&facts, watched.production(), speed, false, now);
     // Between two commits, the rates of a reader that keeps up can look like those of one that does not.
