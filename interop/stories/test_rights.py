@@ -88,7 +88,7 @@ COMMANDS = {
     "group import": ("group import - --yes", succeeds),
     "offsets dump": ("offsets dump --group {user}", names(ORDERS)),
     "offsets history": ("offsets history {user}", names(ORDERS)),
-    "doctor": ("doctor {user} --format json", lambda ran: json.loads(ran.out)["unseen"] == [] and ORDERS in ran.out),
+    "doctor": ("doctor {user} --format json", lambda ran: json.loads(ran.out)["unseen"] == [] and re.search(r'"lag": \d', ran.out) is not None),
     "topic create": (f"topic create {PREFIX}{{user}}-new", succeeds),
     "topic list": ("topic list", names(ORDERS)),
     "topic describe": (f"topic describe {ORDERS}", succeeds),

@@ -76,7 +76,7 @@ def copy_into_a_group(cli: Cli, clients: Clients, server: Server, name: str, sav
 def lose_records(cli: Cli, flink: Flink, name: str, savepoint: State, count: int) -> None:
     """Retention overtakes the savepoint. The restored job says nothing, and ignores a reset of its group."""
     named = f"{savepoint.address}?group={name}"
-    assert rules(cli, savepoint.address) == {"marker-in-savepoint", "shrinking-margin"}
+    assert rules(cli, savepoint.address) == {"marker-in-savepoint", "near-loss", "shrinking-margin"}
     with flink.server.connect() as connection:
         assert wire_admin.delete_records(connection, name, 0, count + 2)[0] == wire.NO_ERROR
     [loss] = [one for one in findings(cli, savepoint.address) if one["severity"] == "critical"]

@@ -101,7 +101,7 @@ def a_loss_stays_visible(cli: Cli, moto: Moto) -> None:
     app.produce(2)
     app.write(shard(0), "1")
     moto.age(app.name, 20)
-    assert findings(cli, app.address) == {"shrinking-margin": "warning", "store-unprotected": "notice"}
+    assert findings(cli, app.address) == {"near-loss": "warning", "shrinking-margin": "notice", "store-unprotected": "notice"}
     app.produce(1)
     recorder = cli.start("record", app.address, "--poll-interval", "1", "--sample-interval", "1")
     history = ("group", "history", app.address, "--format", "json")

@@ -175,10 +175,11 @@ def test_doctor_names_losses_and_the_recorder_keeps_them(cli: Cli, js: Client) -
     filled(js, 3, name="HEALTHY").consume(1)
     expected = {
         ("ORDERS/billing", "below-log-start", "critical"),
-        ("TIGHT/billing", "shrinking-margin", "warning"),
+        ("TIGHT/billing", "near-loss", "critical"),
+        ("TIGHT/billing", "shrinking-margin", "notice"),
         ("AHEAD/billing", "beyond-log-end", "critical"),
         ("UNREAD", "nobody-keeps-records", "warning"),
-        ("STUCK/billing", "too-many-open", "warning"),
+        ("STUCK/billing", "too-many-open", "notice"),
         ("FAILING/billing", "gives-up-on-records", "warning"),
     }
 

@@ -116,7 +116,7 @@ def check_the_big_group(page, world):
     page.goto(alert["link"])
     expect(page.locator("#findings")).to_contain_text("9 more like this")
     expect(page.locator("#topics tbody th").nth(1)).to_have_text(URGENT)
-    assert page.locator("#findings").bounding_box()["y"] < page.locator("#topics").bounding_box()["y"] < 700
+    assert page.locator("#findings").bounding_box()["y"] < page.locator("#topics").bounding_box()["y"] < 800
     expect(page.locator("#lanes .pages")).to_contain_text("1–20 of 500")
     expect(page.locator("#lanes td.member").first).to_contain_text("ledger-projector-7c9f6d5b84-")
     expect(page.locator("#records header")).to_contain_text(URGENT)
@@ -124,7 +124,7 @@ def check_the_big_group(page, world):
     page.get_by_role("link", name=URGENT, exact=True).click()
     expect(page.locator("#lanes tbody tr")).to_have_count(BIG_TOPICS[URGENT])
     look(page, "topic")
-    page.get_by_role("link", name="Acknowledge").click()
+    page.locator("article", has_text="Skipped records").get_by_role("link", name="Acknowledge").click()
     page.get_by_label("Reason").fill("test data <b>")
     look(page, "acknowledge")
     page.get_by_role("button", name="Acknowledge").click()
