@@ -26,11 +26,12 @@ const BEYOND_END: i64 = 99;
 /// The fields of a message or alert whose values depend on the time, a port or the wording.
 const VARYING_FIELDS: [&str; 6] = ["cost", "fix", "loss_ms", "since_ms", "summary", "time_ms"];
 
-/// A server with these groups. Its topic `orders` has two records, which retention deletes in half an hour.
+/// A server with these groups. Its topic `orders` has two records, which retention deletes in half an hour, after two and a half.
 fn server_with_groups(offsets: &[(&str, i64)]) -> Server {
     let server = Server::start();
-    server.run(&["topic", "create", "orders", "--partitions", "1", "--config", "retention.ms=1800000"]).ok();
-    server.run_with(&["produce", "orders"], "first\nsecond\n").ok();
+    server.run(&["topic", "create", "orders", "--partitions", "1", "--config", "retention.ms=9000000"]).ok();
+    let record = format!("{{\"value\": \"old\", \"timestamp\": {}}}\n", ago(7_200_000).0);
+    server.run_with(&["produce", "orders", "--format", "json"], &record.repeat(2)).ok();
 
     let mut cluster = Cluster::connect(vec![server.bootstrap.parse().unwrap()], Options::default()).unwrap();
     for (group, offset) in offsets {

@@ -100,7 +100,7 @@ fn doctor_finds_a_partition_that_a_restart_would_skip() {
     let found = server.run(&["doctor", "g", "--format", "json"]);
     let found: Value = serde_json::from_str(&found.stdout).unwrap();
     let [finding] = found["findings"].as_array().unwrap().as_slice() else { panic!("{found}") };
-    assert_eq!((&finding["rule"], &finding["severity"]), (&json!("partly-committed"), &json!("warning")));
+    assert_eq!((&finding["rule"], &finding["severity"]), (&json!("partly-committed"), &json!("notice")));
     assert_eq!((&finding["topic"], &finding["partition"]), (&json!("orders"), &json!(2)));
     mend(&server, "g");
     assert_eq!(described(&server)["partitions"][2]["offset"], 0);

@@ -53,12 +53,15 @@ mod tests {
 
     #[test]
     fn a_lag_of_one_in_every_partition_is_found() {
-        let with = |offsets: &[i64]| {
+        let after = |offsets: &[i64], ms: i64| {
             findings(&RULE, |facts| {
+                facts.now = facts.now.map(|now| now.plus_ms(ms));
                 facts.groups[0].partitions =
                     (0..).zip(offsets).map(|(index, offset)| partition(index, *offset)).collect();
             })
         };
+        let with = |offsets: &[i64]| after(offsets, 60_000);
+        assert!(after(&[9, 9, 9], 5_000).is_empty());
         assert_eq!(with(&[9, 9, 9]), ["all 3 partitions have a lag of exactly 1"]);
         assert!(with(&[9, 10, 9]).is_empty());
         assert!(with(&[9, 9]).is_empty());
