@@ -77,6 +77,11 @@ impl Polling {
         }
     }
 
+    /// Whether a finding waits for the next poll.
+    pub(super) fn needs_second_look(&self) -> bool {
+        self.monitor.memory().unconfirmed().next().is_some()
+    }
+
     /// The groups whose past a check need not read.
     pub(super) fn well_known(&self) -> BTreeSet<String> {
         self.monitor.memory().well_known(clock::now().0)

@@ -255,7 +255,9 @@ impl Source for Principal {
                 self.setup.log.event(event, &[cluster, ("why", reasons.first().map(String::as_str))]);
             }
         }
-        let complete = polled.as_ref().ok().filter(|polled| polled.problems.is_empty());
+        // After a start, an acknowledged finding is missing until its second look.
+        let complete =
+            polled.as_ref().ok().filter(|polled| polled.problems.is_empty() && !poller.needs_second_look());
         *lock(&self.places[source].polled_findings) = complete.map(|polled| Arc::clone(&polled.findings));
 
         let mut polled = polled?;
