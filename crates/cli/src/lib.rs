@@ -123,7 +123,7 @@ enum Command {
     /// what happened to each, and plans resets and undos. It only reads, unless you add --allow-changes, and by default only this
     /// machine can reach it. For a team, the same process serves metrics, records the history and notifies. It runs until Ctrl-C or
     /// SIGTERM.
-    Ui(commands::ui::Ui),
+    Ui(Box<commands::ui::Ui>),
     /// Show the lag of all groups to Prometheus
     ///
     /// The exporter runs until Ctrl-C or SIGTERM. Without --record it only reads, and needs the rights to describe groups and topics. For

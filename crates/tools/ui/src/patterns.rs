@@ -72,7 +72,7 @@ impl Selector {
     }
 
     /// The first pattern that matches none of these names.
-    pub(crate) fn unused<'a>(&self, names: impl Iterator<Item = &'a str> + Clone) -> Option<&str> {
+    pub(crate) fn unused<'a>(&self, names: &(impl Iterator<Item = &'a str> + Clone)) -> Option<&str> {
         let mut patterns = self.included.0.iter().chain(&self.excluded.0);
         patterns.find(|pattern| !names.clone().any(|name| matches(pattern, name))).map(String::as_str)
     }

@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use milepost_doctor::Finding;
 use serde::{Deserialize, Serialize};
 
-use super::lane::{LaneState, Movement};
+use super::lane::{LaneState, Movement, standstill_limit_ms};
 use super::observation::{Holder, LaneObservation, Observation, Presence, short_id};
 use super::rhythm::{Advance, Rhythm};
 use super::stops::{Interval, Stops};
-use super::verdict::standstill_limit_ms;
 use super::wait::Wait;
 use super::{MINUTE_MS, SECOND_LOOK_MS};
 

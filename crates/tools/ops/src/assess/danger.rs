@@ -3,7 +3,6 @@
 use milepost_positions::Unit;
 use serde::{Deserialize, Serialize};
 
-use super::lane::LaneState;
 use super::observation::{LaneObservation, Margin};
 use super::{DAY_MS, HOUR_MS, SECOND_LOOK_MS};
 
@@ -17,6 +16,15 @@ const CRITICAL_SIZE_SHARE: f64 = 0.1;
 /// A margin has really changed if it has changed by this part of itself, and by this share of the limit. Less may be one commit.
 const CHANGE_PART: f64 = 0.25;
 const CHANGE_SHARE_MIN: f64 = 0.02;
+
+/// What the looks say about when the unread records of a lane arrived.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Arrival {
+    /// At most so many milliseconds ago.
+    Within(i64),
+    /// Before the first look. The reader is nearly done if it has moved lately, and needs only two more such steps.
+    Unseen { is_nearly_done: bool },
+}
 
 /// The margin of a lane that is nearest to its limit.
 #[derive(Clone, Copy, Debug)]
@@ -49,17 +57,17 @@ pub(super) enum Risk {
 }
 
 impl Nearest {
-    pub(super) fn of(lane: &LaneObservation<'_>, state: &LaneState, now_ms: i64) -> Option<Self> {
+    pub(super) fn of(lane: &LaneObservation<'_>, arrival: Arrival) -> Option<Self> {
         let with_share = |margin: &Margin| {
             let mut used = margin.limit.saturating_sub(margin.left);
             if margin.unit == Unit::Milliseconds && margin.left > 0 {
-                // A backfilled record has less time than the limit, but its reader has used only the time since it arrived.
-                used = state.bounded_ms(used, now_ms);
-            }
-            // Nobody has seen these records arrive. With hours left, a reader that is nearly done needs no help, however old they are.
-            let has_hours = margin.unit == Unit::Milliseconds && margin.left > 4 * CRITICAL_MS;
-            if has_hours && state.arrived_after_ms.is_none() && state.is_nearly_done(lane, HOUR_MS, now_ms) {
-                used = 0;
+                match arrival {
+                    // A backfilled record has less time than the limit, but its reader has used only the time since it arrived.
+                    Arrival::Within(waited_ms) => used = used.min(waited_ms),
+                    // With hours left, a reader that is nearly done needs no help, however old its records are.
+                    Arrival::Unseen { is_nearly_done: true } if margin.left > 4 * CRITICAL_MS => used = 0,
+                    Arrival::Unseen { .. } => {}
+                }
             }
             let whole = used.saturating_add(margin.left).max(1);
             Self { margin: *margin, left_share: margin.left as f64 / whole as f64 }

@@ -2,13 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::danger::Danger;
+use super::danger::{Arrival, Danger};
 use super::misplacement::Misplacement;
 use super::observation::{LaneObservation, Place, Waiting, short_id};
 use super::rhythm::{Advance, PROMPT_MS, Rhythm};
 use super::wait::Wait;
-use super::{MINUTE_MS, SECOND_MS};
+use super::{HOUR_MS, MINUTE_MS, SECOND_MS};
 
+/// A prompt reader that only stands still is stuck after this time. A slow record may take `max.poll.interval.ms`, by default five
+/// minutes, and the message must arrive within ten.
+const STANDSTILL_MS: i64 = 8 * MINUTE_MS;
+pub(super) const UNKNOWN_STANDSTILL_MS: i64 = HOUR_MS;
 /// A record that has waited for less than this never means that its reader is behind.
 const BEHIND_MIN_MS: i64 = MINUTE_MS;
 /// A reader that stays at the end for this long after a commit has held nothing back.
@@ -81,6 +85,27 @@ fn mark_of(position: Place<'_>) -> u64 {
 /// A record that has waited for longer shows that its reader is behind.
 fn behind_after_ms(rhythm: &Rhythm) -> i64 {
     BEHIND_MIN_MS.max(rhythm.delay_ms() * 3 / 2)
+}
+
+/// How long a lane may stand still while its reader is at work.
+pub(super) fn standstill_limit_ms(rhythm: &Rhythm, state: &LaneState) -> i64 {
+    let least_ms = if is_rhythm_of_lane(rhythm, state) { STANDSTILL_MS } else { UNKNOWN_STANDSTILL_MS };
+    least_ms.max(rhythm.limit_ms())
+}
+
+/// That the other lanes of a topic are prompt says nothing about one that has always been slow, or has waited since before.
+pub(super) fn is_rhythm_of_lane(rhythm: &Rhythm, state: &LaneState) -> bool {
+    if !rhythm.is_known() {
+        return false;
+    }
+    if !rhythm.is_prompt() {
+        return true;
+    }
+    match state.pace {
+        Pace::Prompt => true,
+        Pace::Slow => false,
+        Pace::Unknown => state.wait.as_ref().is_some_and(|wait| wait.began_with_rhythm),
+    }
 }
 
 impl LaneState {
@@ -257,14 +282,17 @@ impl LaneState {
         self.bounded_ms(age_ms, now_ms).max(at_least_ms)
     }
 
-    /// Whether the reader has moved within this time, and needs only two more such steps.
-    pub(super) fn is_nearly_done(&self, lane: &LaneObservation<'_>, within_ms: i64, now_ms: i64) -> bool {
-        let has_moved = self.advanced_ms.is_some_and(|advanced_ms| now_ms - advanced_ms <= within_ms);
-        has_moved && lane.distance().is_some_and(|lag| lag / 2 < self.last_step)
+    pub(super) fn arrival(&self, lane: &LaneObservation<'_>, now_ms: i64) -> Arrival {
+        if let Some(after_ms) = self.arrived_after_ms {
+            return Arrival::Within(now_ms - after_ms);
+        }
+        let has_moved = self.advanced_ms.is_some_and(|advanced_ms| now_ms - advanced_ms <= HOUR_MS);
+        let needs_two_steps_at_most = lane.distance().is_some_and(|lag| lag / 2 < self.last_step);
+        Arrival::Unseen { is_nearly_done: has_moved && needs_two_steps_at_most }
     }
 
     /// An age by a timestamp, but no more than the record can have waited.
-    pub(super) fn bounded_ms(&self, age_ms: i64, now_ms: i64) -> i64 {
+    fn bounded_ms(&self, age_ms: i64, now_ms: i64) -> i64 {
         self.arrived_after_ms.map_or(age_ms, |after_ms| age_ms.min(now_ms - after_ms))
     }
 }

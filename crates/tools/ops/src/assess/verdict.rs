@@ -6,18 +6,14 @@ use milepost_doctor::{Finding, Fix, Severity, over_time};
 
 use super::behaviour::{Behaviour, Source};
 use super::danger::{self, Nearest, Risk};
-use super::lane::{LaneState, Pace};
+use super::lane::{LaneState, UNKNOWN_STANDSTILL_MS, is_rhythm_of_lane, standstill_limit_ms};
 use super::misplacement::{self, Context};
 use super::observation::{Holder, LaneObservation, Observation, Presence};
 use super::rhythm::Rhythm;
 use super::stops::STOPPED_MS;
 use super::wait::Wait;
-use super::{Assessment, HOUR_MS, MINUTE_MS, SECOND_MS, Undecided, wording};
+use super::{Assessment, MINUTE_MS, SECOND_MS, Undecided, wording};
 
-/// A prompt reader that only stands still is stuck after this time. A slow record may take `max.poll.interval.ms`, by default five
-/// minutes, and the message must arrive within ten.
-const STANDSTILL_MS: i64 = 8 * MINUTE_MS;
-const UNKNOWN_STANDSTILL_MS: i64 = HOUR_MS;
 /// A prompt reader that fails again and again is stuck after this time, so that the message arrives within three minutes.
 const FAILING_MS: i64 = 100 * SECOND_MS;
 /// Its attempts must span this time. The pods of one deployment start closer together, or make progress in between.
@@ -30,27 +26,6 @@ const UNKNOWN_RETRIES_MIN: u32 = 5;
 const CERTAIN_FACTOR: i64 = 5;
 /// A lane of a prompt reader is worth a word from this time on.
 const SUSPECT_MS: i64 = MINUTE_MS;
-
-/// How long a lane may stand still while its reader is at work.
-pub(super) fn standstill_limit_ms(rhythm: &Rhythm, state: &LaneState) -> i64 {
-    let least_ms = if is_rhythm_of_lane(rhythm, state) { STANDSTILL_MS } else { UNKNOWN_STANDSTILL_MS };
-    least_ms.max(rhythm.limit_ms())
-}
-
-/// That the other lanes of a topic are prompt says nothing about one that has always been slow, or has waited since before.
-fn is_rhythm_of_lane(rhythm: &Rhythm, state: &LaneState) -> bool {
-    if !rhythm.is_known() {
-        return false;
-    }
-    if !rhythm.is_prompt() {
-        return true;
-    }
-    match state.pace {
-        Pace::Prompt => true,
-        Pace::Slow => false,
-        Pace::Unknown => state.wait.as_ref().is_some_and(|wait| wait.began_with_rhythm),
-    }
-}
 
 /// The findings of one look, while they are collected.
 struct Judge<'a> {
@@ -216,7 +191,7 @@ impl<'a> Judge<'a> {
 
     fn check_danger(&mut self, lane: &LaneObservation<'_>, state: &mut LaneState) {
         let now_ms = self.observation.time_ms;
-        let nearest = Nearest::of(lane, state, now_ms);
+        let nearest = Nearest::of(lane, state.arrival(lane, now_ms));
         // The loss has happened, and its finding says more.
         if state.misplacement.as_ref().is_some_and(|known| known.is_confirmed) {
             danger::note_during_loss(&mut state.danger, nearest, lane.distance(), now_ms);

@@ -122,6 +122,13 @@ impl Undecided {
     }
 }
 
+impl From<&Undecided> for documents::Undecided {
+    fn from(undecided: &Undecided) -> Self {
+        let Undecided { reader, lane, stood_ms, left_ms } = undecided.clone();
+        Self { group: reader, lane, stood_ms, left_ms }
+    }
+}
+
 /// What the monitor says.
 #[derive(Default)]
 struct Statuses {

@@ -31,20 +31,13 @@ pub struct Doctor {
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub(crate) struct Undecided {
     /// Group id, or the address of the reader.
-    group: String,
+    pub(crate) group: String,
     /// The partition or lane that has stood still for longest.
-    lane: String,
+    pub(crate) lane: String,
     /// For how long.
-    stood_ms: i64,
+    pub(crate) stood_ms: i64,
     /// After this much more, it counts as stuck.
-    left_ms: i64,
-}
-
-impl From<&crate::doctor::Undecided> for Undecided {
-    fn from(undecided: &crate::doctor::Undecided) -> Self {
-        let crate::doctor::Undecided { reader, lane, stood_ms, left_ms } = undecided.clone();
-        Self { group: reader, lane, stood_ms, left_ms }
-    }
+    pub(crate) left_ms: i64,
 }
 
 /// A group or another reader.

@@ -25,6 +25,8 @@ use crate::marks::Acknowledgement;
 use crate::model::{Acknowledged, Check, Checks, Finding, Key, Place, SKIPPED, Statuses, Story};
 use crate::{Apply, Change, ChangeRequest, Document, Marks, Problem, Reach, Silence, Source, lock};
 
+type FindingsByReader = BTreeMap<String, Vec<Finding>>;
+
 /// One check covers all systems but Kafka, because rules compare them. It serves those that ask within this time.
 const SHARED_CHECK: Duration = Duration::from_secs(4);
 /// The most groups that one event in the history has checked at once. The next check of all groups covers the rest.
@@ -50,7 +52,7 @@ struct PlaceState {
     trails: Mutex<Trails>,
     metrics: Mutex<Option<Arc<Polled>>>,
     /// The findings of the last poll, if that was complete.
-    polled_findings: Mutex<Option<Arc<BTreeMap<String, Vec<Finding>>>>>,
+    polled_findings: Mutex<Option<Arc<FindingsByReader>>>,
     continuity: Mutex<Continuity>,
     /// With the connection that reads the history.
     news: Mutex<(SkipNews, Option<Cluster>)>,

@@ -88,7 +88,7 @@ impl Webhook {
                 "an empty list of groups, rules or clusters matches nothing; leave it out for all".to_owned()
             );
         }
-        if let Some(unused) = self.rules.unused(milepost_systems::rules::ids().iter().copied()) {
+        if let Some(unused) = self.rules.unused(&milepost_systems::rules::ids().iter().copied()) {
             return Err(format!(
                 "rules: no rule has the id {unused:?}; use the ids that `milepost doctor` prints, such as near-loss"
             ));
