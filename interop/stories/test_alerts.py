@@ -100,7 +100,8 @@ def test_only_a_damaged_history_is_an_alert(state: str, tmp_path: pathlib.Path) 
     ],
 )
 def test_a_lag_limit_and_a_blind_monitor_are_alerts(series: str, quiet: str, alarming: str, alert: str, tmp_path: pathlib.Path) -> None:
-    inputs = [{"series": series.replace("{", f'{{instance="{name}",'), "values": values} for name, values in [("a", quiet), ("b", alarming)]]
+    instances = [("a", quiet), ("b", alarming)]
+    inputs = [{"series": series.replace("{", f'{{instance="{name}",'), "values": values} for name, values in instances]
     query = {
         "expr": 'count by (alertname, instance) (ALERTS{alertstate="firing"})',
         "eval_time": "1h",

@@ -22,6 +22,8 @@ const ATTEMPTS_SPAN_MS: i64 = MINUTE_MS;
 const RETRIES_MIN: u32 = 2;
 /// A reader of which less is known needs more attempts.
 const UNKNOWN_RETRIES_MIN: u32 = 5;
+/// No deployment replaces the reader of one lane again and again for this long, whatever its rhythm is.
+const DEPLOYMENT_MAX_MS: i64 = 45 * MINUTE_MS;
 /// A reader is certainly stuck after this many times its limit.
 const CERTAIN_FACTOR: i64 = 5;
 /// A lane of a prompt reader is worth a word from this time on.
@@ -339,6 +341,9 @@ fn is_failing(wait: &Wait, rhythm: &Rhythm, limit_ms: i64, now_ms: i64) -> bool 
     }
     // A reader that crashes is away for most of the time. That must not look as if somebody had stopped it.
     if wait.unattended_ms >= STOPPED_MS {
+        return true;
+    }
+    if now_ms - failures.first_ms >= DEPLOYMENT_MAX_MS.max(rhythm.delay_ms() * 3 / 2) {
         return true;
     }
     // A deployment of a slow reader falls into any of its waits, and longest into one in which a batch fills.
