@@ -33,3 +33,23 @@ fn a_failed_checkpoint_is_repeated_later_and_loses_nothing() {
     assert_eq!(report.rounds_replayed, 0, "the second attempt succeeded");
     assert_eq!(read_all(&mut set, id), [(0, b"a".to_vec())]);
 }
+
+#[test]
+fn a_failed_checkpoint_is_repeated_although_no_client_writes() {
+    let (mut set, watch) = open_watched(&MemoryDisk::new(), LogSettings::default());
+    let mut minutes = (1..).map(|minute| now(minute * 60_000));
+    let mut checkpoints_after_five_minutes = || {
+        for time in minutes.by_ref().take(5) {
+            set.poll(time);
+            set.poll(time);
+        }
+        watch.checkpoints.swap(0, Ordering::Relaxed)
+    };
+
+    watch.wants_checkpoint.store(true, Ordering::Relaxed);
+    watch.checkpoints_fail.store(true, Ordering::Relaxed);
+    assert!(checkpoints_after_five_minutes() > 1);
+
+    watch.checkpoints_fail.store(false, Ordering::Relaxed);
+    assert_eq!(checkpoints_after_five_minutes(), 1);
+}

@@ -241,3 +241,31 @@ fn the_cache_keeps_its_limit_while_a_file_grows_and_is_read() {
         assert!(used_bytes() <= (2 * LOCAL_DOWNLOADS_MIN + 1) * MIB, "{} bytes at step {step}", used_bytes());
     }
 }
+
+/// A reader must not lose its download to the evictions that a producer causes.
+#[test]
+fn a_download_outlasts_an_eviction() {
+    let settings = VolumeSettings { cache_bytes_max: 4 * MIB as u64, ..VolumeSettings::default() };
+    let mut storage = Clocked::new(StoreFaults::default(), settings);
+    let (old_name, all) = (name("old-0", "0.log"), content(160));
+    let mut first_owner = storage.open().unwrap();
+    let file = first_owner.segments.create(&old_name).unwrap();
+    first_owner.segments.write(file, 0, &all).unwrap();
+    checkpoint(&mut storage, &mut first_owner, &[file]);
+    drop(first_owner);
+
+    let mut owner = storage.open().unwrap();
+    let old = owner.segments.open(&old_name, all.len() as u64).unwrap();
+    let growing = owner.segments.create(&name("new-0", "0.log")).unwrap();
+    let mut found = vec![0; STEP];
+    for (index, position) in (0..all.len()).step_by(4 * MIB).enumerate() {
+        assert!(owner.segments.read(old, position as u64, &mut found).is_err());
+        owner.segments.write(growing, (index * MIB) as u64, &all[..MIB]).unwrap();
+        for _ in 0..10 {
+            owner.segments.take_downloaded();
+            storage.pass_time();
+        }
+        owner.segments.read(old, position as u64, &mut found).unwrap();
+        assert!(found == all[position..position + STEP], "at {position}");
+    }
+}

@@ -15,6 +15,8 @@ use super::now;
 pub(crate) struct Watch {
     /// Checkpoints fail without syncing anything.
     pub(crate) checkpoints_fail: AtomicBool,
+    /// The store asks for a checkpoint, until one begins.
+    pub(crate) wants_checkpoint: AtomicBool,
     /// Files in the folder `topic1-0` cannot be removed.
     pub(crate) removals_fail: AtomicBool,
     /// The checkpoints that were begun, and the size of their documents.
@@ -73,12 +75,17 @@ impl SegmentStore for Watched {
     }
 
     fn begin_checkpoint(&mut self, files: &[FileId], document: Vec<u8>) {
+        self.watch.wants_checkpoint.store(false, Ordering::Relaxed);
         self.watch.checkpoints.fetch_add(1, Ordering::Relaxed);
         self.watch.document_bytes.fetch_add(document.len(), Ordering::Relaxed);
         self.failed = self.watch.checkpoints_fail.load(Ordering::Relaxed);
         if !self.failed {
             self.store.begin_checkpoint(files, document);
         }
+    }
+
+    fn wants_checkpoint(&self) -> bool {
+        self.watch.wants_checkpoint.load(Ordering::Relaxed)
     }
 
     fn poll_checkpoint(&mut self) -> CheckpointState {
