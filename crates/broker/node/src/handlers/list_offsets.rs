@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_log::{IsolationLevel, TimeTarget};
-use milepost_model::{LeaderEpoch, Offset, Timestamp};
+use milepost_model::{Instant, LeaderEpoch, Offset, Timestamp};
 use milepost_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
@@ -15,7 +15,7 @@ use milepost_wire::{ErrorCode, RequestBody};
 use super::{Context, Handled};
 use crate::errors;
 use crate::node::Node;
-use crate::node::offload::{search_by_time, search_large_batches};
+use crate::node::offload::{await_downloads, search_by_time, search_large_batches};
 use crate::node::parking::Paged;
 use crate::schedule::time_searches::TimeSearches;
 
@@ -31,6 +31,8 @@ const PARTITIONS_AHEAD_MAX: usize = 256;
 /// A very large request gets more lookups in each turn: its number of partitions divided by this. Each turn decodes the whole request, and
 /// decoding would otherwise take most of the time.
 const PARTITIONS_PER_LOOKUP: usize = 200;
+/// How long the search in one partition waits for downloads. After an error, librdkafka returns the end of the log as the offset.
+const DOWNLOAD_TIMEOUT_MS: u64 = 20_000;
 
 type Found = Option<(Offset, Option<Timestamp>, Option<LeaderEpoch>)>;
 
@@ -41,6 +43,8 @@ struct Progress {
     /// The responses for its first partitions.
     done: Vec<ListOffsetsPartitionResponse>,
     searches: TimeSearches,
+    /// Since when the next partition waits for a download.
+    waiting_since: Option<Instant>,
 }
 
 impl Paged for Progress {
@@ -58,14 +62,18 @@ impl Paged for Progress {
 }
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListOffsetsRequest<'_>) -> Handled {
-    let progress =
-        Progress { repeated: repeated(request), done: Vec::new(), searches: TimeSearches::default() };
+    let progress = Progress {
+        repeated: repeated(request),
+        done: Vec::new(),
+        searches: TimeSearches::default(),
+        waiting_since: None,
+    };
     continue_with(node, context, request, progress);
     Ok(())
 }
 
 /// Looks the remaining partitions up, with the permissions that the client has now. Responds unless other threads have to search batches
-/// first, or the searches need another turn.
+/// first, or the searches need a download or another turn.
 fn continue_with(
     node: &mut Node,
     context: Context<'_>,
@@ -88,6 +96,7 @@ fn continue_with(
         };
         if progress.searches.are_complete() {
             progress.done.push(response(asked.partition_index, result));
+            progress.waiting_since = None;
         }
     }
     if progress.done.len() == count {
@@ -102,7 +111,15 @@ fn continue_with(
     if progress.searches.are_complete() {
         return node.next_turn(context, progress);
     }
-    search_large_batches(node, context, std::mem::take(&mut progress.searches), |node, context, searches| {
+
+    let searches = std::mem::take(&mut progress.searches);
+    if searches.need_job() {
+        return search_large_batches(node, context, searches, move |node, context, searches| {
+            Progress { searches, ..progress }.next_part(node, context)
+        });
+    }
+    let give_up_at = progress.waiting_since.get_or_insert(context.now.monotonic).plus_ms(DOWNLOAD_TIMEOUT_MS);
+    await_downloads(node, context, searches, give_up_at, move |node, context, searches| {
         Progress { searches, ..progress }.next_part(node, context)
     });
 }

@@ -1,10 +1,10 @@
-//! Requests that wait for a job: large batches, costly regular expressions, and tokens.
+//! Requests that wait for a job or a download: large batches, searches by time, costly regular expressions, and tokens.
 
 use std::sync::Arc;
 
 use milepost_batch::{BatchView, RecordsSummary};
 use milepost_log::{BatchRules, TimeTarget};
-use milepost_model::Secret;
+use milepost_model::{Instant, Secret};
 use milepost_wire::ErrorCode;
 
 use crate::access::PermittedPartition;
@@ -20,6 +20,7 @@ use crate::schedule::time_searches::{StampedOffset, TimeSearches};
 /// How long a request waits for the check of its pattern, in milliseconds. The driver does not read from a held connection, so it would not
 /// notice that the client has given up. A later heartbeat could then undo one that the client has sent over a new connection.
 const CHECK_WAIT_MAX_MS: u64 = 5_000;
+const DOWNLOAD_CHECK_INTERVAL_MS: u64 = 20;
 
 /// A batch that must be opened before the append.
 pub(crate) struct ClosedBatch<'a> {
@@ -129,6 +130,28 @@ pub(crate) fn search_large_batches(
             resume(node, context, searches)
         },
     );
+}
+
+/// Parks a ListOffsets for a moment, while the files for its searches are downloaded. Without a download by `give_up_at`, they fail.
+pub(crate) fn await_downloads(
+    node: &mut Node,
+    context: Context<'_>,
+    mut searches: TimeSearches,
+    give_up_at: Instant,
+    resume: impl FnOnce(&mut Node, Context<'_>, TimeSearches) -> Handled + 'static,
+) {
+    let wait = Wait { held_bytes: searches.size_bytes(), ..Wait::new(WaitFor::Deadline, Purpose::Read) };
+    let wait = wait.until(context.now.monotonic.plus_ms(DOWNLOAD_CHECK_INTERVAL_MS));
+    node.park(context, wait, move |node, context, wake| {
+        match wake {
+            Wake::Ended(why @ (GivenUp::Stopped | GivenUp::Fenced)) => {
+                searches.refuse(why.code_of_leader(ErrorCode::UnknownTopicOrPartition));
+            }
+            _ if context.now.monotonic >= give_up_at => searches.refuse(ErrorCode::LeaderNotAvailable),
+            _ => {}
+        }
+        resume(node, context, searches)
+    });
 }
 
 /// Parks a request until a job has compared names with a pattern. Without names it finds out whether the pattern is valid.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use milepost_engine::LOCAL_DOWNLOADS_MIN;
 use milepost_log::{LogSet, ReadError, Searched, TimeSearch, TimeTarget};
 use milepost_model::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 use milepost_wire::ErrorCode;
@@ -13,6 +14,9 @@ use crate::schedule::batch_checks::BatchChecks;
 /// those are searched.
 const PENDING_BYTES_MAX: usize = 4 << 20;
 
+/// A request begins this many downloads at once. A search reads three files, and only the newest downloads are sure to stay local.
+const DOWNLOADS_MAX: usize = LOCAL_DOWNLOADS_MIN / 4;
+
 /// The position of a record, its timestamp and leader epoch.
 pub(crate) type StampedOffset = (Offset, Timestamp, LeaderEpoch);
 
@@ -23,6 +27,8 @@ pub(crate) struct TimeSearches {
     /// Batches for other threads, and their size.
     pending: Vec<(TopicPartition, TimeSearch)>,
     pending_bytes: usize,
+    /// How many searches of this turn wait for a download.
+    downloads: usize,
     /// The code for unfinished searches, if the request may not wait any longer.
     refusal: Option<ErrorCode>,
     /// How often this turn has looked into a log.
@@ -32,7 +38,17 @@ pub(crate) struct TimeSearches {
 impl TimeSearches {
     /// Whether all searches so far have their results.
     pub(crate) fn are_complete(&self) -> bool {
-        self.pending.is_empty()
+        self.pending.is_empty() && self.downloads == 0
+    }
+
+    /// Whether a job must search some batches.
+    pub(crate) fn need_job(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    /// Ends the unfinished searches with this code.
+    pub(crate) fn refuse(&mut self, code: ErrorCode) {
+        self.refusal = Some(code);
     }
 
     /// How often this turn has looked into a log. Each time may read files.
@@ -42,7 +58,7 @@ impl TimeSearches {
 
     /// The state for the next turn.
     pub(crate) fn for_next_turn(self) -> Self {
-        Self { lookups: 0, ..self }
+        Self { lookups: 0, downloads: 0, ..self }
     }
 
     /// About the memory of the results.
@@ -51,7 +67,7 @@ impl TimeSearches {
     }
 
     /// Continues the search for a record. The result counts only if [`TimeSearches::are_complete`] afterwards; otherwise repeat the call
-    /// after the job. `inline_ns` is what the node may still spend on batches, and `free_bytes` the memory for answers.
+    /// after the job or the download. `inline_ns` is what the node may still spend on batches, and `free_bytes` the memory for answers.
     ///
     /// # Errors
     /// What keeps the log from being read.
@@ -73,7 +89,7 @@ impl TimeSearches {
             if let Some(code) = self.refusal {
                 return Err(code);
             }
-            if self.pending_bytes >= pending_bytes_max {
+            if self.pending_bytes >= pending_bytes_max || self.downloads >= DOWNLOADS_MAX {
                 return Ok(None);
             }
             self.lookups += 1;
@@ -87,6 +103,10 @@ impl TimeSearches {
                     result
                 }
                 Ok(None) => Ok(Searched::Done(None)),
+                Err(ReadError::NotLocal) => {
+                    self.downloads += 1;
+                    return Ok(None);
+                }
                 Err(error) => Err(error),
             };
             self.note(id, result);
@@ -103,7 +123,7 @@ impl TimeSearches {
     pub(crate) fn note_job(&mut self, job: Result<BatchChecks, ErrorCode>) {
         match job {
             Ok(job) => job.into_searched().into_iter().for_each(|(id, result)| self.note(id, result)),
-            Err(code) => self.refusal = Some(code),
+            Err(code) => self.refuse(code),
         }
     }
 

@@ -1,6 +1,7 @@
 //! ListOffsets and OffsetForLeaderEpoch.
 
 use milepost_batch::{BatchBuilder, BatchOptions};
+use milepost_engine::Pace;
 use milepost_model::{Offset, Timestamp};
 use milepost_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
@@ -178,4 +179,34 @@ fn where_each_epoch_ended() {
     assert_eq!(end_of(&mut broker, 4, "t", 0, first - 1), (ErrorCode::None, first - 1, 0));
     assert_eq!(end_of(&mut broker, 4, "none", 0, 0).0, ErrorCode::UnknownTopicOrPartition);
     assert_eq!(end_of(&mut broker, 4, "t", 5, 0).0, ErrorCode::UnknownTopicOrPartition);
+}
+
+/// librdkafka takes a refusal for the end of the log, so its consumer would skip all records.
+#[test]
+fn a_search_by_time_waits_for_its_downloads() {
+    let mut broker = Broker::start_without_tail(&[]);
+    broker.create_topic("t", 1);
+    broker.produce("t", 0, &batch_at(&[10, 30, 50])).expect("a good batch");
+    broker.pass_ms(5_000);
+    let client = broker.connect();
+    broker.disk.set_pace(Pace::Held);
+
+    for (has_downloads, expected) in
+        [(true, (ErrorCode::None, 1)), (false, (ErrorCode::LeaderNotAvailable, -1))]
+    {
+        broker.disk.forget_local_files();
+        broker.send(client, 7, &list("t", 0, START_MS + 11));
+        broker.pass_ms(5_000);
+        assert!(broker.answer(client).is_none());
+        for _ in 0..20 {
+            if has_downloads {
+                broker.disk.complete_downloads();
+            }
+            broker.pass_ms(1_000);
+        }
+        let frame = broker.answer(client).expect("an answer");
+        let response: ListOffsetsResponse<'_> = frame.read();
+        let partition = &response.topics[0].partitions[0];
+        assert_eq!((partition.error_code, partition.offset), expected);
+    }
 }
