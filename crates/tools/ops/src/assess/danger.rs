@@ -118,6 +118,12 @@ pub(super) fn note(
             **danger = Danger { turning_share: share, ..Danger::new(danger.turning_share, lag, now_ms) };
             return Risk::None;
         }
+        if danger.has_much_less_lag(lag) && danger.drains_in_time(&nearest, lag, now_ms) {
+            // The entry stays, so the reader counts as gaining until it slows down.
+            danger.since_ms = None;
+            danger.is_critical = false;
+            return Risk::None;
+        }
     } else {
         danger.turning_share = danger.turning_share.max(share);
         // A reader that has gained may stop for a deployment.
@@ -172,6 +178,10 @@ impl Danger {
         let fallen_back_share = self.turning_share - real_change(self.turning_share);
         nearest.left_share > self.entry_share.max(fallen_back_share)
             || self.drains_in_time(nearest, lag, now_ms)
+    }
+
+    fn has_much_less_lag(&self, lag: Option<u64>) -> bool {
+        lag.zip(self.entry_lag).is_some_and(|(lag, entry_lag)| lag <= entry_lag / 2)
     }
 
     /// The records of a backfill may all have one age, so only the lag shows the progress of their reader.

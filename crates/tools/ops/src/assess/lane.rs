@@ -236,7 +236,9 @@ impl LaneState {
     /// Notes a look at which no record waits.
     pub(super) fn catch_up(&mut self, lane: &LaneObservation<'_>, rhythm: &mut Rhythm, now_ms: i64) {
         self.wait = None;
-        self.has_stood_in_doubt = lane.waiting != Waiting::Nothing && self.advanced_ms != Some(now_ms);
+        // Just after a commit, even a record would have waited only briefly.
+        let has_just_advanced = self.advanced_ms.is_some_and(|advanced_ms| now_ms - advanced_ms <= PROMPT_MS);
+        self.has_stood_in_doubt = lane.waiting != Waiting::Nothing && !has_just_advanced;
         if let (Some(probe), None) = (&mut self.probe, lane.end) {
             // Nothing says that the reader has passed its backlog.
             probe.has_gap = true;
@@ -267,6 +269,11 @@ impl LaneState {
         let probe = self.probe.get_or_insert(Probe { time_ms, end, seen_ms: now_ms, has_gap: false });
         probe.seen_ms = now_ms;
         probe.has_gap |= is_stopped;
+    }
+
+    /// Whether its last commit has passed several records, so that the position does not show which one the reader handles.
+    pub(super) const fn commits_in_batches(&self) -> bool {
+        self.last_step > 1
     }
 
     pub(super) fn is_behind(&self, rhythm: &Rhythm, now_ms: i64) -> bool {

@@ -24,13 +24,14 @@ struct Group {
     is_subscribed: bool,
     /// If it is set, the lag may have nothing for the reader, as in a replication slot.
     offered_count: Option<i64>,
+    /// What is left of a retention of seven days for the next record.
+    left_ms: Option<i64>,
     last: Vec<Finding>,
 }
 
 impl Group {
-    /// It has kept up for an hour.
-    fn prompt(name: &'static str) -> Self {
-        let mut group = Self {
+    fn new(name: &'static str) -> Self {
+        Self {
             name,
             behaviour: Behaviour::default(),
             lag_limit_ms: None,
@@ -42,8 +43,14 @@ impl Group {
             presence: Presence::Running,
             is_subscribed: true,
             offered_count: None,
+            left_ms: None,
             last: Vec::new(),
-        };
+        }
+    }
+
+    /// It has kept up for an hour.
+    fn prompt(name: &'static str) -> Self {
+        let mut group = Self::new(name);
         assert_eq!(group.read_for(HOUR_MS), []);
         group
     }
@@ -57,10 +64,11 @@ impl Group {
             end: Some(self.end),
             waiting: match (lag, self.offered_count) {
                 (0, _) => Waiting::Nothing,
-                (_, Some(_)) => Waiting::Perhaps,
+                (1, _) | (_, Some(_)) => Waiting::Perhaps,
                 (_, None) => Waiting::Record,
             },
             offered_count: self.offered_count,
+            margins: self.left_ms.iter().map(|left_ms| week_with(*left_ms)).collect(),
             lag: Some(Measure::exact(lag, Unit::Offsets)),
             holder: match (is_running, self.is_subscribed) {
                 (true, true) => Holder::Member { id: "m-1", host: "/10.0.0.7" },
@@ -116,6 +124,44 @@ impl Group {
         self.presence = presence;
         self.pass(span_ms, |_| {})
     }
+}
+
+fn week_with(left_ms: i64) -> Margin {
+    Margin { left: left_ms, limit: 7 * DAY_MS, unit: Unit::Milliseconds, setting: "retention.ms" }
+}
+
+#[test]
+fn a_reader_that_is_always_one_record_behind_shows_its_rhythm() {
+    let mut group = Group::new("billing");
+    let news = group.pass(10 * MINUTE_MS, |group| {
+        group.end -= 10;
+        if group.now_ms % (2 * STEP_MS) == 0 {
+            group.position = group.end;
+            group.end += 1;
+        }
+    });
+    assert_eq!(news, []);
+    assert_eq!(group.stand_for(Presence::Running, 10 * MINUTE_MS), [("stuck", Severity::Warning, 8)]);
+    assert!(!group.last[0].message.contains("later record"));
+}
+
+#[test]
+fn a_reader_that_commits_its_last_record_loses_nothing_with_it() {
+    let mut group = Group::new("billing");
+    assert_eq!(group.pass(HOUR_MS, |group| group.position = group.end - 1), []);
+    group.left_ms = Some(MINUTE_MS);
+    assert_eq!(group.pass(HOUR_MS, |group| group.end -= 10), []);
+}
+
+#[test]
+fn the_near_loss_of_a_backfill_ends_when_its_lag_has_halved() {
+    let mut group = Group { end: 1_000, left_ms: Some(12 * HOUR_MS), ..Group::new("billing") };
+    assert_eq!(group.pass(MINUTE_MS, |group| group.end -= 10), [("near-loss", Severity::Warning, 0)]);
+    let news = group.pass(10 * MINUTE_MS, |group| {
+        group.end -= 10;
+        group.position += 10;
+    });
+    assert_eq!((news, group.last), (vec![], vec![]));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use super::behaviour::{Behaviour, Source};
 use super::danger::{self, Nearest, Risk};
 use super::lane::{LaneState, UNKNOWN_STANDSTILL_MS, is_rhythm_of_lane, standstill_limit_ms};
 use super::misplacement::{self, Context};
-use super::observation::{Holder, LaneObservation, Observation, Presence};
+use super::observation::{Holder, LaneObservation, Observation, Presence, System, Waiting};
 use super::rhythm::Rhythm;
 use super::stops::STOPPED_MS;
 use super::wait::Wait;
@@ -92,6 +92,7 @@ impl<'a> Judge<'a> {
         if !is_stuck && lane.distance().is_some_and(|lag| rhythm.may_await_timer(lag)) {
             limit_ms = limit_ms.max(UNKNOWN_STANDSTILL_MS);
         }
+        let may_be_later_record = self.observation.system == System::Kafka && state.commits_in_batches();
         let Some(wait) = state.wait.as_deref_mut() else { return };
 
         let failing_limit_ms = FAILING_MS.max(rhythm.regular_limit_ms());
@@ -120,6 +121,9 @@ impl<'a> Judge<'a> {
         let is_certain = has_failed_long || wait.attended_ms >= limit_ms.saturating_mul(CERTAIN_FACTOR);
         let mut finding =
             wording::stuck(self.observation, lane, wait, is_failing, is_known && rhythm.is_prompt());
+        if may_be_later_record {
+            finding.message += "; the cause may be a later record, so check the consumer's log before a skip";
+        }
         if is_certain {
             finding.severity = Severity::Critical;
         }
@@ -193,6 +197,16 @@ impl<'a> Judge<'a> {
 
     fn check_danger(&mut self, lane: &LaneObservation<'_>, state: &mut LaneState) {
         let now_ms = self.observation.time_ms;
+        // A running consumer that has never reached the end may commit its last record instead of the next one.
+        let has_read_all = self.observation.presence == Presence::Running
+            && lane.waiting == Waiting::Perhaps
+            && lane.distance() == Some(1)
+            && state.wait.is_none();
+        if has_read_all {
+            state.danger = None;
+            return;
+        }
+
         let nearest = Nearest::of(lane, state.arrival(lane, now_ms));
         // The loss has happened, and its finding says more.
         if state.misplacement.as_ref().is_some_and(|known| known.is_confirmed) {
