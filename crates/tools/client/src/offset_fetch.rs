@@ -3,7 +3,8 @@
 //! It does not interpret the answer: each partition has its offset, no offset, or its
 //! error. `group` and `groups` call it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
 use milepost_wire::messages::offset_fetch::{
@@ -125,14 +126,19 @@ fn of_error(group: &str, code: ErrorCode, wanted: Wanted<'_>) -> Result<Offsets,
 }
 
 fn read_groups(answer: &OffsetFetchResponse<'_>, wanted: Wanted<'_>, found: &mut PerGroup<Offsets>) {
+    // The groups share the names of their topics, which saves memory and comparisons.
+    let mut names: BTreeSet<Arc<str>> = BTreeSet::new();
     for group in &answer.groups {
         let outcome = match group.error_code {
             ErrorCode::None => {
                 let mut offsets = Offsets::new();
                 for topic in &group.topics {
+                    let name = names.get(topic.name).cloned().unwrap_or_else(|| topic.name.into());
+                    names.insert(Arc::clone(&name));
                     for one in &topic.partitions {
                         let epoch = one.committed_leader_epoch;
-                        let place = TopicPartition::new(topic.name, PartitionIndex(one.partition_index));
+                        let place =
+                            TopicPartition::new(Arc::clone(&name), PartitionIndex(one.partition_index));
                         put(&mut offsets, place, one.error_code, (one.committed_offset, epoch, one.metadata));
                     }
                 }

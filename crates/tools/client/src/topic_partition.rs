@@ -1,12 +1,13 @@
 //! A partition with the name of its topic.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
 use milepost_model::PartitionIndex;
 
 /// A partition of a topic. Cheap to clone: the name is shared.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TopicPartition {
     /// The topic.
     pub topic: Arc<str>,
@@ -19,6 +20,24 @@ impl TopicPartition {
     #[must_use]
     pub fn new(topic: impl Into<Arc<str>>, partition: PartitionIndex) -> Self {
         Self { topic: topic.into(), partition }
+    }
+}
+
+/// By topic, and then by number. Maps with millions of partitions mostly compare two that share their name.
+impl Ord for TopicPartition {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        if Arc::ptr_eq(&self.topic, &other.topic) {
+            return self.partition.cmp(&other.partition);
+        }
+        str::cmp(&self.topic, &other.topic).then(self.partition.cmp(&other.partition))
+    }
+}
+
+impl PartialOrd for TopicPartition {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 

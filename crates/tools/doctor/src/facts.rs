@@ -44,6 +44,8 @@ pub struct ClusterFacts {
     pub offsets_topic: Option<TopicFacts>,
     /// For a milepost cluster on a database: whether commits of that database wait for a standby.
     pub store_has_standby: Option<bool>,
+    /// Whether the owner of a milepost cluster says that its store does not answer.
+    pub is_store_unreachable: bool,
     /// Whether a milepost server has no space for commits.
     pub is_disk_full: bool,
     /// What is wrong with the recorded history.

@@ -38,6 +38,7 @@ pub(crate) fn well() -> Facts {
             offsets_partitions: Some(2),
             offsets_topic: Some(topic("compact", 2)),
             store_has_standby: None,
+            is_store_unreachable: false,
             server: crate::ServerFacts::default(),
         },
         topics: BTreeMap::from([("t".to_owned(), topic("delete", 1))]),

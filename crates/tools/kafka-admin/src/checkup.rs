@@ -198,7 +198,10 @@ impl Checkup {
 
     fn look_at_store(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         match servers::status(cluster) {
-            Ok(status) => self.facts.cluster.store_has_standby = status.store_has_standby,
+            Ok(status) => {
+                self.facts.cluster.store_has_standby = status.store_has_standby;
+                self.facts.cluster.is_store_unreachable = !status.is_store_reachable;
+            }
             // Only a milepost cluster has a store.
             Err(ClientError::NoVersion { .. }) => {}
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
@@ -407,8 +410,12 @@ impl Checkup {
     /// Collects facts about the existing topics for which groups have committed offsets.
     fn look_at_topics(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         let partitions = self.facts.groups.iter().flat_map(|group| &group.partitions);
-        let names: BTreeSet<String> =
-            partitions.filter(|one| one.log != doctor::Log::Gone).map(|one| one.topic.clone()).collect();
+        let mut names: BTreeSet<String> = BTreeSet::new();
+        for partition in partitions {
+            if partition.log != doctor::Log::Gone && !names.contains(&partition.topic) {
+                names.insert(partition.topic.clone());
+            }
+        }
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         if !names.is_empty() {
             let metadata = cluster.metadata(Some(&names))?;

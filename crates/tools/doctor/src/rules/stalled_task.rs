@@ -10,7 +10,7 @@ pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "stalled-task",
         severity: Severity::Warning,
-        exceptions: &[],
+        exceptions: &[(Severity::Critical, "if the store of a cluster does not answer")],
         needs: Some(Need::MilepostServer),
         finds: "a [background task](../operations.md#background-tasks) of a milepost server has made no progress for too long",
         why: "the disk or the store fills up, deleted data stays, or transactions do not end",
@@ -20,6 +20,15 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
+    // That explains every stalled task, and commits fail.
+    if facts.cluster.is_store_unreachable {
+        let message = "the store does not answer the owner, so commits and records are refused".to_owned();
+        let fix = Fix::ByHand(
+            "start the store, or repair the network to it; the owner's log has the error".to_owned(),
+        );
+        return vec![Hit { severity: Some(Severity::Critical), ..Hit::cluster(message, fix) }];
+    }
+
     let stalled = facts.cluster.server.stalled_tasks.iter().map(|task| {
         let cause = task.error.as_deref().unwrap_or("it reports no error");
         format!("the task {} has made no progress for {}: {cause}", task.name, span(task.waiting_ms))
@@ -37,6 +46,12 @@ mod tests {
     use super::RULE;
     use crate::StalledTask;
     use crate::testing::findings;
+
+    #[test]
+    fn a_store_that_does_not_answer_is_one_finding() {
+        let found = findings(&RULE, |facts| facts.cluster.is_store_unreachable = true);
+        assert_eq!(found, ["the store does not answer the owner, so commits and records are refused"]);
+    }
 
     #[test]
     fn each_stalled_task_is_named_with_its_error() {
