@@ -27,6 +27,7 @@ class Watched:
         self.server = stores.single("--store", self.address, "--node", "a", *flags).join()
         self.client = Client([self.server])
         self.batch = batches.batch([os.urandom(100_000)])
+        self.produced_mb = 0
         pairs.create_topic(self.client, "bulk", 10)
 
     def run(self, *arguments):
@@ -41,6 +42,10 @@ class Watched:
     def produce(self, megabytes):
         for _ in range(megabytes):
             self.client.insist(lambda line: pairs.produce_to_all(line, "bulk", 10, self.batch))
+        self.produced_mb += megabytes
+
+    def is_checkpoint_due(self):
+        return any(task["backlog"] for task in self.background()["tasks"] if task["name"] == "checkpoint")
 
     def commit(self, offset):
         self.client.insist(lambda line: wire.commit(line, "billing", {("bulk", 0): (offset, "")})["bulk", 0])
@@ -71,6 +76,9 @@ def stuck_cluster(stores):  # noqa: F811
     cluster, filled = Watched(stores, "--max-format-level", "5"), pairs.Pairs("pairs", 1000)
     filled.add_producers(cluster.client, 400)
     cluster.produce(100)
+    # A large state puts checkpoints further apart.
+    while not cluster.is_checkpoint_due():
+        cluster.produce(5)
     wait_until(lambda: "the task checkpoint has made no progress" in cluster.run("cluster", "status").ok(), pause_seconds=2)
     report = cluster.run("doctor").out
     assert "checkpoint-near-limit" in report and "stalled-task" in report, report
@@ -83,7 +91,8 @@ def test_checkpoints_end_again_when_the_topic_with_too_many_producers_is_deleted
     cluster, _ = stuck_cluster(stores)
     cluster.client.insist(lambda line: wire_admin.delete_topic(line, "pairs"))
     wait_until(lambda: cluster.background()["checkpoint_bytes"] < 1 << 20, "no checkpoint ends", pause_seconds=1)
-    wait_until(lambda: cluster.stored_bytes("segment") < 110e6, "the store keeps parts that it does not need", pause_seconds=1)
+    needed_bytes = cluster.produced_mb * 1.1e6
+    wait_until(lambda: cluster.stored_bytes("segment") < needed_bytes, "the store keeps parts that it does not need", pause_seconds=1)
     cluster.server.kill()
     cluster.server.join()
     assert len(set(pairs.read_values(cluster.client, "bulk", 9, 0, 100))) == 1
