@@ -236,9 +236,12 @@ impl LaneState {
     /// Notes a look at which no record waits.
     pub(super) fn catch_up(&mut self, lane: &LaneObservation<'_>, rhythm: &mut Rhythm, now_ms: i64) {
         self.wait = None;
-        // Just after a commit, even a record would have waited only briefly.
-        let has_just_advanced = self.advanced_ms.is_some_and(|advanced_ms| now_ms - advanced_ms <= PROMPT_MS);
-        self.has_stood_in_doubt = lane.waiting != Waiting::Nothing && !has_just_advanced;
+        // Just after a commit and a new record, even a record would have waited only briefly.
+        let is_recent = |time_ms: i64| now_ms - time_ms <= PROMPT_MS;
+        let is_brief = self.advanced_ms.is_some_and(is_recent)
+            && self.end.is_some_and(|(_, since_ms)| is_recent(since_ms));
+        self.has_stood_in_doubt =
+            lane.waiting != Waiting::Nothing && self.advanced_ms != Some(now_ms) && !is_brief;
         if let (Some(probe), None) = (&mut self.probe, lane.end) {
             // Nothing says that the reader has passed its backlog.
             probe.has_gap = true;
