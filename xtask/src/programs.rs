@@ -22,7 +22,7 @@ pub(crate) fn build_go(workspace: &Workspace) -> Result<PathBuf, TaskError> {
             .env("GOTOOLCHAIN", "local")
             .args(["build", "-mod=readonly", "-o"])
             .arg(&folder)
-            .args(["./franz-go", "./sarama", "./kafka-go", "./steady", "./testcontainers"]),
+            .args(["./franz-go", "./sarama", "./kafka-go", "./steady", "./busy", "./testcontainers"]),
     )?;
     Ok(folder)
 }

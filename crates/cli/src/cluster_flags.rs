@@ -95,6 +95,16 @@ impl ClusterFlags {
         })
     }
 
+    /// As [`ClusterFlags::session_with`], for a change. SIGHUP ends it too.
+    pub(crate) fn session_for_change(
+        &self,
+        recorded: &RecordedFlags,
+        store: &StoreFlags,
+    ) -> Result<Session, Failure> {
+        let session = self.session_until(interrupt::catch_with_hangup()?);
+        Ok(Session { recorded: recorded.recorded.clone(), snapshots: store.snapshots.clone(), ..session })
+    }
+
     /// The session of a caller that handles signals itself.
     pub(crate) fn session_until(&self, stop: Stop) -> Session {
         let Self { bootstrap, profile, client_config, timeout } = self.clone();

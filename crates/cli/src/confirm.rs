@@ -49,6 +49,13 @@ pub(crate) fn wait_for_input(stop: &Stop) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Whether the person has typed this word as a line. A terminal that cannot be read has not.
+pub(crate) fn has_typed(word: &str) -> bool {
+    let stdin = io::stdin();
+    let mut line = String::new();
+    is_ready(&stdin) == Ok(true) && stdin.read_line(&mut line).is_ok() && line.trim() == word
+}
+
 fn unreadable(error: &io::Error) -> Failure {
     Failure::Failed(format!("cannot read from the terminal: {error}"))
 }

@@ -12,7 +12,7 @@ use milepost_ops::Error;
 use milepost_positions::Problem;
 
 use crate::visible::{visible, visible_lines};
-use crate::{exit_code, typed};
+use crate::{exit_code, remarks, typed};
 
 /// A reason. Each kind has an exit code of its own.
 #[derive(Debug)]
@@ -52,6 +52,7 @@ impl From<Error> for Failure {
             Error::Usage(message) => Self::Usage(message),
             Error::Target(error) => Self::Usage(typed::corrected_target(&error)),
             Error::Failed(message) => Self::Failed(message),
+            Error::Refused(refusal) => Self::Failed(remarks::sentence(&refusal)),
             Error::Unreachable(message) => Self::Unreachable(message),
             Error::Stopped => Self::Stopped,
         }
@@ -73,7 +74,9 @@ impl Failure {
     /// Reports every error. The last one decides the exit code.
     pub(crate) fn of_all(mut errors: Vec<impl Into<Error>>) -> Result<(), Self> {
         let last = errors.pop();
-        errors.into_iter().for_each(|error| say(&error.into().to_string()));
+        for error in errors {
+            say(&Self::from(error.into()).into_message());
+        }
         last.map_or(Ok(()), |error| Err(Self::from(error.into())))
     }
 

@@ -1,16 +1,30 @@
 //! Ctrl-C and SIGTERM: the first signal ends the command in order, the second one at once.
 
+use std::io::IsTerminal;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use milepost_client::Stop;
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use crate::exit_code;
 use crate::failure::Failure;
 
 /// Returns a flag that these signals set from now on.
 pub(crate) fn catch() -> Result<Stop, Failure> {
+    Ok(Stop::watching(register()?))
+}
+
+/// The same for a change, which must also end in order when its terminal goes away. SIGHUP may come twice, so it never ends it at once.
+pub(crate) fn catch_with_hangup() -> Result<Stop, Failure> {
+    let flag = register()?;
+    if !ignores_hangup() {
+        signal_hook::flag::register(SIGHUP, Arc::clone(&flag)).map_err(|error| unhandled(&error))?;
+    }
+    Ok(Stop::watching(flag))
+}
+
+fn register() -> Result<Arc<AtomicBool>, Failure> {
     let flag = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
         // In this order, the flag is not set yet when the first signal reaches the conditional shutdown.
@@ -20,7 +34,19 @@ pub(crate) fn catch() -> Result<Stop, Failure> {
             Arc::clone(&flag),
         )
         .and_then(|_| signal_hook::flag::register(signal, Arc::clone(&flag)))
-        .map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")))?;
+        .map_err(|error| unhandled(&error))?;
     }
-    Ok(Stop::watching(flag))
+    Ok(flag)
+}
+
+/// Whether `nohup` has started the program. Only Linux tells; elsewhere, `nohup` shows by taking standard error from the terminal.
+fn ignores_hangup() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask =
+        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    mask.map_or_else(|| !std::io::stderr().is_terminal(), |mask| mask & (1 << (SIGHUP - 1)) != 0)
+}
+
+fn unhandled(error: &std::io::Error) -> Failure {
+    Failure::Failed(format!("cannot handle signals: {error}"))
 }

@@ -32,6 +32,7 @@ mod progress;
 mod reference;
 #[cfg(test)]
 mod released_tests;
+mod remarks;
 mod report;
 mod short_help;
 mod table;

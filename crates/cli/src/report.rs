@@ -128,7 +128,8 @@ impl ReportFlags {
         output::print_in(notation, &self.rendered(document, columns, rows, Surface::of_stdout())?)
     }
 
-    fn rendered<Row>(
+    /// What [`ReportFlags::show`] prints.
+    pub(crate) fn rendered<Row>(
         &self,
         document: &impl Serialize,
         columns: &[Column<Row>],

@@ -1,17 +1,38 @@
 //! The process as the surroundings of an operation: its environment, its user and its standard error.
 
+use std::io::IsTerminal;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use milepost_ops::{Reporter, Session};
+use milepost_ops::{Remark, Reporter, Session};
 
 use crate::failure::say;
 use crate::progress::Progress;
+use crate::{confirm, remarks};
 
-struct Terminal;
+#[derive(Default)]
+struct Terminal {
+    /// Whether it has said how to end a wait for members.
+    has_offered: AtomicBool,
+}
 
 impl Reporter for Terminal {
     fn note(&self, message: &str) {
         say(message);
+    }
+
+    fn warn(&self, warning: Remark) {
+        remarks::say_warnings(&[warning]);
+    }
+
+    fn is_told_to_go_on(&self) -> bool {
+        if !std::io::stdin().is_terminal() {
+            return false;
+        }
+        if !self.has_offered.swap(true, Ordering::Relaxed) {
+            say("if it is dead, as in a crash loop, type dead to go on; Ctrl-C leaves without a change");
+        }
+        confirm::has_typed("dead")
     }
 
     fn progress(&self, what: &'static str, units: usize) -> milepost_ops::Progress {
@@ -22,7 +43,7 @@ impl Reporter for Terminal {
 
 /// A session without flags, which no signal stops.
 pub(crate) fn session() -> Session {
-    Session::new(std::env::vars_os().collect(), Arc::new(Terminal))
+    Session::new(std::env::vars_os().collect(), Arc::new(Terminal::default()))
 }
 
 /// The person who runs the program, as far as the system tells.

@@ -12,7 +12,7 @@ const ROWS: NonZeroU16 = NonZeroU16::new(40).expect("not zero");
 const COLUMNS: NonZeroU16 = NonZeroU16::new(120).expect("not zero");
 
 const PARTITIONS: u64 = 3;
-const COMMAND: &str = "group reset billing @2026-11-27T12:00Z --all-topics";
+const COMMAND: &str = "group reset billing @2026-11-27T12:00Z --all-topics --only-back";
 
 /// 2026-11-27T10:00Z, and a record each 5 seconds for four hours.
 const BEGIN_MS: u64 = 1_795_773_600_000;

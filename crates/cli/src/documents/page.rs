@@ -77,6 +77,7 @@ fn all() -> Vec<Described> {
         described::<group_peek::GroupPeek>(&["group peek"], Form::Document),
         described::<group_history::GroupHistory>(&["group history"], Form::Document),
         described::<super::group_operations::Operations>(&["group operations"], Form::Document),
+        described::<milepost_ops::documents::plan::PlanFields>(&["every plan"], Form::Document),
         described::<offset_change::OffsetChange>(OFFSET_CHANGES, Form::Document),
         described::<milepost_ops::documents::member_change::MemberChange>(
             &["group pause", "group remove-members"],

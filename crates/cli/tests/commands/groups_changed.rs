@@ -75,7 +75,7 @@ fn the_printed_command_restores_the_previous_offsets() {
     let ran = server.run(&["group", "reset", "g", "latest", "--topic", "t", "--yes"]);
     let text = ran.ok();
     let line = text.lines().find_map(|line| line.strip_prefix("undo: ")).unwrap().to_owned();
-    assert!(text.contains("skips 6") && text.contains("g t:0: 10, verified"), "{text}");
+    assert!(text.contains("skips 6") && text.contains("g: 2 partitions verified\nundo: "), "{text}");
     assert_eq!(committed(&server, "g").len(), 2);
     undo(&server, &line);
     assert_eq!(committed(&server, "g"), before, "partitions without a commit have none again");
@@ -91,7 +91,7 @@ fn a_dry_run_and_an_unconfirmed_change_have_no_effect() {
     let ran = server.run(&["group", "reset", "g", "earliest", "--all"]);
     assert_eq!(ran.code, 2, "there is no terminal to ask on: {ran:?}");
     let plan = server.run(&["group", "reset", "g", "earliest", "--all", "--dry-run"]).lines();
-    assert!(plan[1].contains("replays 4"), "{plan:?}");
+    assert!(plan[2].contains("replays 4"), "{plan:?}");
     assert_eq!(offset(&server, "g"), 4);
     assert!(server.run(&["group", "snapshot", "list", "--no-headers"]).lines().is_empty());
 }
@@ -153,7 +153,7 @@ fn a_plan_that_changes_nothing_writes_nothing() {
     let before = commits();
     let ran = server.run(&["group", "reset", "g", "4", "--topic", "t:0", "--yes"]);
     assert_eq!(ran.stderr, "milepost: nothing to change: the committed offsets are already there\n");
-    assert!(ran.stdout.contains("none") && !ran.stdout.contains("undo"), "{ran:?}");
+    assert!(ran.stdout.is_empty(), "{ran:?}");
     assert_eq!((ran.code, commits()), (0, before));
     assert!(server.run(&["group", "snapshot", "list", "--no-headers"]).lines().is_empty());
     // Of two partitions, only the one that changes is written.

@@ -184,7 +184,7 @@ fn rebuilding_a_group_deletes_its_offsets_of_deleted_topics() {
 
     let rebuild = [&gone[..], &["--rebuild"]].concat();
     let said = server.run(&rebuild).ok();
-    assert!(said.contains("invoices:0: deleted") && said.contains("orders:0: 41"), "{said}");
+    assert!(said.contains("deletes 1 committed offset") && said.contains("2 partitions verified"), "{said}");
     let described = server.run(&["group", "describe", "billing", "--format", "json"]).json();
     let partitions = described["groups"][0]["partitions"].as_array().unwrap();
     assert_eq!(partitions.len(), 1, "{described}");

@@ -110,7 +110,7 @@ fn a_restore_reproduces_offsets_and_deletes_later_ones() {
     let diff = server.run(&["group", "snapshot", "diff", "s", "--no-headers"]).lines();
     assert_eq!(diff, ["g  t  0  4  4  epoch, metadata", "g  t  1  -  0  -"]);
     let text = server.run(&["group", "snapshot", "restore", "s", "--yes"]).ok();
-    assert!(text.contains("deletes") && text.contains("g t:1: deleted"), "{text}");
+    assert!(text.contains("deletes") && text.contains("g: 2 partitions verified"), "{text}");
     assert_eq!(committed(&server, "g"), before, "an offset without an epoch is restored without one");
     let line = text.lines().find_map(|line| line.strip_prefix("undo: ")).unwrap();
     undo(&server, line);

@@ -29,6 +29,7 @@ mod other_tools;
 mod paged;
 mod peeked;
 mod placeholders;
+mod plans;
 mod producing;
 mod proxy;
 mod reaching;

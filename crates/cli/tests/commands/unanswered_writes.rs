@@ -40,7 +40,7 @@ fn a_write_with_a_lost_answer_is_verified() {
     let proxied = proxied();
     proxied.lose(OFFSET_COMMIT, Loss::Answer);
     let ran = run(&proxied, &["group", "reset", "g", "5", "--all", "--yes"]);
-    assert!(ran.code == 0 && ran.stdout.contains("g t:0: 5, verified"), "{ran:?}");
+    assert!(ran.code == 0 && ran.stdout.contains("g: 2 partitions verified"), "{ran:?}");
     assert_eq!(committed(&proxied), [Some(5), Some(5)]);
 
     proxied.lose(OFFSET_DELETE, Loss::Answer);
@@ -57,7 +57,7 @@ fn a_write_that_did_not_arrive_has_failed_and_the_undo_is_printed_again() {
     let proxied = proxied();
     proxied.lose(OFFSET_COMMIT, Loss::Request);
     let ran = run(&proxied, &["group", "reset", "g", "5", "--all", "--yes"]);
-    assert!(ran.code == 4 && ran.stdout.contains("g t:0: FAILED"), "{ran:?}");
+    assert!(ran.code == 4 && ran.stdout.contains("g: 2 partitions FAILED"), "{ran:?}");
     assert!(ran.stderr.contains("to undo it: milepost group snapshot restore"), "{ran:?}");
     assert_eq!(committed(&proxied), [Some(2), Some(2)]);
 
@@ -72,8 +72,8 @@ fn a_write_that_cannot_be_verified_is_reported_as_unknown() {
     let proxied = proxied();
     proxied.lose(OFFSET_COMMIT, Loss::Answer);
     let arguments = ["group", "reset", "g", "5", "--all", "--yes", "--timeout", "3"];
-    let mut reset = proxied.server.spawn(&arguments);
-    while !reset.line().starts_with("undo:") {}
+    let reset = proxied.server.spawn(&arguments);
+    eventually("the commit is done, and its answer lost", || proxied.lost() > 0);
     proxied.lose(OFFSET_FETCH, Loss::Answer);
     let ran = reset.end();
     assert!(ran.code == 4 && ran.stderr.contains("the outcome is unknown"), "{ran:?}");
@@ -98,12 +98,11 @@ fn a_failed_rebuild_is_reported_and_can_be_undone_with_the_printed_command() {
 fn a_stop_during_the_write_reports_the_result() {
     let proxied = proxied();
     proxied.lose(OFFSET_COMMIT, Loss::Answer);
-    let mut reset = proxied.server.spawn(&["group", "reset", "g", "5", "--all", "--yes"]);
-    while !reset.line().starts_with("undo:") {}
+    let reset = proxied.server.spawn(&["group", "reset", "g", "5", "--all", "--yes"]);
     eventually("the commit is done, and its answer lost", || proxied.lost() > 0);
     reset.signal("INT");
     let ran = reset.end();
-    assert!(ran.stdout.contains("g t:0: 5, verified"), "{ran:?}");
+    assert!(ran.stdout.contains("g: 2 partitions verified"), "{ran:?}");
     assert_eq!(committed(&proxied), [Some(5), Some(5)]);
 }
 

@@ -31,6 +31,12 @@ impl Event {
         self.moves.binary_search_by(|one| one.place.cmp(place)).ok().map(|index| &self.moves[index])
     }
 
+    /// Whether it is a live move, or else the last commit of a member during one. Neither skips records that nobody has chosen.
+    #[must_use]
+    pub fn is_in_live_move(&self) -> bool {
+        self.kind == EventKind::Reset && self.members == Members::Active
+    }
+
     /// Whether the server has seen that a command of milepost committed these offsets.
     #[must_use]
     pub fn is_own(&self) -> bool {
@@ -45,6 +51,7 @@ impl History {
     #[must_use]
     pub fn unconfirmed_skips(&self, now: Timestamp, confirmations: &[Confirmation]) -> Vec<Skip<'_>> {
         let mut skips = self.skips(now);
+        skips.retain(|skip| !skip.event.is_in_live_move());
         let events = by_group(self, &skips);
         let mut confirmed = BTreeSet::new();
         for event in events.values().flatten().filter(|event| event.is_own()) {

@@ -44,6 +44,8 @@ pub(crate) struct List {
 pub(crate) struct Membership {
     /// Whether the classic group has members; `None` without a classic group.
     pub(crate) classic: Option<bool>,
+    /// No sample stores this, because a guest stays only for seconds.
+    pub(crate) has_classic_members_beside_guest: bool,
     pub(crate) is_consumer_group: bool,
     /// The sorted hashes of the ids of a consumer group's members.
     pub(crate) consumers: Vec<u32>,
@@ -67,6 +69,12 @@ pub(crate) struct Chain {
 impl Membership {
     /// Stands for a guest among the consumers, and sorts first.
     pub(crate) const GUEST: u32 = 0;
+
+    /// Whether consumers have joined again during a live move. They have no partitions, but may still commit their last work.
+    pub(crate) fn has_members_beside_guest(&self) -> bool {
+        self.has_classic_members_beside_guest
+            || (self.consumers.len() > 1 && self.consumers[0] == Self::GUEST)
+    }
 
     /// A group with a guest counts as empty: no consumer has a partition, and a commit is a tool's.
     pub(crate) fn members(&self) -> Members {

@@ -223,6 +223,15 @@ fn read_version(reader: &mut Reader<'_>) -> Result<i16, DecodeError> {
 /// other members of a group.
 pub const GUEST_PREFIX: &str = "milepost-guest-";
 
+/// The ids of a guest that moves no offset begin with this, so every commit during its stay is a consumer's.
+pub const PAUSING_GUEST_PREFIX: &str = "milepost-guest-pause-";
+
+/// Whether a member id is that of a guest which may move offsets.
+#[must_use]
+pub fn is_moving_guest(member_id: &str) -> bool {
+    is_guest(member_id) && !member_id.starts_with(PAUSING_GUEST_PREFIX)
+}
+
 /// Whether a member id is that of a guest.
 #[must_use]
 pub fn is_guest(member_id: &str) -> bool {

@@ -124,12 +124,18 @@ pub enum ClientError {
         source: BatchError,
     },
     /// The bytes of a batch do not match its checksum.
-    #[error("{partition} at offset {offset}: the batch is corrupt (checksum mismatch)")]
+    #[error(
+        "{partition} at offset {offset}: the batch is corrupt (checksum mismatch); `milepost group skip` moves a group past it"
+    )]
     Damaged {
         /// The partition, as TOPIC-NUMBER.
         partition: String,
         /// The batch's first offset.
         offset: i64,
+        /// The offset after the batch.
+        end: i64,
+        /// The batch as the broker has sent it.
+        bytes: Arc<[u8]>,
     },
     /// An offset that a partition does not have.
     #[error("offset {asked} is outside the log of {partition} ({start} to {end})")]

@@ -34,6 +34,7 @@ pub fn complete(cluster: &mut Cluster, plan: &mut OffsetPlan) -> Result<(), Clie
     for one in &mut plan.moves {
         one.new.metadata = commit_metadata::writable(&one.new.metadata).to_owned();
     }
+    plan.carry_finished();
     let lacking = plan.without_epoch();
     if !lacking.is_empty() {
         let found = epochs::before(cluster, &lacking)?;

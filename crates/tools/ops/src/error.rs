@@ -8,6 +8,8 @@ use milepost_kafka_admin::snapshot::StoreError;
 use milepost_kafka_admin::{Cause, Reason, TargetError};
 use milepost_positions::Problem;
 
+use crate::Remark;
+
 /// A failure, by what the caller can do about it.
 #[derive(Clone, Debug)]
 pub enum Error {
@@ -17,6 +19,8 @@ pub enum Error {
     Target(TargetError),
     /// The operation failed.
     Failed(String),
+    /// milepost refuses the change, and has changed no position.
+    Refused(Remark),
     /// A server is unreachable or does not answer.
     Unreachable(String),
     /// The session was stopped.
@@ -28,6 +32,7 @@ impl fmt::Display for Error {
         match self {
             Self::Usage(message) | Self::Failed(message) | Self::Unreachable(message) => f.write_str(message),
             Self::Target(error) => error.fmt(f),
+            Self::Refused(refusal) => refusal.fmt(f),
             Self::Stopped => f.write_str("the command was interrupted"),
         }
     }
@@ -41,7 +46,7 @@ impl Error {
         match self {
             Self::Usage(_) | Self::Target(_) => Problem::invalid(self.to_string()),
             Self::Unreachable(message) => Problem::unreachable(message),
-            Self::Failed(_) | Self::Stopped => Problem::other(self.to_string()),
+            Self::Failed(_) | Self::Refused(_) | Self::Stopped => Problem::other(self.to_string()),
         }
     }
 }

@@ -25,6 +25,7 @@ pub mod pipeline;
 pub mod quote;
 pub mod recorded;
 mod registries;
+mod remark;
 mod reporter;
 pub mod select;
 mod session;
@@ -37,5 +38,6 @@ pub mod targets;
 
 pub use error::Error;
 pub use registries::Registries;
+pub use remark::{Code, Remark, Remedy};
 pub use reporter::{Notes, Progress, Reporter};
 pub use session::{DEFAULT_BOOTSTRAP, Identity, OpenAdapter, Session, parse_history};

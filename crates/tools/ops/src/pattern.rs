@@ -15,9 +15,30 @@ pub fn matches(pattern: &str, name: &str) -> bool {
     true
 }
 
+/// The regular expression for a shell's pattern, if this expression looks like one: a `*` repeats a plain character, as in `test-*`.
+pub(crate) fn meant_by_shell_pattern(expression: &str) -> Option<String> {
+    let has_syntax = expression.contains(['\\', '(', '[', '{', '+', '|']) || expression.contains(".*");
+    if has_syntax || !expression.contains('*') {
+        return None;
+    }
+    let bare = expression.trim_start_matches('^').trim_end_matches('$');
+    let parts: Vec<String> = bare.split('*').map(|part| part.replace('.', "\\.").replace('?', ".")).collect();
+    let whole = format!("^{}$", parts.join(".*"));
+    Some(whole.trim_end_matches(".*$").to_owned())
+}
+
 #[cfg(test)]
 mod tests {
-    use super::matches;
+    use super::*;
+
+    #[test]
+    fn a_star_after_a_plain_character_is_a_shell_pattern() {
+        assert_eq!(meant_by_shell_pattern("test-*").unwrap(), "^test-");
+        assert_eq!(meant_by_shell_pattern("^a.b-*-eu").unwrap(), r"^a\.b-.*-eu$");
+        for expression in ["^test-", "test-.*", r"^v\d*$", "^(ab)*$"] {
+            assert_eq!(meant_by_shell_pattern(expression), None, "{expression}");
+        }
+    }
 
     #[test]
     fn a_pattern_matches_whole_names() {

@@ -2,6 +2,8 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use crate::Remark;
+
 /// The most notes that [`Notes`] keeps.
 const NOTES_MAX: usize = 100;
 
@@ -10,8 +12,23 @@ pub type Progress = Box<dyn Fn(usize)>;
 
 /// Tells a person what happens. It cannot fail, so a closed output never ends a change.
 pub trait Reporter: Send + Sync {
-    /// A warning, or something else to know beside the result.
+    /// Something to know beside the result.
     fn note(&self, message: &str);
+
+    /// Something that may go wrong. A plan keeps its warnings, and the caller shows them last.
+    fn warn(&self, warning: Remark) {
+        self.note(&format!("WARNING: {warning}"));
+    }
+
+    /// What a long step waits for. Nothing holds this back.
+    fn status(&self, message: &str) {
+        self.note(message);
+    }
+
+    /// Whether the person has asked to end a wait for members. It does not block.
+    fn is_told_to_go_on(&self) -> bool {
+        false
+    }
 
     /// Begins a long step.
     fn progress(&self, _what: &'static str, _units: usize) -> Progress {

@@ -20,7 +20,7 @@ use crate::environment::{
 use crate::registries::Registries;
 use crate::reporter::{Notes, Reporter};
 use crate::settings::{self, ADDRESSES, ClientSettings, INCLUDE, LAG_LIMITS, Properties};
-use crate::{Error, quote};
+use crate::{Error, Remark, quote};
 
 /// The brokers if nothing names any.
 pub const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
@@ -117,6 +117,14 @@ impl Session {
 
     pub(crate) fn note(&self, message: &str) {
         self.reporter.note(message);
+    }
+
+    pub(crate) fn warn(&self, warning: Remark) {
+        self.reporter.warn(warning);
+    }
+
+    pub(crate) fn status(&self, message: &str) {
+        self.reporter.status(message);
     }
 
     /// Reports the first few of many similar notes, and the number of the others.
@@ -268,7 +276,7 @@ impl Session {
 
     /// The name of the profile to use, if any. The profile of the environment counts only if nothing else names the
     /// cluster, so that its password never goes to another one.
-    fn named_profile(&self) -> Option<String> {
+    pub(crate) fn named_profile(&self) -> Option<String> {
         let alone = self.bootstrap.is_none()
             && self.client_config.is_none()
             && self.environment.get(BOOTSTRAP_VARIABLE).is_none();

@@ -23,7 +23,7 @@ pub use adapter::{Adapter, Effort};
 pub use address::Address;
 pub use measure::{Measure, Quality, Unit};
 pub use place::{Place, Position, Side, Start};
-pub use plan::{Consent, Effect, Plan, Room, Step, Target, Undo};
+pub use plan::{Consent, Effect, Obstacle, ObstacleKind, Plan, Room, Step, Target, Undo};
 pub use problem::{Cause, Problem};
 pub use reader::{
     Activity, Due, Holes, Known, Lane, Listing, Loss, Margin, Native, PositionStatus, Reader, Tally,

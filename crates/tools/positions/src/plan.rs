@@ -29,6 +29,30 @@ pub enum Target {
     Saved(Saved),
 }
 
+/// Why a plan must not be applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Obstacle {
+    /// What would remove it.
+    pub kind: ObstacleKind,
+    /// What is wrong, without a remedy.
+    pub message: String,
+}
+
+/// The kinds of obstacles.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ObstacleKind {
+    /// The position, or whether a program reads, is not known.
+    Unknown,
+    /// The target is beyond the end.
+    BeyondEnd,
+    /// A program reads.
+    Active,
+    /// It needs [`Consent::recreate`].
+    Recreates,
+    /// It needs [`Consent::irreversible`].
+    Irreversible,
+}
+
 /// What a move does to one lane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
@@ -164,7 +188,7 @@ impl Plan {
         match needed.into_values().find(|(count, room)| *count > room.free) {
             None => Ok(()),
             Some((count, Room { scope, setting, free })) => Err(Problem::other(format!(
-                "these moves need {count} keepers, but {setting} of {scope} leaves room for {free}; raise it, or move fewer readers"
+                "these moves need {count} keepers, but {setting} of {scope} leaves room for {free}"
             ))),
         }
     }
@@ -205,23 +229,26 @@ impl Plan {
     ///
     /// # Errors
     /// The first reason.
-    pub fn check(&self, reader: &Reader, consent: Consent) -> Result<(), Problem> {
-        let refuse = |message: String| Err(Problem::other(message));
+    pub fn check(&self, reader: &Reader, consent: Consent) -> Result<(), Obstacle> {
+        let refuse = |kind, message| Err(Obstacle { kind, message });
         for step in self.changes() {
             let lane = reader.lane(&step.lane);
             if let Position::Unknown(why) = &step.from {
-                return refuse(format!(
-                    "the position in {} is unknown, so it cannot be saved: {why}",
-                    step.lane
-                ));
+                return refuse(
+                    ObstacleKind::Unknown,
+                    format!("the position in {} is unknown, so it cannot be saved: {why}", step.lane),
+                );
             }
             if let Some((to, end)) = step.to.place().zip(lane.and_then(|lane| lane.end.get()))
                 && to.compare(end) == Some(Ordering::Greater)
             {
-                return refuse(format!(
-                    "the target ({to}) is beyond the end of {} ({end}), so records that arrive later would be skipped; use latest",
-                    step.lane
-                ));
+                return refuse(
+                    ObstacleKind::BeyondEnd,
+                    format!(
+                        "the target ({to}) is beyond the end of {} ({end}), so records that arrive later would be skipped",
+                        step.lane
+                    ),
+                );
             }
         }
         if self.is_noop() {
@@ -229,16 +256,19 @@ impl Plan {
         }
         match &reader.activity {
             _ if self.skip_method() == Some(SkipMethod::CloseFirst) => {}
-            Activity::Active(who) => return refuse(format!("{who}; stop it first")),
+            Activity::Active(who) => return refuse(ObstacleKind::Active, who.clone()),
             Activity::Unknown(why) => {
-                return refuse(format!("cannot tell whether a program reads it: {why}"));
+                return refuse(
+                    ObstacleKind::Unknown,
+                    format!("cannot tell whether a program reads it: {why}"),
+                );
             }
             Activity::Idle | Activity::SeemsIdle | Activity::Absent => {}
         }
         match (&self.recreates, &self.undo) {
-            (Some(why), _) if !consent.recreate => refuse(format!("{why}; add --recreate to allow that")),
+            (Some(why), _) if !consent.recreate => refuse(ObstacleKind::Recreates, why.clone()),
             (_, Undo::Impossible(why)) if !consent.irreversible => {
-                refuse(format!("this move cannot be undone: {why}; add --irreversible to allow it"))
+                refuse(ObstacleKind::Irreversible, format!("this move cannot be undone: {why}"))
             }
             _ => Ok(()),
         }
@@ -360,7 +390,7 @@ mod tests {
     #[test]
     fn each_risk_needs_its_own_consent() {
         let unkept = to(7).without_snapshot();
-        assert!(refusal(&unkept, &reader()).contains("--irreversible"));
+        assert_eq!(unkept.check(&reader(), Consent::default()).unwrap_err().kind, ObstacleKind::Irreversible);
         assert_eq!(unkept.check(&reader(), Consent { irreversible: true, recreate: false }), Ok(()));
         let recreating = Plan { recreates: Some(String::new()), ..to(7) };
         assert!(recreating.check(&reader(), Consent { irreversible: true, recreate: false }).is_err());

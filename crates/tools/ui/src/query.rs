@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ChangeRequest;
 use crate::model::Key;
+use crate::source::Begin;
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Query {
@@ -32,6 +33,8 @@ pub(crate) struct Query {
     pub(crate) skip: Option<String>,
     pub(crate) drastic: Option<bool>,
     pub(crate) live: Option<bool>,
+    pub(crate) only_back: Option<bool>,
+    pub(crate) begin: Option<Begin>,
 }
 
 /// A part of the list.
@@ -92,7 +95,7 @@ impl Query {
     }
 
     pub(crate) fn of_request(key: &Key, request: ChangeRequest) -> Self {
-        let ChangeRequest { target, event, snapshot, skip, lane, force, live } = request;
+        let ChangeRequest { target, event, snapshot, skip, lane, force, live, only_back, begin } = request;
         Self {
             to: target,
             event,
@@ -101,6 +104,8 @@ impl Query {
             lane,
             drastic: force.then_some(true),
             live: live.then_some(true),
+            only_back: only_back.then_some(true),
+            begin,
             ..Self::of(key)
         }
     }
@@ -117,6 +122,8 @@ impl Query {
             lane: self.lane.clone().filter(|lane| !lane.is_empty()),
             force: self.drastic == Some(true),
             live: self.live == Some(true),
+            only_back: self.only_back == Some(true),
+            begin: self.begin,
         }
     }
 

@@ -7,6 +7,7 @@ use milepost_ops::Error;
 use milepost_ops::change::{self, Approval};
 use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::export::Polled;
+use milepost_ops::{Remark, Remedy};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -186,6 +187,10 @@ pub struct ChangeRequest {
     pub force: bool,
     /// Whether a Kafka group moves while its consumers run.
     pub live: bool,
+    /// Whether lanes stay in which the move would skip records.
+    pub only_back: bool,
+    /// Where a running group begins in partitions without an offset.
+    pub begin: Option<Begin>,
 }
 
 /// A plan, or its result.
@@ -194,7 +199,7 @@ pub struct Change {
     /// The command that does the same.
     pub command: Option<String>,
     /// What that command prints with `--format json`.
-    pub document: Option<change::Document>,
+    pub document: Option<change::PlanDocument>,
     /// The snapshot that the change has saved.
     #[serde(skip)]
     pub snapshot: Option<String>,
@@ -205,6 +210,28 @@ pub struct Change {
     pub forecast: Option<String>,
     /// What the command says on standard error.
     pub notes: Vec<String>,
+    /// What may go wrong, or has.
+    #[serde(skip)]
+    pub warnings: Vec<Remark>,
+    /// The remedies of its refusals.
+    #[serde(skip)]
+    pub remedies: Vec<Remedy>,
+    /// The records that it passes, in words.
+    #[serde(skip)]
+    pub unread: Option<String>,
+    /// The command that sends the good records that a skip has passed to a topic.
+    #[serde(skip)]
+    pub resend: Option<String>,
     /// Why it fails.
     pub error: Option<String>,
+}
+
+/// Where a running group begins in partitions without an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Begin {
+    /// At the first record.
+    Earliest,
+    /// At the present end.
+    Latest,
 }

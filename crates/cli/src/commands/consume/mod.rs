@@ -80,6 +80,9 @@ pub(crate) struct Consume {
     /// With --skipped: the event that has skipped them
     #[arg(long, value_name = "ID", requires = "skipped", hide_short_help = true)]
     event: Option<EventId>,
+    /// With --skipped: leave out the record that `group skip` named
+    #[arg(long, requires = "skipped", hide_short_help = true)]
+    without_bad_record: bool,
     /// Which records of transactions to read
     #[arg(long, value_name = "LEVEL", value_enum, default_value_t = IsolationLevel::ReadUncommitted)]
     isolation: IsolationLevel,

@@ -15,7 +15,13 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
     }
     let session = consume.cluster.session_with(&consume.recorded, &StoreFlags::default())?;
     let mut cluster = session.connect()?;
-    let query = Query { group, event: consume.event, topics: &consume.filters(), with_later: false };
+    let query = Query {
+        group,
+        event: consume.event,
+        topics: &consume.filters(),
+        with_later: false,
+        without_bad_record: consume.without_bad_record,
+    };
     let Skipped { ranges, mut missing, .. } = skipped::find(&session, &mut cluster, &query)?;
     let mut reader = Reader::new(cluster.options(), consume.isolation.into());
     let mut printer = Printer::new(consume);

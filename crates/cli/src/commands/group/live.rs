@@ -2,16 +2,57 @@
 
 use std::time::Duration;
 
-use clap::{Arg, Args};
+use clap::{Arg, Args, ValueEnum};
 use milepost_kafka_admin::TopicFilter;
 use milepost_kafka_admin::time::parse_span_ms;
 use milepost_ops::Session;
-use milepost_ops::change::{Live, Request};
+use milepost_ops::change::{Begin, Live, MissingMembers, Options, Request};
 
 use super::change::ChangeFlags;
 use super::readers::MoveFlags;
 use crate::cluster_flags::SAFETY_HEADING;
 use crate::failure::Failure;
+
+/// How long a command at a terminal waits for members: Kafka's default for `max.poll.interval.ms`.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The flags of the commands that remove the members of a group for a while.
+#[derive(Debug, Args)]
+pub(super) struct InterruptionFlags {
+    /// Wait this long for busy members, then leave without a change
+    ///
+    /// A member that has not come back may still be working. The default is 5m; with --yes, the command goes on after 12s, and warns.
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = SAFETY_HEADING, hide_short_help = true)]
+    wait_for_members: Option<Duration>,
+    /// Go on after 12s, because missing members are dead
+    #[arg(long, conflicts_with = "wait_for_members", help_heading = SAFETY_HEADING, hide_short_help = true)]
+    assume_dead: bool,
+    /// Where a running group begins if it has no offset in a partition
+    #[arg(long, value_name = "PLACE", value_enum, help_heading = SAFETY_HEADING, hide_short_help = true)]
+    begin_at: Option<BeginAt>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum BeginAt {
+    Earliest,
+    Latest,
+}
+
+impl InterruptionFlags {
+    pub(super) fn live(&self, change: &ChangeFlags) -> Live {
+        let missing_members = match self.wait_for_members {
+            Some(limit) => MissingMembers::WaitFor(limit),
+            None if self.assume_dead => MissingMembers::AreDead,
+            None if change.yes => MissingMembers::Warn,
+            None => MissingMembers::WaitFor(MEMBERS_TIMEOUT),
+        };
+        let begin = self.begin_at.map(|place| match place {
+            BeginAt::Earliest => Begin::Earliest,
+            BeginAt::Latest => Begin::Latest,
+        });
+        Live { watch: None, missing_members, begin }
+    }
+}
 
 #[derive(Debug, Args)]
 pub(super) struct LiveFlags {
@@ -20,11 +61,11 @@ pub(super) struct LiveFlags {
     /// They pause for some seconds, and repeat their work since the last commit. `group skip` and `group replay` always do this.
     #[arg(long, help_heading = SAFETY_HEADING)]
     live: bool,
-    /// How long to watch whether a live move holds [default: 10s]
-    ///
-    /// Use twice the time between the commits of the consumers.
+    /// The longest wait for a commit after a live move [default: 70s]
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = SAFETY_HEADING, hide_short_help = true)]
     watch: Option<Duration>,
+    #[command(flatten)]
+    interruption: InterruptionFlags,
     #[command(flatten)]
     pub(super) change: ChangeFlags,
 }
@@ -46,11 +87,32 @@ impl LiveFlags {
         topics: &[TopicFilter],
         moves: &MoveFlags,
     ) -> Result<(), Failure> {
-        if self.watch.is_some() && !self.live && !request.is_always_live() {
-            return Err(Failure::Usage("--watch applies to a live move; add --live".to_owned()));
+        self.run_with(session, request, moves.options(topics))
+    }
+
+    pub(super) fn run_with(
+        &self,
+        session: &Session,
+        request: Request,
+        mut options: Options,
+    ) -> Result<(), Failure> {
+        if self.live || request.is_always_live() {
+            options.live = Some(Live { watch: self.watch, ..self.interruption.live(&self.change) });
+        } else if let Some(flag) = self.flag_of_live_moves() {
+            return Err(Failure::Usage(format!("{flag} applies to a live move; add --live")));
         }
-        let live = self.watch.map(|watch| Live { watch }).or(self.live.then(Live::default));
-        self.change.run_with(session, request, topics, moves, live)
+        self.change.run_with(session, request, options)
+    }
+
+    /// One of the given flags that mean nothing without `--live`.
+    fn flag_of_live_moves(&self) -> Option<&'static str> {
+        let flags = [
+            ("--watch", self.watch.is_some()),
+            ("--wait-for-members", self.interruption.wait_for_members.is_some()),
+            ("--assume-dead", self.interruption.assume_dead),
+            ("--begin-at", self.interruption.begin_at.is_some()),
+        ];
+        flags.into_iter().find(|(_, is_given)| *is_given).map(|(flag, _)| flag)
     }
 }
 

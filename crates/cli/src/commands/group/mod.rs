@@ -23,6 +23,7 @@ mod replay;
 mod reset;
 mod retention;
 mod select;
+mod short_plan;
 mod skip;
 mod snapshot;
 mod state;

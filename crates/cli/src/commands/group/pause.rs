@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use clap::Args;
-use milepost_ops::change::Request;
+use milepost_ops::change::{Options, Request};
 
 use super::change::ChangeFlags;
-use super::readers::MoveFlags;
+use super::live::InterruptionFlags;
 use crate::failure::Failure;
 
 const EXAMPLE: &str = "Example: milepost group pause billing --for 10m";
 const HELP: &str = "\
-The consumers keep running, but have no partitions while the command runs. Ctrl-C ends the pause at once. If the command is killed, \
+The consumers keep running, but have no partitions while the command runs. They still finish the records that they have polled. Ctrl-C ends the pause at once. If the command is killed, \
 the pause ends with its session: after 10 s in a classic group, and by default after 45 s with group.protocol=consumer.";
 
 /// The flags of `group pause`.
@@ -24,10 +24,13 @@ pub(crate) struct Pause {
     #[arg(long = "for", value_name = "DURATION", value_parser = super::live::duration)]
     duration: Duration,
     #[command(flatten)]
+    interruption: InterruptionFlags,
+    #[command(flatten)]
     change: ChangeFlags,
 }
 
 pub(super) fn run(flags: &Pause) -> Result<(), Failure> {
     let request = Request::Pause { group: flags.group.clone(), duration: flags.duration };
-    flags.change.run(request, &[], &MoveFlags::default())
+    let options = Options { live: Some(flags.interruption.live(&flags.change)), ..Options::default() };
+    flags.change.run_with(&flags.change.session()?, request, options)
 }

@@ -4,11 +4,13 @@ use milepost_doctor::size;
 use milepost_kafka_admin::target::write_time;
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::Timestamp;
-use milepost_ops::change::{Document, Outcome, Prepared};
+use milepost_ops::change::{self, Document, Outcome, PlanDocument, Prepared};
 use milepost_ops::documents::group_protect::Protection;
 use milepost_ops::documents::member_change::Member;
+use milepost_ops::documents::plan::ClusterName;
 use milepost_ops::log::State;
 
+use super::short_plan::{self, ROWS_MAX, up_to};
 use super::words;
 use crate::documents::group_delete::{self, Deletion};
 use crate::documents::group_retention::GroupRetention;
@@ -18,7 +20,7 @@ use crate::failure::Failure;
 use crate::output;
 use crate::palette::Tone;
 use crate::report::{self, IfEmpty, ReportFlags};
-use crate::table::{Cell, Column, Surface};
+use crate::table::{Cell, Column, Headings, Surface};
 use crate::visible::visible;
 
 /// How a plan is carried out, for `--help`.
@@ -39,7 +41,8 @@ The command shows its plan first. CHANGE says what happens to a partition:
   none         nothing changes
   deletes      the committed offset is deleted
 
-FROM and TO are the times of the first and the last record that it replays or skips.
+The plan has only the partitions that change, and sums them by topic if they are many. --format wide shows all, with FROM and TO: the \
+times of the first and the last record that it replays or skips.
 
 Before it writes anything, the command saves the current offsets as a snapshot. Afterwards \
 it reads the new offsets back to verify them. It writes nothing for partitions where nothing changes.
@@ -48,13 +51,13 @@ To take the change back, run `milepost group undo GROUP`. If the cluster has no 
 `undo:`, which restores the snapshot.";
 
 /// A partition, with its group.
-struct PartitionRow<'a> {
-    group: &'a Group,
-    partition: &'a Partition,
+pub(super) struct PartitionRow<'a> {
+    pub(super) group: &'a Group,
+    pub(super) partition: &'a Partition,
 }
 
 impl<'a> PartitionRow<'a> {
-    const COLUMNS: &'a [Column<Self>] = &[
+    pub(super) const COLUMNS: &'a [Column<Self>] = &[
         Column::new("GROUP", |row| Cell::name(&row.group.group)),
         Column::new("TOPIC", |row| row.partition.topic.as_str().into()),
         Column::new("PARTITION", |row| row.partition.partition.to_string().into()),
@@ -86,7 +89,7 @@ impl<'a> PartitionRow<'a> {
         ),
     ];
 
-    fn all(document: &'a OffsetChange) -> impl Iterator<Item = Self> {
+    pub(super) fn all(document: &'a OffsetChange) -> impl Iterator<Item = Self> {
         let of_group =
             |group: &'a Group| group.partitions.iter().map(move |partition| Self { group, partition });
         document.groups.iter().flat_map(of_group)
@@ -125,8 +128,18 @@ const STEPS: &[Column<Step>] = &[
 ];
 
 /// The table of the plan, and the sentences below it.
-fn moves(document: &Moves, surface: Surface) -> String {
-    let mut text = report::table(STEPS, document.steps(), surface);
+fn moves(document: &Moves, is_short: bool, surface: Surface) -> String {
+    let mut steps: Vec<&Step> = document.steps().collect();
+    let mut hidden_count = 0;
+    if is_short && steps.iter().any(|step| step.effect != Effect::Nothing) {
+        steps.retain(|step| step.effect != Effect::Nothing);
+    }
+    if is_short && steps.len() > ROWS_MAX {
+        steps.sort_by_key(|step| step.effect != Effect::Skips);
+        hidden_count = steps.split_off(ROWS_MAX).len();
+    }
+
+    let mut text = report::table(STEPS, steps, surface) + &short_plan::hidden_rows(hidden_count);
     for one in &document.readers {
         if !one.records.is_empty() {
             text += &report::table(super::peek::MESSAGES, &one.records, surface);
@@ -201,34 +214,55 @@ pub(super) fn check_columns(report: &ReportFlags, document: &Document) -> Result
     }
 }
 
-fn show(report: &ReportFlags, document: &Document, if_empty: IfEmpty<'_>) -> Result<(), Failure> {
-    match document {
+fn show(report: &ReportFlags, document: &PlanDocument, if_empty: IfEmpty<'_>) -> Result<(), Failure> {
+    match &document.change {
         Document::Offsets(plan) => {
-            report.show(plan, PartitionRow::COLUMNS, PartitionRow::all(plan), if_empty)
+            report.show(document, PartitionRow::COLUMNS, PartitionRow::all(plan), if_empty)
         }
-        Document::Moves(plan) => report.show(plan, STEPS, plan.steps(), if_empty),
-        Document::Deletions(plan) => report.show(plan, DELETIONS, &plan.groups, if_empty),
-        Document::Members(plan) => report.show(plan, MEMBERS, &plan.members, if_empty),
-        Document::Keepers(plan) => report.show(plan, KEEPERS, &plan.keepers, if_empty),
-        Document::Protection(plan) => report.show(plan, PROTECTIONS, &plan.groups, if_empty),
-        Document::Retention(plan) => report.show(plan, RETENTION, [plan], if_empty),
+        Document::Moves(plan) => report.show(document, STEPS, plan.steps(), if_empty),
+        Document::Deletions(plan) => report.show(document, DELETIONS, &plan.groups, if_empty),
+        Document::Members(plan) => report.show(document, MEMBERS, &plan.members, if_empty),
+        Document::Keepers(plan) => report.show(document, KEEPERS, &plan.keepers, if_empty),
+        Document::Protection(plan) => report.show(document, PROTECTIONS, &plan.groups, if_empty),
+        Document::Retention(plan) => report.show(document, RETENTION, [plan], if_empty),
     }
+}
+
+/// The line that names the clusters of a plan.
+pub(super) fn clusters(clusters: &[ClusterName]) -> String {
+    let name = |cluster: &ClusterName| {
+        let profile = cluster.profile.iter().map(|profile| format!(", profile {profile}"));
+        let id = cluster.id.iter().map(|id| format!(", id {id}"));
+        [cluster.address.clone()].into_iter().chain(profile).chain(id).collect::<String>()
+    };
+    format!("cluster: {}", clusters.iter().map(name).collect::<Vec<_>>().join("; "))
+}
+
+/// Whether the user has left the form of the plan to the command. A script that asks for columns gets every row.
+fn is_short(report: &ReportFlags) -> bool {
+    !report.is_for_people() || (report.is_for_any_words() && report.headings() == Headings::Shown)
 }
 
 /// Prints a plan as the result of the command.
 pub(super) fn show_plan(
     report: &ReportFlags,
     prepared: &mut Prepared,
-    document: &Document,
+    document: &PlanDocument,
     if_empty: IfEmpty<'_>,
 ) -> Result<(), Failure> {
-    match document {
-        Document::Moves(_) if report.is_for_people() => {
-            output::print(&text(prepared, document, Surface::of_stdout())?)
-        }
-        Document::Offsets(plan) if report.is_for_people() && !prepared.subjects().is_empty() => {
+    if !report.is_for_people() {
+        return show(report, document, if_empty);
+    }
+    let is_noop = prepared.subjects().is_empty();
+    match &document.change {
+        Document::Offsets(_) if is_short(report) && is_noop => Ok(()),
+        Document::Offsets(plan) if !is_short(report) && !is_noop => {
             show(report, document, if_empty)?;
-            output::print(&(sums(plan) + &forecasts(prepared)?))
+            output::print(&(short_plan::totals(plan) + &forecasts(prepared)?))
+        }
+        Document::Offsets(_) if is_noop => show(report, document, if_empty),
+        change @ (Document::Offsets(_) | Document::Moves(_)) => {
+            output::print(&text(report, prepared, change, Surface::of_stdout())?)
         }
         _ => show(report, document, if_empty),
     }
@@ -236,17 +270,27 @@ pub(super) fn show_plan(
 
 /// A plan for the person who confirms it.
 pub(super) fn text(
+    report: &ReportFlags,
     prepared: &mut Prepared,
     document: &Document,
     surface: Surface,
 ) -> Result<String, Failure> {
     let text = match document {
-        Document::Offsets(plan) => {
-            report::table(PartitionRow::COLUMNS, PartitionRow::all(plan), surface) + &sums(plan)
+        Document::Offsets(plan) if is_short(report) => {
+            short_plan::table(plan, surface) + &short_plan::totals(plan)
         }
-        Document::Moves(plan) => moves(plan, surface),
+        Document::Offsets(plan) => {
+            report.rendered(plan, PartitionRow::COLUMNS, PartitionRow::all(plan), surface)?
+                + &short_plan::totals(plan)
+        }
+        Document::Moves(plan) => moves(plan, is_short(report), surface),
         Document::Deletions(plan) => report::table(DELETIONS, &plan.groups, surface),
-        Document::Members(plan) => report::table(MEMBERS, &plan.members, surface),
+        Document::Members(plan) => {
+            let shown_count =
+                if is_short(report) { ROWS_MAX.min(plan.members.len()) } else { plan.members.len() };
+            report::table(MEMBERS, &plan.members[..shown_count], surface)
+                + &short_plan::hidden_rows(plan.members.len() - shown_count)
+        }
         // The question says it all.
         Document::Keepers(_) | Document::Retention(_) | Document::Protection(_) => String::new(),
     };
@@ -264,7 +308,10 @@ fn forecasts(prepared: &mut Prepared) -> Result<String, Failure> {
 }
 
 pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<(), Failure> {
-    match &outcome.document {
+    match &outcome.document.change {
+        Document::Offsets(change) if report.is_for_people() && is_short(report) => {
+            change::result_line(change).map_or(Ok(()), |line| output::print(&format!("{}\n", visible(&line))))
+        }
         Document::Offsets(change) if report.is_for_people() => output::print(&results(change)),
         Document::Moves(moves) if report.is_for_people() && outcome.state == State::Done => {
             if let Some(record) = moves.readers.iter().find_map(|one| one.records.first()) {
@@ -284,7 +331,7 @@ pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<()
         },
         // It has no field for a failure.
         Document::Retention(_) | Document::Protection(_) if outcome.state != State::Done => Ok(()),
-        document => show(report, document, IfEmpty::Reported),
+        _ => show(report, &outcome.document, IfEmpty::Reported),
     }
 }
 
@@ -307,28 +354,6 @@ fn change(partition: &Partition, is_bound: bool) -> Cell {
     }
 }
 
-/// The totals of the plans in one line.
-fn sums(plan: &OffsetChange) -> String {
-    let (replayed, skipped) =
-        plan.groups.iter().fold((0, 0), |sum, one| (sum.0 + one.replayed, sum.1 + one.skipped));
-    let deleted = PartitionRow::all(plan).filter(|row| row.partition.change == Change::Deletes).count();
-    let deleted = match deleted {
-        0 => String::new(),
-        deleted => format!(", deletes {}", counted(deleted, "committed offset")),
-    };
-    let is_bound = plan.groups.iter().any(|one| one.is_share_group);
-    let records = |count| format!("{}{}", up_to(count, is_bound), records(count));
-    format!("total: replays {}, skips {}{deleted}\n", records(replayed), records(skipped))
-}
-
-fn up_to(count: i64, is_bound: bool) -> &'static str {
-    if is_bound && count > 0 { "up to " } else { "" }
-}
-
-fn records(count: i64) -> String {
-    counted(usize::try_from(count).unwrap_or_default(), "record")
-}
-
 /// The result for each partition, one per line.
 fn results(change: &OffsetChange) -> String {
     let mut text = String::new();
@@ -336,21 +361,12 @@ fn results(change: &OffsetChange) -> String {
         let mut partitions: Vec<&Partition> = group.partitions.iter().collect();
         partitions.sort_by_key(|one| (&one.topic, one.partition));
         for one in partitions {
-            let what =
-                one.offsets.new_offset.map_or_else(|| "deleted".to_owned(), |offset| offset.to_string());
-            let result = match one.result {
-                None => continue,
-                Some(Written::Failed) => "FAILED".to_owned(),
-                Some(Written::Ok) if group.may_be_overwritten() => {
-                    format!("{what}, written, but a consumer may overwrite it")
-                }
-                Some(Written::Ok) if one.may_skip => format!("{what}, written, but it may skip records"),
-                Some(Written::Ok) => match one.held.0 {
-                    None => format!("{what}, verified"),
-                    Some(true) => format!("{what}, held"),
-                    Some(false) => format!("{what}, written, but not known to hold"),
-                },
-            };
+            let Some(mut result) = change::partition_result(group, one) else { continue };
+            if one.result == Some(Written::Ok) {
+                let offset =
+                    one.offsets.new_offset.map_or_else(|| "deleted".to_owned(), |offset| offset.to_string());
+                result = format!("{offset}, {result}");
+            }
             text +=
                 &visible(&format!("{} {}:{}: {result}", shown_name(&group.group), one.topic, one.partition));
             text.push('\n');

@@ -26,6 +26,9 @@ pub(crate) struct Replay {
     /// Event that has skipped the records
     #[arg(long, short, value_name = "ID")]
     event: Option<EventId>,
+    /// Leave out the record that `group skip` named
+    #[arg(long)]
+    without_bad_record: bool,
     /// Only this topic, or partitions of it: orders:0,1
     ///
     /// Can be given several times.
@@ -36,6 +39,10 @@ pub(crate) struct Replay {
 }
 
 pub(super) fn run(flags: &Replay) -> Result<(), Failure> {
-    let request = Request::Replay { group: flags.group.clone(), event: flags.event };
+    let request = Request::Replay {
+        group: flags.group.clone(),
+        event: flags.event,
+        without_bad_record: flags.without_bad_record,
+    };
     flags.change.run(request, &flags.topics, &MoveFlags::default())
 }

@@ -22,7 +22,7 @@ pub(in crate::commands) const GROUPS_AND_TARGET: &str = "GROUP|TARGET";
 const SHORT_TARGETS: &str = "\
 Targets: earliest, latest, N, +N, -N, @TIME, position@TIME, group:G, file:F, …";
 
-const RESET_EXAMPLE: &str = "Example: milepost group reset billing @-1h --topic orders --dry-run";
+const RESET_EXAMPLE: &str = "Example: milepost group reset billing @-1h --topic orders --only-back";
 const CREATE_EXAMPLE: &str = "Example: milepost group create billing earliest --topic orders";
 
 const TARGETS: &str = "\
@@ -75,6 +75,9 @@ pub(crate) struct Reset {
     /// all partitions that have an offset there. `--all` is an older name of this flag.
     #[arg(long, alias = "all", conflicts_with = "topics")]
     all_topics: bool,
+    /// Move only the partitions that go back
+    #[arg(long)]
+    only_back: bool,
     #[command(flatten)]
     chosen: Chosen,
     /// Keep the metadata of the committed offsets
@@ -130,7 +133,8 @@ pub(super) fn run(reset: &Reset) -> Result<(), Failure> {
         metadata: if reset.keep_metadata { Metadata::Kept } else { Metadata::Cleared },
         unchanged: if reset.renew { Unchanged::Renewed } else { Unchanged::Skipped },
     });
-    reset.change.run(request, &reset.topics, &reset.moves)
+    let options = ops::Options { only_back: reset.only_back, ..reset.moves.options(&reset.topics) };
+    reset.change.run_with(&reset.change.change.session()?, request, options)
 }
 
 pub(super) fn run_create(create: &Create) -> Result<(), Failure> {

@@ -9,14 +9,15 @@ use super::readers::MoveFlags;
 use crate::cluster_flags::RegistryFlags;
 use crate::failure::Failure;
 
-const EXAMPLE: &str = "Example: milepost group skip billing --topic orders:3";
+const EXAMPLE: &str = "Example: milepost group skip billing";
 const HELP: &str = "\
 The command shows the record at the committed offset, and moves the group to the next one. A consumer that crashes has often not \
 committed the records before the bad one: take the offset from its log, and name it with --offset.
 
 A Kafka group may be running. Its consumers then pause for some seconds, and repeat their work since the last commit.
 
-First the command saves every record that it passes to a file beside the snapshots, which only you can read.";
+First the command saves every record that it passes to a file beside the snapshots, which only you can read. If it passes good records too, \
+the result has a command that sends them to a topic.";
 
 /// The flags of `group skip`.
 #[derive(Debug, Args)]
@@ -25,7 +26,7 @@ First the command saves every record that it passes to a file beside the snapsho
 pub(crate) struct Skip {
     /// Group or address
     group: String,
-    /// Partition of the record: orders:3
+    /// Partition of the record: orders:3; required with --yes [default: the one that stands still]
     #[arg(long, short, value_name = "TOPIC:P")]
     topic: Option<TopicFilter>,
     /// Record to skip; required with --yes [default: the next one]

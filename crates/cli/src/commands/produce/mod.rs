@@ -53,6 +53,9 @@ pub(crate) struct Produce {
     /// Format of the input lines and of the result
     #[arg(long, value_enum, default_value_t = LineFormat::Text)]
     format: LineFormat,
+    /// Fail unless the cluster has acknowledged exactly N records
+    #[arg(long, value_name = "N", hide_short_help = true)]
+    expect: Option<u64>,
     #[command(flatten)]
     cluster: ClusterFlags,
 }
@@ -110,7 +113,16 @@ pub(crate) fn run(produce: &Produce) -> Result<(), Failure> {
         other => other,
     };
     report(&producer, produce.format)?;
-    outcome.and_then(|()| verdict(&producer))
+    outcome.and_then(|()| verdict(&producer))?;
+
+    let acknowledged = producer.delivery().acknowledged;
+    match produce.expect {
+        Some(expected) if expected != acknowledged => Err(Failure::Failed(format!(
+            "the input had {}, but --expect says {expected}; check where it comes from",
+            counted(acknowledged, "record")
+        ))),
+        _ => Ok(()),
+    }
 }
 
 fn write_all(cluster: &mut Cluster, producer: &mut Producer, rules: &LineRules) -> Result<(), Failure> {
@@ -153,6 +165,9 @@ fn take(
     number: u64,
     bytes: &[u8],
 ) -> Result<(), Failure> {
+    if rules.format == LineFormat::Json && bytes.trim_ascii().is_empty() {
+        return Ok(());
+    }
     let of_line = |why: String| Failure::Failed(format!("line {number}: {why}"));
     let input = line::parse(bytes, rules, clock::now()).map_err(of_line)?;
     producer.send_to(cluster, input.partition, input.record).map_err(|error| match Failure::from(error) {

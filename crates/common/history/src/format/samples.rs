@@ -39,7 +39,7 @@ pub(crate) fn encode(series: &mut Series, rate: Rate, now: Timestamp, out: &mut 
     put_unsigned(out, number);
     put_signed(out, series.time.0.wrapping_sub(now.0));
     put_record(out, series.record);
-    let Membership { classic, is_consumer_group, consumers, is_self_assigned } = &series.membership;
+    let Membership { classic, is_consumer_group, consumers, is_self_assigned, .. } = &series.membership;
     put_flags(out, [classic.is_some(), *classic == Some(true), *is_consumer_group, *is_self_assigned]);
     if number == 0 {
         put_count(out, consumers.len());
@@ -99,7 +99,8 @@ fn head(input: &mut Input<'_>, base: Timestamp) -> Result<Head, FormatError> {
     let count = if number == 0 { input.unsigned()? } else { 0_u32 };
     let consumers = (0..count).map(|_| input.array().map(u32::from_be_bytes)).collect::<Result<_, _>>()?;
     let classic = is_classic.then_some(has_members);
-    let membership = Membership { classic, is_consumer_group, consumers, is_self_assigned };
+    let membership =
+        Membership { classic, is_consumer_group, consumers, is_self_assigned, ..Membership::default() };
     Ok(Head { number, time, record, membership })
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use milepost_batch::{BatchError, BatchView};
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
-use milepost_records::consumer_protocol::is_guest;
+use milepost_records::consumer_protocol::is_moving_guest;
 use milepost_records::offsets::consumer_group::ConsumerGroupPart;
 use milepost_records::offsets::{OffsetCommitKey, OffsetCommitValue, Record, streams_group_part};
 
@@ -148,9 +148,14 @@ impl Applier<'_> {
                 Ok(Record::GroupMetadata { key, value }) => {
                     let group =
                         value.filter(|group| group.protocol_type.is_some() || !group.members.is_empty());
-                    let has_members =
-                        group.map(|group| !group.members.is_empty() && !group.leader.is_some_and(is_guest));
-                    self.change_members(at, key.group, |membership| membership.classic = has_members);
+                    let has_guest =
+                        group.as_ref().is_some_and(|group| group.leader.is_some_and(is_moving_guest));
+                    let member_count = group.map(|group| group.members.len());
+                    self.change_members(at, key.group, |membership| {
+                        membership.classic = member_count.map(|count| count > 0 && !has_guest);
+                        membership.has_classic_members_beside_guest =
+                            has_guest && member_count.is_some_and(|count| count > 1);
+                    });
                 }
                 Ok(Record::ConsumerGroup { key, value }) => {
                     self.apply_consumer(at, key.group, key.part, value.is_some());
@@ -173,7 +178,8 @@ impl Applier<'_> {
                 membership.consumers.retain(|_| exists);
             }),
             ConsumerGroupPart::MemberMetadata(id) => self.change_members(at, group, |membership| {
-                let hash = if is_guest(id) { Membership::GUEST } else { crc32c::crc32c(id.as_bytes()) };
+                let hash =
+                    if is_moving_guest(id) { Membership::GUEST } else { crc32c::crc32c(id.as_bytes()) };
                 let consumers = &mut membership.consumers;
                 match consumers.binary_search(&hash) {
                     Err(index) if exists && consumers.len() < CONSUMERS_MAX => consumers.insert(index, hash),

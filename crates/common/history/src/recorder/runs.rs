@@ -9,6 +9,9 @@
 //! The records do not tell a tool from a consumer that uses `assign()`. The consumer shows itself by committing again and again. A tool
 //! shows itself to the driver, or by a commit without a leader epoch where the consumer had one; its commits are always resets.
 //!
+//! During a live move, the guest and the members beside it can commit. Unless the driver knows the client, such a commit is a reset
+//! of a group with members ([`Event::is_in_live_move`]).
+//!
 //! Progress is a jump if the driver knows that the group was not given the records.
 
 use std::collections::BTreeSet;
@@ -62,6 +65,8 @@ pub(super) enum Committer {
     Outsider,
     SelfAssigned,
     Tool,
+    /// The guest of a live move, or a member beside it.
+    GuestOrMember,
 }
 
 impl Run {
@@ -76,8 +81,8 @@ impl Run {
             || change.was_overtaken
             || change.moved.delivery.is_miss()
             || change.moved.is_backward();
-        let drops_epoch =
-            self.committer != Committer::Member && has_epoch(before) && after.is_some() && !has_epoch(after);
+        let may_be_member = matches!(self.committer, Committer::Member | Committer::GuestOrMember);
+        let drops_epoch = !may_be_member && has_epoch(before) && after.is_some() && !has_epoch(after);
         let has_not_read = self.committer == Committer::SelfAssigned
             && change.moved.delivery.is_miss()
             && !change.moved.is_jump();
@@ -128,6 +133,7 @@ impl Applier<'_> {
         let committer = match series.membership.members() {
             Members::Active => Committer::Member,
             _ if at.record.is_some_and(|record| self.context.is_by_tool(record)) => Committer::Tool,
+            _ if series.membership.has_members_beside_guest() => Committer::GuestOrMember,
             _ if series.membership.is_self_assigned => Committer::SelfAssigned,
             _ => Committer::Outsider,
         };
@@ -146,7 +152,7 @@ impl Applier<'_> {
         let Some((index, is_removal)) = self.run.of.take() else { return };
         if is_removal
             || self.run.is_notable
-            || matches!(self.run.committer, Committer::Outsider | Committer::Tool)
+            || matches!(self.run.committer, Committer::Outsider | Committer::Tool | Committer::GuestOrMember)
         {
             self.write_events(index, is_removal);
         }
@@ -168,6 +174,13 @@ impl Applier<'_> {
             self.groups.at(index).series.membership.is_self_assigned = false;
             let kind = self.kind_of_removal(index, &moves);
             return self.write(index, kind, moves);
+        }
+        if self.run.committer == Committer::GuestOrMember {
+            let has_read_all = moves.iter().all(|moved| moved.delivery == Delivery::All);
+            if !has_read_all {
+                self.write(index, EventKind::Reset, moves);
+            }
+            return;
         }
         let has_backward = moves.iter().any(Move::is_backward);
         let group = self.groups.at(index);
@@ -250,13 +263,14 @@ impl Applier<'_> {
     fn write(&mut self, index: usize, kind: EventKind, moves: Vec<Move>) {
         let Some(place) = moves.first().map(|first| first.place.clone()) else { return };
         let group = self.groups.at(index);
+        let is_in_live_move = kind == EventKind::Reset && self.run.committer == Committer::GuestOrMember;
         let mut event = Event {
             group: Arc::clone(&group.name),
             kind,
             time: self.run.at.time,
             previous: self.run.previous,
             record: self.run.at.record,
-            members: group.series.membership.members(),
+            members: if is_in_live_move { Members::Active } else { group.series.membership.members() },
             is_exact: !self.source.is_uncertain
                 && self.run.at.record.is_some()
                 && moves.iter().all(|one| one.before.is_some() || one.after.is_some()),

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use milepost_records::consumer_protocol::{GUEST_PREFIX, is_guest};
+use milepost_records::consumer_protocol::{GUEST_PREFIX, PAUSING_GUEST_PREFIX, is_guest};
 
 use crate::cluster::{Cluster, Target};
 use crate::error::ClientError;
@@ -42,6 +42,15 @@ pub enum Protocol {
     Classic(String),
     /// As the owner of all partitions (KIP-848).
     Consumer,
+}
+
+/// Why a guest comes. The history reads this from its id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// It moves offsets.
+    Move,
+    /// It only keeps the partitions from the consumers.
+    Pause,
 }
 
 /// What a commit of the guest needs.
@@ -83,13 +92,18 @@ impl Guest {
         cluster: &Cluster,
         group: &str,
         protocol: Protocol,
+        purpose: Purpose,
         topics: BTreeSet<String>,
     ) -> Result<Self, ClientError> {
         let random =
             getrandom::u32().map_err(|error| ClientError::Guest(format!("no random number: {error}")))?;
         let (stop, state) = (Stop::default(), Arc::new(State::default()));
+        let prefix = match purpose {
+            Purpose::Move => GUEST_PREFIX,
+            Purpose::Pause => PAUSING_GUEST_PREFIX,
+        };
         let options = Options {
-            client_id: format!("{GUEST_PREFIX}{random:08x}"),
+            client_id: format!("{prefix}{random:08x}"),
             stop: stop.clone(),
             ..cluster.options().clone()
         };

@@ -60,9 +60,16 @@ impl Fetched {
                 // The batches before damage count. The next fetch begins with it, and fails.
                 Ok((batch, _)) if next > from && !batch.crc_matches() => break,
                 Err(_) if next > from => break,
-                Ok((batch, _)) if !batch.crc_matches() => {
-                    let offset = batch.base_offset().0;
-                    return Err(ClientError::Damaged { partition: partition.to_string(), offset });
+                Ok((batch, behind)) if !batch.crc_matches() => {
+                    // The damage may be in the header, so the next batch tells the end better.
+                    let end =
+                        BatchView::parse(behind).map_or(batch.next_offset(), |(next, _)| next.base_offset());
+                    return Err(ClientError::Damaged {
+                        partition: partition.to_string(),
+                        offset: batch.base_offset().0,
+                        end: end.0,
+                        bytes: rest[..batch.size_bytes()].into(),
+                    });
                 }
                 Ok((batch, behind)) => {
                     next = next.max(batch.next_offset());

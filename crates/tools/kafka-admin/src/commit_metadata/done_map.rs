@@ -93,9 +93,7 @@ pub(super) fn decode_own(base: Offset, text: &str) -> Option<DoneMap> {
     let mut collected = Collected::new("MilepostV1", base);
     let marks = [Mark::Open, Mark::Done].into_iter().cycle();
     for (run, mark) in runs.split_inclusive(|one: char| one.is_ascii_lowercase()).zip(marks) {
-        let letter = run.bytes().last().filter(u8::is_ascii_lowercase)?;
-        let high: u32 = format!("0{}", &run[..run.len() - 1]).parse().ok()?;
-        collected.add(i64::from(high) * 26 + i64::from(letter - b'a'), mark)?;
+        collected.add(super::finished::decode_run(run)?, mark)?;
     }
     (collected.before == Mark::Done).then_some(collected.map)
 }

@@ -6,6 +6,7 @@
 //! - [`elsewhere`]: the library `milepost-consumer` marks an offset that is a copy of a row in a database.
 
 pub mod done_map;
+mod finished;
 pub mod streams;
 
 use base64::Engine as _;
@@ -15,6 +16,7 @@ pub use milepost_doctor::Elsewhere;
 use milepost_records::offsets::DONE_MAP_PREFIX;
 
 use done_map::DoneMap;
+pub use finished::finished_from;
 use streams::StreamsMetadata;
 
 /// Precedes the name of a table. `MARK` in `milepost-consumer` begins with it.

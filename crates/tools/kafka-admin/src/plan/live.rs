@@ -1,10 +1,9 @@
-//! The plan of a running group: its offsets move while a person reads the plan, and its consumers may overwrite the move.
+//! The plan of a running group: its offsets move while a person reads the plan.
 
 use std::collections::BTreeMap;
 
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
-use milepost_model::Offset;
 
 use super::offsets::{OffsetPlan, Span};
 
@@ -34,74 +33,15 @@ pub fn rebase(
         }
         one.old = current.cloned();
     }
+    plan.carry_finished();
     let outdated = plan.forgets.iter().find(|(one, old)| now.get(one) != Some(old));
     outdated.map_or(Ok(()), |(one, _)| Err(one.clone()))
 }
 
-/// What the commits after a move show.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// No consumer has had the partition since.
-    Unassigned,
-    /// A consumer has the partition, and the offset is at the target or has moved on from there.
-    Held,
-    /// The first commit after a rewind was at this offset, the old position or later. A fast consumer gets there by reading.
-    Returned(Offset),
-    /// Somebody has committed this offset, or deleted it, without reading from the target.
-    Overwritten(Option<Offset>),
-}
-
-/// Follows one partition after its move.
-#[derive(Clone, Copy, Debug)]
-pub struct Watch {
-    old: Option<Offset>,
-    target: Offset,
-    /// The committed offset at the last look.
-    last: Option<Offset>,
-    /// The verdict so far.
-    pub verdict: Verdict,
-}
-
-/// Who could read a partition when its offset was fetched.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Readers {
-    /// Nobody since the move.
-    Paused,
-    /// Nobody is known, but a rebalance may hide one.
-    Unknown,
-    /// A consumer has the partition.
-    Assigned,
-}
-
-impl Watch {
-    /// Begins after a move between these offsets.
-    #[must_use]
-    pub const fn new(old: Option<Offset>, target: Offset) -> Self {
-        Self { old, target, last: Some(target), verdict: Verdict::Unassigned }
-    }
-
-    /// Takes the committed offset of one look.
-    pub fn see(&mut self, committed: Option<Offset>, readers: Readers) {
-        let last = std::mem::replace(&mut self.last, committed);
-        let has_moved = committed != Some(self.target);
-        let has_returned = self.old > Some(self.target) && committed >= self.old && last == Some(self.target);
-        self.verdict = match (self.verdict, committed) {
-            (Verdict::Overwritten(_), _) => return,
-            _ if committed < last || (has_moved && readers == Readers::Paused) => {
-                Verdict::Overwritten(committed)
-            }
-            (_, Some(offset)) if has_returned => Verdict::Returned(offset),
-            (Verdict::Unassigned, _) if has_moved || readers == Readers::Assigned => Verdict::Held,
-            (verdict, _) => verdict,
-        };
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use milepost_model::PartitionIndex;
+    use milepost_model::{Offset, PartitionIndex};
 
-    use super::Readers::{Assigned, Paused, Unknown};
     use super::*;
     use crate::plan::{EpochSource, Move, Presence};
 
@@ -131,26 +71,5 @@ mod tests {
         assert_eq!(target_after(10, 5, 25), Some(5));
         assert_eq!(target_after(10, 10, 25), Some(10));
         assert_eq!(target_after(10, 20, 9), None);
-    }
-
-    fn verdict(old: i64, target: i64, looks: &[(i64, Readers)]) -> Verdict {
-        let mut watch = Watch::new(Some(Offset(old)), Offset(target));
-        looks.iter().for_each(|(offset, readers)| watch.see(Some(Offset(*offset)), *readers));
-        watch.verdict
-    }
-
-    #[test]
-    fn only_commits_that_no_reader_explains_fail_a_move() {
-        let overwritten = |offset| Verdict::Overwritten(Some(Offset(offset)));
-        assert_eq!(verdict(10, 20, &[(20, Paused), (20, Unknown)]), Verdict::Unassigned);
-        assert_eq!(verdict(10, 20, &[(20, Assigned)]), Verdict::Held);
-        assert_eq!(verdict(10, 20, &[(20, Assigned), (12, Assigned), (30, Assigned)]), overwritten(12));
-        assert_eq!(verdict(20, 10, &[(21, Paused)]), overwritten(21));
-        assert_eq!(verdict(20, 10, &[(12, Assigned), (20, Assigned), (14, Assigned)]), overwritten(14));
-        assert_eq!(verdict(20, 10, &[(15, Unknown), (25, Assigned)]), Verdict::Held);
-        assert_eq!(
-            verdict(20, 10, &[(10, Assigned), (20, Assigned), (25, Assigned)]),
-            Verdict::Returned(Offset(20))
-        );
     }
 }

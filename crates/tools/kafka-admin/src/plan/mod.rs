@@ -12,6 +12,7 @@ pub mod reset;
 pub mod restore;
 pub mod settings;
 pub mod share;
+pub mod watch;
 
 pub use offsets::{
     Clamped, Deletion, Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Progress, Shift, Span,

@@ -7,6 +7,7 @@ use milepost_client::groups::{Committed, GroupDescription};
 use milepost_client::stamps::Stamp;
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
+use super::watch::Verdict;
 use crate::by_record::Match;
 use crate::commit_metadata::{self, Elsewhere};
 use crate::facts::LogFacts;
@@ -109,6 +110,10 @@ pub struct Move {
 impl Move {
     fn lacks_epoch(&self) -> bool {
         self.new.leader_epoch.is_none() && self.epoch == EpochSource::Log
+    }
+
+    fn is_late_first(&self) -> bool {
+        self.old.is_none() && self.log.is_some_and(|log| log.start.offset < self.new.offset)
     }
 
     /// What it means for the consumers.
@@ -221,8 +226,10 @@ pub struct OffsetPlan {
     pub outside: Outside,
     /// Whether a partition stays if its group commits a later offset before the write.
     pub is_forward_only: bool,
-    /// For a move of a running group: the partitions in which it was seen to hold.
-    pub held: Option<BTreeSet<TopicPartition>>,
+    /// Whether the new offsets keep the records that `milepost-consumer` has finished beyond them.
+    pub keeps_finished: bool,
+    /// For a move of a running group: what its commits have shown since, in the partitions that were watched.
+    pub verdicts: Option<BTreeMap<TopicPartition, Verdict>>,
 }
 
 /// Why a copy may make a group miss records that its source would read.
@@ -260,7 +267,8 @@ impl OffsetPlan {
             doubts: BTreeMap::new(),
             outside: Outside::NotSeen,
             is_forward_only: false,
-            held: None,
+            keeps_finished: false,
+            verdicts: None,
         }
     }
 
@@ -295,6 +303,38 @@ impl OffsetPlan {
                 (0, one.log.map_or(0, |log| one.new.offset.0 - log.start.offset.0))
             }
             (None, Shift::Stays | Shift::First) => (0, 0),
+        }
+    }
+
+    /// The first offsets of an existing group that lie after the start of their logs. Its consumers may not have read the records before.
+    pub fn late_first_offsets(&self) -> impl Iterator<Item = &Move> {
+        self.moves.iter().filter(|planned| self.presence != Presence::Absent && planned.is_late_first())
+    }
+
+    /// Leaves the partitions alone that the plan would move forward. Returns their number.
+    pub fn keep_only_moves_back(&mut self) -> usize {
+        let may_exist = self.presence != Presence::Absent;
+        let count = self.moves.len();
+        self.moves.retain(|planned| {
+            let is_forward = planned.old.as_ref().is_some_and(|old| old.offset < planned.new.offset);
+            let passes_records =
+                matches!(planned.shift(), Shift::Skips(1..)) || (is_forward && planned.log.is_none());
+            !(passes_records || (may_exist && planned.is_late_first()))
+        });
+        count - self.moves.len()
+    }
+
+    /// Gives the new offsets their maps of finished records, if the plan keeps those.
+    pub fn carry_finished(&mut self) {
+        if !self.keeps_finished {
+            return;
+        }
+        for planned in &mut self.moves {
+            let Some(old) = planned.old.as_ref().filter(|old| old.offset < planned.new.offset) else {
+                continue;
+            };
+            planned.new.metadata =
+                commit_metadata::finished_from(&self.group, &planned.partition, old, planned.new.offset);
         }
     }
 

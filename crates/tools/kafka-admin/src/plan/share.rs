@@ -49,11 +49,6 @@ pub fn warnings(plan: &OffsetPlan) -> Vec<String> {
             counted(finished, "record")
         ));
     }
-    if !plan.forgets.is_empty() {
-        warnings.push(format!(
-            "{group}: where the start offset is deleted, share.auto.offset.reset decides; by default, the group skips to the end"
-        ));
-    }
     warnings
 }
 

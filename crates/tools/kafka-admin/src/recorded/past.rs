@@ -20,14 +20,23 @@ pub enum Density {
     Sampled,
 }
 
-/// The positions of a group at a time, and sentences that say how exact they are.
+/// How exact the positions of a time are.
+#[derive(Debug, Default)]
+pub struct Exactness {
+    /// What to know about them.
+    pub notes: Vec<String>,
+    /// Why the group may have been further back.
+    pub gap: Option<String>,
+}
+
+/// The positions of a group at a time.
 #[must_use]
 pub fn positions(
     history: &History,
     density: Density,
     (group, time): (&GroupFacts, Timestamp),
     topics: &[TopicFilter],
-) -> (Earlier, Vec<String>) {
+) -> (Earlier, Exactness) {
     let now = gather::committed(group);
     let mut past = history.positions_at(&group.group, time);
     for one in now.keys() {
@@ -61,7 +70,7 @@ pub fn positions(
     }
     earlier.leave_out_deleted(history, &group.group, time.plus_ms(1));
     let subject = format!("{} at {}", shown_name(&group.group), write_time(time));
-    let message = if earlier.positions.is_empty() { Vec::new() } else { doubts.in_words(&subject) };
+    let message = if earlier.positions.is_empty() { Exactness::default() } else { doubts.in_words(&subject) };
     (earlier, message)
 }
 
@@ -80,7 +89,7 @@ impl Doubts {
         self.sampled = Some((count + 1, oldest.min(seen), sum));
     }
 
-    fn in_words(&self, subject: &str) -> Vec<String> {
+    fn in_words(&self, subject: &str) -> Exactness {
         let names = |names: &[String]| few(names.iter().map(String::as_str));
         let mut message = Vec::new();
         if let Some((count, oldest, behind)) = self.sampled {
@@ -92,14 +101,15 @@ impl Doubts {
                 behind.unwrap_or_default()
             ));
         }
+        let mut gap = None;
         if !self.in_gap.is_empty() {
-            message.push(format!(
-                "WARNING: {subject}: the history of {} has a gap there, or comes from polling; the position is the lower of the \
+            gap = Some(format!(
+                "{subject}: the history of {} has a gap there, or comes from polling; the position is the lower of the \
                  known ones before and after, but the group may have gone further back in between",
                 names(&self.in_gap)
             ));
         }
-        if message.is_empty() {
+        if message.is_empty() && gap.is_none() {
             message.push(format!("{subject}: the positions are exact"));
         }
         if !self.without.is_empty() {
@@ -108,6 +118,6 @@ impl Doubts {
                 names(&self.without)
             ));
         }
-        message
+        Exactness { notes: message, gap }
     }
 }

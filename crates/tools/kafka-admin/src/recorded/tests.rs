@@ -108,16 +108,16 @@ fn an_undo_stays_in_the_log_so_that_no_consumer_resets_itself() {
 fn an_undo_warns_of_exactly_the_records_that_were_never_read() {
     let (_, effects) = undone(&history([moved(1, 10, 100), moved(9, 120, 0)]), 30, (0, 200));
     assert_eq!(
-        effects.warnings,
-        ["WARNING: t:0: the undo skips 70 records that the group may never have read (offsets 30 to 99)"]
+        effects.skips,
+        ["t:0: the undo skips 70 records that the group may never have read (offsets 30 to 99)"]
     );
     assert_eq!((effects.skipped_again, effects.brought_back_by_others), (70, 0));
     let read_later = history([moved(1, 10, 100), moved(9, 120, 10), moved(19, 150, 0)]);
-    assert!(undone(&read_later, 30, (0, 200)).1.warnings.is_empty());
+    assert!(undone(&read_later, 30, (0, 200)).1.skips.is_empty());
     // The group has chosen its first position itself.
     let (_, effects) =
         undone(&history([event(1, EventKind::Start, None, Some(50)), moved(9, 60, 0)]), 0, (0, 200));
-    assert_eq!((effects.warnings.len(), effects.skipped_again), (1, 0));
+    assert_eq!((effects.skips.len(), effects.skipped_again), (1, 0));
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn a_removed_offset_is_restored_only_where_there_is_none() {
 #[test]
 fn a_position_between_samples_is_the_earlier_one_and_says_how_far_off_it_is() {
     let history = history([moved(1, 0, 10), moved(9, 50, 90)]);
-    let (earlier, message) =
+    let (earlier, past::Exactness { notes: message, .. }) =
         past::positions(&history, Density::Sampled, (&group(Some(90)), Timestamp(5000)), &[]);
     assert_eq!(earlier.positions[&partition(&place())].as_ref().unwrap().offset, Offset(10));
     assert!(

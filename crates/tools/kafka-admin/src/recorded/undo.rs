@@ -67,6 +67,24 @@ pub fn before(history: &History, event: &Event, topics: &[TopicFilter]) -> Earli
     earlier
 }
 
+/// Takes the partitions out of the undo of a rewind in which the group has read everything again. Returns their number.
+pub fn leave_reread(history: &History, event: &Event, plan: &mut OffsetPlan) -> usize {
+    let events: Vec<&Event> = history.events_of(&event.group).collect();
+    let count = plan.moves.len();
+    plan.moves.retain(|planned| {
+        let place = place(&planned.partition);
+        let is_rewind = event.move_in(&place).is_some_and(milepost_history::Move::is_backward);
+        let Some(now) = planned.old.as_ref().map(|old| old.offset) else { return true };
+        if !is_rewind || now <= planned.new.offset {
+            return true;
+        }
+        // A later event may have skipped records that the undo brings back.
+        let (_, unread) = Reading::of(&events, &place, Some(now)).split(&(planned.new.offset..now));
+        !unread.is_empty()
+    });
+    count - plan.moves.len()
+}
+
 /// What an undo means for the consumers, in sentences.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Effects {
@@ -76,8 +94,10 @@ pub struct Effects {
     pub replays: Vec<String>,
     /// For each partition whose records retention has deleted.
     pub gone: Vec<String>,
-    /// For each partition in which the group may miss records afterwards.
-    pub warnings: Vec<String>,
+    /// For each partition in which the undo passes records that the group may never have read.
+    pub skips: Vec<String>,
+    /// For each partition whose offset the undo deletes.
+    pub deletions: Vec<String>,
     /// The number of unread offsets that the plan jumps over, and that an event has skipped before.
     pub skipped_again: u64,
     /// The part of `skipped_again` that another event has brought back, and not the one that is undone.
@@ -131,7 +151,7 @@ pub fn effects(history: &History, event: &Event, plan: &OffsetPlan, logs: &Logs)
             }
         }
     }
-    effects.warnings.extend(plan.forgets.iter().map(|(one, _)| without_offset(one, logs)));
+    effects.deletions.extend(plan.forgets.iter().map(|(one, _)| without_offset(one, logs)));
     let group = shown_name(&event.group);
     effects.summary.push(format!("{group}: undoing {}", words::headline(event)));
     if !event.is_exact {
@@ -196,8 +216,8 @@ impl Effects {
         };
         let of_others: Ranges = again.iter().map(|range| common(range, &(from..own_from))).collect();
         self.brought_back_by_others = self.brought_back_by_others.saturating_add(count(&of_others));
-        self.warnings.push(format!(
-            "WARNING: {}: the undo skips {} that the group may never have read{}",
+        self.skips.push(format!(
+            "{}: the undo skips {} that the group may never have read{}",
             moved.partition,
             counted(count(&unread), "record"),
             words::offsets(&unread)
@@ -225,7 +245,7 @@ fn without_offset(one: &TopicPartition, logs: &Logs) -> String {
         Some(Err(_)) | None => "records".to_owned(),
     };
     format!(
-        "WARNING: {one} had no offset, so the undo deletes it; a consumer then reads the {records} in the log with \
+        "{one} had no offset, so the undo deletes it; a consumer then reads the {records} in the log with \
          auto.offset.reset=earliest, and skips them with latest"
     )
 }

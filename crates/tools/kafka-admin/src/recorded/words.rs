@@ -17,7 +17,8 @@ const RANGES_MAX: usize = 3;
 #[must_use]
 pub fn headline(event: &Event) -> String {
     let by = event.actor.as_ref().map(|actor| format!(" by {}", who(actor))).unwrap_or_default();
-    format!("the {} {} at {}{by}", noun(event.kind), event.id(), write_time(event.time))
+    let what = if event.is_in_live_move() { "commit in a live move" } else { noun(event.kind) };
+    format!("the {what} {} at {}{by}", event.id(), write_time(event.time))
 }
 
 /// The kind of an event, for a sentence.

@@ -12,9 +12,10 @@ use milepost_kafka_admin::{Reason, execute, gather};
 use super::groups;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_delete::GroupDelete;
+use crate::documents::plan::ClusterName;
 use crate::log::{LaneChange, State, Subject};
 use crate::select::Selection;
-use crate::{Error, Session};
+use crate::{Code, Error, Remark, Session};
 
 pub(super) struct GroupDeletion {
     session: Session,
@@ -43,7 +44,11 @@ impl GroupDeletion {
             plan.refused.extend(part.refused);
         }
         for why in plan.groups.iter().filter_map(|one| one.not_kept.as_ref()) {
-            session.note(&format!("{why}; its deletion cannot be undone"));
+            session.warn(Remark::manual(
+                Code::Irreversible,
+                format!("{why}; its deletion cannot be undone"),
+                "check that nobody needs it",
+            ));
         }
         let holds = milepost_client::groups::holds(&mut cluster)?;
         let protected = holds.keys().filter(|name| offsets.contains_key(*name));
@@ -74,6 +79,10 @@ impl Steps for GroupDeletion {
             &self.results,
             report.snapshot.clone().zip(report.undo.clone()).as_ref(),
         ))
+    }
+
+    fn clusters(&self) -> Vec<ClusterName> {
+        vec![ClusterName::of_kafka(&self.session, &self.cluster, self.cluster_id.as_deref())]
     }
 
     fn subjects(&self) -> Vec<Subject> {

@@ -1,27 +1,27 @@
 //! The steps of a change to the offsets of Kafka's groups, whether names or addresses have chosen them.
 
-use milepost_client::groups::{Hold, holds};
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::Committed;
+use milepost_client::groups::{Committed, holds};
 use milepost_client::guest::Committer;
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::execute::{self, Outcome};
 use milepost_kafka_admin::outside::Outside;
-use milepost_kafka_admin::plan::{Deletion, Doubt, Move, OffsetPlan, Presence, restore};
+use milepost_kafka_admin::plan::{Deletion, OffsetPlan, Presence};
 use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
-use milepost_kafka_admin::{GroupFacts, Reason, commit_metadata, counted, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, Reason, counted, gather, shown_name};
 
 use super::live::LiveMoves;
-use super::outside;
 use super::request::Live;
+use super::{group_warnings, outside};
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::offset_change::{OffsetChange, Stage};
+use crate::documents::plan::ClusterName;
 use crate::forecast::{self, PlanForecast};
 use crate::log::{LaneChange, Operation, State, Subject};
 use crate::recorded::acknowledge;
-use crate::{Error, Session};
+use crate::{Code, Error, Remark, Remedy, Session};
 
 /// The plans for groups of one cluster.
 pub(super) struct GroupChange {
@@ -59,8 +59,7 @@ impl GroupChange {
         for plan in plans {
             change.add(plan)?;
         }
-        // The plan of an address has these itself.
-        change.report(&[of_presence, of_copy, of_clamped]);
+        change.report(group_warnings::for_name);
         change.warn()?;
         Ok(change)
     }
@@ -72,20 +71,24 @@ impl GroupChange {
         Ok(self.plans.len() - 1)
     }
 
-    fn report(&self, kinds: &[fn(&OffsetPlan) -> Vec<String>]) {
-        for warnings in kinds {
-            self.session.note_few(&self.plans.iter().flat_map(warnings).collect::<Vec<_>>());
+    pub(super) fn report<Warnings: IntoIterator<Item = Remark>>(
+        &self,
+        warnings: impl Fn(&OffsetPlan) -> Warnings,
+    ) {
+        for warning in self.plans.iter().flat_map(warnings) {
+            self.session.warn(warning);
         }
     }
 
     /// Reports what may cost records, or overwrite the change.
     pub(super) fn warn(&mut self) -> Result<(), Error> {
-        self.report(&[of_doubts, of_restored, of_done, milepost_kafka_admin::plan::share::warnings]);
+        self.report(group_warnings::for_any);
         let holds = holds(&mut self.cluster)
             .map_err(|error| self.session.note(&format!("cannot tell which groups are protected: {error}")))
             .unwrap_or_default();
-        let protected = self.plans.iter().filter_map(|plan| Some(of_hold(plan, holds.get(&plan.group)?)));
-        self.session.note_few(&protected.flatten().collect::<Vec<_>>());
+        self.report(|plan| {
+            holds.get(&plan.group).map(|hold| group_warnings::for_protected(plan, hold)).unwrap_or_default()
+        });
         let names: Vec<&str> = changed(&self.plans).map(|plan| plan.group.as_str()).collect();
         let committing = outside::warn(&self.session, &mut self.cluster, &names)?;
         for plan in &mut self.plans {
@@ -104,6 +107,11 @@ impl GroupChange {
             .entry(self.plans[index].group.clone())
             .insert_entry(outcomes)
             .into_mut())
+    }
+
+    /// Whether a member that a live move has removed may still be working.
+    pub(super) fn lacks_member(&self) -> bool {
+        self.live.as_ref().is_some_and(LiveMoves::lacks_member)
     }
 
     /// Ends the pauses of running groups.
@@ -148,7 +156,7 @@ impl Steps for GroupChange {
         };
         Document::Offsets(
             OffsetChange::new(stage, &self.plans, outcomes, report.snapshot.as_ref(), report.undo.as_ref())
-                .with_records(report.records.as_deref()),
+                .with_records(report.records.as_deref(), report.resend.clone()),
         )
     }
 
@@ -156,22 +164,28 @@ impl Steps for GroupChange {
         changed(&self.plans).map(|plan| self.subject(plan)).collect()
     }
 
+    fn clusters(&self) -> Vec<ClusterName> {
+        vec![ClusterName::of_kafka(&self.session, &self.cluster, self.cluster_id.as_deref())]
+    }
+
     /// The cluster refuses to change a group with members. This reports it before anything is written.
-    fn refusals(&self) -> Vec<Error> {
+    fn refusals(&self) -> Vec<Remark> {
+        if self.live.is_some() {
+            return Vec::new();
+        }
         let refusal = |plan: &OffsetPlan| {
             let Presence::Members { count, state } = &plan.presence else { return None };
-            let or_live = if plan.deletion == Deletion::WithGroup || plan.share.is_some() {
-                ""
-            } else {
-                "add --live, or "
-            };
-            Some(Error::Failed(format!(
-                "{}: the group has {} and is {state}; {or_live}stop all members first [NON_EMPTY_GROUP]",
-                shown_name(&plan.group),
-                counted(*count, "member")
-            )))
+            let members = counted(*count, "member");
+            let message = format!(
+                "{}: the group has {members} and is {state} [NON_EMPTY_GROUP]",
+                shown_name(&plan.group)
+            );
+            if plan.deletion == Deletion::WithGroup || plan.share.is_some() {
+                return Some(Remark::manual(Code::Running, message, "stop all members first"));
+            }
+            Some(Remark::new(Code::Running, message, Remedy::Live))
         };
-        changed(&self.plans).filter(|_| self.live.is_none()).filter_map(refusal).collect()
+        changed(&self.plans).filter_map(refusal).collect()
     }
 
     fn shortfalls(&self) -> Vec<Error> {
@@ -190,7 +204,7 @@ impl Steps for GroupChange {
 
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
         if let Some(live) = &mut self.live {
-            return live.pause(&mut self.cluster, &mut self.plans);
+            return live.find_running(&mut self.cluster, &mut self.plans);
         }
         // Offsets that a consumer without membership commits never stand still. The plan has warned of that.
         let plans: Vec<&OffsetPlan> =
@@ -207,6 +221,17 @@ impl Steps for GroupChange {
             }
         }
         Ok(())
+    }
+
+    fn interrupts(&self) -> bool {
+        self.live.as_ref().is_some_and(LiveMoves::has_groups)
+    }
+
+    fn pause(&mut self, operation: &Operation) -> Result<(), Error> {
+        match &mut self.live {
+            Some(live) => live.pause(&mut self.cluster, &mut self.plans, operation),
+            None => Ok(()),
+        }
     }
 
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
@@ -231,10 +256,10 @@ impl Steps for GroupChange {
         self.resume();
     }
 
-    fn watch(&mut self, _: &Operation) {
+    fn follow(&mut self, _: &Operation) {
         if let Some(live) = &mut self.live
             && let Err(error) =
-                live.watch(&mut self.cluster, &mut self.plans, self.outcomes.get_or_insert_default())
+                live.follow(&mut self.cluster, &mut self.plans, self.outcomes.get_or_insert_default())
         {
             self.interruption.get_or_insert(error);
         }
@@ -252,6 +277,7 @@ impl Steps for GroupChange {
         match (state, &report.undo) {
             (State::Unchanged, _) => {
                 report.undo = None;
+                report.resend = None;
                 report.notes.push("nothing was changed".to_owned());
             }
             (State::Incomplete, Some(undo)) => {
@@ -318,102 +344,4 @@ pub(super) fn refuse_outdated<'a>(
 /// The plans that write something.
 fn changed(plans: &[OffsetPlan]) -> impl Iterator<Item = &OffsetPlan> {
     plans.iter().filter(|plan| !plan.is_noop())
-}
-
-/// Warns if a group does not exist, or may have members.
-fn of_presence(plan: &OffsetPlan) -> Vec<String> {
-    let group = shown_name(&plan.group);
-    match &plan.presence {
-        Presence::Absent if !plan.moves.is_empty() => {
-            vec![format!("{group}: the group does not exist, and will be created")]
-        }
-        Presence::Unknown(reason) => {
-            vec![format!(
-                "{group}: cannot check whether the group has members ({reason}); if it does, the cluster refuses the change"
-            )]
-        }
-        Presence::Absent | Presence::Empty | Presence::Members { .. } => Vec::new(),
-    }
-}
-
-/// Warns if the consumers do not start from the committed offsets.
-fn of_copy(plan: &OffsetPlan) -> Vec<String> {
-    let group = shown_name(&plan.group);
-    let warning = plan.elsewhere().map(|elsewhere| {
-        format!("{group}: {}. This change does not reach it; {}", elsewhere.says(), elsewhere.how_to_move())
-    });
-    Vec::from_iter(warning)
-}
-
-/// The counts of a plan are distances between offsets, so they lack the records that were done out of order.
-fn of_done(plan: &OffsetPlan) -> Vec<String> {
-    let warning = |one: &Move| match commit_metadata::decode(one.old.as_ref()?)? {
-        commit_metadata::CommitMetadata::Done(map)
-            if one.new.metadata.is_empty() && one.new.offset < map.end =>
-        {
-            let (group, records) =
-                (shown_name(&plan.group), counted(usize::try_from(map.done).ok()?, "record"));
-            Some(format!(
-                "{group} {}: also repeats up to {records} that the consumer finished out of order",
-                one.partition
-            ))
-        }
-        _ => None,
-    };
-    plan.written().filter_map(warning).collect()
-}
-
-/// Warns about offsets outside the log.
-fn of_clamped(plan: &OffsetPlan) -> Vec<String> {
-    let group = shown_name(&plan.group);
-    let warning = |one: &Move| {
-        let (asked, new) = (one.clamped?.asked, one.new.offset);
-        Some(format!("{group} {}: offset {asked} is outside the log; using {new}", one.partition))
-    };
-    plan.moves.iter().filter_map(warning).collect()
-}
-
-/// Warns where a copy may skip records.
-fn of_doubts(plan: &OffsetPlan) -> Vec<String> {
-    let group = shown_name(&plan.group);
-    let warning = |(partition, doubt): (&TopicPartition, &Doubt)| match doubt {
-        Doubt::OtherRecord => format!(
-            "{group} {partition}: the search did not end at the timestamp of the position; if this topic begins after that record or has lost it, the group may skip records; check with group peek, and move it further back with group reset"
-        ),
-        Doubt::OtherLog => format!(
-            "{group} {partition}: the offset is from another topic or cluster; if the records have other offsets here, the group may skip some; group import and group copy translate offsets with --by-record or --by-time"
-        ),
-        Doubt::NotCopied => format!(
-            "{group} {partition}: no offset is copied for this partition, so the group keeps its own; set it with group reset if that is wrong"
-        ),
-    };
-    plan.doubts.iter().map(warning).collect()
-}
-
-/// Warns about restored offsets that the log no longer has.
-fn of_restored(plan: &OffsetPlan) -> Vec<String> {
-    restore::warnings(plan).iter().map(ToString::to_string).collect()
-}
-
-/// Without an offset, a protected group is at the start of the log.
-fn of_hold(plan: &OffsetPlan, hold: &Hold) -> Vec<String> {
-    let (group, mut warnings) = (milepost_kafka_admin::shown_name(&plan.group), Vec::new());
-    for one in &plan.moves {
-        let (Some(held), Some(log), partition) =
-            (hold.topics.get(&*one.partition.topic), one.log, &one.partition)
-        else {
-            continue;
-        };
-        let passed = one.new.offset.0 - one.old.as_ref().map_or(log.start.offset, |old| old.offset).0;
-        if passed > 0 && one.old.is_none() {
-            let records = milepost_kafka_admin::counted(passed, "record");
-            warnings.push(format!("WARNING: {group} is protected, and would start at the beginning of {partition}; beside its total, the plan skips {records} there"));
-        }
-        if passed > 0 && held.offsets > 0 {
-            warnings.push(format!("WARNING: {group} holds records past their retention; those that it skips in {partition} are deleted at the next check, and no undo brings them back"));
-        }
-    }
-    let forgotten = plan.forgets.iter().filter(|(one, _)| hold.topics.contains_key(&*one.topic));
-    warnings.extend(forgotten.map(|(one, _)| format!("{group} is protected, so auto.offset.reset does not apply: it then starts at the oldest record of {one}, and misses those that retention has deleted")));
-    warnings
 }

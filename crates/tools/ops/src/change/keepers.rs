@@ -6,6 +6,7 @@ use milepost_positions::{Address, Problem, keeper};
 use crate::addresses::check_one;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::VERSION;
+use crate::documents::plan::ClusterName;
 use crate::documents::positions::changes::{Release, Released, ReleasedKeeper};
 use crate::log::{State, Subject};
 use crate::pipeline::Pipeline;
@@ -65,6 +66,10 @@ impl Steps for KeeperRelease {
             version: VERSION,
             keepers: self.subjects().into_iter().map(keeper).collect(),
         })
+    }
+
+    fn clusters(&self) -> Vec<ClusterName> {
+        ClusterName::of_addresses(self.pipeline.addresses.iter())
     }
 
     fn subjects(&self) -> Vec<Subject> {

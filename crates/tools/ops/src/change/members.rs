@@ -4,20 +4,26 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use milepost_client::groups::{GroupKind, MemberDescription, describe_one, remove_members};
-use milepost_client::guest::STAY_MAX;
-use milepost_client::{Cluster, Metadata};
+use milepost_client::guest::{Purpose, STAY_MAX};
+use milepost_client::{Cluster, Metadata, Options};
 use milepost_kafka_admin::snapshot::Header;
+use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{Reason, gather, shown_name};
 
-use super::live::{Pause, Running, in_words};
+use super::live::{Pause, Running, SavedEnds, in_words, missing_members};
+use super::request::Live;
 use super::steps::{Capture, Document, Notice, Report, Steps};
+use crate::clock;
 use crate::documents::member_change::MemberChange;
+use crate::documents::plan::ClusterName;
 use crate::error::Error;
-use crate::log::{State, Subject};
+use crate::log::{Operation, State, Subject};
 use crate::pipeline::resolve_group;
 use crate::session::Session;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// With that interval, this is less than the session timeout of a guest, after which the consumers read again.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for the last requests after a stop.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -28,6 +34,9 @@ pub(super) struct MembersChange {
     members: Vec<MemberDescription>,
     /// `None` for a removal.
     pause: Option<Duration>,
+    live: Live,
+    /// `None` for a removal, and until the change begins.
+    ends: Option<SavedEnds>,
     error: Option<Error>,
 }
 
@@ -47,7 +56,16 @@ impl MembersChange {
             )));
         }
         let subject = Subject { name, address: None, cluster_id, state: State::Started, lanes: Vec::new() };
-        Ok(Self { session, cluster, subject, members: description.members, pause, error: None })
+        Ok(Self {
+            session,
+            cluster,
+            subject,
+            members: description.members,
+            pause,
+            live: Live::default(),
+            ends: None,
+            error: None,
+        })
     }
 
     pub(super) fn plan_pause(session: &Session, name: &str, duration: Duration) -> Result<Self, Error> {
@@ -57,9 +75,7 @@ impl MembersChange {
                 in_words(duration)
             )));
         }
-        let mut change = Self::new(session, name, Some(duration))?;
-        change.running()?.announce(session, &BTreeSet::new());
-        Ok(change)
+        Self::new(session, name, Some(duration))
     }
 
     pub(super) fn plan_removal(session: &Session, name: &str, ids: &[String]) -> Result<Self, Error> {
@@ -88,31 +104,51 @@ impl MembersChange {
 
     fn running(&mut self) -> Result<Running, Error> {
         let facts = gather::group(&mut self.cluster, &self.subject.name)?;
-        match Running::of(&mut self.cluster, &facts, &BTreeSet::new())? {
+        match Running::find(&mut self.cluster, &facts, &BTreeSet::new(), self.live.begin)? {
             None => Err(self.failed("the group has no members to pause; a consumer without membership can only be stopped")),
             Some(Running { protocol: None, .. }) => Err(self.failed("a pause would kill the threads of Kafka Streams; call KafkaStreams.pause(), or stop the application")),
             Some(running) => Ok(running),
         }
     }
 
-    fn pause(&mut self, duration: Duration) -> Result<(), Error> {
+    fn keep_paused(&mut self, duration: Duration, mut ends: SavedEnds) -> Result<(), Error> {
         self.pause = Some(Duration::ZERO);
         let before = self.cluster.metadata(None)?;
         let mut running = self.running()?;
-        let pause =
-            Pause::begin(&self.session, &self.cluster, &running)?.expect("the group can have a guest");
+        let options = self.cluster.options();
+        let quick_options = Options { timeout: CHECK_TIMEOUT.min(options.timeout), ..options.clone() };
+        let quick_cluster = Cluster::connect(self.cluster.bootstrap().to_vec(), quick_options)?;
+        ends.save([&running].into_iter());
+
+        let pause = Pause::begin(&self.session, &self.cluster, &running, Purpose::Pause)?
+            .expect("the group can have a guest");
         self.subject.state = State::Incomplete;
-        let result = pause.settle(&mut self.cluster, &mut running).and_then(|()| {
-            let (group, began) = (shown_name(&running.group), Instant::now());
-            self.session.note(&format!("{group}: paused for {}; Ctrl-C ends the pause", in_words(duration)));
-            let waited = wait(&mut self.cluster, &pause, &mut running, &before, began + duration);
-            self.pause = Some(began.elapsed());
-            if matches!(waited, Err(Error::Stopped)) { Ok(()) } else { waited }
-        });
+        let mut result = Ok(());
+        match pause.settle(&mut self.cluster, &mut running, self.live.missing_members) {
+            Err(error) => result = Err(error),
+            Ok(has_all_members) => {
+                let began = Instant::now();
+                let stay = Stay {
+                    session: &self.session,
+                    cluster: quick_cluster,
+                    silence_timeout: self.cluster.options().timeout,
+                    pause: &pause,
+                    running: &mut running,
+                    before: &before,
+                    ends: &mut ends,
+                };
+                match stay.run(duration, has_all_members) {
+                    Ok(()) | Err(Error::Stopped) => {}
+                    Err(error) => result = Err(error),
+                }
+                self.pause = Some(began.elapsed());
+            }
+        }
+
         self.cluster.finish_within(FINISH_TIMEOUT);
         let result = result.and(pause.pin_new(&mut self.cluster, &mut running, &before));
         drop(pause);
-        running.warn_of_arrivals(&self.session, Some(&mut self.cluster));
+        ends.warn_of_arrivals([&running].into_iter(), Some(&mut self.cluster));
         result
     }
 
@@ -132,20 +168,83 @@ impl MembersChange {
     }
 }
 
-fn wait(
-    cluster: &mut Cluster,
-    pause: &Pause,
-    running: &mut Running,
-    before: &Metadata,
-    end: Instant,
-) -> Result<(), Error> {
-    while let Some(left) = end.checked_duration_since(Instant::now()) {
-        cluster.pause(left.min(CHECK_INTERVAL))?;
-        pause.check(cluster)?;
-        // Not only at the end, because the command may be killed.
-        pause.pin_new(cluster, running, before)?;
+/// The time for which a pause lasts.
+struct Stay<'a> {
+    session: &'a Session,
+    /// It has a short timeout, so that a lost connection shows before the consumers read again.
+    cluster: Cluster,
+    /// The pause fails after this time without an answer.
+    silence_timeout: Duration,
+    pause: &'a Pause,
+    running: &'a mut Running,
+    /// The partitions that existed before the pause.
+    before: &'a Metadata,
+    ends: &'a mut SavedEnds,
+}
+
+impl Stay<'_> {
+    fn run(mut self, duration: Duration, mut has_all_members: bool) -> Result<(), Error> {
+        let end = Instant::now() + duration;
+        if has_all_members {
+            self.say_paused(duration);
+        } else {
+            self.status(&format!("milepost keeps the partitions for {}, but a member has not come back, and may still be working", in_words(duration)));
+        }
+
+        let mut confirmed = (Instant::now(), clock::now());
+        let mut outage = None;
+        while let Some(left) = end.checked_duration_since(Instant::now()) {
+            self.cluster.pause(left.min(CHECK_INTERVAL))?;
+            let since = write_time(confirmed.1);
+            match self.check() {
+                Ok(are_all_back) => {
+                    if outage.take().is_some() {
+                        self.status("the cluster answers again, and the pause has held");
+                    }
+                    if are_all_back && !has_all_members {
+                        has_all_members = true;
+                        self.say_paused(end.saturating_duration_since(Instant::now()));
+                    }
+                    confirmed = (Instant::now(), clock::now());
+                }
+                Err(Error::Stopped) => return Err(Error::Stopped),
+                Err(error) => {
+                    if outage.is_none() {
+                        self.status(&format!(
+                            "cannot confirm the pause; the consumers may be reading since {since}"
+                        ));
+                    }
+                    if !matches!(error, Error::Unreachable(_))
+                        || confirmed.0.elapsed() >= self.silence_timeout
+                    {
+                        return Err(error);
+                    }
+                    outage = Some(error);
+                }
+            }
+        }
+        outage.map_or(Ok(()), Err)
     }
-    Ok(())
+
+    /// Returns whether all members are back.
+    fn check(&mut self) -> Result<bool, Error> {
+        let description = self.pause.check(&mut self.cluster)?;
+        // Not only at the end, because the command may be killed.
+        self.pause.pin_new(&mut self.cluster, self.running, self.before)?;
+        self.ends.save([&*self.running].into_iter());
+        Ok(missing_members(self.running, &description).is_none())
+    }
+
+    fn say_paused(&self, duration: Duration) {
+        self.status(&format!(
+            "paused for {}; the members still finish the records that they have polled; Ctrl-C ends the pause",
+            in_words(duration)
+        ));
+    }
+
+    fn status(&self, message: &str) {
+        self.session.status(&format!("{}: {message}", shown_name(&self.running.group)));
+    }
 }
 
 impl Steps for MembersChange {
@@ -154,8 +253,26 @@ impl Steps for MembersChange {
         Document::Members(MemberChange::new(&self.subject.name, self.subject.state, pause_ms, &self.members))
     }
 
+    fn clusters(&self) -> Vec<ClusterName> {
+        vec![ClusterName::of_kafka(&self.session, &self.cluster, self.subject.cluster_id.as_deref())]
+    }
+
     fn subjects(&self) -> Vec<Subject> {
         vec![self.subject.clone()]
+    }
+
+    fn allow_live(&mut self, live: Live) -> Result<(), Error> {
+        self.live = live;
+        self.running()?.announce(&self.session, &BTreeSet::new());
+        Ok(())
+    }
+
+    /// The members stay until `write`, which is the pause itself.
+    fn pause(&mut self, operation: &Operation) -> Result<(), Error> {
+        if self.pause.is_some() {
+            self.ends = Some(SavedEnds::new(&self.session, &mut self.cluster, operation)?);
+        }
+        Ok(())
     }
 
     /// A pause looks at the members again, and the coordinator keeps a static member that was replaced since the plan.
@@ -169,8 +286,8 @@ impl Steps for MembersChange {
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {
         self.subject.state = State::Unchanged;
-        let result = match self.pause {
-            Some(duration) => self.pause(duration),
+        let result = match self.pause.zip(self.ends.take()) {
+            Some((duration, ends)) => self.keep_paused(duration, ends),
             None => self.remove(),
         };
         match result {

@@ -2,7 +2,9 @@
 //!
 //! `plan/` turns each kind of request into a change. `groups`, `readers`, `deletion`, `keepers`, `protection` and `retention` implement its steps.
 
+mod collector;
 mod deletion;
+mod group_warnings;
 mod groups;
 mod kafka_view;
 mod keepers;
@@ -16,12 +18,16 @@ mod protection;
 mod readers;
 mod replay;
 mod request;
+mod results;
 mod retention;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod unread;
 
 pub use plan::plan;
 pub use prepared::{Approval, Outcome, Prepared, REASON_CHARS_MAX};
-pub use request::{Import, Live, Mapping, Options, Protect, Request, Reset};
-pub use steps::{Document, Notice, Report};
+pub use request::{Begin, Import, Live, Mapping, MissingMembers, Options, Protect, Request, Reset};
+pub use results::{partition_result, result_line};
+pub use steps::{Document, Notice, PlanDocument, Report};
+pub use unread::Unread;

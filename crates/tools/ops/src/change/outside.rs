@@ -12,7 +12,7 @@ use milepost_kafka_admin::outside::{LOOKBACK_MS, Outside};
 use milepost_kafka_admin::{Reason, checkup, few, shown_name};
 use milepost_model::partition_for;
 
-use crate::{Error, Session, clock, ledger};
+use crate::{Code, Error, Remark, Session, clock, ledger};
 
 /// How long a plan waits for the end of `__consumer_offsets`.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,25 +44,31 @@ pub(super) fn warn(
         found => found.unwrap_or_else(|error| (Ledger::default(), Some(error.into()))),
     };
     let now = clock::now();
-    let (mut found, mut warnings, mut unknown) = (BTreeMap::new(), Vec::new(), Vec::new());
+    let mut found = BTreeMap::new();
+    let mut unknown = Vec::new();
     for (name, group) in &idle {
         if let Some(last) = ledger.outside_commit(name, now) {
-            warnings.push(format!(
-                "{}: a consumer without membership seems to be committing, last {} s ago; its next commit overwrites this change, so stop it first",
+            let message = format!(
+                "{}: a consumer without membership seems to be committing, last {} s ago; its next commit overwrites this change",
                 shown_name(name),
                 now.0.saturating_sub(last.0).max(0) / 1000
-            ));
+            );
+            session.warn(Remark::manual(Code::MayBeOverwritten, message, "stop it first"));
             found.insert(name.clone(), Outside::Committing(last));
         } else if unseen.is_some() && group.exists() {
             unknown.push(name.as_str());
             found.insert(name.clone(), Outside::Unknown);
         }
     }
-    session.note_few(&warnings);
     if let Some(why) = unseen.filter(|_| !unknown.is_empty()) {
-        session.note(&format!(
-            "{}: cannot check whether a consumer without membership is committing ({why}); if one is, it overwrites the change",
+        let message = format!(
+            "{}: cannot check whether a consumer without membership is committing ({why})",
             few(unknown)
+        );
+        session.warn(Remark::manual(
+            Code::MayBeOverwritten,
+            message,
+            "if one is, stop it, or it overwrites the change",
         ));
     }
     Ok(found)

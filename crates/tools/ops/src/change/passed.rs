@@ -1,23 +1,33 @@
 //! The records that a skip passes. The plan reads them, and the change saves them before it writes anything.
 
+use std::io::Write;
 use std::path::PathBuf;
 
 use milepost_doctor::size;
 use milepost_kafka_admin::counted;
+use milepost_model::Offset;
 use serde::Serialize;
 
+use super::steps::Report;
 use crate::error::Error;
+use crate::log::{CORRUPT_BATCH_EXTENSION, Operation, events};
+use crate::quote;
 use crate::session::Session;
 
 /// A skip is for a few records, so it keeps them in memory.
 const BYTES_MAX: usize = 256 << 20;
-const EXTENSION: &str = "records";
 
-/// One line of JSON for each record.
 #[derive(Default)]
 pub(super) struct Passed {
+    /// One line of JSON for each record.
     lines: Vec<u8>,
-    pub(super) count: usize,
+    count: usize,
+    /// The committed records before the bad one that nobody has finished. Their lines name no partition, so any topic takes them.
+    good: Vec<(Offset, Vec<u8>)>,
+    /// The bytes of a corrupt batch.
+    pub(super) corrupt_batch: Option<Vec<u8>>,
+    /// Whether a transaction was open among the records, so that `good` may lack some.
+    pub(super) has_open_transaction: bool,
 }
 
 impl Passed {
@@ -34,17 +44,76 @@ impl Passed {
         Ok(())
     }
 
-    /// Writes them durably beside the snapshot of an operation. Only the user can read the file.
-    pub(super) fn save(self, session: &Session, id: &str) -> Result<PathBuf, Error> {
-        let store = session.store()?;
-        let path = store.path(id)?.with_extension(EXTENSION);
-        store.write(&path, false, |out| out.write_all(&self.lines)).map_err(|error| {
-            Error::Failed(format!(
-                "cannot save the records, so nothing was changed: {}: {error}",
-                path.display()
-            ))
-        })?;
-        session.note(&format!("saved {} in {}", counted(self.count, "record"), path.display()));
-        Ok(path)
+    /// Adds a record that [`Passed::push`] has had too, and that the consumer still needs.
+    pub(super) fn push_good(&mut self, offset: Offset, record: &impl Serialize) -> Result<(), Error> {
+        let mut fields = serde_json::to_value(record).map_err(|error| Error::Failed(error.to_string()))?;
+        if let Some(fields) = fields.as_object_mut() {
+            fields.remove("partition");
+        }
+        self.good.push((offset, format!("{fields}\n").into_bytes()));
+        Ok(())
     }
+
+    pub(super) const fn good_count(&self) -> usize {
+        self.good.len()
+    }
+
+    /// What the question counts; `None` if only the plan knows.
+    pub(super) fn amount(&self) -> Option<String> {
+        let bad = if self.corrupt_batch.is_some() { "the corrupt batch" } else { "the bad record" };
+        if self.good.is_empty() {
+            return (self.count <= 1 && self.corrupt_batch.is_none()).then(|| "1 unread record".to_owned());
+        }
+        Some(format!("{bad} and {}", counted(self.good.len(), "other unread record")))
+    }
+
+    /// Writes them durably beside the snapshot of an operation. Only the user can read the files.
+    pub(super) fn save(
+        &self,
+        session: &Session,
+        operation: &Operation,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        let path = write(session, operation, "records", |out| out.write_all(&self.lines))?;
+        report.notes.push(format!("saved {} in {}", counted(self.count, "record"), path.display()));
+        report.records = Some(path);
+
+        if let Some(bytes) = &self.corrupt_batch {
+            let path = write(session, operation, CORRUPT_BATCH_EXTENSION, |out| out.write_all(bytes))?;
+            report.notes.push(format!("saved the corrupt batch in {}", path.display()));
+        }
+
+        // The group may have committed some of the good records since the plan.
+        let lane = operation.subjects.first().and_then(|subject| subject.lanes.first());
+        let position = lane.and_then(events::offsets).and_then(|(_, [from, _])| from).unwrap_or_default();
+        let unread: Vec<&Vec<u8>> =
+            self.good.iter().filter(|(offset, _)| *offset >= position).map(|(_, line)| line).collect();
+        if unread.is_empty() || self.has_open_transaction {
+            return Ok(());
+        }
+        let path = write(session, operation, "resend", |out| {
+            unread.iter().try_for_each(|line| out.write_all(line))
+        })?;
+        report.resend = Some(format!(
+            "milepost produce TOPIC --format json --expect {}{} < {}",
+            unread.len(),
+            session.cluster_flags(),
+            quote::quoted(&path.to_string_lossy())
+        ));
+        Ok(())
+    }
+}
+
+fn write(
+    session: &Session,
+    operation: &Operation,
+    extension: &str,
+    content: impl FnOnce(&mut dyn Write) -> std::io::Result<()>,
+) -> Result<PathBuf, Error> {
+    let store = session.store()?;
+    let path = store.path(&operation.id)?.with_extension(extension);
+    store.write(&path, false, content).map_err(|error| {
+        Error::Failed(format!("cannot save the records, so nothing was changed: {}: {error}", path.display()))
+    })?;
+    Ok(path)
 }

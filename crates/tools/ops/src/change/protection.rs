@@ -13,9 +13,10 @@ use super::request::Protect;
 use super::retention;
 use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_protect::{GroupProtect, Protection};
+use crate::documents::plan::ClusterName;
 use crate::log::{State, Subject};
 use crate::pipeline::resolve_group;
-use crate::{Error, Session};
+use crate::{Code, Error, Remark, Session};
 
 pub(super) struct ProtectionChange {
     session: Session,
@@ -87,7 +88,7 @@ impl ProtectionChange {
             };
             let unbegun = self.unbegun(group, partitions)?;
             if unbegun > 0 {
-                self.warn(&format!("where it has no offset in {topic}, it starts at the beginning, and reads up to {} that exist now", counted(unbegun, "record")));
+                self.note(&format!("where it has no offset in {topic}, it starts at the beginning, and reads up to {} that exist now", counted(unbegun, "record")));
             }
             self.new.topics.insert(topic, Held::default());
         }
@@ -96,7 +97,10 @@ impl ProtectionChange {
         }
         if self.new.max_bytes < self.old.max_bytes.min(self.old.unread_bytes) {
             let (unread, held) = (size(self.old.unread_bytes), size(self.old.held().bytes));
-            self.warn(&format!("it has {unread} to read, of which {held} are past retention; retention deletes what exceeds the new limit"));
+            let effect = format!(
+                "it has {unread} to read, of which {held} are past retention; retention deletes what exceeds the new limit"
+            );
+            self.warn(Code::Retention, &effect, "choose a higher limit");
         }
         Ok(())
     }
@@ -119,15 +123,22 @@ impl ProtectionChange {
             if let Some(Ok(partitions)) = partitions.remove(&topic)
                 && let count @ 1.. = self.unbegun(group, partitions)?
             {
-                self.warn(&format!(
+                let effect = format!(
                     "where it has no offset in {topic}, auto.offset.reset=latest then skips up to {}",
                     counted(count, "record")
-                ));
+                );
+                self.warn(Code::NoOffset, &effect, "give it offsets there first");
             }
-            self.warn(&match held.offsets {
-0 => format!("retention no longer waits for it in {topic}"),
-count => format!("retention deletes up to {} of {topic} ({}) at its next check, unless another group holds them", counted(count, "unread record"), size(held.bytes)),
-});
+            if held.offsets == 0 {
+                self.note(&format!("retention no longer waits for it in {topic}"));
+                continue;
+            }
+            let effect = format!(
+                "retention deletes up to {} of {topic} ({}) at its next check, unless another group holds them",
+                counted(held.offsets, "unread record"),
+                size(held.bytes)
+            );
+            self.warn(Code::Retention, &effect, "let it read them first");
         }
         if self.new.topics.is_empty() && self.is_risky {
             let earlier = groups::GroupRetention {
@@ -137,7 +148,11 @@ count => format!("retention deletes up to {} of {topic} ({}) at its next check, 
             if let Some(danger) =
                 retention::danger(&self.session, &mut self.cluster, &self.subject.name, earlier.effective())?
             {
-                self.warn(&format!("its offsets get their earlier retention back: {danger}"));
+                self.warn(
+                    Code::Retention,
+                    &format!("its offsets get their earlier retention back: {danger}"),
+                    "set a longer retention first",
+                );
                 self.may_expire = true;
             }
         }
@@ -157,7 +172,17 @@ count => format!("retention deletes up to {} of {topic} ({}) at its next check, 
             .sum::<Result<i64, _>>()?)
     }
 
-    fn warn(&mut self, effect: &str) {
+    fn warn(&mut self, code: Code, effect: &str, remedy: &str) {
+        self.session.warn(Remark::manual(
+            code,
+            format!("{}: {effect}", shown_name(&self.subject.name)),
+            remedy,
+        ));
+        self.is_risky = true;
+    }
+
+    /// Says what changes without a loss. The plan then asks too.
+    fn note(&mut self, effect: &str) {
         self.session.note(&format!("{}: {effect}", shown_name(&self.subject.name)));
         self.is_risky = true;
     }
@@ -175,6 +200,10 @@ impl Steps for ProtectionChange {
             vec![Protection::new(&self.subject.name, &self.new)],
             report.undo.clone(),
         ))
+    }
+
+    fn clusters(&self) -> Vec<ClusterName> {
+        vec![ClusterName::of_kafka(&self.session, &self.cluster, self.subject.cluster_id.as_deref())]
     }
 
     fn subjects(&self) -> Vec<Subject> {

@@ -88,6 +88,8 @@ pub enum Request {
         group: String,
         /// The event that has skipped them.
         event: Option<EventId>,
+        /// Whether the records that `group skip` has named are left out.
+        without_bad_record: bool,
     },
     /// Keep the partitions from the consumers of a group, until the time is over or the session stops.
     Pause {
@@ -115,9 +117,9 @@ pub enum Request {
 }
 
 impl Request {
-    /// Whether it moves a running group without [`Options::live`] too.
+    /// Whether it interrupts a running group without [`Options::live`] too.
     pub fn is_always_live(&self) -> bool {
-        matches!(self, Self::Skip { .. } | Self::Replay { .. })
+        matches!(self, Self::Skip { .. } | Self::Replay { .. } | Self::Pause { .. })
     }
 }
 
@@ -182,22 +184,44 @@ pub struct Options {
     pub no_snapshot: bool,
     /// Whether the plan is applied at once, without a person who reads it.
     pub is_unattended: bool,
+    /// Whether a warning of a possible loss refuses the plan, or fails the result.
+    pub is_strict: bool,
+    /// Whether a reset leaves the partitions alone in which it would pass unread records.
+    pub only_back: bool,
     /// Whether a Kafka group moves while its consumers run.
     pub live: Option<Live>,
 }
 
-/// How a running group is moved.
-#[derive(Clone, Copy, Debug)]
+/// How a running group is moved or paused.
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Live {
-    /// For how long its commits are watched once the consumers read again.
-    pub watch: Duration,
+    /// The longest time for which its commits are watched once the consumers read again. `None`: the default.
+    pub watch: Option<Duration>,
+    /// What happens if a member does not come back.
+    pub missing_members: MissingMembers,
+    /// Where it begins in partitions with records and no committed offset. With `None`, `auto.offset.reset` decides.
+    pub begin: Option<Begin>,
 }
 
-impl Default for Live {
-    /// Twice Kafka's default for `auto.commit.interval.ms`.
-    fn default() -> Self {
-        Self { watch: Duration::from_secs(10) }
-    }
+/// What to do about members that have not joined again after their removal.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum MissingMembers {
+    /// Go on after some seconds, and warn.
+    #[default]
+    Warn,
+    /// Wait for this long, and then leave without a change.
+    WaitFor(Duration),
+    /// Go on after some seconds, because the user knows that they are dead.
+    AreDead,
+}
+
+/// Where a group begins in a partition without an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Begin {
+    /// At the first record.
+    Earliest,
+    /// At the end that the log has before the members are removed.
+    Latest,
 }
 
 impl Options {

@@ -8,9 +8,10 @@ use milepost_kafka_admin::{Reason, checkup, counted, gather, shown_name};
 
 use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
+use crate::documents::plan::ClusterName;
 use crate::log::{State, Subject};
 use crate::pipeline::resolve_group;
-use crate::{Error, Session, clock, ledger};
+use crate::{Code, Error, Remark, Session, clock, ledger};
 
 /// An expiry within this time counts as immediate: by default the server looks for expired offsets that often.
 const AT_ONCE_MS: i64 = 10 * 60_000;
@@ -64,7 +65,12 @@ impl RetentionChange {
             && let Some(danger) =
                 danger(&change.session, &mut change.cluster, &change.group, retention.effective())?
         {
-            change.session.note(&format!("{}: {danger}", shown_name(&change.group)));
+            let message = format!("{}: {danger}", shown_name(&change.group));
+            change.session.warn(Remark::manual(
+                Code::Retention,
+                message,
+                "choose a longer retention if it needs them",
+            ));
             change.is_risky = true;
         }
         Ok(change)
@@ -74,6 +80,14 @@ impl RetentionChange {
 impl Steps for RetentionChange {
     fn document(&self, report: &Report) -> Document {
         Document::Retention(GroupRetention::new(&self.group, self.retention, report.undo.clone()))
+    }
+
+    fn clusters(&self) -> Vec<ClusterName> {
+        vec![ClusterName::of_kafka(
+            &self.session,
+            &self.cluster,
+            self.subject.as_ref().and_then(|subject| subject.cluster_id.as_deref()),
+        )]
     }
 
     fn subjects(&self) -> Vec<Subject> {

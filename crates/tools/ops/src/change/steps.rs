@@ -6,15 +6,16 @@ use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_positions::Saved;
 
 use super::request::Live;
-use crate::Error;
 use crate::documents::group_delete::GroupDelete;
 use crate::documents::group_protect::GroupProtect;
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::member_change::MemberChange;
 use crate::documents::offset_change::OffsetChange;
+use crate::documents::plan::{ClusterName, PlanFields};
 use crate::documents::positions::changes::{Moves, Released};
 use crate::forecast::PlanForecast;
 use crate::log::{Operation, State, Subject};
+use crate::{Error, Remark};
 
 /// A plan or its result, in the form that its request has in JSON.
 #[derive(Debug, serde::Serialize)]
@@ -34,6 +35,17 @@ pub enum Document {
     Protection(GroupProtect),
     /// A pause, or a removal of members.
     Members(MemberChange),
+}
+
+/// All that a change prints as JSON.
+#[derive(Debug, serde::Serialize)]
+pub struct PlanDocument {
+    /// The plan or its result.
+    #[serde(flatten)]
+    pub change: Document,
+    /// Its clusters, warnings and refusals.
+    #[serde(flatten)]
+    pub fields: PlanFields,
 }
 
 /// What a person must know before a write, in case the program is killed during it. Each has a command.
@@ -63,14 +75,18 @@ pub struct Report {
     pub snapshot: Option<String>,
     /// The file with the records that a skip has passed.
     pub records: Option<PathBuf>,
-    /// The command that restores them.
+    /// The command that sends the good ones among them to a topic.
+    pub resend: Option<String>,
+    /// The command that restores the positions.
     pub undo: Option<String>,
     /// The command that finishes an incomplete move.
     pub finish: Option<String>,
     /// What became of the keepers of restored positions.
     pub keepers: Vec<String>,
-    /// Warnings, and what to do next.
+    /// What else to know, and what to do next.
     pub notes: Vec<String>,
+    /// The warnings that have come up since the plan.
+    pub warnings: Vec<Remark>,
     /// Why the change has failed, wholly or in part. The last one says how.
     pub errors: Vec<Error>,
 }
@@ -85,7 +101,7 @@ pub(super) struct Capture {
     pub(super) can_be_undone: bool,
 }
 
-/// A planned change. Nothing moves before `write`.
+/// A planned change. Nothing changes before `pause`, and no planned position before `write`.
 pub(super) trait Steps: Send {
     /// The plan, with the results so far.
     fn document(&self, report: &Report) -> Document;
@@ -93,13 +109,16 @@ pub(super) trait Steps: Send {
     /// What it changes, and how far each change has come. Empty if there is nothing to write.
     fn subjects(&self) -> Vec<Subject>;
 
+    /// Where it changes them.
+    fn clusters(&self) -> Vec<ClusterName>;
+
     /// Whether it can cost neither a position nor a record.
     fn is_harmless(&self) -> bool {
         false
     }
 
     /// Why it must not be applied.
-    fn refusals(&self) -> Vec<Error> {
+    fn refusals(&self) -> Vec<Remark> {
         Vec::new()
     }
 
@@ -118,8 +137,18 @@ pub(super) trait Steps: Send {
         Ok(())
     }
 
-    /// Refuses the plan if its facts have changed. A running group is paused from here to the end of `write`.
+    /// Refuses the plan if its facts have changed.
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error>;
+
+    /// Whether `pause` removes members, so that the operation must be logged before it.
+    fn interrupts(&self) -> bool {
+        false
+    }
+
+    /// Pauses running groups until the end of `write`, and gives the plan the offsets at which they stand.
+    fn pause(&mut self, _operation: &Operation) -> Result<(), Error> {
+        Ok(())
+    }
 
     /// The present positions. `None` if nothing can be saved.
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error>;
@@ -133,7 +162,7 @@ pub(super) trait Steps: Send {
     }
 
     /// Finds out whether the consumers follow a written change.
-    fn watch(&mut self, _operation: &Operation) {}
+    fn follow(&mut self, _operation: &Operation) {}
 
     /// Reports the results, and cleans up after a success. It also runs if there was nothing to write.
     fn conclude(&mut self, state: State, report: &mut Report);

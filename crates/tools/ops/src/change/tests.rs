@@ -18,7 +18,7 @@ use super::{Approval, Options, Outcome, Prepared, Request, Reset, plan};
 use crate::environment::Environment;
 use crate::log::{Kind, Log, Operation, Origin, State};
 use crate::select::Selection;
-use crate::{Error, Notes, Session};
+use crate::{Code, Error, Notes, Remark, Remedy, Reporter, Session};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fault {
@@ -200,7 +200,11 @@ impl Bench {
     }
 
     fn run(&self, request: Request) -> Result<Outcome, Error> {
-        apply(plan(&self.session(), request, &self.options)?)
+        let mut prepared = plan(&self.session(), request, &self.options)?;
+        for note in prepared.take_notes() {
+            self.notes.note(&note);
+        }
+        apply(prepared)
     }
 
     fn succeed(&self, request: Request) {
@@ -305,12 +309,26 @@ fn without_a_folder_only_a_change_without_a_snapshot_goes_on() {
     std::fs::write(bench.folder.path().join("snapshots"), "a file").unwrap();
     assert!(bench.run(reset(&["a"], 50)).unwrap_err().to_string().contains("nothing was changed"));
     bench.options.no_snapshot = true;
-    assert!(bench.run(reset(&["a"], 50)).unwrap_err().to_string().contains("--irreversible"));
+    let refused = bench.run(reset(&["a"], 50));
+    assert!(matches!(refused, Err(Error::Refused(Remark { remedy: Remedy::Irreversible, .. }))));
     assert_eq!(bench.positions(), [10, 10]);
     bench.options.consent.irreversible = true;
     bench.succeed(reset(&["a"], 50));
     assert_eq!(bench.positions(), [50, 10]);
     assert!(bench.notes.take().concat().contains("this change is not logged"));
+}
+
+#[test]
+fn a_reader_that_would_skip_is_refused_or_left_alone_on_request() {
+    let mut bench = Bench::new();
+    lock(&bench.world).positions.insert("b".to_owned(), 30);
+    bench.options.is_strict = true;
+    let refused = bench.run(reset(&["a", "b"], 20));
+    assert!(matches!(refused, Err(Error::Refused(Remark { code: Code::Strict, .. }))), "{refused:?}");
+
+    bench.options.only_back = true;
+    bench.succeed(reset(&["a", "b"], 20));
+    assert_eq!(bench.positions(), [10, 20]);
 }
 
 #[test]

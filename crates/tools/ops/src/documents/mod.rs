@@ -14,6 +14,7 @@ pub mod group_protect;
 pub mod group_retention;
 pub mod member_change;
 pub mod offset_change;
+pub mod plan;
 pub mod positions;
 pub mod record;
 pub mod snapshots;

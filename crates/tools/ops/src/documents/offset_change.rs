@@ -6,7 +6,9 @@ use std::path::Path;
 use milepost_client::TopicPartition;
 use milepost_kafka_admin::execute::Outcome;
 use milepost_kafka_admin::outside::Outside;
+use milepost_kafka_admin::plan::watch::Verdict;
 use milepost_kafka_admin::plan::{LeftOut, Move, OffsetPlan, Presence, Shift};
+use milepost_model::Offset;
 use serde::Serialize;
 
 use super::{OldAndNew, Optional, Problem, VERSION};
@@ -25,6 +27,9 @@ pub struct OffsetChange {
     /// File with the records that `group skip` has passed; only if it has saved them.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     records_file: Optional<String>,
+    /// Command that sends the other records that `group skip` has passed to a topic, in place of `TOPIC`; only if there are any.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    resend: Optional<String>,
     /// The groups.
     pub groups: Vec<Group>,
 }
@@ -58,7 +63,7 @@ pub struct Group {
     pub outside_commit_ms: Option<i64>,
     /// True if the group's recent commits cannot be read, so that such a consumer may be running unseen.
     pub outside_commit_unknown: bool,
-    /// True if a copy may skip records that `skipped` does not count. The warnings on standard error name the partitions.
+    /// True if a copy may skip records that `skipped` does not count. The warnings name the partitions.
     may_skip: bool,
     /// The partitions of the plan.
     pub partitions: Vec<Partition>,
@@ -83,19 +88,62 @@ pub struct Partition {
     pub way: Option<Way>,
     /// Outcome for this partition; null if nothing was written, because it was a dry run or nothing changes.
     pub result: Option<Written>,
-    /// Only after the move of a running group: true if a consumer took the partition, and no commit in the time of `--watch` spoke
-    /// against the move. If it is false and `result` is `ok`, it is not known whether the move holds.
+    /// Only after the move of a running group: true if a commit shows that a consumer has gone on from the new offset.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     pub held: Optional<bool>,
+    /// Only after such a move was watched: what milepost has seen of this partition.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub seen: Optional<Seen>,
+    /// Only if the group has committed another offset meanwhile: the last one.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub seen_offset: Optional<i64>,
     /// Only with `--by-record`: `found`, or `earlier` if the search had to stop before the position.
     #[serde(rename = "match", skip_serializing_if = "Option::is_none")]
     pub matched: Option<&'static str>,
+    /// Whether the plan writes or deletes this offset.
+    #[serde(skip)]
+    pub is_planned: bool,
     /// Whether the group may miss records here that the plan does not count.
     #[serde(skip)]
     pub may_skip: bool,
     /// Why it failed; only if it did.
     #[serde(flatten)]
     pub problem: Option<Problem>,
+}
+
+/// What a partition has shown after a live move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Seen {
+    /// A consumer has gone on from the new offset.
+    Held,
+    /// A commit is beyond the new offset, but work from before the move may explain it.
+    Passed,
+    /// After a rewind, the group has committed its old position or a later one.
+    Returned,
+    /// A consumer has the partition, which has nothing to read.
+    AtEnd,
+    /// A consumer has the partition, and has not committed another offset.
+    Assigned,
+    /// No consumer has the partition.
+    Unassigned,
+    /// A commit has overwritten the move.
+    Overwritten,
+}
+
+impl Seen {
+    /// With the offset that the group has committed since the move.
+    fn from_verdict(verdict: Verdict) -> (Self, Option<Offset>) {
+        match verdict {
+            Verdict::Unassigned => (Self::Unassigned, None),
+            Verdict::Assigned => (Self::Assigned, None),
+            Verdict::AtEnd => (Self::AtEnd, None),
+            Verdict::Held(offset) => (Self::Held, Some(offset)),
+            Verdict::Passed(offset) => (Self::Passed, Some(offset)),
+            Verdict::Returned(offset) => (Self::Returned, Some(offset)),
+            Verdict::Overwritten(offset) => (Self::Overwritten, offset),
+        }
+    }
 }
 
 /// How far an offset moves.
@@ -159,8 +207,12 @@ struct Skipped {
 }
 
 impl OffsetChange {
-    pub(crate) fn with_records(self, file: Option<&Path>) -> Self {
-        Self { records_file: Optional(file.map(|file| file.display().to_string())), ..self }
+    pub(crate) fn with_records(self, file: Option<&Path>, resend: Option<String>) -> Self {
+        Self {
+            records_file: Optional(file.map(|file| file.display().to_string())),
+            resend: Optional(resend),
+            ..self
+        }
     }
 
     /// The plans, with their results by group.
@@ -181,6 +233,7 @@ impl OffsetChange {
             snapshot: snapshot.cloned(),
             undo: undo.cloned(),
             records_file: Optional(None),
+            resend: Optional(None),
             groups: plans.iter().map(group).collect(),
         }
     }
@@ -195,11 +248,19 @@ impl Group {
     fn new(plan: &OffsetPlan, outcomes: &[Outcome]) -> Self {
         let (replayed, skipped) = plan.records();
         let matched = |partition: &TopicPartition| plan.matches.get(partition).map(|one| one.name());
-        let moves = plan.moves.iter().map(|one| Partition {
-            may_skip: plan.doubts.contains_key(&one.partition),
-            held: Optional(plan.held.as_ref().map(|held| held.contains(&one.partition))),
-            matched: matched(&one.partition),
-            ..Partition::moved(one, plan.shift(one), outcomes)
+        let touched = plan.touched();
+        let moves = plan.moves.iter().map(|planned| {
+            let verdict = plan.verdicts.as_ref().and_then(|verdicts| verdicts.get(&planned.partition));
+            let (seen, seen_offset) = verdict.copied().map(Seen::from_verdict).unzip();
+            Partition {
+                is_planned: touched.contains(&planned.partition),
+                may_skip: plan.doubts.contains_key(&planned.partition),
+                held: Optional(plan.verdicts.as_ref().map(|_| seen == Some(Seen::Held))),
+                seen: Optional(seen),
+                seen_offset: Optional(seen_offset.flatten().map(|offset| offset.0)),
+                matched: matched(&planned.partition),
+                ..Partition::moved(planned, plan.shift(planned), outcomes)
+            }
         });
         let forgets = plan.forgets.iter().map(|(partition, old)| {
             Partition::new(partition, OldAndNew::new(Some(old), None), Change::Deletes, None, outcomes)
@@ -259,8 +320,11 @@ impl Partition {
             change,
             way,
             matched: None,
+            is_planned: true,
             may_skip: false,
             held: Optional(None),
+            seen: Optional(None),
+            seen_offset: Optional(None),
             result: result.map(|result| if result.is_ok() { Written::Ok } else { Written::Failed }),
             problem: result.and_then(|result| result.as_ref().err()).map(Problem::from),
         }

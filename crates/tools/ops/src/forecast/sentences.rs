@@ -20,7 +20,7 @@ pub(super) fn line(forecast: &Forecast, no_history: Option<&str>) -> String {
             line += &format!(" in {} at its {which} ({}/s)", about(pace, ms), rate(pace.per_second));
             line += &format!("; catches up: {}", catch_up(forecast));
         }
-        _ => line += &format!("; time unknown: {}", no_history.unwrap_or(NO_PACE)),
+        _ => line.extend(no_history.map(|why| format!("; time unknown: {why}"))),
     }
     match records(forecast, Origin::Earliest, Start::records) {
         0 => line,

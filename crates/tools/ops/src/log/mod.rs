@@ -20,10 +20,14 @@ use crate::{Error, Session};
 pub use operation::{Kind, LaneChange, Operation, Origin, State, Subject};
 
 const EXTENSION: &str = "operation";
+/// That of the file in which a skip saves a corrupt batch.
+pub(crate) const CORRUPT_BATCH_EXTENSION: &str = "batch";
 /// The version of the files.
 const FORMAT_VERSION: u32 = 1;
 /// Enough for some million partitions.
 const FILE_BYTES_MAX: u64 = 512 << 20;
+/// A live move gets its id before it waits for the members, and its time afterwards.
+pub(crate) const WAIT_MAX_MS: i64 = 3_600_000;
 
 #[derive(Serialize, Deserialize)]
 struct File<T> {
@@ -49,8 +53,9 @@ impl Log {
     /// The operations in a folder since a time.
     pub fn of(store: &Store, since: Option<Timestamp>) -> Result<Self, Error> {
         let mut log = Self::default();
-        // An id ends with its time, so older files need not be opened.
-        let is_wanted = |id: &&String| automatic_time(id).is_some_and(|time| Some(time) >= since);
+        // An id ends with its time, so much older files need not be opened.
+        let oldest_id = since.map(|since| since.plus_ms(-WAIT_MAX_MS));
+        let is_wanted = |id: &&String| automatic_time(id).is_some_and(|time| Some(time) >= oldest_id);
         let (ids, snapshots) = (store.names_with(EXTENSION)?, store.names()?);
         let mut unlogged: BTreeSet<&String> = snapshots.iter().filter(is_wanted).collect();
         for id in ids.iter().filter(is_wanted) {
@@ -62,6 +67,7 @@ impl Log {
         for read in unlogged.into_iter().filter_map(|name| legacy::operation(store, name)) {
             log.add(read);
         }
+        log.operations.retain(|operation| since.is_none_or(|since| operation.time_ms >= since.0));
         log.operations.sort_by_key(|operation| operation.time_ms);
         Ok(log)
     }
@@ -121,10 +127,20 @@ pub(crate) fn has(store: &Store, id: &str) -> bool {
     path(store, id).is_ok_and(|path| path.exists())
 }
 
-/// Writes an operation durably: a new file at its start, and in place of that at its end.
-pub(crate) fn save(store: &Store, operation: &Operation) -> Result<(), StoreError> {
-    let (path, file) = (path(store, &operation.id)?, File { version: FORMAT_VERSION, operation });
-    let written = store.write(&path, operation.state != State::Started, |out| {
+/// Writes the file of a new operation durably.
+pub(crate) fn create(store: &Store, operation: &Operation) -> Result<(), StoreError> {
+    write(store, operation, false)
+}
+
+/// Replaces the file of an operation durably.
+pub(crate) fn update(store: &Store, operation: &Operation) -> Result<(), StoreError> {
+    write(store, operation, true)
+}
+
+fn write(store: &Store, operation: &Operation, replaces: bool) -> Result<(), StoreError> {
+    let path = path(store, &operation.id)?;
+    let file = File { version: FORMAT_VERSION, operation };
+    let written = store.write(&path, replaces, |out| {
         serde_json::to_writer(&mut *out, &file)?;
         out.write_all(b"\n")
     });

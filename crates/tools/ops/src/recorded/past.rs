@@ -12,7 +12,7 @@ use milepost_kafka_admin::{Reason, TopicFilter, gather, shown_name};
 use milepost_model::Timestamp;
 
 use super::{Found, OffsetsLog, Source, Wanted};
-use crate::{Error, Session, clock, quote};
+use crate::{Code, Error, Remark, Session, clock, quote};
 
 /// For how long after a time samples are read. The next sample tells how exact a position is.
 const COARSE_AFTER_MS: i64 = 2 * 3_600_000;
@@ -109,7 +109,7 @@ impl Past {
         topics: &[TopicFilter],
     ) -> Result<Result<Earlier, Reason>, Error> {
         let group = gather::group(cluster, self.target.group.as_deref().unwrap_or(moved))?;
-        let (mut earlier, message) =
+        let (mut earlier, exactness) =
             past::positions(&self.history, self.density, (&group, self.target.time), topics);
         if earlier.partitions().next().is_none() {
             let of_these = if topics.is_empty() { "" } else { " in these topics" };
@@ -118,7 +118,10 @@ impl Past {
                 "{group}: the history has no position of this group{of_these}"
             ))));
         }
-        message.iter().for_each(|sentence| session.note(sentence));
+        exactness.notes.iter().for_each(|note| session.note(note));
+        if let Some(gap) = exactness.gap {
+            session.warn(Remark::manual(Code::HistoryGap, gap, "choose an earlier time to be sure"));
+        }
         earlier.check_topics(cluster)?;
         Ok(Ok(earlier))
     }

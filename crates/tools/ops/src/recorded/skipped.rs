@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
 use std::ops::Range;
 
 use milepost_client::{Cluster, TopicPartition};
@@ -13,9 +14,10 @@ use milepost_model::{Offset, Timestamp};
 use super::past;
 use crate::clock;
 use crate::error::Error;
-use crate::log::Kind;
-use crate::log::events::{Causes, unconfirmed_skips_at};
+use crate::log::events::{self, Causes, unconfirmed_skips_at};
+use crate::log::{CORRUPT_BATCH_EXTENSION, Kind, Operation};
 use crate::session::Session;
+use crate::{Code, Remark, Remedy};
 
 /// At the beginning of time, no skip is too old.
 const ANY_AGE: Timestamp = Timestamp(0);
@@ -30,6 +32,8 @@ pub struct Query<'a> {
     pub topics: &'a [TopicFilter],
     /// Whether later unconfirmed skips in the same partitions come along. A rewind ends their findings.
     pub with_later: bool,
+    /// Whether the records that `group skip` has named are left out.
+    pub without_bad_record: bool,
 }
 
 /// Skipped offsets.
@@ -68,7 +72,7 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
         );
     let causes = Causes::read(session, cluster, history)?;
     let is_shown = |skip: &&Skip<'_>| {
-        skip.evidence != Evidence::Unverified
+        (skip.evidence != Evidence::Unverified && !skip.event.is_in_live_move())
             || skip.event.is_own()
             || causes.of(skip.event).is_some()
             || query.event == Some(skip.event.id())
@@ -92,14 +96,60 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     };
     skipped.add(session, cluster, &chosen, unread)?;
 
-    if chosen.iter().filter_map(|skip| causes.of(skip.event)).any(|cause| cause.kind == Kind::Skip) {
-        session.note("WARNING: `group skip` has passed these records; a consumer that failed on them needs its fix first");
+    let skip_commands =
+        chosen.iter().filter_map(|skip| causes.of(skip.event)).filter(|cause| cause.kind == Kind::Skip);
+    for (partition, bad) in skip_commands.filter_map(|skip| named_records(session, skip)) {
+        if query.without_bad_record {
+            skipped.leave_out(&partition, &bad);
+        } else if skipped.has(&partition, bad.end.plus(-1)) {
+            let message = format!(
+                "{partition}: these records include offset {}, which `group skip` has named; a consumer may fail on it again",
+                bad.start
+            );
+            session.warn(Remark::new(Code::BadRecord, message, Remedy::WithoutBadRecord));
+        }
     }
-
+    if query.without_bad_record && skipped.ranges.is_empty() && skipped.missing.is_empty() {
+        return Err(Error::Failed(format!(
+            "{}: the group has skipped only the bad record",
+            shown_name(query.group)
+        )));
+    }
     Ok(skipped)
 }
 
+/// The offsets for which somebody has run `group skip`: the last one before its target, or those of the corrupt batch that it saved.
+fn named_records(session: &Session, skip: &Operation) -> Option<(TopicPartition, Range<Offset>)> {
+    let (place, [_, target]) = events::offsets(skip.subjects.first()?.lanes.first()?)?;
+    let end = target?;
+    let start = saved_batch_start(session, &skip.id).unwrap_or(end.plus(-1));
+    Some((partition(&place), start..end))
+}
+
+/// A batch begins with its first offset. `None` if the skip has saved no batch.
+fn saved_batch_start(session: &Session, id: &str) -> Option<Offset> {
+    let path = session.store().ok()?.path(id).ok()?.with_extension(CORRUPT_BATCH_EXTENSION);
+    let mut base_offset = [0; 8];
+    std::fs::File::open(path).ok()?.read_exact(&mut base_offset).ok()?;
+    Some(Offset(i64::from_be_bytes(base_offset)))
+}
+
 impl Skipped {
+    fn has(&self, partition: &TopicPartition, offset: Offset) -> bool {
+        self.ranges.get(partition).is_some_and(|ranges| ranges.iter().any(|range| range.contains(&offset)))
+    }
+
+    fn leave_out(&mut self, partition: &TopicPartition, bad: &Range<Offset>) {
+        let Some(ranges) = self.ranges.remove(partition) else { return };
+        let parts = ranges
+            .into_iter()
+            .flat_map(|range| [range.start..range.end.min(bad.start), range.start.max(bad.end)..range.end]);
+        let left: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
+        if !left.is_empty() {
+            self.ranges.insert(partition.clone(), left);
+        }
+    }
+
     fn add(
         &mut self,
         session: &Session,

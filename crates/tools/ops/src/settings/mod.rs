@@ -3,6 +3,7 @@
 
 mod client;
 mod login;
+mod near_misses;
 mod profile;
 mod profile_text;
 mod properties;
@@ -21,6 +22,7 @@ use crate::Error;
 pub(crate) use client::resolved;
 pub(crate) use client::{ClientSettings, brokers};
 pub(crate) use login::in_utf8;
+pub(crate) use near_misses::near_misses;
 pub(crate) use profile::{profile, profiles};
 pub(crate) use profile_text::{ADDRESSES, INCLUDE, LAG_LIMITS};
 pub(crate) use registry::RegistrySettings;

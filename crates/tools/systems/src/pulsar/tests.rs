@@ -110,7 +110,9 @@ impl Server {
         let mut reader = self.reader();
         reader.lanes.truncate(1);
         let plan = self.open("t/n/o/s").plan(&reader, target)?;
-        plan.check(&reader, Consent::default()).map(|()| plan)
+        plan.check(&reader, Consent::default())
+            .map(|()| plan)
+            .map_err(|obstacle| Problem::other(obstacle.message))
     }
 
     fn changes(&self) -> Vec<String> {

@@ -1,15 +1,21 @@
 //! Plans a change for the page, and keeps the plan until the click.
 
+use std::time::Duration;
+
 use milepost_kafka_admin::Target;
 use milepost_kafka_admin::plan::Unchanged;
 use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_ops::change::{self, Approval, Document, Notice, Options, Prepared, Request, Reset};
 use milepost_ops::select::Selection;
-use milepost_ops::{Error, Session, clock, quote};
+use milepost_ops::{Error, Remark, Session, clock, quote};
 use milepost_positions::Consent;
 
 use super::setup::Subject;
+use crate::source::Begin;
 use crate::{Apply, Change, ChangeRequest, Problem, Reach};
+
+/// A browser waits for the result, so the page watches a live move for less time than a command.
+const WATCH: Duration = Duration::from_secs(15);
 
 pub(super) fn plan(
     mut subject: Subject,
@@ -29,22 +35,34 @@ pub(super) fn plan(
         }
         subject.session.fail(prepared.errors()).map(|()| None)
     });
-    (change.notes, change.error) = (subject.notes.take(), planned.as_ref().err().map(Error::to_string));
+    change.notes = notes(&subject, &change);
+    change.error = planned.as_ref().err().map(Error::to_string);
     let command = change.command.clone();
     let on_click = |prepared| -> Apply {
         Box::new(move |approval| {
             let mut change = Change { command, ..Change::default() };
             let error =
                 apply(&subject.session, prepared, approval, &mut change).err().map(|error| error.to_string());
-            Change { notes: subject.notes.take(), error, ..change }
+            Change { notes: notes(&subject, &change), error, ..change }
         })
     };
     Ok((change, planned.ok().flatten().map(on_click)))
 }
 
+/// All that a command says on standard error. The warnings come last.
+fn notes(subject: &Subject, change: &Change) -> Vec<String> {
+    let mut notes = subject.notes.take();
+    notes.extend(change.warnings.iter().map(ToString::to_string));
+    notes
+}
+
 fn describe(session: &Session, prepared: &mut Prepared, change: &mut Change) -> Result<(), Error> {
+    prepared.take_notes().iter().for_each(|note| session.reporter.note(note));
+    change.warnings = Remark::fold(prepared.warnings());
+    change.remedies = prepared.refusals().into_iter().map(|refusal| refusal.remedy).collect();
+    change.unread = prepared.unread().map(|unread| unread.amount);
     change.forecast = prepared.forecasts()?.pop().map(|forecast| forecast.message);
-    if let Document::Moves(moves) = change.document.insert(prepared.document()) {
+    if let Document::Moves(moves) = &change.document.insert(prepared.document()).change {
         for one in &moves.readers {
             one.sentences().iter().for_each(|sentence| session.reporter.note(sentence));
         }
@@ -66,6 +84,8 @@ fn apply(
     })?;
     let report = outcome.report;
     (change.document, change.snapshot, change.undo) = (Some(outcome.document), report.snapshot, report.undo);
+    change.warnings = Remark::fold(&report.warnings);
+    change.resend = report.resend;
     report.notes.iter().chain(&report.keepers).for_each(|note| session.reporter.note(note));
     session.fail(report.errors)
 }
@@ -103,9 +123,15 @@ fn request(subject: &Subject, asked: &ChangeRequest, reach: Reach) -> Result<Req
 }
 
 fn options(subject: &Subject, asked: &ChangeRequest) -> Result<Options, Problem> {
+    let begin = asked.begin.map(|begin| match begin {
+        Begin::Earliest => change::Begin::Earliest,
+        Begin::Latest => change::Begin::Latest,
+    });
+    let is_live = asked.live || asked.skip.is_some();
     let mut options = Options {
+        only_back: asked.only_back,
         consent: Consent { irreversible: asked.force, recreate: asked.force },
-        live: asked.live.then(change::Live::default),
+        live: is_live.then(|| change::Live { watch: Some(WATCH), begin, ..change::Live::default() }),
         ..Options::default()
     };
     match (&asked.lane, &subject.address) {
@@ -133,6 +159,11 @@ fn command(Subject { name, session, address, .. }: &Subject, asked: &ChangeReque
     }
     flags.extend(asked.force.then_some(" --irreversible --recreate"));
     flags.extend(asked.live.then_some(" --live"));
+    flags.extend((asked.only_back && asked.target.is_some()).then_some(" --only-back"));
+    flags.extend(asked.begin.map(|begin| match begin {
+        Begin::Earliest => " --begin-at earliest",
+        Begin::Latest => " --begin-at latest",
+    }));
     flags.extend([session.history_flag(), session.snapshots_flag()]);
     let operands = operands.iter().map(|operand| operand.as_str());
     operands.clone().all(quote::can_be_passed).then(|| quote::command(command, operands, &flags))

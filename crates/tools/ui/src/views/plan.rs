@@ -1,14 +1,16 @@
 //! A plan, and its result.
 
 use maud::{Markup, html};
-use milepost_ops::change::{Document, REASON_CHARS_MAX};
-use milepost_ops::documents::offset_change::{Group, Partition, Written};
+use milepost_ops::Remedy;
+use milepost_ops::change::{Document, REASON_CHARS_MAX, partition_result};
+use milepost_ops::documents::offset_change::{self, Group, Partition, Written};
 use milepost_ops::documents::positions::changes::{ReadBack, Step};
 use milepost_ops::documents::positions::{Measure, Position};
 
 use super::{Frame, Motion, command, crumbs, figure, reader, words};
 use crate::model::{Key, Place};
 use crate::query::Query;
+use crate::source::Begin;
 use crate::{Change, ChangeRequest};
 
 /// `id` is that of a plan which can be applied.
@@ -20,8 +22,6 @@ pub(crate) fn planned(
     change: &Change,
     id: Option<&str>,
 ) -> Markup {
-    let needs_consent =
-        change.error.iter().any(|why| why.contains("--irreversible") || why.contains("--recreate"));
     let content = html! {
         (heading(place, Some(key), &html! {
             @match request {
@@ -34,17 +34,17 @@ pub(crate) fn planned(
         }))
         @if let Some(error) = &change.error { p.notice.bad role="alert" { (error) } }
         @if change.document.is_some() { (body(change)) } @else { (reader::target(place, key, None, &Query::of_request(key, request.clone()))) }
+        (warnings(change))
         div.actions {
             @if let Some(id) = id {
                 form method="post" action="apply" {
                     input type="hidden" name="plan" value=(id);
                     input.reason type="text" name="reason" maxlength=(REASON_CHARS_MAX) placeholder="Reason (optional)" aria-label="Reason, for the log of operations";
-                    button.primary { "Apply this plan" }
+                    button.primary { "Apply this plan" @if let Some(unread) = &change.unread { ", and skip " (unread) } }
                 }
-            } @else if !request.live && change.error.iter().any(|why| why.contains("add --live")) {
-                a.button href=(Query::of_request(key, ChangeRequest { live: true, ..request.clone() }).link("plan")) { "Plan a live move" }
-            } @else if needs_consent && !request.force {
-                a.button href=(Query::of_request(key, ChangeRequest { force: true, ..request.clone() }).link("plan")) { "Accept that, and plan again" }
+            }
+            @for (label, request) in remedies(request, change) {
+                a.button href=(Query::of_request(key, request).link("plan")) { (label) }
             }
             a.button href=(Query::of(key).link("reader")) { "Cancel" }
             p.soft {
@@ -56,6 +56,41 @@ pub(crate) fn planned(
         }
     };
     frame.around("Plan", Motion::Still, &html! { div.narrow { (content) } })
+}
+
+/// A button for each remedy that is another plan.
+fn remedies(request: &ChangeRequest, change: &Change) -> Vec<(&'static str, ChangeRequest)> {
+    let mut buttons = Vec::new();
+    for remedy in change.remedies.iter().chain(change.warnings.iter().map(|warning| &warning.remedy)) {
+        match remedy {
+            Remedy::Live => {
+                buttons.push(("Plan a live move", ChangeRequest { live: true, ..request.clone() }))
+            }
+            Remedy::Irreversible | Remedy::Recreate => {
+                buttons
+                    .push(("Accept that, and plan again", ChangeRequest { force: true, ..request.clone() }));
+            }
+            Remedy::OnlyBack => {
+                buttons.push(("Move only back", ChangeRequest { only_back: true, ..request.clone() }))
+            }
+            Remedy::BeginAt => {
+                for (label, begin) in
+                    [("Begin there at the start", Begin::Earliest), ("Begin there at the end", Begin::Latest)]
+                {
+                    buttons.push((label, ChangeRequest { begin: Some(begin), ..request.clone() }));
+                }
+            }
+            _ => {}
+        }
+    }
+    buttons.dedup();
+    buttons
+}
+
+fn warnings(change: &Change) -> Markup {
+    html! {
+        @for warning in &change.warnings { p.notice.bad[warning.code.may_lose_records()] role="alert" { (warning) } }
+    }
 }
 
 pub(crate) fn applied(frame: &Frame<'_>, place: &Place, key: &Key, change: &Change) -> Markup {
@@ -75,11 +110,12 @@ pub(crate) fn applied(frame: &Frame<'_>, place: &Place, key: &Key, change: &Chan
                 "milepost has read the new positions back, but cannot check whether a consumer without membership is committing. If one is, it overwrites this change."
             },
             None if groups(change).iter().flat_map(|group| &group.partitions).any(|one| one.result.is_some() && one.held.0 == Some(false)) => p.notice role="status" {
-                "milepost has read the new positions back, but does not know whether the consumers follow them."
+                "milepost has read the new positions back, but has not seen the consumers follow them in every partition."
             },
             None => p.notice.good role="status" { "milepost has read the new positions back." },
         }
         (body(change))
+        (warnings(change))
         div.actions {
             a.button.primary href=(Query::of(key).link("reader")) { "Back to the reader" }
             @if let (Some(snapshot), Some(_)) = (change.snapshot.clone(), &change.undo) {
@@ -98,17 +134,28 @@ pub(super) fn heading(place: &Place, key: Option<&Key>, title: &Markup) -> Marku
     }
 }
 
+fn document(change: &Change) -> Option<&Document> {
+    change.document.as_ref().map(|document| &document.change)
+}
+
 fn groups(change: &Change) -> &[Group] {
-    if let Some(Document::Offsets(plan)) = &change.document { &plan.groups } else { &[] }
+    if let Some(Document::Offsets(plan)) = document(change) { &plan.groups } else { &[] }
 }
 
 fn body(change: &Change) -> Markup {
+    // The notes end with the warnings, which stand directly above the buttons.
+    let notes = &change.notes[..change.notes.len().saturating_sub(change.warnings.len())];
+    let commands = [
+        ("The same as a command", &change.command),
+        ("The undo as a command, on the machine of this page", &change.undo),
+        ("To send the other skipped records to a TOPIC, on the machine of this page", &change.resend),
+    ];
     html! {
         @for group in groups(change) {
             dl.figures {
                 (figure("Reads again", &html! { (words::number(group.replayed.unsigned_abs())) }, &html! { "records" @if group.is_share_group { " at most" } }))
                 (figure("Never reads", &html! { span.bad[group.skipped > 0] { (words::number(group.skipped.unsigned_abs())) } }, &html! { "records" @if group.is_share_group { " at most" } }))
-                (figure("Partitions", &html! { (group.partitions.len()) }, &html! { "in the plan" }))
+                (figure("Partitions", &html! { (changed_partitions(group).len()) }, &html! { "in the plan" }))
             }
         }
         @if change.document.is_some() {
@@ -118,24 +165,32 @@ fn body(change: &Change) -> Markup {
                     th scope="col" { "Effect" } th.detail scope="col" { "Details" }
                 } }
                 tbody {
-                    @for group in groups(change) { @for one in &group.partitions { (partition(group, one)) } }
-                    @if let Some(Document::Moves(moves)) = &change.document { @for one in moves.steps() { (step(one)) } }
+                    @for group in groups(change) { @for one in changed_partitions(group) { (partition(group, one)) } }
+                    @if let Some(Document::Moves(moves)) = document(change) { @for one in moves.steps() { (step(one)) } }
                 }
             } }
         }
-        @if change.forecast.is_some() || !change.notes.is_empty() {
+        @if change.forecast.is_some() || !notes.is_empty() {
             section.card {
                 header { h2 { "What to expect" } }
                 ul.expect {
                     @if let Some(forecast) = &change.forecast { li { strong { "Forecast: " } (forecast) } }
-                    @for note in &change.notes { li { (note) } }
+                    @for note in notes { li { (note) } }
                 }
             }
         }
-        @for (title, text) in [("The same as a command", &change.command), ("The undo as a command, on the machine of this page", &change.undo)] {
+        @for (title, text) in commands {
             @if let Some(text) = text { section.card { header { h2 { (title) } } div.padded { (command(text)) } } }
         }
     }
+}
+
+/// Those that skip records come first.
+fn changed_partitions(group: &Group) -> Vec<&Partition> {
+    let mut partitions: Vec<&Partition> =
+        group.partitions.iter().filter(|partition| partition.is_planned).collect();
+    partitions.sort_by_key(|partition| partition.change != offset_change::Change::Skips);
+    partitions
 }
 
 fn partition(group: &Group, one: &Partition) -> Markup {
@@ -152,9 +207,10 @@ fn partition(group: &Group, one: &Partition) -> Markup {
             td {
                 (effect(one.change.name(), one.way.and_then(|way| way.records).filter(|records| *records > 0).map(i64::unsigned_abs).map(words::number).as_deref()))
                 @match one.result {
-                    Some(Written::Ok) if group.may_be_overwritten() || one.may_skip || one.held.0 == Some(false) => " written",
-                    Some(Written::Ok) if one.held.0.is_some() => { " " span.good { "held" } }
-                    Some(Written::Ok) => (verified()),
+                    Some(Written::Ok) => {
+                        @let is_good = !group.may_be_overwritten() && !one.may_skip && one.held.0 != Some(false);
+                        " " span.good[is_good] { (partition_result(group, one).unwrap_or_default()) }
+                    }
                     Some(Written::Failed) => (failed("failed")),
                     None => {}
                 }

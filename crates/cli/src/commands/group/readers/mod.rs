@@ -4,6 +4,9 @@ pub(super) mod history;
 pub(super) mod show;
 
 use clap::Args;
+use milepost_kafka_admin::TopicFilter;
+use milepost_ops::change::Options;
+use milepost_positions::Consent;
 
 use crate::help_topics::ADDRESS_HEADING;
 
@@ -24,4 +27,16 @@ pub(super) struct MoveFlags {
     /// Old NATS servers have no other way to move a consumer. This changes its configuration.
     #[arg(long, help_heading = ADDRESS_HEADING, hide_short_help = true)]
     pub(super) recreate: bool,
+}
+
+impl MoveFlags {
+    /// The options of a change of these topics.
+    pub(super) fn options(&self, topics: &[TopicFilter]) -> Options {
+        Options {
+            topics: topics.to_vec(),
+            lanes: self.lanes.clone(),
+            consent: Consent { irreversible: self.irreversible, recreate: self.recreate },
+            ..Options::default()
+        }
+    }
 }

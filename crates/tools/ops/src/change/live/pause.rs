@@ -1,18 +1,19 @@
 //! The time for which a guest keeps the partitions from the consumers of a group.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use milepost_client::groups::{Committed, GroupDescription, GroupKind, describe_one};
-use milepost_client::guest::{Committer, Guest};
-use milepost_client::{ClientError, Cluster, Deadline, Metadata, TopicPartition};
+use milepost_client::groups::{Committed, GroupDescription, GroupKind, MemberDescription, describe_one};
+use milepost_client::guest::{Committer, Guest, Purpose};
+use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
 use milepost_kafka_admin::{PartitionFacts, Position, counted, gather, shown_name};
 use milepost_model::Offset;
 
 use super::running::Running;
-use super::{POLL_INTERVAL, committed};
-use crate::error::Error;
-use crate::session::Session;
+use super::{POLL_INTERVAL, committed, in_words};
+use crate::change::request::MissingMembers;
+use crate::change::unread::with_others;
+use crate::{Code, Error, Remark, Remedy, Session};
 
 /// How long the members get to notice their removal: more than two heartbeat intervals of either protocol.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(12);
@@ -22,7 +23,7 @@ pub(in crate::change) struct Pause {
     session: Session,
     group: String,
     guest: Guest,
-    back_by: Deadline,
+    begun: Instant,
 }
 
 impl Pause {
@@ -31,53 +32,110 @@ impl Pause {
         session: &Session,
         cluster: &Cluster,
         running: &Running,
+        purpose: Purpose,
     ) -> Result<Option<Self>, Error> {
         let Some(protocol) = running.protocol.clone() else { return Ok(None) };
-        let guest = Guest::start(cluster, &running.group, protocol, running.topics.clone())?;
+        let guest = Guest::start(cluster, &running.group, protocol, purpose, running.topics.clone())?;
         Ok(Some(Self {
             session: session.clone(),
             group: running.group.clone(),
             guest,
-            back_by: Deadline::after(RETURN_TIMEOUT),
+            begun: Instant::now(),
         }))
     }
 
-    /// Waits until the members are back without partitions. A removed member works on until it notices.
+    /// Waits until the members are back without partitions, because a removed member works on until it notices. Returns whether all
+    /// are back or known to be dead.
     pub(in crate::change) fn settle(
         &self,
         cluster: &mut Cluster,
         running: &mut Running,
-    ) -> Result<(), Error> {
+        policy: MissingMembers,
+    ) -> Result<bool, Error> {
         self.check(cluster)?;
-        self.pin(cluster, running)?;
-        loop {
-            let now = self.check(cluster)?;
-            let missing = running.description.members.len().saturating_sub(now.consumers().count());
-            // Some clients repeat a failed commit as soon as they have joined.
-            cluster.pause(POLL_INTERVAL)?;
-            if missing == 0 && (now.kind != GroupKind::Classic || now.state == "Stable") {
-                return Ok(());
+        self.pin(cluster, &running.pinned, &mut running.exposed)?;
+        let has_all_members = self.follow_policy(cluster, running, policy)?;
+        self.pin(cluster, &running.chosen, &mut running.exposed)?;
+        Ok(has_all_members)
+    }
+
+    fn follow_policy(
+        &self,
+        cluster: &mut Cluster,
+        running: &Running,
+        policy: MissingMembers,
+    ) -> Result<bool, Error> {
+        let limit = if let MissingMembers::WaitFor(limit) = policy { limit } else { RETURN_TIMEOUT };
+        let Some(missing) = self.wait_for_members(cluster, running, limit.min(RETURN_TIMEOUT))? else {
+            return Ok(true);
+        };
+
+        let group = shown_name(&self.group);
+        match policy {
+            MissingMembers::AreDead => Ok(true),
+            MissingMembers::Warn => {
+                let message = format!("{group}: {missing} did not come back, and may still be working");
+                self.session.warn(Remark::new(Code::MemberMissing, message, Remedy::WaitForMembers));
+                Ok(false)
             }
-            if self.back_by.left().is_none() {
-                if missing > 0 {
-                    let (group, members) = (shown_name(&self.group), counted(missing, "member"));
-                    self.session.note(&format!("{group}: {members} did not come back; one that is busy works on until its next poll, and one that never polls again needs a restart"));
+            MissingMembers::WaitFor(_) => {
+                if self.begun.elapsed() < limit {
+                    self.session.status(&format!(
+                        "{group}: waiting up to {} for {missing}, which may still be working",
+                        in_words(limit)
+                    ));
                 }
-                return Ok(());
+                let Some(missing) = self.wait_for_members(cluster, running, limit)? else { return Ok(true) };
+                let message = format!(
+                    "{group}: no offset was moved, because {missing} did not come back within {}",
+                    in_words(limit)
+                );
+                Err(Error::Refused(Remark::new(Code::MemberMissing, message, Remedy::AssumeDead)))
             }
         }
     }
 
-    fn pin(&self, cluster: &mut Cluster, running: &mut Running) -> Result<(), Error> {
-        let now = committed(cluster, &self.group)?;
+    /// Names the members that are still missing at this time after the removal. `None` if none is, or the user says to go on.
+    fn wait_for_members(
+        &self,
+        cluster: &mut Cluster,
+        running: &Running,
+        limit: Duration,
+    ) -> Result<Option<String>, Error> {
+        loop {
+            let now = self.check(cluster)?;
+            let missing = missing_members(running, &now);
+            // Some clients repeat a failed commit as soon as they have joined.
+            cluster.pause(POLL_INTERVAL)?;
 
-        let starts = running.pinned.iter().filter(|one| !now.contains_key(one));
-        self.commit_starts(
-            cluster,
-            starts.map(|one| (one.clone(), running.exposed[one])),
-            "empty partition",
-        )?;
-        running.exposed.retain(|one, _| !running.pinned.contains(one));
+            let is_stable = now.kind != GroupKind::Classic || now.state == "Stable";
+            let waited = self.begun.elapsed();
+            if missing.is_none() && (is_stable || waited >= RETURN_TIMEOUT) {
+                return Ok(None);
+            }
+            if limit > RETURN_TIMEOUT && self.session.reporter.is_told_to_go_on() {
+                return Ok(None);
+            }
+            if waited >= limit {
+                return Ok(missing);
+            }
+        }
+    }
+
+    /// Commits these offsets where the group still has none.
+    fn pin(
+        &self,
+        cluster: &mut Cluster,
+        offsets: &BTreeMap<TopicPartition, Offset>,
+        exposed: &mut BTreeMap<TopicPartition, Offset>,
+    ) -> Result<(), Error> {
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        let now = committed(cluster, &self.group)?;
+        let starts = offsets.iter().filter(|(partition, _)| !now.contains_key(partition));
+        self.commit_starts(cluster, starts.map(|(partition, offset)| (partition.clone(), *offset)))?;
+        exposed.retain(|partition, _| !offsets.contains_key(partition));
         Ok(())
     }
 
@@ -111,7 +169,11 @@ impl Pause {
                 running.exposed.entry(partition.clone()).or_insert(log.end.offset);
             }
         }
-        self.commit_starts(cluster, starts.clone().into_iter(), "new partition")?;
+        self.commit_starts(cluster, starts.clone().into_iter())?;
+        if !starts.is_empty() {
+            let partitions = counted(starts.len(), "new partition");
+            self.session.note(&format!("{}: committed the start of {partitions}", shown_name(&self.group)));
+        }
         running.exposed.retain(|one, _| !starts.contains_key(one));
         Ok(())
     }
@@ -120,7 +182,6 @@ impl Pause {
         &self,
         cluster: &mut Cluster,
         starts: impl Iterator<Item = (TopicPartition, Offset)>,
-        noun: &str,
     ) -> Result<(), Error> {
         let starts: BTreeMap<_, _> = starts
             .map(|(one, offset)| (one, Committed { offset, leader_epoch: None, metadata: String::new() }))
@@ -132,12 +193,6 @@ impl Pause {
             .commit(cluster, &self.group, &starts)?
             .into_values()
             .try_for_each(|result| result)?;
-
-        self.session.note(&format!(
-            "{}: committed the start of {}",
-            shown_name(&self.group),
-            counted(starts.len(), noun)
-        ));
         Ok(())
     }
 
@@ -165,11 +220,31 @@ impl Pause {
     }
 }
 
+/// Names the members that have not joined again. They return with new ids, so only their clients and hosts tell them apart.
+/// A count would not do: a deployment can add a member while a busy one is away.
+pub(in crate::change) fn missing_members(running: &Running, now: &GroupDescription) -> Option<String> {
+    let is_same = |old: &MemberDescription, new: &MemberDescription| {
+        old.instance_id == new.instance_id && old.client_id == new.client_id && old.host == new.host
+    };
+    let mut missing: Vec<&MemberDescription> = running.description.members.iter().collect();
+    // A member with partitions is more likely to be the busy one.
+    missing.sort_by_key(|member| !member.assigned.is_empty());
+    for member in now.consumers() {
+        if let Some(index) = missing.iter().position(|old| is_same(old, member)) {
+            missing.remove(index);
+        }
+    }
+    let member = missing.last()?;
+    let name = member.instance_id.as_ref().unwrap_or(&member.client_id);
+    let first = format!("member {} on {}", shown_name(name), member.host.trim_start_matches('/'));
+    Some(with_others(first, missing.len() - 1, "more member"))
+}
+
 impl Drop for Pause {
     fn drop(&mut self) {
         if let Err(error) = self.guest.leave() {
             self.session.note(&format!(
-                "{}: the group may stay paused until the session of milepost times out: {error}",
+                "{}: milepost could not leave the group, so the consumers get their partitions when its session has timed out: {error}",
                 shown_name(&self.group)
             ));
         }

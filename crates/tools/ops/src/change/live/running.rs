@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::{GroupDescription, GroupKind};
 use milepost_client::guest::{self, Protocol};
 use milepost_client::{Cluster, TopicPartition};
-use milepost_kafka_admin::{GroupFacts, PartitionFacts, collect, counted, shown_name};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, counted, shown_name};
 use milepost_model::Offset;
 
-use crate::error::Error;
-use crate::quote;
-use crate::session::Session;
+use crate::change::request::Begin;
+use crate::change::unread::with_others;
+use crate::{Code, Error, Remark, Remedy, Session};
 
 /// The assignor of Kafka Streams, whose threads die of an empty assignment.
 const STREAMS: &str = "stream";
@@ -27,18 +27,22 @@ pub(in crate::change) struct Running {
     pub(super) topics: BTreeSet<String>,
     /// The ends of the logs that it reads without a usable offset. A removed consumer forgets its position there.
     pub(super) exposed: BTreeMap<TopicPartition, Offset>,
-    /// Those of them that the guest commits, because an empty log has only one position.
-    pub(super) pinned: BTreeSet<TopicPartition>,
+    /// Those of them that the guest commits at once, because an empty log has only one position.
+    pub(super) pinned: BTreeMap<TopicPartition, Offset>,
+    /// Those for which the user has chosen the position. The guest commits them when the members are back.
+    pub(super) chosen: BTreeMap<TopicPartition, Offset>,
+    begin: Option<Begin>,
 }
 
 impl Running {
     /// `None` if the group has no members. `written` are the partitions that the change commits.
-    pub(in crate::change) fn of(
+    pub(in crate::change) fn find(
         cluster: &mut Cluster,
         facts: &GroupFacts,
         written: &BTreeSet<TopicPartition>,
+        begin: Option<Begin>,
     ) -> Result<Option<Self>, Error> {
-        let undescribed = facts.description.as_ref().and_then(|one| one.as_ref().err());
+        let undescribed = facts.description.as_ref().and_then(|description| description.as_ref().err());
         if let Some(reason) = facts.unknown.as_ref().or(undescribed) {
             return Err(reason.clone().into());
         }
@@ -46,8 +50,11 @@ impl Running {
             return Ok(None);
         };
         let protocol = protocol(cluster, facts, description)?;
-        let (subscribed, mut exposed, mut pinned) =
-            (description.subscribed(), BTreeMap::new(), BTreeSet::new());
+
+        let subscribed = description.subscribed();
+        let mut exposed = BTreeMap::new();
+        let mut pinned = BTreeMap::new();
+        let mut chosen = BTreeMap::new();
         for PartitionFacts { partition, position, log, .. } in &facts.partitions {
             let is_read = subscribed.as_ref().is_none_or(|topics| topics.contains(&*partition.topic));
             let (start, end) = match log {
@@ -57,15 +64,27 @@ impl Running {
                 }
                 _ => continue,
             };
-            if position.next().is_none_or(|next| !(start..=end).contains(&next)) {
-                exposed.insert(partition.clone(), end);
+            if position.next().is_some_and(|next| (start..=end).contains(&next)) {
+                continue;
             }
-            if position.next().is_none() && start == end && protocol.is_some() && !written.contains(partition)
-            {
-                pinned.insert(partition.clone());
+            exposed.insert(partition.clone(), end);
+
+            if position.next().is_some() || protocol.is_none() || written.contains(partition) {
+                continue;
+            }
+            if start == end {
+                pinned.insert(partition.clone(), start);
+            } else if let Some(begin) = begin {
+                chosen.insert(partition.clone(), if begin == Begin::Earliest { start } else { end });
             }
         }
-        let committed: BTreeSet<&str> = written.union(&pinned).map(|one| &*one.topic).collect();
+
+        let committed: BTreeSet<&str> = written
+            .iter()
+            .chain(pinned.keys())
+            .chain(chosen.keys())
+            .map(|partition| &*partition.topic)
+            .collect();
         guest::check_rights(cluster, &facts.group, &Vec::from_iter(committed))?;
         let topics = facts.topics().into_iter().map(str::to_owned).collect();
         Ok(Some(Self {
@@ -75,43 +94,59 @@ impl Running {
             topics,
             exposed,
             pinned,
+            chosen,
+            begin,
         }))
     }
 
     pub(in crate::change) fn announce(&self, session: &Session, written: &BTreeSet<TopicPartition>) {
-        let (group, members) = (shown_name(&self.group), counted(self.description.members.len(), "member"));
+        let group = shown_name(&self.group);
         session.note(&format!(
-            "{group}: milepost removes the group's {members}; those that run join again by themselves"
+            "{group}: milepost interrupts {}; uncommitted work repeats in all partitions, and a commit or poll may fail",
+            counted(self.description.members.len(), "member")
         ));
-        session.note(&format!("{group}: the work since the last commit repeats in all partitions, and one commit or poll of each member may fail; a program that ends at such an error must be started again"));
         if self.protocol.is_none() {
-            session.note(&format!("WARNING: {group} is a Kafka Streams application; its state stores do not move, so they count repeated records twice and lack skipped ones"));
+            let message = format!(
+                "{group} is a Kafka Streams application; its state stores do not move, so they count repeated records twice and lack skipped ones"
+            );
+            session.warn(Remark::manual(
+                Code::StreamsState,
+                message,
+                "reset the application if that matters",
+            ));
         }
-        if let count @ 1.. = self.pinned.len() {
-            session.note(&format!("{group}: milepost commits the start of {} without an offset, so that no new record there is skipped", counted(count, "empty partition")));
+        if !self.pinned.is_empty() {
+            session.note(&format!(
+                "{group}: milepost commits the start of {} without an offset, so that no new record there is skipped",
+                counted(self.pinned.len(), "empty partition")
+            ));
         }
-        let open = self.exposed.keys().filter(|one| !self.pinned.contains(one) && !written.contains(one));
-        let warnings = open.map(|one| format!("WARNING: {group} has no usable offset in {one}; with auto.offset.reset=latest, it skips the records that wait or arrive there meanwhile; `milepost group reset --live` sets an offset"));
-        session.note_few(&warnings.collect::<Vec<_>>());
-    }
+        if !self.chosen.is_empty() {
+            let effect = if self.begin == Some(Begin::Earliest) { "reads all" } else { "never reads the" };
+            let partitions = counted(self.chosen.len(), "partition");
+            session.note(&format!("{group}: the group gets its first offset in {partitions}, and {effect} records that are there now"));
+        }
 
-    /// Names the exposed partitions in which records may have arrived. Without a cluster, or without its answer, these are all.
-    pub(in crate::change) fn warn_of_arrivals(&self, session: &Session, cluster: Option<&mut Cluster>) {
-        let now = cluster
-            .filter(|_| !self.exposed.is_empty())
-            .and_then(|cluster| collect::logs(cluster, self.exposed.keys().cloned()).ok())
-            .unwrap_or_default();
-        let grown = self
-            .exposed
-            .iter()
-            .filter(|(one, then)| !matches!(now.get(*one), Some(Ok(now)) if now.end.offset == **then));
-        let warnings = grown.map(|(one, then)| {
-            let (group, offset) = (shown_name(&self.group), then.to_string());
-            let flags = format!(" --topic {}:{} --live{}", one.topic, one.partition, session.cluster_flags());
-            let command = quote::command("group reset", [self.group.as_str(), &offset], &flags);
-            format!("WARNING: {group} had no usable offset in {one}; only with auto.offset.reset=latest, it may have skipped records from {offset} on; to read them: {command}")
-        });
-        session.note_few(&warnings.collect::<Vec<_>>());
+        let gets_offset = |partition: &TopicPartition| {
+            self.pinned.contains_key(partition)
+                || self.chosen.contains_key(partition)
+                || written.contains(partition)
+        };
+        let mut at_risk = self.exposed.keys().filter(|partition| !gets_offset(partition));
+        let Some(first) = at_risk.next() else { return };
+        let place = with_others(first.to_string(), at_risk.count(), "more partition");
+        let message = format!(
+            "{group} has no usable offset in {place}; with auto.offset.reset=latest, it skips the records that wait or arrive there"
+        );
+        if self.protocol.is_some() && self.begin.is_none() {
+            session.warn(Remark::new(Code::NoOffset, message, Remedy::BeginAt));
+        } else {
+            session.warn(Remark::manual(
+                Code::NoOffset,
+                message,
+                "give it an offset there with `milepost group reset --live`",
+            ));
+        }
     }
 }
 

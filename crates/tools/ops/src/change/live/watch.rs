@@ -6,41 +6,56 @@ use milepost_client::groups::describe_one;
 use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::execute::Outcome;
 use milepost_kafka_admin::plan::OffsetPlan;
-use milepost_kafka_admin::plan::live::{Readers, Verdict, Watch};
-use milepost_kafka_admin::{Reason, shown_name};
+use milepost_kafka_admin::plan::watch::{Look, Readers, Verdict, Watch};
+use milepost_kafka_admin::{Reason, collect, counted, shown_name};
 
 use super::committed;
 use super::pause::Pause;
-use crate::error::Error;
-use crate::session::Session;
+use super::running::Running;
+use crate::{Code, Error, Remark, Session};
 
 #[derive(Default)]
-pub(super) struct Watches(BTreeMap<TopicPartition, Watch>);
+pub(super) struct Watches {
+    partitions: BTreeMap<TopicPartition, Watch>,
+    has_members: bool,
+    /// The host of another command that has paused the group. Its commits say nothing about this move.
+    other_guest: Option<String>,
+}
 
 impl Watches {
-    /// Of the partitions that were written.
-    pub(super) fn of(plan: &OffsetPlan, outcomes: &[Outcome]) -> Self {
-        let done: BTreeSet<_> =
-            outcomes.iter().filter(|one| one.result.is_ok()).map(|one| &one.partition).collect();
-        let moves = plan.written().filter(|one| done.contains(&one.partition));
-        Self(
-            moves
-                .map(|one| {
-                    (
-                        one.partition.clone(),
-                        Watch::new(one.old.as_ref().map(|old| old.offset), one.new.offset),
-                    )
-                })
-                .collect(),
-        )
+    /// Watches the partitions that were written.
+    pub(super) fn new(plan: &OffsetPlan, outcomes: &[Outcome]) -> Self {
+        let written: BTreeSet<_> = outcomes
+            .iter()
+            .filter(|outcome| outcome.result.is_ok())
+            .map(|outcome| &outcome.partition)
+            .collect();
+        let mut partitions = BTreeMap::new();
+        for planned in plan.written().filter(|planned| written.contains(&planned.partition)) {
+            let old = planned.old.as_ref().map(|old| old.offset);
+            partitions.insert(planned.partition.clone(), Watch::new(old, planned.new.offset));
+        }
+        Self { partitions, has_members: true, other_guest: None }
     }
 
     pub(super) fn covers(&self, partition: &TopicPartition) -> bool {
-        self.0.contains_key(partition)
+        self.partitions.contains_key(partition)
     }
 
-    pub(super) fn has(&self, is_it: impl Fn(Verdict) -> bool) -> bool {
-        self.0.values().any(|watch| is_it(watch.verdict))
+    pub(super) fn is_undecided(&self) -> bool {
+        self.has(|watch| !watch.is_decided())
+    }
+
+    pub(super) fn awaits_commit(&self) -> bool {
+        self.has_members && self.has(Watch::awaits_commit)
+    }
+
+    pub(super) fn has_unassigned(&self) -> bool {
+        self.has(|watch| watch.verdict == Verdict::Unassigned)
+    }
+
+    fn has(&self, predicate: impl Fn(&Watch) -> bool) -> bool {
+        self.other_guest.is_none() && self.partitions.values().any(predicate)
     }
 
     pub(super) fn look(
@@ -49,50 +64,77 @@ impl Watches {
         group: &str,
         pause: Option<&Pause>,
     ) -> Result<(), Error> {
+        if self.other_guest.is_some() {
+            return Ok(());
+        }
         // In this order, whoever has made a commit is among the members.
         let offsets = committed(cluster, group)?;
         let (description, otherwise) = match pause {
             Some(pause) => (pause.check(cluster)?, Readers::Paused),
             None => (describe_one(cluster, group)?, Readers::Unknown),
         };
+        if let (Some(guest), None) = (description.guest(), pause) {
+            self.other_guest = Some(guest.host.clone());
+            return Ok(());
+        }
+        self.has_members = description.consumers().next().is_some();
+
+        let undecided = self.partitions.iter().filter(|(_, watch)| !watch.is_decided());
+        let logs = collect::logs(cluster, undecided.map(|(partition, _)| partition.clone()))?;
         let assigned: BTreeSet<_> = description.consumers().flat_map(|member| &member.assigned).collect();
-        for (one, watch) in &mut self.0 {
-            watch.see(
-                offsets.get(one).map(|one| one.offset),
-                if assigned.contains(one) { Readers::Assigned } else { otherwise },
-            );
+        for (partition, watch) in &mut self.partitions {
+            watch.see(Look {
+                committed: offsets.get(partition).map(|committed| committed.offset),
+                readers: if assigned.contains(partition) { Readers::Assigned } else { otherwise },
+                end: logs.get(partition).and_then(|log| Some(log.as_ref().ok()?.end.offset)),
+            });
         }
         Ok(())
     }
 
-    /// Fails the partitions that were overwritten.
-    pub(super) fn judge(&self, group: &str, outcomes: &mut [Outcome]) {
+    /// Fails the partitions that were overwritten. A watch that has ended early does not know whether a late commit stays.
+    pub(super) fn fail_overwritten(&self, group: &str, outcomes: &mut [Outcome], is_complete: bool) {
         for Outcome { partition, result, .. } in outcomes {
-            if let Some(Verdict::Overwritten(offset)) = self.0.get(partition).map(|watch| watch.verdict) {
-                let (group, offset) =
-                    (shown_name(group), offset.map_or("none".to_owned(), |offset| offset.to_string()));
+            let Some(watch) = self.partitions.get(partition) else { continue };
+            let Verdict::Overwritten(offset) = watch.verdict else { continue };
+            if is_complete || watch.is_decided() {
+                let offset = offset.map_or("none".to_owned(), |offset| offset.to_string());
                 *result = Err(Reason::other(format!(
-                    "{group} {partition}: the move did not hold, the offset became {offset}; the program seems to keep its own offsets, so stop it and move it again"
+                    "{} {partition}: the move did not hold, the offset became {offset}; if `milepost group history` shows no other move, \
+                     the program has committed work from before the move, so stop it and move it again",
+                    shown_name(group)
                 )));
             }
         }
     }
 
-    /// The partitions in which the move has held. Says why that is not known of others.
-    pub(super) fn held(&self, session: &Session, group: &str) -> BTreeSet<TopicPartition> {
-        let doubts = self.0.iter().filter_map(|(one, watch)| {
-            let why = match watch.verdict {
-                Verdict::Unassigned => "no consumer has the partition yet".to_owned(),
-                Verdict::Returned(offset) => format!("the next commit was {offset}; either the consumer has read that far already, or it keeps its own offsets"),
-                Verdict::Held | Verdict::Overwritten(_) => return None,
-            };
-            Some(format!("{} {one}: it is not known whether the move holds: {why}", shown_name(group)))
-        });
-        session.note_few(&doubts.collect::<Vec<_>>());
-        self.0
-            .iter()
-            .filter(|(_, watch)| watch.verdict == Verdict::Held)
-            .map(|(one, _)| one.clone())
-            .collect()
+    /// No move has held while a removed member may be working beside the new owner of its partitions.
+    pub(super) fn verdicts(&self, lacks_member: bool) -> BTreeMap<TopicPartition, Verdict> {
+        let claim = |watch: &Watch| match watch.verdict {
+            Verdict::Held(offset) if lacks_member => Verdict::Passed(offset),
+            verdict => verdict,
+        };
+        self.partitions.iter().map(|(partition, watch)| (partition.clone(), claim(watch))).collect()
+    }
+
+    /// Says what has become of the group during the watch.
+    pub(super) fn warn(&self, session: &Session, running: &Running) {
+        let group = shown_name(&running.group);
+        if let Some(host) = &self.other_guest {
+            let message = format!(
+                "{group}: another command of milepost on {host} has paused the group since this move"
+            );
+            session.warn(Remark::manual(
+                Code::OtherCommand,
+                message,
+                "read `milepost group history` before an undo, which may take its move back too",
+            ));
+        } else if !self.has_members {
+            let message = format!(
+                "{group}: the offsets were written, but the group had {} and has none, so its programs may have ended",
+                counted(running.description.members.len(), "member")
+            );
+            session.warn(Remark::manual(Code::MembersGone, message, "start them again"));
+        }
     }
 }

@@ -52,7 +52,7 @@ pub(super) fn locate(
         let left = deadline.get_or_insert_with(|| Deadline::after(limits.wait)).left();
         let Some(left) = left.filter(|_| !open.is_empty()) else { break };
         if is_first {
-            session.note("waiting for the mirror");
+            session.status("waiting for the mirror");
         }
         to.pause(left.min(PAUSE))?;
     }

@@ -10,7 +10,7 @@ use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::collect::{self, Detail};
 use milepost_kafka_admin::{GroupFacts, checkup, shown_name};
 
-use crate::{Error, Session, clock, ledger};
+use crate::{Code, Error, Remark, Session, clock, ledger};
 
 /// How long a plan waits for `__consumer_offsets`.
 const LOG_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,13 +39,12 @@ pub(super) fn warn(session: &Session, cluster: &mut Cluster, groups: &[String]) 
         // The warning names only the evidence that does not come from the log.
         Err(_) => Vec::new(),
     };
-    let warning = |group: &String| {
-        format!(
-            "{}: the group never had members, and its commits look like Flink's; a reset has no effect on a job that is restored from a checkpoint or savepoint",
-            shown_name(group)
-        )
-    };
-    session.note_few(&groups.iter().filter(|group| !new.contains(group)).map(warning).collect::<Vec<_>>());
+    for group in groups.iter().filter(|group| !new.contains(group)) {
+        let message =
+            format!("{}: the group never had members, and its commits look like Flink's", shown_name(group));
+        let remedy = "a reset has no effect on a job that is restored from a checkpoint or savepoint, so start such a job without one";
+        session.warn(Remark::manual(Code::PositionElsewhere, message, remedy));
+    }
     Ok(())
 }
 

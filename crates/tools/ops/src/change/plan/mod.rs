@@ -10,29 +10,93 @@ mod reset;
 mod restore;
 mod skip;
 mod skip_message;
+mod stuck_partition;
 mod undo;
 mod undo_share;
 
+use milepost_kafka_admin::Target;
 use milepost_kafka_admin::formats::OffsetFile;
 use milepost_kafka_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
 
+use super::collector::Collector;
+use super::live::in_words;
 use super::members::MembersChange;
 use super::protection::ProtectionChange;
 use super::replay::Replay;
 use crate::change::retention::RetentionChange;
-use crate::change::{Options, Prepared, Request};
-use crate::log::Kind;
-use crate::{Error, Session};
+use crate::change::{MissingMembers, Options, Prepared, Request, Reset};
+use crate::log::{self, Kind};
+use crate::{Code, Error, Remark, Remedy, Session, clock, pattern, quote, settings};
 
-/// Plans a change, and reports its warnings to the session. It changes nothing.
+/// Plans a change. It changes nothing. Without a plan, the session gets the notes and warnings.
 pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
+    let (session, collector) = Collector::wrap(session);
+    let prepared = plan_with_warnings(&session, request, options).inspect_err(|_| collector.flush())?;
+    Ok(prepared.with_remarks(collector))
+}
+
+fn plan_with_warnings(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
     let mut options = options.clone();
     if request.is_always_live() {
         options.live.get_or_insert_default();
     }
+    if let Some(MissingMembers::WaitFor(limit)) = options.live.map(|live| live.missing_members)
+        && limit.as_millis() > log::WAIT_MAX_MS.unsigned_abs().into()
+    {
+        return Err(Error::Usage(format!(
+            "cannot wait {} for members; use at most an hour",
+            in_words(limit)
+        )));
+    }
+    warn_of_mistakes(session, &request);
+    let skip_remedy = skip_remedy(&request);
+
     let mut prepared = of_request(session, request, &options)?;
-    options.live.into_iter().try_for_each(|live| prepared.steps.allow_live(live))?;
+    if let Some(live) = options.live {
+        prepared.steps.allow_live(live)?;
+    }
+    if let Some((remedy, unread)) = skip_remedy.zip(prepared.unread()) {
+        let message = format!("the move SKIPS {} in {}", unread.amount, unread.place);
+        session.warn(Remark::new(Code::SkipsRecords, message, remedy));
+    }
     Ok(prepared)
+}
+
+/// Warns of a request that may reach other groups, or another cluster, than its author means.
+fn warn_of_mistakes(session: &Session, request: &Request) {
+    if let Request::Reset(Reset { selection, .. }) | Request::Delete(selection) = request
+        && let Some(expression) = &selection.filter.pattern
+        && let Some(meant) = pattern::meant_by_shell_pattern(expression.as_str())
+    {
+        let message = format!(
+            "{} looks like a shell pattern, but it is a regular expression, which matches anywhere in a name",
+            quote::quoted(expression.as_str())
+        );
+        session.warn(Remark::new(Code::ShellPattern, message, Remedy::Match(meant)));
+    }
+
+    // The connection reports settings that cannot be read.
+    let near_misses = session
+        .client_settings()
+        .and_then(|settings| settings::near_misses(settings, session.bootstrap.is_some()));
+    for warning in near_misses.unwrap_or_default() {
+        session.warn(warning);
+    }
+}
+
+/// What to do if the plan passes unread records. `None` if that is what the request says, or if its plan has warnings of its own.
+fn skip_remedy(request: &Request) -> Option<Remedy> {
+    match request {
+        Request::Reset(reset) if matches!(Target::parse(&reset.target, clock::now()), Ok(Target::Latest)) => {
+            None
+        }
+        Request::Reset(_) => Some(Remedy::OnlyBack),
+        Request::Copy { .. }
+        | Request::Import(_)
+        | Request::Restore { .. }
+        | Request::RestoreGroup { .. } => Some(Remedy::Manual("check that nobody needs them".to_owned())),
+        _ => None,
+    }
 }
 
 fn of_request(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
@@ -68,9 +132,12 @@ fn of_request(session: &Session, request: Request, options: &Options) -> Result<
             Ok(Prepared::new(session, options, Kind::Protect, ProtectionChange::plan(session, &protect)?))
         }
         Request::Skip { name, offset } => skip::plan(session, &name, offset.as_deref(), options),
-        Request::Replay { group, event } => {
-            Ok(Prepared::new(session, options, Kind::Replay, Replay::plan(session, &group, event, options)?))
-        }
+        Request::Replay { group, event, without_bad_record } => Ok(Prepared::new(
+            session,
+            options,
+            Kind::Replay,
+            Replay::plan(session, &group, event, without_bad_record, options)?,
+        )),
         Request::Pause { group, duration } => Ok(Prepared::new(
             session,
             options,

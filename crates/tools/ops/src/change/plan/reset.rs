@@ -11,7 +11,8 @@ use super::{check_new_name, filtered, flink_copy};
 use crate::addresses::{is_address, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
-use crate::change::{Options, Prepared, Reset};
+use crate::change::unread::only_back_note;
+use crate::change::{Options, Prepared, Reset, group_warnings};
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, resolve_group};
 use crate::select::{self, Selection};
@@ -72,7 +73,11 @@ fn of_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Result<R
         return Err(Error::Failed("no reader to move".to_owned()));
     }
     let mut change = ReaderChange::plan(pipeline, options, wanted, choice)?;
+    let is_latest = matches!(Target::parse(&reset.target, clock::now()), Ok(Target::Latest));
     for groups in change.clusters.values_mut() {
+        if !is_latest {
+            groups.report(group_warnings::late_first_offsets);
+        }
         let names: Vec<&str> = groups.plans.iter().map(|plan| plan.group.as_str()).collect();
         flink_copy::check(&groups.session, &mut groups.cluster, &names)?;
     }
@@ -117,6 +122,9 @@ fn of_groups(
             match scope.plan(&mut cluster, &group, reset.metadata)? {
                 Ok((mut plan, late)) => {
                     plan.unchanged = reset.unchanged;
+                    if options.only_back {
+                        planned.ahead_count += plan.keep_only_moves_back();
+                    }
                     planned.late.extend(late);
                     planned.uncommitted.extend(scope.uncommitted(&group));
                     if !plan.is_noop() && flink_copy::is_possible(&group) {
@@ -143,6 +151,9 @@ fn of_groups(
         return Err(Error::Failed("no group to move".to_owned()));
     }
     let mut change = GroupChange::new(session, cluster, planned.plans)?;
+    if *target != Target::Latest {
+        change.report(group_warnings::late_first_offsets);
+    }
     change.unlisted = refused;
     Ok(change)
 }
@@ -159,6 +170,8 @@ struct Planned {
     late: Vec<String>,
     /// Messages about partitions that `--all-topics` does not move.
     uncommitted: Vec<String>,
+    /// The partitions that stay, because the target is ahead of them.
+    ahead_count: usize,
     /// Groups that may be copies of the positions of Flink jobs.
     like_flinks: Vec<String>,
 }
@@ -178,6 +191,9 @@ impl Planned {
     fn report(&self, session: &Session) {
         for (why, groups) in &self.left_alone {
             session.note(&format!("skipped ({why}): {}", few(groups.iter().map(String::as_str))));
+        }
+        if self.ahead_count > 0 {
+            session.note(&only_back_note(self.ahead_count, "partition"));
         }
         session.note_few(&self.late);
         session.note_few(&self.uncommitted);

@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
-use milepost_client::{Cluster, Isolation, Reader, Record, TopicPartition};
+use milepost_client::groups::Committed;
+use milepost_client::{ClientError, Cluster, Isolation, Reader, Record, TopicPartition};
+use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::time::write_time;
-use milepost_kafka_admin::{LogFacts, TopicFilter, counted, gather, shown_name};
+use milepost_kafka_admin::{LogFacts, counted, gather, shown_name};
 use milepost_model::Offset;
 
+use super::stuck_partition;
 use crate::addresses::is_kafka;
 use crate::change::groups::GroupChange;
 use crate::change::passed::Passed;
@@ -23,6 +26,7 @@ use crate::error::Error;
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, resolve_group};
 use crate::session::Session;
+use crate::{Code, Remark};
 
 const WAIT: Duration = Duration::from_millis(500);
 /// How much of a key, a value or a header a plan shows, and how many headers.
@@ -59,7 +63,7 @@ fn of_group(
     let mut cluster = session.connect()?;
     let group = gather::group_to_write(&mut cluster, name)??;
     session.fail(Vec::from_iter(group.absence()))?;
-    let partition = only_partition(&mut cluster, &options.topics)?;
+    let partition = stuck_partition::choose(session, &mut cluster, name, named, options)?;
     let facts = gather::reset(&mut cluster, &group, [partition.clone()].into())?;
     session.fail(facts.left_out.get(&partition).cloned().into_iter().collect())?;
     let log = facts.logs[&partition].clone()?;
@@ -78,9 +82,43 @@ fn of_group(
             ));
         }
     };
-    let (mut passed, mut found) = (Passed::default(), None);
+
+    let mut passed = Passed::default();
     let end = if named >= Some(log.end.offset) { from } else { log.end.offset };
-    read(&mut cluster, &partition, from..end, Isolation::ReadUncommitted, |record| {
+    let Some(bad) = find_bad(session, &mut cluster, &partition, from..end, named, &mut passed)? else {
+        return Err(failed(format!(
+            "there is no record at offset {} (the log is {} to {}); `milepost group peek` shows the next ones",
+            named.unwrap_or(from),
+            log.start.offset,
+            log.end.offset
+        )));
+    };
+    if passed.corrupt_batch.is_none() && is_hidden(&mut cluster, &partition, bad.start, &log)? {
+        session.note("consumers with isolation.level=read_committed do not get this record: a transaction was aborted, or is open");
+    }
+    let old = facts.committed.get(&partition);
+    collect_good(session, &mut cluster, &partition, from..bad.start, (old, &log), &mut passed)?;
+
+    let mut plan = reset::plan(&facts, &Destination::At(bad.end), Metadata::Cleared);
+    plan.is_forward_only = true;
+    plan.keeps_finished = true;
+    let mut prepared =
+        Prepared::new(session, options, Kind::Skip, GroupChange::new(session, cluster, vec![plan])?);
+    prepared.passed = Some(passed);
+    Ok(prepared)
+}
+
+/// Reads up to the bad record, and shows it. Returns its offset, or those of the corrupt batch that has it.
+fn find_bad(
+    session: &Session,
+    cluster: &mut Cluster,
+    partition: &TopicPartition,
+    offsets: Range<Offset>,
+    named: Option<Offset>,
+    passed: &mut Passed,
+) -> Result<Option<Range<Offset>>, Error> {
+    let mut found = None;
+    let corrupt = read(cluster, partition, offsets.clone(), Isolation::ReadUncommitted, |record| {
         passed.push(&documents::record::Record::from(record))?;
         if Some(record.offset) < named {
             return Ok(ControlFlow::Continue(()));
@@ -88,40 +126,88 @@ fn of_group(
         found = Some((record.offset, describe(session, record)));
         Ok(ControlFlow::Break(()))
     })?;
-    let Some((offset, words)) =
-        found.filter(|(offset, _)| *offset < end && named.is_none_or(|named| named == *offset))
-    else {
-        let (offset, start, end) = (named.unwrap_or(from), log.start.offset, log.end.offset);
-        return Err(failed(format!(
-            "there is no record at offset {offset} (the log is {start} to {end}); `milepost group peek` shows the next ones"
-        )));
+
+    if let Some(batch) = corrupt {
+        let bad = batch.offsets.start.max(offsets.start)..batch.offsets.end.min(offsets.end);
+        let place =
+            format!("the batch of offsets {} to {} in {partition}", batch.offsets.start, bad.end.plus(-1));
+        if bad.is_empty() || named.is_some_and(|named| !bad.contains(&named)) {
+            return Err(Error::Failed(format!(
+                "{place} is corrupt, and comes first; skip it with --offset {}",
+                bad.start
+            )));
+        }
+        let message = format!("{place} is corrupt, so the skip passes all of it");
+        session.warn(Remark::manual(
+            Code::CorruptBatch,
+            message,
+            "milepost saves its bytes, so get its records from there or from their source",
+        ));
+        passed.corrupt_batch = Some(batch.bytes);
+        return Ok(Some(bad));
+    }
+
+    let Some((offset, description)) = found else { return Ok(None) };
+    if offset >= offsets.end || named.is_some_and(|named| named != offset) {
+        return Ok(None);
+    }
+    session.note(&description);
+    Ok(Some(offset..offset.plus(1)))
+}
+
+/// Keeps the records before the bad one that the consumer may still need, and warns of them.
+fn collect_good(
+    session: &Session,
+    cluster: &mut Cluster,
+    partition: &TopicPartition,
+    offsets: Range<Offset>,
+    (old, log): (Option<&Committed>, &LogFacts),
+    passed: &mut Passed,
+) -> Result<(), Error> {
+    let finished = match old.and_then(commit_metadata::decode) {
+        Some(CommitMetadata::Done(map)) => map.ranges,
+        _ => Vec::new(),
     };
-    session.note(&words);
-    if is_hidden(&mut cluster, &partition, offset, &log)? {
-        session.note("consumers with isolation.level=read_committed do not get this record: a transaction was aborted, or is open");
+    let stable_end = log.stable_end.unwrap_or(log.end.offset).min(offsets.end);
+    passed.has_open_transaction = stable_end.max(offsets.start) < offsets.end;
+
+    // With an open transaction, nobody knows yet which records count. Then the warning counts all of them.
+    let (end, isolation) = if passed.has_open_transaction || log.stable_end.is_none() {
+        (offsets.end, Isolation::ReadUncommitted)
+    } else {
+        (stable_end, Isolation::ReadCommitted)
+    };
+    read(cluster, partition, offsets.start..end, isolation, |record| {
+        if record.offset >= end {
+            return Ok(ControlFlow::Break(()));
+        }
+        if !finished.iter().any(|range| (range.first..=range.last).contains(&record.offset)) {
+            passed.push_good(record.offset, &documents::record::Record::from(record))?;
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    if passed.good_count() == 0 {
+        return Ok(());
     }
-    if passed.count > 1 {
-        let (others, last) = (counted(passed.count - 1, "record"), offset.plus(-1));
-        session.note(&format!("WARNING: the skip also passes {others} before it (offsets {from} to {last}), which the group has not committed and may not have processed; all are saved"));
-    }
-    let mut plan = reset::plan(&facts, &Destination::At(offset.plus(1)), Metadata::Cleared);
-    plan.is_forward_only = true;
-    let mut prepared =
-        Prepared::new(session, options, Kind::Skip, GroupChange::new(session, cluster, vec![plan])?);
-    prepared.passed = Some(passed);
-    Ok(prepared)
+
+    let message = format!(
+        "the skip also passes {} before it (offsets {} to {}), which the group has not committed and may not have processed",
+        counted(passed.good_count(), "record"),
+        offsets.start,
+        offsets.end.plus(-1)
+    );
+    let remedy = if passed.has_open_transaction {
+        "a transaction is open among them, so copy them with `milepost consume --isolation read-committed` when it has ended"
+    } else {
+        "the result has a command that sends them to a topic"
+    };
+    session.warn(Remark::manual(Code::SkipsRecords, message, remedy));
+    Ok(())
 }
 
 fn parse_offset(text: &str) -> Result<Offset, Error> {
     let offset = text.parse().ok().filter(|offset| *offset >= 0).map(Offset);
     offset.ok_or_else(|| Error::Usage(format!("invalid offset {text:?}: expected a number from 0 on")))
-}
-
-fn only_partition(cluster: &mut Cluster, topics: &[TopicFilter]) -> Result<TopicPartition, Error> {
-    let mut scope = gather::scope(cluster, topics)??;
-    scope.pop_first().filter(|_| scope.is_empty()).ok_or_else(|| {
-        Error::Usage("a skip needs exactly one partition; name it as in --topic orders:3".to_owned())
-    })
 }
 
 fn describe(session: &Session, record: &Record<'_>) -> String {
@@ -157,23 +243,61 @@ fn is_hidden(
     Ok(is_hidden)
 }
 
-/// Passes on the records of the batches at these offsets, from the first offset on.
+/// A batch that no consumer can read.
+struct CorruptBatch {
+    offsets: Range<Offset>,
+    bytes: Vec<u8>,
+}
+
+/// Passes on the records of the batches at these offsets, from the first offset on. It ends early at a corrupt batch.
 fn read(
     cluster: &mut Cluster,
     partition: &TopicPartition,
     offsets: Range<Offset>,
     isolation: Isolation,
     mut take: impl FnMut(&Record<'_>) -> Result<ControlFlow<()>, Error>,
-) -> Result<(), Error> {
-    let (mut reader, ends) =
-        (Reader::new(cluster.options(), isolation), BTreeMap::from([(partition.clone(), offsets.end)]));
+) -> Result<Option<CorruptBatch>, Error> {
+    let ends = BTreeMap::from([(partition.clone(), offsets.end)]);
+    let mut reader = Reader::new(cluster.options(), isolation);
     reader.assign([(partition.clone(), offsets.start)]);
     while !reader.has_reached(&ends) {
-        for fetched in reader.poll(cluster, WAIT)?.fetched {
-            if fetched.each(&mut take)?.is_break() {
-                return Ok(());
+        let polled = match reader.poll(cluster, WAIT) {
+            Err(ClientError::Damaged { offset, end, bytes, .. }) => {
+                return Ok(Some(CorruptBatch {
+                    offsets: Offset(offset)..Offset(end),
+                    bytes: bytes.to_vec(),
+                }));
+            }
+            polled => polled?,
+        };
+        if let Some(moved) = polled.moved.first() {
+            return Err(Error::Failed(format!(
+                "{partition}: retention has just deleted the records before {}; run the command again",
+                moved.to
+            )));
+        }
+        for fetched in polled.fetched {
+            let mut failure = None;
+            let taken = fetched.each(|record| {
+                Ok(take(record).unwrap_or_else(|error| {
+                    failure = Some(error);
+                    ControlFlow::Break(())
+                }))
+            });
+            match taken {
+                Ok(ControlFlow::Continue(())) => {}
+                Ok(ControlFlow::Break(())) => return failure.map_or(Ok(None), Err),
+                // Its checksum is right, but its producer has written something that cannot be decoded.
+                Err(ClientError::Records { offset, .. }) => {
+                    let batch = fetched.batches().find(|batch| batch.base_offset().0 == offset);
+                    return Ok(batch.map(|batch| CorruptBatch {
+                        offsets: batch.base_offset()..batch.next_offset(),
+                        bytes: batch.bytes().to_vec(),
+                    }));
+                }
+                Err(error) => return Err(error.into()),
             }
         }
     }
-    Ok(())
+    Ok(None)
 }

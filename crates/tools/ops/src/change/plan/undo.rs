@@ -22,10 +22,13 @@ use crate::log::events::{self, Causes};
 use crate::log::{Kind, Log, Operation};
 use crate::pipeline::{Pipeline, resolve_group};
 use crate::recorded::{past, readers};
-use crate::{Error, Session, clock, quote};
+use crate::{Code, Error, Remark, Remedy, Session, clock, quote};
 
 /// The way past a refusal if another event has brought the records back.
-const CONFIRM: &str = "leave out --yes and confirm the plan, or use `milepost group reset`";
+const CONFIRM: &str = "to do it anyway, leave out --yes and confirm the plan, or use `milepost group reset`";
+const CHECK: &str = "check that nobody needs them";
+/// With more partitions, a plan has only the total of what comes back.
+const REPLAYS_SHOWN_MAX: usize = 3;
 
 pub(super) fn plan(
     session: &Session,
@@ -49,19 +52,27 @@ fn of_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) -> Res
     let (event, unfinished) = readers::to_undo(session, address, id.map(|id| id.to_string()).as_deref())?;
     note_repeated(session, &address.to_string(), event.operation.as_ref());
     if let Some(skip) = event.operation.as_ref().filter(|operation| operation.kind == Kind::Skip) {
-        session.note(&format!("WARNING: no undo brings back a message that the skip has deleted; {}.records beside the snapshots has a copy", skip.id));
+        let remedy = format!("{}.records beside the snapshots has a copy", skip.id);
+        session.warn(Remark::manual(
+            Code::Irreversible,
+            "no undo brings back a message that the skip has deleted",
+            remedy,
+        ));
     }
     let wanted = vec![(address.clone(), milepost_positions::Target::Saved(event.before.clone()))];
     let change = ReaderChange::plan(pipeline, options, wanted, Choice::Named)?;
     let is_named = id.is_some() && !event.is_superseded;
     if options.is_unattended && !is_named && change.steps().any(|step| event.is_skipped_again(step)) {
         let remedy =
-            if event.is_superseded { CONFIRM.to_owned() } else { format!("add --event {}", event.id) };
-        return Err(Error::Failed(format!(
-            "{address}: nothing was changed, because the undo may skip records again; to do it anyway, {remedy}"
-        )));
+            if event.is_superseded { Remedy::Manual(CONFIRM.to_owned()) } else { Remedy::Event(event.id) };
+        let message = format!("{address}: nothing was changed, because the undo may skip records again");
+        return Err(Error::Refused(Remark::new(Code::SkipsAgain, message, remedy)));
     }
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
+    if let Some(unread) = prepared.unread() {
+        let message = format!("the undo SKIPS {} in {}", unread.amount, unread.place);
+        session.warn(Remark::manual(Code::SkipsRecords, message, CHECK));
+    }
     (prepared.undoes, prepared.finishes) =
         (Some(event.operation.map_or(event.id, |operation| operation.id)), unfinished);
     Ok(prepared)
@@ -161,11 +172,16 @@ fn of_group(
     earlier.check_topics(&mut cluster)?;
     let mut facts = gather::reset(&mut cluster, &group, earlier.partitions().cloned().collect())?;
     facts.left_out.extend(earlier.left_out);
-    let plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
+    let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
+    let reread_count = undo::leave_reread(&found.history, event, &mut plan);
     let effects = undo::effects(&found.history, event, &plan, &facts.logs);
-    effects.summary.iter().for_each(|sentence| session.note(sentence));
-    for sentences in [&effects.replays, &effects.gone, &effects.warnings] {
-        session.note_few(sentences);
+    report_effects(session, &effects);
+    if reread_count > 0 {
+        let partitions = counted(reread_count, "partition");
+        session.note(&format!(
+            "{}: nothing to undo in {partitions}, because the group has read those records again",
+            shown_name(name)
+        ));
     }
     let open_skip = if id.is_none() {
         note_open_skip(session, &mut cluster, &found.history, event, &plan, options)?
@@ -183,6 +199,23 @@ fn of_group(
     prepared.undoes =
         Some(causes.of(event).map_or_else(|| event.id().to_string(), |operation| operation.id.clone()));
     Ok(prepared)
+}
+
+fn report_effects(session: &Session, effects: &Effects) {
+    let replays = if effects.replays.len() <= REPLAYS_SHOWN_MAX { &effects.replays[..] } else { &[] };
+    for sentence in effects.summary.iter().chain(replays) {
+        session.note(sentence);
+    }
+    let warnings = [
+        (Code::Retention, &effects.gone, "get them from their source"),
+        (Code::SkipsRecords, &effects.skips, CHECK),
+        (Code::NoOffset, &effects.deletions, "to keep the offset, choose the other partitions with --topic"),
+    ];
+    for (code, messages, remedy) in warnings {
+        for message in messages {
+            session.warn(Remark::manual(code, message, remedy));
+        }
+    }
 }
 
 /// Names the oldest open skip that the undo of the last event leaves.
@@ -224,15 +257,16 @@ fn refuse_unseen_skip(event: &Event, effects: &Effects, is_named: bool) -> Resul
         return Ok(());
     }
     let remedy = if effects.brought_back_by_others == 0 {
-        format!("add --event {}", event.id())
+        Remedy::Event(event.id().to_string())
     } else {
-        CONFIRM.to_owned()
+        Remedy::Manual(CONFIRM.to_owned())
     };
-    Err(Error::Failed(format!(
-        "{}: nothing was changed, because the undo would skip {} again; to do it anyway, {remedy}",
+    let message = format!(
+        "{}: nothing was changed, because the undo would skip {} again",
         shown_name(&event.group),
         counted(effects.skipped_again, "record")
-    )))
+    );
+    Err(Error::Refused(Remark::new(Code::SkipsAgain, message, remedy)))
 }
 
 pub(super) fn plan_undelete(session: &Session, name: &str, options: &Options) -> Result<Prepared, Error> {

@@ -12,7 +12,7 @@ use milepost_model::Timestamp;
 use super::restore;
 use crate::change::{Options, Prepared};
 use crate::log::{Kind, Log, Operation, State, Subject, events};
-use crate::{Error, Session};
+use crate::{Code, Error, Remark, Session};
 
 /// `None` unless the group is a share group, or was one at its last operation and is gone.
 pub(super) fn plan(
@@ -59,13 +59,13 @@ pub(super) fn plan(
     let change = restore::of_groups(session, &snapshot, std::slice::from_ref(name), options)?;
     if change.plans.iter().any(|plan| skips_again(plan, last, changes.last().map(|(_, subject)| *subject))) {
         if options.is_unattended {
-            return Err(Error::Failed(format!(
-                "{shown}: nothing was changed, because the undo may skip records again; to do it anyway, leave out --yes, or restore the snapshot {}",
-                last.id
-            )));
+            let message = format!("{shown}: nothing was changed, because the undo may skip records again");
+            let remedy = format!("to do it anyway, leave out --yes, or restore the snapshot {}", last.id);
+            return Err(Error::Refused(Remark::manual(Code::SkipsAgain, message, remedy)));
         }
-        session
-            .note(&format!("{shown}: this may skip records that the {} has brought back", last.kind.name()));
+        let message =
+            format!("{shown}: this may skip records that the {} has brought back", last.kind.name());
+        session.warn(Remark::manual(Code::SkipsRecords, message, "check that nobody needs them"));
     }
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     (prepared.undoes, prepared.finishes) = (Some(last.id.clone()), unfinished);

@@ -9,17 +9,19 @@ use std::collections::BTreeMap;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
-use milepost_positions::{Activity, Cause, Plan, Problem, Record, Saved, Step, Undo, keeper};
+use milepost_positions::{Cause, Obstacle, ObstacleKind, Plan, Problem, Record, Saved, Step, Undo, keeper};
 
 use super::request::Live;
-use crate::Error;
 use crate::change::groups::GroupChange;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::change::{Options, keepers};
+use crate::documents::plan::ClusterName;
 use crate::documents::positions::changes::Moves;
 use crate::forecast::PlanForecast;
 use crate::log::{LaneChange, Operation, State, Subject};
 use crate::pipeline::Pipeline;
+use crate::{Code, Error, Remark, Remedy};
+use milepost_kafka_admin::plan::watch::Verdict;
 use one::{Move, Writer};
 
 pub(super) use planning::Choice;
@@ -77,10 +79,7 @@ impl Steps for ReaderChange {
     fn document(&self, report: &Report) -> Document {
         let of_one = |one: &Move| {
             let mut shown = one.document(&self.pipeline);
-            shown.may_be_overwritten = self.group_of(one).is_some_and(|(_, plan)| {
-                plan.outside != Outside::NotSeen
-                    || plan.held.as_ref().is_some_and(|held| *held != plan.touched())
-            });
+            shown.may_be_overwritten = self.group_of(one).is_some_and(|(_, plan)| may_be_overwritten(plan));
             shown
         };
         let commands = [&report.snapshot, &report.undo, &report.finish].map(Option::clone);
@@ -108,18 +107,24 @@ impl Steps for ReaderChange {
         self.moves.iter().filter(|one| !one.plan.is_noop()).map(subject).collect()
     }
 
-    fn refusals(&self) -> Vec<Error> {
-        let refusal = |one: &Move| {
-            let mut problem = one.plan.check(&one.reader, self.options.consent).err()?;
-            if let (Writer::Group(_), Activity::Active(who)) = (&one.writer, &one.reader.activity)
-                && problem.message.starts_with(who)
-            {
-                problem.message += ", or add --live";
+    fn clusters(&self) -> Vec<ClusterName> {
+        let others = self.moves.iter().filter(|planned| matches!(planned.writer, Writer::Adapter(_)));
+        let mut clusters = ClusterName::of_addresses(others.map(|planned| &planned.reader.address));
+        clusters.extend(self.clusters.values().flat_map(Steps::clusters));
+        clusters
+    }
+
+    fn refusals(&self) -> Vec<Remark> {
+        let mut refusals = Vec::new();
+        for planned in &self.moves {
+            if let Err(obstacle) = planned.plan.check(&planned.reader, self.options.consent) {
+                refusals.push(refusal(planned, obstacle));
             }
-            Some(problem.about(&one.reader.address))
-        };
-        let of_room = Plan::check_room(self.moves.iter().map(|one| &one.plan)).err();
-        self.moves.iter().filter_map(refusal).chain(of_room).map(Error::from).collect()
+        }
+        if let Err(problem) = Plan::check_room(self.moves.iter().map(|planned| &planned.plan)) {
+            refusals.push(Remark::manual(Code::NoRoom, problem.message, "raise it, or move fewer readers"));
+        }
+        refusals
     }
 
     fn shortfalls(&self) -> Vec<Error> {
@@ -152,8 +157,19 @@ impl Steps for ReaderChange {
             checked
                 .map_err(|problem| problem.about(format!("nothing was changed: {}", one.reader.address)))?;
         }
-        self.clusters.values_mut().try_for_each(|cluster| cluster.recheck(is_unattended))?;
-        self.moves.iter_mut().filter(|_| is_live).try_for_each(|one| live::refresh(one, &mut self.clusters))
+        self.clusters.values_mut().try_for_each(|cluster| cluster.recheck(is_unattended))
+    }
+
+    fn interrupts(&self) -> bool {
+        self.clusters.values().any(Steps::interrupts)
+    }
+
+    fn pause(&mut self, operation: &Operation) -> Result<(), Error> {
+        if self.options.live.is_none() {
+            return Ok(());
+        }
+        self.clusters.values_mut().try_for_each(|cluster| cluster.pause(operation))?;
+        self.moves.iter_mut().try_for_each(|planned| live::refresh(planned, &mut self.clusters))
     }
 
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
@@ -199,8 +215,8 @@ impl Steps for ReaderChange {
         self.clusters.values_mut().for_each(GroupChange::resume);
     }
 
-    fn watch(&mut self, operation: &Operation) {
-        self.clusters.values_mut().for_each(|cluster| cluster.watch(operation));
+    fn follow(&mut self, operation: &Operation) {
+        self.clusters.values_mut().for_each(|cluster| cluster.follow(operation));
         for one in self.moves.iter_mut().filter(|_| self.options.live.is_some()) {
             self.problems.get_or_insert_default().extend(live::overwritten(one, &self.clusters));
         }
@@ -239,6 +255,32 @@ impl Steps for ReaderChange {
                 "the system accepted the move, but the read-back found other positions".to_owned(),
             ));
         }
+    }
+}
+
+fn may_be_overwritten(plan: &OffsetPlan) -> bool {
+    if plan.outside != Outside::NotSeen {
+        return true;
+    }
+    let Some(verdicts) = &plan.verdicts else { return false };
+    !plan.touched().iter().all(|partition| {
+        matches!(verdicts.get(partition), Some(Verdict::Held(_) | Verdict::Passed(_) | Verdict::AtEnd))
+    })
+}
+
+fn refusal(planned: &Move, obstacle: Obstacle) -> Remark {
+    let message = Problem::other(obstacle.message).about(&planned.reader.address).message;
+    match obstacle.kind {
+        ObstacleKind::Unknown => {
+            Remark::manual(Code::Unknown, message, "check the rights of milepost, and try again")
+        }
+        ObstacleKind::BeyondEnd => Remark::manual(Code::BeyondEnd, message, "use latest"),
+        ObstacleKind::Active if matches!(planned.writer, Writer::Group(_)) => {
+            Remark::new(Code::Running, message, Remedy::Live)
+        }
+        ObstacleKind::Active => Remark::manual(Code::Running, message, "stop it first"),
+        ObstacleKind::Recreates => Remark::new(Code::Recreates, message, Remedy::Recreate),
+        ObstacleKind::Irreversible => Remark::new(Code::Irreversible, message, Remedy::Irreversible),
     }
 }
 

@@ -115,7 +115,8 @@ impl Move {
         if options.is_unattended {
             return Ok(());
         }
-        self.target.check(&now).and_then(|()| self.plan.check(&now, options.consent))?;
+        self.target.check(&now)?;
+        self.plan.check(&now, options.consent).map_err(|obstacle| Problem::other(obstacle.message))?;
         // The data that a restore needs may have gone meanwhile.
         if let Target::Saved(_) = self.target {
             let again = match &mut self.writer {

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use milepost_kafka_admin::counted;
-use milepost_positions::{Activity, Adapter, Address, Cause, Effort, Plan, Problem, Reader, Target, keeper};
+use milepost_kafka_admin::plan::OffsetPlan;
+use milepost_kafka_admin::{TopicFilter, counted};
+use milepost_positions::{
+    Activity, Adapter, Address, Cause, Effect, Effort, Plan, Problem, Reader, Target, Undo, keeper,
+};
 use milepost_systems::kafka;
 
 use super::ReaderChange;
@@ -12,6 +15,7 @@ use super::one::{Move, Writer, only_reader};
 use crate::Error;
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
+use crate::change::unread::only_back_note;
 use crate::change::{Options, kafka_view};
 use crate::pipeline::{Pipeline, waiting};
 use crate::select::Lanes;
@@ -104,7 +108,7 @@ impl ReaderChange {
         address: &Address,
         mut target: Target,
         choice: Choice,
-        plan: impl FnOnce(&mut dyn Adapter, &Reader, &Target) -> Result<Plan, Problem> + Send + 'static,
+        plan_lanes: impl Fn(&mut dyn Adapter, &Reader, &Target) -> Result<Plan, Problem> + Send + 'static,
     ) -> Result<Result<Move, Problem>, Error> {
         let stop = &self.pipeline.session.stop;
         let mut adapter = self.pipeline.open(address).map_err(|problem| problem.about(address))?;
@@ -113,9 +117,20 @@ impl ReaderChange {
             Ok(reader) => reader,
             Err(problem) => return Ok(Err(problem)),
         };
-        let is_partial = narrow(&mut reader, &mut target, self.options.lanes(), choice)?;
+        let mut is_partial = narrow(&mut reader, &mut target, self.options.lanes(), choice)?;
+        let only_back = self.options.only_back;
         waiting(stop, move || {
-            let plan = target.check(&reader).and_then(|()| plan(&mut *adapter, &reader, &target))?;
+            target.check(&reader)?;
+            let mut plan = plan_lanes(&mut *adapter, &reader, &target)?;
+            if only_back && let Some(note) = leave_lanes_that_skip(&mut reader, &plan) {
+                is_partial = true;
+                plan = if reader.lanes.is_empty() {
+                    Plan::new(Vec::new(), Undo::Exact)
+                } else {
+                    plan_lanes(&mut *adapter, &reader, &target)?
+                };
+                plan.notes.push(note);
+            }
             Ok(Move {
                 writer: Writer::Adapter(adapter),
                 reader,
@@ -151,24 +166,34 @@ impl ReaderChange {
             Ok(reader) => reader,
             Err(problem) => return Ok(Err(problem)),
         };
-        let is_partial = narrow(&mut reader, &mut target, self.options.lanes(), choice)?;
+        let mut is_partial = narrow(&mut reader, &mut target, self.options.lanes(), choice)?;
         let planned = target
             .check(&reader)
             .and_then(|()| kafka_view::plan(&mut groups.cluster, &reader, &target, self.options.lanes()));
-        Ok(planned.and_then(|plan| groups.add(plan).map_err(kafka::problem)).map(|index| {
+        let mut offsets = match planned {
+            Ok(offsets) => offsets,
+            Err(problem) => return Ok(Err(problem)),
+        };
+
+        let mut notes = left_out_notes(
+            &reader,
+            &target,
+            &offsets,
+            self.options.topics.iter().filter(|_| choice == Choice::Named),
+        );
+        let left_count = if self.options.only_back { offsets.keep_only_moves_back() } else { 0 };
+        if left_count > 0 {
+            is_partial = true;
+            reader.lanes.retain(|lane| {
+                offsets.moves.iter().any(|planned| kafka::logs::name(&planned.partition) == lane.name)
+            });
+            notes.push(only_back_note(left_count, "partition"));
+        }
+        Ok(groups.add(offsets).map_err(kafka::problem).map(|index| {
             let mut plan = kafka_view::view(&groups.plans[index], matches!(target, Target::Place(_)));
-            if !matches!(target, Target::Saved(_)) && plan.steps.len() < reader.lanes.len() {
-                plan.notes.push(format!(
-                    "the plan leaves out {} without a committed offset; to set one, choose the partition with --topic and give a fixed target",
-                    counted(reader.lanes.len() - plan.steps.len(), "partition")
-                ));
-            }
-            for filter in self.options.topics.iter().filter(|_| choice == Choice::Named) {
- let names = filter.partitions.iter().map(|index| format!("{}:{index}", filter.topic));
- let missing = names.filter(|name| reader.lanes.iter().all(|lane| lane.name != *name));
- plan.notes.extend(missing.filter(|_| !matches!(target, Target::Saved(_))).map(|name| format!("the plan leaves out {name}, because the group has no such partition")));
-}
-Move { writer: Writer::Group(index),
+            plan.notes.append(&mut notes);
+            Move {
+                writer: Writer::Group(index),
                 reader,
                 is_partial,
                 target,
@@ -178,6 +203,44 @@ Move { writer: Writer::Group(index),
             }
         }))
     }
+}
+
+fn left_out_notes<'a>(
+    reader: &Reader,
+    target: &Target,
+    plan: &OffsetPlan,
+    topics: impl Iterator<Item = &'a TopicFilter>,
+) -> Vec<String> {
+    let mut notes = Vec::new();
+    if matches!(target, Target::Saved(_)) {
+        return notes;
+    }
+    let uncommitted = reader.lanes.len().saturating_sub(plan.moves.len() + plan.forgets.len());
+    if uncommitted > 0 {
+        notes.push(format!(
+            "the plan leaves out {} without a committed offset; to set one, choose the partition with --topic and give a fixed target",
+            counted(uncommitted, "partition")
+        ));
+    }
+    for filter in topics {
+        for name in filter.partitions.iter().map(|index| format!("{}:{index}", filter.topic)) {
+            if reader.lane(&name).is_none() {
+                notes.push(format!("the plan leaves out {name}, because the group has no such partition"));
+            }
+        }
+    }
+    notes
+}
+
+/// Takes the lanes from a reader that its plan does not certainly move back. Returns a note if there are any.
+fn leave_lanes_that_skip(reader: &mut Reader, plan: &Plan) -> Option<String> {
+    let may_skip = |name: &str| {
+        plan.steps
+            .iter()
+            .any(|step| step.lane == name && matches!(step.effect, Effect::Skips(_) | Effect::Changes))
+    };
+    let count = reader.lanes.extract_if(.., |lane| may_skip(&lane.name)).count();
+    (count > 0).then(|| only_back_note(count, "lane"))
 }
 
 fn check_movable(address: &Address) -> Result<(), Error> {

@@ -1,19 +1,22 @@
 //! Follows a group after the rewind of a replay, and moves it over the records that it has read before.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use milepost_client::groups::{Committed, describe_one};
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{EventId, EventKind};
 use milepost_kafka_admin::plan::OffsetPlan;
+use milepost_kafka_admin::plan::watch::Verdict;
 use milepost_kafka_admin::recorded::{partition, words};
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::Offset;
 
 use super::route::Route;
-use super::{UNWATCHED, plan_move};
+use super::{plan_move, unwatched};
+use crate::change::collector::Collector;
 use crate::change::groups::GroupChange;
-use crate::change::live::{POLL_INTERVAL, committed};
+use crate::change::live::{POLL_INTERVAL, committed, in_words};
 use crate::change::prepared::{Approval, Prepared};
 use crate::change::request::Options;
 use crate::change::steps::Steps;
@@ -23,6 +26,9 @@ use crate::quote;
 use crate::recorded::past;
 use crate::recorded::skipped::Skipped;
 use crate::session::Session;
+
+/// After this time without a commit, a replay says so. It does again each time that the wait has doubled.
+const STANDSTILL: Duration = Duration::from_secs(30);
 
 pub(super) struct Journey<'a> {
     session: &'a Session,
@@ -35,8 +41,13 @@ pub(super) struct Journey<'a> {
     earlier: &'a BTreeSet<EventId>,
     /// The offsets that the replay has committed.
     own: BTreeSet<(TopicPartition, Offset)>,
-    /// Where the group has committed before its old position, which shows that it follows the rewind.
-    followed: BTreeSet<TopicPartition>,
+    /// The commits before the group's old position, which show that it follows the rewind.
+    followed: BTreeMap<TopicPartition, Offset>,
+    /// The last commit, and the wait after which the replay reports a standstill.
+    progressed_at: Instant,
+    report_after: Duration,
+    /// Whether a member did not come back during the rewind.
+    lacks_member: bool,
 }
 
 impl<'a> Journey<'a> {
@@ -46,6 +57,7 @@ impl<'a> Journey<'a> {
         options: &'a Options,
         operation: &Operation,
     ) -> Self {
+        let lacks_member = change.lacks_member();
         let rewind = &mut change.plans[0];
         let routes = rewind.moves.iter().filter_map(|one| {
             let route = Route {
@@ -67,7 +79,10 @@ impl<'a> Journey<'a> {
             routes: routes.collect(),
             earlier: &skipped.events,
             own: rewind.moves.iter().map(|one| (one.partition.clone(), one.new.offset)).collect(),
-            followed: BTreeSet::new(),
+            followed: BTreeMap::new(),
+            progressed_at: Instant::now(),
+            report_after: STANDSTILL,
+            lacks_member,
             rewind,
         }
     }
@@ -75,7 +90,7 @@ impl<'a> Journey<'a> {
     /// Returns what to say at the end.
     pub(super) fn run(mut self) -> Result<String, Error> {
         let (group, total) = (shown_name(&self.rewind.group).to_string(), self.left());
-        if self.rewind.held.is_none() {
+        if self.rewind.verdicts.is_none() {
             self.session.note(&format!("{group}: the group has no members; start its consumers"));
         }
         let (progress, mut left) = (self.session.reporter.progress("skipped offsets", total), total);
@@ -100,7 +115,11 @@ impl<'a> Journey<'a> {
         }
         self.check_history()?;
         let unseen = self.note_unseen();
-        self.rewind.held.iter_mut().for_each(|held| held.append(&mut self.followed));
+        if let Some(verdicts) = &mut self.rewind.verdicts {
+            let claim = if self.lacks_member { Verdict::Passed } else { Verdict::Held };
+            verdicts
+                .extend(self.followed.iter().map(|(partition, offset)| (partition.clone(), claim(*offset))));
+        }
         Ok(match (left, unseen) {
             (1.., _) => format!(
                 "{group}: the group needs no further move; it has not committed {} yet, which may be records or markers",
@@ -121,7 +140,7 @@ impl<'a> Journey<'a> {
     /// The history now counts these ranges as read, so it cannot name them later. Returns the number of their partitions.
     fn note_unseen(&self) -> usize {
         let unseen =
-            self.routes.iter().filter(|(one, route)| route.left() == 0 && !self.followed.contains(one));
+            self.routes.iter().filter(|(one, route)| route.left() == 0 && !self.followed.contains_key(one));
         for (one, route) in unseen.clone() {
             for range in &route.ranges {
                 let flags = format!(
@@ -156,11 +175,31 @@ impl<'a> Journey<'a> {
             let offset = now.get(one).map(|now| now.offset).filter(|offset| *offset >= route.at);
             let offset = offset.ok_or_else(|| moved(group, &format!("its offset in {one} has gone back")))?;
             if route.at < offset && offset < route.home.offset {
-                self.followed.insert(one.clone());
+                self.followed.insert(one.clone(), offset);
+            }
+            if route.at < offset {
+                self.progressed_at = Instant::now();
+                self.report_after = STANDSTILL;
             }
             route.at = offset;
         }
+        self.report_standstill();
         Ok(())
+    }
+
+    fn report_standstill(&mut self) {
+        if self.progressed_at.elapsed() < self.report_after {
+            return;
+        }
+        if let Some((partition, route)) = self.routes.iter().find(|(_, route)| !route.is_done()) {
+            self.session.status(&format!(
+                "{}: no progress for {}; {partition} is still at {}; if the consumer fails there, press Ctrl-C, and run the undo",
+                shown_name(&self.rewind.group),
+                in_words(self.report_after),
+                route.at
+            ));
+        }
+        self.report_after *= 2;
     }
 
     /// Only the history tells somebody's move forward from progress.
@@ -190,8 +229,7 @@ impl<'a> Journey<'a> {
     }
 
     fn jump(&mut self, targets: BTreeMap<TopicPartition, Committed>) -> Result<(), Error> {
-        let (group, quiet) = (&self.rewind.group, self.session.with_notes());
-        let mut plan = plan_move(self.cluster, group, targets)?;
+        let mut plan = plan_move(self.cluster, &self.rewind.group, targets)?;
         for one in &mut plan.moves {
             let route = self.routes.get_mut(&one.partition).expect("each target is from a route");
             // The change refuses an offset that has gone back since the last look, and leaves one that has passed the target.
@@ -200,15 +238,20 @@ impl<'a> Journey<'a> {
             self.own.insert((one.partition.clone(), one.new.offset));
         }
         let is_last = self.routes.values().all(Route::is_done);
-        let mut change = GroupChange::empty(&quiet.0, self.session.connect()?)?;
+        let (session, collector) = Collector::wrap(self.session);
+        let mut change = GroupChange::empty(&session, self.session.connect()?)?;
         change.add(plan)?;
-        change.allow_live(self.options.live.filter(|_| is_last).unwrap_or(UNWATCHED))?;
-        // The first plan has said all that.
-        quiet.1.take();
-        let outcome = Prepared::new(self.session, self.options, Kind::Replay, change)
-            .apply(self.approval.clone(), &mut |_| {});
-        quiet.1.take().iter().for_each(|note| self.session.note(note));
-        let report = outcome?.report;
+        let live = self.options.live.unwrap_or_default();
+        change.allow_live(if is_last { live } else { unwatched(live) })?;
+
+        // Nobody sees the remarks of this plan, because the first plan has made them all. The replay as a whole is strict.
+        let options = Options { is_strict: false, ..self.options.clone() };
+        let prepared = Prepared::new(&session, &options, Kind::Replay, change).with_remarks(collector);
+        let report = prepared.apply(self.approval.clone(), &mut |_| {})?.report;
+        self.progressed_at = Instant::now();
+        for warning in report.warnings {
+            self.session.warn(warning);
+        }
         // Without a snapshot, they say only that the group was there already.
         report.notes.iter().filter(|_| report.snapshot.is_some()).for_each(|note| self.session.note(note));
         self.session.fail(report.errors)

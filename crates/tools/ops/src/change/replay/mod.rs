@@ -19,15 +19,18 @@ use milepost_kafka_admin::{counted, gather, shown_name};
 use super::groups::GroupChange;
 use super::request::{Live, Options};
 use super::steps::{Capture, Document, Notice, Report, Steps};
-use crate::error::Error;
+use crate::documents::plan::ClusterName;
 use crate::log::{Operation, State, Subject};
 use crate::pipeline::resolve_group;
 use crate::recorded::skipped::{self, Query, Skipped};
 use crate::session::Session;
+use crate::{Code, Error, Remark};
 use journey::Journey;
 
 /// While a move is watched, the group would read past the skipped records.
-const UNWATCHED: Live = Live { watch: Duration::ZERO };
+fn unwatched(live: Live) -> Live {
+    Live { watch: Some(Duration::ZERO), ..live }
+}
 
 pub(super) struct Replay {
     rewind: GroupChange,
@@ -42,6 +45,7 @@ impl Replay {
         session: &Session,
         name: &str,
         event: Option<EventId>,
+        without_bad_record: bool,
         options: &Options,
     ) -> Result<Self, Error> {
         let (session, group) = &resolve_group(session, name)?;
@@ -49,7 +53,7 @@ impl Replay {
         let skipped = skipped::find(
             session,
             &mut cluster,
-            &Query { group, event, topics: &options.topics, with_later: true },
+            &Query { group, event, topics: &options.topics, with_later: true, without_bad_record },
         )?;
         if skipped.ranges.is_empty() {
             session.fail(skipped.missing.clone())?;
@@ -70,8 +74,15 @@ impl Replay {
             )));
         }
         let count: i64 = skipped.ranges.values().flatten().map(|range| range.end.0 - range.start.0).sum();
-        session.note(&format!("{group}: the group goes back, and returns to its position once it has committed the {}; what it reads beyond them until then repeats, at most the total of the plan; each move interrupts all consumers", counted(count, "skipped offset")));
-        session.note("WARNING: old records then come after newer ones with the same key; if the consumer keeps the last value of each key, use `milepost group undo` instead");
+        session.note(&format!(
+            "{group}: the group goes back, and returns to its position once it has committed the {}; what it reads beyond them until then repeats",
+            counted(count, "skipped offset")
+        ));
+        session.warn(Remark::manual(
+            Code::OutOfOrder,
+            "old records then come after newer ones with the same key",
+            "if the consumer keeps the last value of each key, use `milepost group undo` instead",
+        ));
         Ok(Self {
             rewind: GroupChange::new(session, cluster, vec![plan])?,
             options: options.clone(),
@@ -97,7 +108,17 @@ impl Steps for Replay {
     }
 
     fn subjects(&self) -> Vec<Subject> {
-        self.rewind.subjects()
+        let mut subjects = self.rewind.subjects();
+        if matches!(self.end, Some(Err(_))) {
+            for subject in &mut subjects {
+                subject.state = State::Incomplete;
+            }
+        }
+        subjects
+    }
+
+    fn clusters(&self) -> Vec<ClusterName> {
+        self.rewind.clusters()
     }
 
     fn shortfalls(&self) -> Vec<Error> {
@@ -109,11 +130,19 @@ impl Steps for Replay {
         let returns = moves.any(|one| {
             one.old.as_ref().is_some_and(|old| self.skipped.ranges[&one.partition][0].end < old.offset)
         });
-        self.rewind.allow_live(if returns { UNWATCHED } else { live })
+        self.rewind.allow_live(if returns { unwatched(live) } else { live })
     }
 
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
         self.rewind.recheck(is_unattended)
+    }
+
+    fn interrupts(&self) -> bool {
+        self.rewind.interrupts()
+    }
+
+    fn pause(&mut self, operation: &Operation) -> Result<(), Error> {
+        self.rewind.pause(operation)
     }
 
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
@@ -124,15 +153,16 @@ impl Steps for Replay {
         self.rewind.write(notify);
     }
 
-    fn watch(&mut self, operation: &Operation) {
-        self.rewind.watch(operation);
+    fn follow(&mut self, operation: &Operation) {
+        self.rewind.follow(operation);
         if self.subjects().iter().all(|subject| subject.state == State::Done) {
             self.end = Some(Journey::new(&mut self.rewind, &self.skipped, &self.options, operation).run());
         }
     }
 
     fn conclude(&mut self, state: State, report: &mut Report) {
-        self.rewind.conclude(state, report);
+        // A replay goes on only after a complete rewind.
+        self.rewind.conclude(if self.end.is_some() { State::Done } else { state }, report);
         report.errors.append(&mut self.skipped.missing);
         match self.end.take() {
             Some(Ok(note)) => report.notes.push(note),

@@ -1,0 +1,146 @@
+//! The short form of a plan: only the rows that change, summed by topic if they are many.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use milepost_kafka_admin::counted;
+use milepost_kafka_admin::target::write_time;
+use milepost_model::Timestamp;
+
+use super::plan_view::PartitionRow;
+use crate::documents::offset_change::{Change, OffsetChange};
+use crate::palette::Tone;
+use crate::report;
+use crate::table::{Cell, Column, Surface};
+
+/// With more rows, a plan and its result would not fit on one screen.
+pub(super) const ROWS_MAX: usize = 10;
+
+/// The partitions of one group in one topic.
+#[derive(Default)]
+struct TopicRow<'a> {
+    group: &'a str,
+    topic: &'a str,
+    partitions: usize,
+    replays: Sum,
+    skips: Sum,
+    /// The partitions that get their first offset, and those that lose theirs.
+    first: usize,
+    deleted: usize,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Sum {
+    records: i64,
+    partitions: usize,
+}
+
+impl<'a> TopicRow<'a> {
+    const COLUMNS: &'a [Column<Self>] = &[
+        Column::new("GROUP", |row| Cell::name(row.group)),
+        Column::new("TOPIC", |row| row.topic.into()),
+        Column::new("PARTITIONS", |row| row.partitions.to_string().into()),
+        Column::if_any("REPLAYS", |row| row.replays.partitions > 0, |row| row.replays.cell(Tone::Warning)),
+        Column::if_any("SKIPS", |row| row.skips.partitions > 0, |row| row.skips.cell(Tone::Bad)),
+        Column::if_any("FIRST-OFFSETS", |row| row.first > 0, |row| row.first.to_string().into()),
+        Column::if_any("DELETED-OFFSETS", |row| row.deleted > 0, |row| row.deleted.to_string().into()),
+    ];
+
+    fn add(&mut self, row: &PartitionRow<'_>) {
+        let records = row.partition.way.and_then(|way| way.records).unwrap_or(0);
+        self.partitions += 1;
+        match row.partition.change {
+            Change::Replays => self.replays.add(records),
+            Change::Skips => self.skips.add(records),
+            Change::First => self.first += 1,
+            Change::Deletes => self.deleted += 1,
+            Change::Stays => {}
+        }
+    }
+}
+
+impl Sum {
+    fn add(&mut self, records: i64) {
+        self.records = self.records.saturating_add(records);
+        self.partitions += 1;
+    }
+
+    fn cell(self, tone: Tone) -> Cell {
+        if self.partitions == 0 {
+            return "-".into();
+        }
+        Cell::toned(format!("{} in {}", self.records, counted(self.partitions, "partition")), tone)
+    }
+}
+
+/// The table of the partitions that change.
+pub(super) fn table(plan: &OffsetChange, surface: Surface) -> String {
+    let rows: Vec<PartitionRow<'_>> =
+        PartitionRow::all(plan).filter(|row| row.partition.is_planned).collect();
+    if rows.len() <= ROWS_MAX {
+        // The totals have the times.
+        let columns: Vec<_> = PartitionRow::COLUMNS
+            .iter()
+            .copied()
+            .filter(|column| !matches!(column.name, "FROM" | "TO"))
+            .collect();
+        return report::table(&columns, &rows, surface);
+    }
+
+    let mut by_topic: BTreeMap<(&str, &str), TopicRow<'_>> = BTreeMap::new();
+    for row in &rows {
+        let group = row.group.group.as_str();
+        let topic = row.partition.topic.as_str();
+        by_topic
+            .entry((group, topic))
+            .or_insert_with(|| TopicRow { group, topic, ..TopicRow::default() })
+            .add(row);
+    }
+    let mut topics: Vec<TopicRow<'_>> = by_topic.into_values().collect();
+    // A row that skips records must never be among the hidden ones.
+    topics.sort_by_key(|row| Reverse((row.skips.records, row.deleted)));
+    let hidden = topics.split_off(topics.len().min(ROWS_MAX));
+    report::table(TopicRow::COLUMNS, &topics, surface) + &hidden_rows(hidden.len())
+}
+
+/// The line below a table that lacks rows.
+pub(super) fn hidden_rows(count: usize) -> String {
+    if count == 0 {
+        return String::new();
+    }
+    format!("… and {}; --format wide shows all\n", counted(count, "more row"))
+}
+
+/// The totals in one line, and the times of those records in another.
+pub(super) fn totals(plan: &OffsetChange) -> String {
+    let is_bound = plan.groups.iter().any(|group| group.is_share_group);
+    let records = |count: i64| format!("{}{}", up_to(count, is_bound), counted(count, "record"));
+    let replayed = plan.groups.iter().map(|group| group.replayed).fold(0, i64::saturating_add);
+    let skipped = plan.groups.iter().map(|group| group.skipped).fold(0, i64::saturating_add);
+    let mut text = format!("total: replays {}, skips {}", records(replayed), records(skipped));
+
+    let deleted = PartitionRow::all(plan).filter(|row| row.partition.change == Change::Deletes).count();
+    if deleted > 0 {
+        text += &format!(", deletes {}", counted(deleted, "committed offset"));
+    }
+    let unchanged = PartitionRow::all(plan).filter(|row| !row.partition.is_planned).count();
+    if unchanged > 0 {
+        text += &format!("; no change in {}", counted(unchanged, "partition"));
+    }
+
+    let ways = || PartitionRow::all(plan).filter_map(|row| row.partition.way);
+    let first_ms = ways().filter_map(|way| way.from_time_ms).min();
+    let last_ms = ways().filter_map(|way| way.to_time_ms).max();
+    if let Some((first_ms, last_ms)) = first_ms.zip(last_ms) {
+        text += &format!(
+            "\nthese records are from {} to {}",
+            write_time(Timestamp(first_ms)),
+            write_time(Timestamp(last_ms))
+        );
+    }
+    text + "\n"
+}
+
+pub(super) const fn up_to(count: i64, is_bound: bool) -> &'static str {
+    if is_bound && count > 0 { "up to " } else { "" }
+}

@@ -1,0 +1,31 @@
+//! Words warnings and refusals for the command line, where a remedy is a flag.
+
+use milepost_ops::{Remark, Remedy, quote};
+
+use crate::failure::say;
+
+/// The message and its remedy.
+pub(crate) fn sentence(remark: &Remark) -> String {
+    let remedy = match &remark.remedy {
+        Remedy::Live => "add --live, or stop all members first".to_owned(),
+        Remedy::OnlyBack => "--only-back leaves such partitions alone".to_owned(),
+        Remedy::Irreversible => "add --irreversible to allow it".to_owned(),
+        Remedy::Recreate => "add --recreate to allow that".to_owned(),
+        Remedy::BeginAt => "say where it begins with --begin-at earliest or --begin-at latest".to_owned(),
+        Remedy::WaitForMembers => "check that it is not, or use --wait-for-members".to_owned(),
+        Remedy::AssumeDead => "if it is dead, add --assume-dead".to_owned(),
+        Remedy::WithoutBadRecord => "--without-bad-record leaves it out".to_owned(),
+        Remedy::Event(id) => format!("to do it anyway, add --event {id}"),
+        Remedy::Match(expression) => format!("use --match {}", quote::quoted(expression)),
+        Remedy::Command(_) | Remedy::Manual(_) => return remark.to_string(),
+    };
+    format!("{}; {remedy}", remark.message)
+}
+
+/// Writes warnings to standard error. Only a possible loss has capital letters.
+pub(crate) fn say_warnings(warnings: &[Remark]) {
+    for warning in Remark::fold(warnings) {
+        let label = if warning.code.may_lose_records() { "WARNING" } else { "warning" };
+        say(&format!("{label}: {}", sentence(&warning)));
+    }
+}

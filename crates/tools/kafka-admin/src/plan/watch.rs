@@ -1,0 +1,213 @@
+//! What the commits after a live move show. milepost sees members and commits, and never a handler.
+//!
+//! The hard part is the *late commit*: a consumer finishes the records that it polled before the move, and commits them afterwards.
+//! Take a rewind from 5200 to 100:
+//!
+//! - A commit of 300 has only one explanation, so the move has held.
+//! - A commit of 5400 may be a late one, or the consumer has read that far again. If 300 follows, it was a late one.
+//! - A commit of 5400 during the pause overwrites the move, because the consumer then resumes there.
+//!
+//! After a move forward, the old batch may reach beyond the target, so only the second commit there shows that the move has held. A late
+//! commit before the target overwrites the move, unless the next one is beyond the target.
+
+use milepost_model::Offset;
+
+/// What was seen of one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// No consumer has had the partition since the move.
+    Unassigned,
+    /// A consumer has the partition, and has not committed another offset.
+    Assigned,
+    /// A consumer has the partition, which has no record after the target.
+    AtEnd,
+    /// The group has committed this offset by going on from the target.
+    Held(Offset),
+    /// The group has committed this offset after the target, but work from before the move may explain that too.
+    Passed(Offset),
+    /// After a rewind, the group has committed this offset, which is its old position or later.
+    Returned(Offset),
+    /// Somebody has committed this offset, or deleted it, without reading from the target.
+    Overwritten(Option<Offset>),
+}
+
+/// Who could read a partition when its offset was fetched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Readers {
+    /// Nobody since the move.
+    Paused,
+    /// Nobody is known, but a rebalance may hide one.
+    Unknown,
+    /// A consumer has the partition.
+    Assigned,
+}
+
+/// One look at a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct Look {
+    /// The committed offset.
+    pub committed: Option<Offset>,
+    /// Who could read.
+    pub readers: Readers,
+    /// The end of the log, if it is known.
+    pub end: Option<Offset>,
+}
+
+/// Follows one partition after its move.
+#[derive(Clone, Copy, Debug)]
+pub struct Watch {
+    old: Option<Offset>,
+    target: Offset,
+    /// The committed offset at the last look.
+    last: Offset,
+    end: Option<Offset>,
+    commit_count: u32,
+    /// Whether a commit after a move forward was before the target.
+    has_late_commit: bool,
+    /// Whether the move is overwritten for good.
+    has_failed: bool,
+    /// The verdict so far.
+    pub verdict: Verdict,
+}
+
+impl Watch {
+    /// Begins after a move between these offsets.
+    #[must_use]
+    pub const fn new(old: Option<Offset>, target: Offset) -> Self {
+        Self {
+            old,
+            target,
+            last: target,
+            end: None,
+            commit_count: 0,
+            has_late_commit: false,
+            has_failed: false,
+            verdict: Verdict::Unassigned,
+        }
+    }
+
+    /// Whether later commits cannot change the verdict.
+    #[must_use]
+    pub const fn is_decided(&self) -> bool {
+        self.has_failed || matches!(self.verdict, Verdict::Held(_))
+    }
+
+    /// Whether a consumer has records to read, so that its next commit will tell more.
+    #[must_use]
+    pub fn awaits_commit(&self) -> bool {
+        match self.verdict {
+            Verdict::Assigned => true,
+            Verdict::Overwritten(_) => !self.has_failed,
+            Verdict::Returned(offset) | Verdict::Passed(offset) => {
+                self.commit_count == 1 && self.end.is_none_or(|end| offset < end)
+            }
+            Verdict::Unassigned | Verdict::AtEnd | Verdict::Held(_) => false,
+        }
+    }
+
+    /// Takes the next look.
+    pub fn see(&mut self, look: Look) {
+        if self.has_failed {
+            return;
+        }
+        self.end = look.end.or(self.end);
+        let Some(committed) = look.committed else { return self.fail(None) };
+
+        if committed != self.last {
+            self.commit_count += 1;
+            match self.old {
+                Some(old) if self.target < old => self.see_after_rewind(committed, old, look.readers),
+                _ => self.see_after_move_forward(committed, look.readers),
+            }
+            self.last = committed;
+        }
+
+        let has_consumer = look.readers == Readers::Assigned || self.verdict != Verdict::Unassigned;
+        if committed == self.target && has_consumer && !self.has_failed {
+            let is_at_end = self.end.is_some_and(|end| end <= self.target);
+            self.verdict = if is_at_end { Verdict::AtEnd } else { Verdict::Assigned };
+        }
+    }
+
+    fn see_after_rewind(&mut self, committed: Offset, old: Offset, readers: Readers) {
+        // A step back from the old position or later follows a late commit. Any other one has no innocent cause.
+        let has_gone_back = committed < self.last && self.last < old;
+        if readers == Readers::Paused || committed < self.target || has_gone_back {
+            return self.fail(Some(committed));
+        }
+        let is_from_target = committed < old || matches!(self.verdict, Verdict::Held(_));
+        self.verdict = if is_from_target { Verdict::Held(committed) } else { Verdict::Returned(committed) };
+    }
+
+    fn see_after_move_forward(&mut self, committed: Offset, readers: Readers) {
+        if committed >= self.target {
+            let has_other_cause =
+                self.commit_count == 1 || self.has_late_commit || readers == Readers::Paused;
+            self.verdict =
+                if has_other_cause { Verdict::Passed(committed) } else { Verdict::Held(committed) };
+            return;
+        }
+        // Without the partition, the consumer resumes at this commit. A second one shows that it has.
+        if readers != Readers::Assigned || self.has_late_commit {
+            return self.fail(Some(committed));
+        }
+        self.has_late_commit = true;
+        self.verdict = Verdict::Overwritten(Some(committed));
+    }
+
+    const fn fail(&mut self, committed: Option<Offset>) {
+        self.has_failed = true;
+        self.verdict = Verdict::Overwritten(committed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Readers::{Assigned, Paused, Unknown};
+    use super::*;
+
+    fn watch(old: i64, target: i64, looks: &[(i64, Readers)]) -> Watch {
+        let mut watch = Watch::new(Some(Offset(old)), Offset(target));
+        for &(offset, readers) in looks {
+            watch.see(Look { committed: Some(Offset(offset)), readers, end: Some(Offset(100)) });
+        }
+        watch
+    }
+
+    fn verdict(old: i64, target: i64, looks: &[(i64, Readers)]) -> Verdict {
+        watch(old, target, looks).verdict
+    }
+
+    fn overwritten(offset: i64) -> Verdict {
+        Verdict::Overwritten(Some(Offset(offset)))
+    }
+
+    #[test]
+    fn an_assignment_alone_proves_nothing() {
+        assert_eq!(verdict(10, 20, &[(20, Paused), (20, Unknown)]), Verdict::Unassigned);
+        assert_eq!(verdict(10, 20, &[(20, Assigned), (20, Unknown)]), Verdict::Assigned);
+        assert_eq!(verdict(10, 100, &[(100, Assigned)]), Verdict::AtEnd);
+        assert_eq!(verdict(10, 20, &[(20, Assigned), (25, Assigned)]), Verdict::Passed(Offset(25)));
+        assert_eq!(verdict(10, 20, &[(25, Assigned), (30, Assigned)]), Verdict::Held(Offset(30)));
+        assert_eq!(verdict(20, 10, &[(15, Unknown), (25, Assigned)]), Verdict::Held(Offset(25)));
+    }
+
+    #[test]
+    fn a_late_commit_neither_proves_nor_fails_a_move() {
+        let returned = watch(20, 10, &[(10, Assigned), (30, Assigned)]);
+        assert!(returned.verdict == Verdict::Returned(Offset(30)) && returned.awaits_commit());
+        assert_eq!(verdict(20, 10, &[(30, Assigned), (15, Assigned)]), Verdict::Held(Offset(15)));
+        assert!(!watch(20, 10, &[(30, Assigned), (40, Assigned)]).awaits_commit());
+        assert_eq!(verdict(10, 20, &[(12, Assigned), (30, Assigned)]), Verdict::Passed(Offset(30)));
+    }
+
+    #[test]
+    fn commits_that_no_reader_explains_fail_a_move() {
+        assert_eq!(verdict(10, 20, &[(12, Assigned)]), overwritten(12));
+        assert_eq!(verdict(10, 20, &[(12, Assigned), (14, Assigned), (30, Assigned)]), overwritten(14));
+        assert_eq!(verdict(10, 20, &[(12, Unknown), (30, Assigned)]), overwritten(12));
+        assert_eq!(verdict(20, 10, &[(21, Paused)]), overwritten(21));
+        assert_eq!(verdict(20, 10, &[(15, Assigned), (12, Assigned)]), overwritten(12));
+        assert_eq!(verdict(20, 10, &[(5, Assigned)]), overwritten(5));
+    }
+}

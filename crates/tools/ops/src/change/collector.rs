@@ -1,0 +1,88 @@
+//! Keeps the notes of a plan and all warnings of a change, so that the caller can show them in order and each once.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::{Code, Progress, Remark, Reporter, Session};
+
+/// The most notes of a plan, and the most warnings with one code.
+const KEPT_MAX: usize = 1_000;
+
+pub(super) struct Collector {
+    caller: Arc<dyn Reporter>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// From then on, notes go to the caller at once.
+    is_planned: bool,
+    notes: Vec<String>,
+    warnings: BTreeMap<Code, Vec<Remark>>,
+}
+
+impl Collector {
+    /// The same session, with a collector in front of its reporter.
+    pub(super) fn wrap(session: &Session) -> (Session, Arc<Self>) {
+        let collector = Arc::new(Self { caller: Arc::clone(&session.reporter), state: Mutex::default() });
+        (Session { reporter: collector.clone(), ..session.clone() }, collector)
+    }
+
+    /// Returns the notes of the plan.
+    pub(super) fn end_plan(&self) -> Vec<String> {
+        let mut state = self.state();
+        state.is_planned = true;
+        std::mem::take(&mut state.notes)
+    }
+
+    /// The warnings since the last call.
+    pub(super) fn take_warnings(&self) -> Vec<Remark> {
+        std::mem::take(&mut self.state().warnings).into_values().flatten().collect()
+    }
+
+    /// Gives everything to the caller, because there is no plan or result that could keep it.
+    pub(super) fn flush(&self) {
+        for note in self.end_plan() {
+            self.caller.note(&note);
+        }
+        for warning in Remark::fold(&self.take_warnings()) {
+            self.caller.warn(warning);
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Reporter for Collector {
+    fn note(&self, message: &str) {
+        let mut state = self.state();
+        if state.is_planned || state.notes.len() == KEPT_MAX {
+            drop(state);
+            self.caller.note(message);
+        } else if !state.notes.iter().any(|note| note == message) {
+            state.notes.push(message.to_owned());
+        }
+    }
+
+    fn warn(&self, warning: Remark) {
+        let mut state = self.state();
+        let alike = state.warnings.entry(warning.code).or_default();
+        if alike.len() < KEPT_MAX && !alike.contains(&warning) {
+            alike.push(warning);
+        }
+    }
+
+    fn status(&self, message: &str) {
+        self.caller.status(message);
+    }
+
+    fn is_told_to_go_on(&self) -> bool {
+        self.caller.is_told_to_go_on()
+    }
+
+    fn progress(&self, what: &'static str, units: usize) -> Progress {
+        self.caller.progress(what, units)
+    }
+}

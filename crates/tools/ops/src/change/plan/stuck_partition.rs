@@ -1,0 +1,86 @@
+//! Chooses the partition of a skip.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::collect::{self, Detail};
+use milepost_kafka_admin::{PartitionFacts, few, gather, shown_name};
+use milepost_model::Offset;
+
+use crate::change::live::{POLL_INTERVAL, committed};
+use crate::change::request::Options;
+use crate::{Error, Session, clock};
+
+/// A healthy partition shows a commit within this time, with Kafka's default for `auto.commit.interval.ms`.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The partition that the options name, or else the only one that stands still before a record.
+pub(super) fn choose(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: &str,
+    named_offset: Option<Offset>,
+    options: &Options,
+) -> Result<TopicPartition, Error> {
+    let mut chosen = gather::scope(cluster, &options.topics)??;
+    if chosen.len() == 1
+        && let Some(partition) = chosen.pop_first()
+    {
+        return Ok(partition);
+    }
+    if options.is_unattended {
+        return Err(Error::Usage(
+            "--yes needs exactly one partition, as in --topic orders:3; --dry-run finds the stuck one"
+                .to_owned(),
+        ));
+    }
+
+    let facts = collect::groups(cluster, &[group], Detail::Times(clock::now()))?;
+    let partitions = facts.iter().flat_map(|group| &group.partitions);
+    let mut standing: BTreeMap<TopicPartition, Option<Offset>> = partitions
+        .filter(|facts| options.takes(&facts.partition) && has_record_ahead(facts, named_offset))
+        .map(|facts| (facts.partition.clone(), facts.position.next()))
+        .collect();
+    // A healthy group has no offset where nothing was written since it began.
+    if standing.values().any(Option::is_some) && named_offset.is_none() {
+        standing.retain(|_, offset| offset.is_some());
+    }
+
+    // The offset alone may tell the partition. Otherwise even the only one with a lag may be healthy.
+    let needs_watch = standing.len() > 1 || (standing.len() == 1 && named_offset.is_none());
+    if needs_watch {
+        session.status(&format!("{}: looking for the partition that stands still", shown_name(group)));
+    }
+    let begun = Instant::now();
+    while needs_watch && !standing.is_empty() && begun.elapsed() < COMMIT_TIMEOUT {
+        cluster.pause(POLL_INTERVAL)?;
+        let now = committed(cluster, group)?;
+        standing.retain(|partition, offset| now.get(partition).map(|committed| committed.offset) == *offset);
+    }
+
+    let names: Vec<String> = standing.keys().map(ToString::to_string).collect();
+    match (standing.pop_first(), &names[..]) {
+        (Some((partition, _)), [_]) => Ok(partition),
+        (Some((first, _)), _) => Err(Error::Usage(format!(
+            "{} stands still in {}; name the partition of the bad record, as in --topic {first}",
+            shown_name(group),
+            few(names.iter().map(String::as_str))
+        ))),
+        (None, _) => Err(Error::Usage(format!(
+            "{} stands still in no partition; to skip a record anyway, name its partition with --topic TOPIC:PARTITION",
+            shown_name(group)
+        ))),
+    }
+}
+
+fn has_record_ahead(facts: &PartitionFacts, named_offset: Option<Offset>) -> bool {
+    let Ok(log) = &facts.log else { return false };
+    let ahead = facts.position.next().unwrap_or(log.start.offset)..log.end.offset;
+    if let Some(offset) = named_offset {
+        return ahead.contains(&offset);
+    }
+    // A single offset may be the marker of a transaction.
+    let is_fetched = facts.next_record.is_some_and(|record| record.timestamp.is_some());
+    !ahead.is_empty() && (is_fetched || ahead.start.plus(1) < ahead.end || facts.position.next().is_none())
+}

@@ -1,0 +1,100 @@
+//! Words the result of a change of offsets. Each word claims only what milepost has seen.
+
+use std::collections::BTreeMap;
+
+use milepost_kafka_admin::{counted, shown_name};
+
+use crate::documents::offset_change::{Group, OffsetChange, Partition, Seen, Written};
+
+/// The results that a partition can have, in the order in which a line names them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Status {
+    Failed,
+    Verified,
+    Watched(Seen),
+    Unwatched,
+    MayBeOverwritten,
+    MaySkip,
+}
+
+impl Status {
+    fn new(group: &Group, partition: &Partition) -> Option<Self> {
+        if partition.result? == Written::Failed {
+            return Some(Self::Failed);
+        }
+        if group.may_be_overwritten() {
+            return Some(Self::MayBeOverwritten);
+        }
+        if partition.may_skip {
+            return Some(Self::MaySkip);
+        }
+        Some(match (partition.seen.0, partition.held.0) {
+            (Some(seen), _) => Self::Watched(seen),
+            (None, Some(_)) => Self::Unwatched,
+            (None, None) => Self::Verified,
+        })
+    }
+
+    fn words(self, partitions: &[&Partition]) -> String {
+        let distance =
+            |partition: &&Partition| Some(partition.seen_offset.0? - partition.offsets.new_offset?);
+        let records = counted(partitions.iter().filter_map(distance).fold(0, i64::saturating_add), "record");
+        match self {
+            Self::Failed | Self::Watched(Seen::Overwritten) => "FAILED".to_owned(),
+            Self::Verified => "verified".to_owned(),
+            Self::Watched(Seen::Held) => format!("held, committed {records} past the target"),
+            Self::Watched(Seen::Passed) => format!("written, committed {records} past the target"),
+            Self::Watched(Seen::Returned) => "written, and back at the old position".to_owned(),
+            Self::Watched(Seen::AtEnd) => "assigned, nothing to read yet".to_owned(),
+            Self::Watched(Seen::Assigned) => match partitions {
+                [only] => format!(
+                    "assigned, no commit yet: still at {}",
+                    only.offsets.new_offset.unwrap_or_default()
+                ),
+                _ => "assigned, no commit yet".to_owned(),
+            },
+            Self::Watched(Seen::Unassigned) => "written, not assigned yet".to_owned(),
+            Self::Unwatched => "written, not watched".to_owned(),
+            Self::MayBeOverwritten => "written, but a consumer may overwrite it".to_owned(),
+            Self::MaySkip => "written, but it may skip records".to_owned(),
+        }
+    }
+}
+
+/// The result of one partition; `None` if it was not written.
+pub fn partition_result(group: &Group, partition: &Partition) -> Option<String> {
+    Some(Status::new(group, partition)?.words(&[partition]))
+}
+
+/// The whole result in one line; `None` if nothing was written.
+pub fn result_line(change: &OffsetChange) -> Option<String> {
+    let mut by_status: BTreeMap<Status, Vec<&Partition>> = BTreeMap::new();
+    let mut names = Vec::new();
+    for group in &change.groups {
+        for partition in &group.partitions {
+            let Some(status) = Status::new(group, partition) else { continue };
+            by_status.entry(status).or_default().push(partition);
+            names.push(group.group.as_str());
+        }
+    }
+    let partition_count = names.len();
+    names.dedup();
+    let whose = match names[..] {
+        [] => return None,
+        [name] => shown_name(name).into_owned(),
+        _ => counted(names.len(), "group"),
+    };
+
+    let mut parts = Vec::new();
+    for (status, partitions) in &by_status {
+        let words = status.words(partitions);
+        if partition_count == 1 {
+            let Partition { topic, partition, offsets, .. } = partitions[0];
+            let offset = offsets.new_offset.map_or_else(|| "deleted".to_owned(), |offset| offset.to_string());
+            let result = if *status == Status::Failed { words } else { format!("{offset}, {words}") };
+            return Some(format!("{whose} {topic}:{partition}: {result}"));
+        }
+        parts.push(format!("{} {words}", counted(partitions.len(), "partition")));
+    }
+    Some(format!("{whose}: {}", parts.join("; ")))
+}
