@@ -29,6 +29,7 @@ REPLACEMENTS = [
     (r"127\.0\.0\.1:\d+", "HOST"),
     (r"\b(?!2020-01-01)\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?Z?", "<time>"),
     (r"\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b", "<id>"),
+    (r"(?<=, id )[\w-]{22}$", "<id>"),
     (r"(?<=milepost_undo_)\d+", "<time>"),
     (r"\b[0-9a-f]{8}\b", "<id>"),
     (DURATION, "<duration>"),
@@ -118,6 +119,8 @@ class Transcript:
     def value(self, key: str, value: Any) -> Any:
         if UNSTEADY.fullmatch(key):
             return "*"
+        if key == "clusters" and isinstance(value, dict) and "profile" in value:
+            value = {**value, "id": value["id"] and "*"}
         if isinstance(value, dict):
             return {name: self.value(name, one) for name, one in value.items()}
         if isinstance(value, list):

@@ -36,7 +36,7 @@ def test_the_forecast_follows_a_group_from_before_its_start_until_after_its_dele
 
     assert forecast("--topic", topic) == (10, "earliest")
     plan = cli.run("group", "create", topic, "4", "--topic", topic, "--yes").ok()
-    assert "forecast: reads 6 records (about 6.4 kB); time unknown" in plan
+    assert "forecast: reads 6 records (about 6.4 kB)\n" in plan
     assert forecast() == (6, "committed")
     assert forecast("@-5h") == (2, "target")
 

@@ -4,6 +4,8 @@ import html
 import json
 import pathlib
 import re
+import shlex
+import signal
 import subprocess
 import sys
 import time
@@ -61,7 +63,7 @@ def test_a_live_move_is_a_reset_that_can_be_undone(group, mode):
     assert refused.code == 1 and "add --live" in refused.err, refused
 
     moved = group.move("reset", "20", "--all-topics")
-    assert moved.ok().count("20, held") == 3 and "repeats in all partitions" in moved.err, moved
+    assert "past the target" in moved.ok() and "repeats in all partitions" in moved.err, moved
     group.judge(skips=group.numbers(range(10, 20)))
     assert said("skips", moved.out) == 30 and "reset" in group.run("history").ok()
 
@@ -150,7 +152,7 @@ def test_the_page_offers_a_live_move(group):
     web = Web(group.cli, "--allow-changes")
     link = wait_until(lambda: re.search(r'href="([^"]+)">Plan a live move', web.get(f"/plan?name={group.name}&to=20")[1]))
     plan = re.search(r'name="plan" value="([^"]+)"', web.get("/" + html.unescape(link[1]))[1])
-    assert ">held<" in web.post("/apply", plan=plan[1])[1]
+    assert "records past the target" in web.post("/apply", plan=plan[1])[1]
     group.judge(skips=frozenset(range(10, 20)))
 
 
@@ -242,7 +244,7 @@ def test_a_skip_passes_only_the_record_that_it_has_shown(group):
     stuck(group)
     for words, code in [((), 2), (("--offset", "x"), 2), (("--offset", "9"), 1), (("--offset", "30"), 1)]:
         assert group.run("skip", "--topic", group.name, "--yes", *words).code == code
-    for shown, blocked, result in [(10, 15, "passed the target"), (15, 15, "16, held")]:
+    for shown, blocked, result in [(10, 15, "passed the target"), (15, 15, "records past the target")]:
         screen = group.cli.screen("group", "skip", group.name, "--topic", group.name, "--watch", "1s", width=250, height=60)
         screen.until("Type yes")
         assert f"value {shown}" in screen.text()
@@ -295,10 +297,139 @@ def test_a_topic_that_a_deployment_adds_in_a_pause_is_read_from_its_start(group)
     wait_until(lambda: "paused by" in group.run("describe").err)
     group.consume(policy="latest")
     group.reach(0)
-    wait_for_note(pause, "paused for")
+    wait_for_note(pause, "milepost keeps the partitions")
     group.write(5)
     pause.stop().ok()
     group.judge()
+
+
+def test_held_needs_a_commit(group):
+    stuck(group)
+    group.blocked.add(11)
+    assert "11, assigned, no commit yet: still at 11" in group.move("skip", "--topic", group.name, "--offset", "10").ok()
+    group.blocked = {15}
+    group.reach(15)
+    group.blocked.add(12)
+    assert "11, held, committed 1 record past the target" in group.run("reset", "11", "--all-topics", "--live", "--yes").ok()
+    group.blocked.clear()
+    group.judge(skips=frozenset([10]), replays=frozenset(range(11, 15)))
+
+
+def with_a_silent_member(group):
+    """The group is at 10 of 30 records. Its only member never notices a removal."""
+    group.write(30)
+    group.check.processed(range(10))
+    group.ask(wire.commit, {(group.name, 0): (10, "")})
+    group.ask(wire.joined_member, 240_000)
+
+
+def test_a_move_leaves_without_writing_if_a_member_stays_away(group):
+    with_a_silent_member(group)
+    refused = group.move("reset", "20", "--all-topics", "--wait-for-members", "1s")
+    assert refused.code == 1 and "did not come back within 1s" in refused.err and "--assume-dead" in refused.err, refused
+    assert [one["state"] for one in group.run("operations", "--format", "json").json()["operations"]] == ["unchanged"]
+    group.consume()
+    group.judge()
+
+
+@pytest.mark.slow
+def test_a_missing_member_is_named_and_no_move_has_held(group):
+    with_a_silent_member(group)
+    running = group.cli.start("group", "reset", group.name, "5", "--all-topics", "--live", "--yes", "--strict")
+    wait_for_note(running, "watching for a commit")
+    group.consume()
+    moved = running.rest()
+    assert moved.code == 1 and "past the target" in moved.out and "held" not in moved.out, moved
+    assert re.search(r"member \S+ on 127.0.0.1 did not come back", moved.err), moved
+    group.judge(replays=frozenset(range(5, 10)))
+
+
+@FULL
+def test_a_person_can_say_that_a_member_is_dead(group):
+    with_a_silent_member(group)
+    screen = group.cli.screen("group", "skip", group.name, width=200, height=60)
+    screen.until("Type yes")
+    screen.type("yes\n")
+    screen.until("type dead")
+    screen.type("dead\n")
+    screen.until("its programs may have ended")
+    group.consume()
+    group.judge(skips=frozenset([10]))
+
+
+def test_a_hangup_frees_the_group_and_the_operation_was_logged_before(group):
+    with_a_silent_member(group)
+    running = group.cli.start("group", "reset", group.name, "20", "--all-topics", "--live", "--yes")
+    wait_until(lambda: "paused by" in group.run("describe").err)
+    assert [one["state"] for one in group.run("operations", "--format", "json").json()["operations"]] == ["started"]
+    running.process.send_signal(signal.SIGHUP)
+    assert "not moved" in running.rest().err
+    assert group.members() == [] and group.offsets() == [10]
+
+
+def test_a_colleague_is_not_taken_for_the_program(group):
+    stuck(group)
+    group.blocked |= {5, 20}
+    first = group.cli.start("group", "reset", group.name, "20", "--all-topics", "--live", "--yes")
+    wait_for_note(first, "watching for a commit")
+    group.move("reset", "5", "--all-topics").ok()
+    ended = first.rest()
+    assert ended.code == 0 and "another command" in ended.err, ended
+
+
+@pytest.mark.own_binary
+@FULL
+def test_a_pause_says_when_it_has_lost_its_connection(group):
+    stuck(group)
+    pause = group.pause()
+    group.server.process.send_signal(signal.SIGSTOP)
+    try:
+        wait_for_note(pause, "the consumers may be reading since")
+    finally:
+        group.server.process.send_signal(signal.SIGCONT)
+    pause.stop()
+
+
+@pytest.mark.parametrize("group", [8], indirect=True)
+@pytest.mark.parametrize("flags", [(), ("--begin-at", "latest")])
+def test_records_that_arrive_where_a_group_has_no_offset_are_not_lost(group, flags):
+    group.write(3)
+    group.check.processed(group.numbers(range(3)))
+    group.consume(policy="latest")
+    wait_until(lambda: any(one["assigned"] for one in group.members()))
+    pause = group.cli.start("group", "pause", group.name, "--for", "1h", "--yes", *flags)
+    wait_for_note(pause, "paused for")
+    group.write(2)
+    ended = pause.stop()
+    command = re.search(r"read them with: milepost (.*)", ended.err)
+    assert ended.code == 0 and bool(command) != bool(flags), ended
+    if command:
+        wait_until(lambda: any(one["assigned"] for one in group.members()))
+        group.cli.run(*shlex.split(command[1]), "--watch", "0s", "--yes").ok()
+    group.judge()
+
+
+@pytest.mark.own_binary
+def test_a_skip_passes_a_corrupt_batch(own_server, pytestconfig, name):
+    group = LiveGroup(own_server, Cli(pytestconfig.getoption("--cli"), own_server), name)
+    for _ in range(3):
+        group.write(10)
+    group.check.processed(range(10))
+    group.ask(wire.commit, {(name, 0): (10, "")})
+    own_server.stop()
+    [log] = pathlib.Path(own_server.data).glob(f"**/{name}-*/*.log")
+    content = bytearray(log.read_bytes())
+    content[len(content) // 2 + 20] ^= 1
+    log.write_bytes(content)
+    own_server.start()
+
+    skipped = group.run("skip", "--topic", name, "--offset", "10", "--yes")
+    assert skipped.code == 0 and "offsets 10 to 19" in skipped.err, skipped
+    assert pathlib.Path(re.search(r"corrupt batch in (.*)", skipped.err)[1]).read_bytes() in content
+    assert "only the bad record" in group.cli.run("consume", "--skipped", name, "--without-bad-record").err
+    group.consume()
+    group.judge(skips=frozenset(range(10, 20)))
+    group.stop()
 
 
 def test_the_skips_of_a_group_without_members_can_be_read(group):
@@ -361,6 +492,7 @@ def test_a_replay_that_is_disturbed_does_not_move_forward(group, is_interrupted)
         group.ask(wire.commit, {(group.name, 0): (20, "")})
     ended = replay.stop() if is_interrupted else replay.rest()
     assert ended.code != 0 and "ended early" in ended.err, ended
+    assert group.run("operations", "--format", "json").json()["operations"][-1]["state"] == "incomplete"
     group.blocked.clear()
     group.consume()
     group.judge(skips=0 if is_interrupted else frozenset(range(10, 20)), replays=50)
