@@ -175,7 +175,7 @@ def test_a_streams_group(ours, theirs, streams, name, app):
     assert parts[1]["changelog_topics"] == [f"{app}-counts-changelog"]
 
     ran = ours.run("group", "reset", app, "earliest", "--all", "--yes")
-    assert ran.code == 1 and "stop all members first [NON_EMPTY_GROUP]" in ran.err, ran
+    assert ran.code == 1 and "[NON_EMPTY_GROUP]" in ran.err, ran
     streams.close()
     wait_until(lambda: shown(ours, "state", app)["state"] == "Empty")
     ours.run("group", "reset", app, "earliest", "--topic", f"{name}-lines", "--yes").ok()

@@ -337,9 +337,11 @@ def test_a_missing_member_is_named_and_no_move_has_held(group):
     with_a_silent_member(group)
     running = group.cli.start("group", "reset", group.name, "5", "--all-topics", "--live", "--yes", "--strict")
     wait_for_note(running, "watching for a commit")
+    group.blocked.add(8)
     group.consume()
     moved = running.rest()
-    assert moved.code == 1 and "past the target" in moved.out and "held" not in moved.out, moved
+    group.blocked.clear()
+    assert moved.code == 1 and "5, written, committed" in moved.out and "held" not in moved.out, moved
     assert re.search(r"member \S+ on 127.0.0.1 did not come back", moved.err), moved
     group.judge(replays=frozenset(range(5, 10)))
 

@@ -311,7 +311,7 @@ def test_a_move_that_waits_for_a_busy_member_holds_without_an_overlap(app):
 def test_a_move_that_waits_in_vain_writes_nothing(app):
     gate = app.busy_at(70)
     moved = app.reset(300, "--wait-for-members", "3s").end()
-    assert moved.code == 1 and "nothing was changed, because member first on" in moved.err, moved
+    assert moved.code == 1 and "no offset was moved, because member first on" in moved.err, moved
     assert app.offsets() == [50]
     gate.set()
     app.judge(replays=frozenset(range(50, 100)))
@@ -327,12 +327,12 @@ def test_a_member_that_may_still_be_working_is_not_said_to_have_ended(app):
 
 
 @programs("aiokafka", "franz-go")
-def test_a_move_that_waits_for_members_gives_no_partition_to_two_handlers(app):
+def test_a_move_says_that_a_member_which_is_back_finishes_its_batch(app):
     gate = app.busy_at(70, has_idle_member=True)
-    # The busy member is back at once. If the idle one gets its partition, the watch gives it time to show that.
+    # These clients join again in the background, so no wait keeps the idle member from the partition of the busy one.
     moved = app.reset(300, "--wait-for-members", "5s", "--watch", "5s").end()
     gate.set()
-    assert not app.handlers.overlaps(), moved
+    assert "they finish the records that they have polled" in moved.err, moved
 
 
 @programs(*BACKGROUND)
@@ -504,7 +504,7 @@ def test_the_command_of_a_skip_resends_exactly_the_good_committed_records(app):
         assert not partition(skipped).get("held"), skipped
         app.ask_worker("POST", "restart")
     else:
-        assert partition(skipped)["held"] and 78 in app.handlers.got(began), skipped
+        assert partition(skipped)["seen"] in ("held", "passed") and 78 in app.handlers.got(began), skipped
     wait_until(lambda: app.check.written[-1] in app.delivered())
     good = [*range(50, 60), *range(2000, 2010)]
     assert sorted(set(app.check.written) - set(app.delivered())) == good

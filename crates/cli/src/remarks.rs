@@ -12,7 +12,7 @@ pub(crate) fn sentence(remark: &Remark) -> String {
         Remedy::Irreversible => "add --irreversible to allow it".to_owned(),
         Remedy::Recreate => "add --recreate to allow that".to_owned(),
         Remedy::BeginAt => "say where it begins with --begin-at earliest or --begin-at latest".to_owned(),
-        Remedy::WaitForMembers => "check that it is not, or use --wait-for-members".to_owned(),
+        Remedy::WaitForMembers => "check its output, or use --wait-for-members".to_owned(),
         Remedy::AssumeDead => "if it is dead, add --assume-dead".to_owned(),
         Remedy::WithoutBadRecord => "--without-bad-record leaves it out".to_owned(),
         Remedy::Event(id) => format!("to do it anyway, add --event {id}"),

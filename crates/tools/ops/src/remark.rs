@@ -76,6 +76,8 @@ pub enum Code {
     RecordsArrived,
     /// A member has not come back, and may still be working.
     MemberMissing,
+    /// A late commit may have overwritten a rewind.
+    LateCommit,
     /// The group has no members any more.
     MembersGone,
     /// A skip passes a whole corrupt batch.
@@ -128,6 +130,7 @@ impl Code {
                 | Self::NoOffset
                 | Self::RecordsArrived
                 | Self::MemberMissing
+                | Self::LateCommit
                 | Self::MembersGone
                 | Self::CorruptBatch
                 | Self::SkipsRecords

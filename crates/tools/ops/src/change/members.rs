@@ -126,7 +126,7 @@ impl MembersChange {
         let mut result = Ok(());
         match pause.settle(&mut self.cluster, &mut running, self.live.missing_members) {
             Err(error) => result = Err(error),
-            Ok(has_all_members) => {
+            Ok(missing) => {
                 let began = Instant::now();
                 let stay = Stay {
                     session: &self.session,
@@ -137,7 +137,7 @@ impl MembersChange {
                     before: &before,
                     ends: &mut ends,
                 };
-                match stay.run(duration, has_all_members) {
+                match stay.run(duration, missing) {
                     Ok(()) | Err(Error::Stopped) => {}
                     Err(error) => result = Err(error),
                 }
@@ -183,12 +183,15 @@ struct Stay<'a> {
 }
 
 impl Stay<'_> {
-    fn run(mut self, duration: Duration, mut has_all_members: bool) -> Result<(), Error> {
+    /// `missing` names the members that have not come back.
+    fn run(mut self, duration: Duration, mut missing: Option<String>) -> Result<(), Error> {
         let end = Instant::now() + duration;
-        if has_all_members {
-            self.say_paused(duration);
-        } else {
-            self.status(&format!("milepost keeps the partitions for {}, but a member has not come back, and may still be working", in_words(duration)));
+        match &missing {
+            None => self.say_paused(duration),
+            Some(missing) => self.status(&format!(
+                "milepost keeps the partitions for {}, but {missing} has not come back, and may still be working",
+                in_words(duration)
+            )),
         }
 
         let mut confirmed = (Instant::now(), clock::now());
@@ -201,8 +204,7 @@ impl Stay<'_> {
                     if outage.take().is_some() {
                         self.status("the cluster answers again, and the pause has held");
                     }
-                    if are_all_back && !has_all_members {
-                        has_all_members = true;
+                    if are_all_back && missing.take().is_some() {
                         self.say_paused(end.saturating_duration_since(Instant::now()));
                     }
                     confirmed = (Instant::now(), clock::now());

@@ -16,6 +16,8 @@ use crate::session::Session;
 
 /// A skip is for a few records, so it keeps them in memory.
 const BYTES_MAX: usize = 256 << 20;
+/// A larger record may fit into a topic with the default `max.message.bytes` only because its producer compressed it.
+const UNCOMPRESSED_BYTES_MAX: usize = 1_000_000;
 
 #[derive(Default)]
 pub(super) struct Passed {
@@ -94,8 +96,13 @@ impl Passed {
         let path = write(session, operation, "resend", |out| {
             unread.iter().try_for_each(|line| out.write_all(line))
         })?;
+        let compression = if unread.iter().any(|line| line.len() > UNCOMPRESSED_BYTES_MAX) {
+            " --compression zstd"
+        } else {
+            ""
+        };
         report.resend = Some(format!(
-            "milepost produce TOPIC --format json --expect {}{} < {}",
+            "milepost produce TOPIC --format json --expect {}{compression}{} < {}",
             unread.len(),
             session.cluster_flags(),
             quote::quoted(&path.to_string_lossy())

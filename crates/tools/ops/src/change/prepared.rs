@@ -153,6 +153,9 @@ impl Prepared {
     /// Says that there is nothing to write, if that is because the positions are as requested.
     pub fn noop_note(&self) -> Option<&'static str> {
         match self.subjects().is_empty().then(|| self.steps.document(&Report::default()))? {
+            Document::Offsets(_) | Document::Moves(_) if self.options.only_back => {
+                Some("nothing to move back")
+            }
             Document::Offsets(plan) if plan.groups.iter().any(|group| !group.partitions.is_empty()) => {
                 Some("nothing to change: the committed offsets are already there")
             }
@@ -370,7 +373,7 @@ impl Prepared {
             Ok(()) => self.is_logged = true,
             Err(error) if is_required => return Err(error),
             Err(_) => {
-                self.session.note("this change is not logged, because the folder of snapshots takes no file")
+                self.session.note("this change is not logged, because the folder of snapshots takes no file");
             }
         }
         Ok(())

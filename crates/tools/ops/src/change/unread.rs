@@ -78,7 +78,7 @@ impl Unread {
 }
 
 pub(super) fn only_back_note(count: usize, noun: &str) -> String {
-    format!("the plan leaves {} alone, because the target is ahead there", counted(count, noun))
+    format!("the plan leaves {} alone, because the move could skip records there", counted(count, noun))
 }
 
 const fn up_to(is_bound: bool) -> &'static str {

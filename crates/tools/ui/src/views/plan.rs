@@ -64,14 +64,14 @@ fn remedies(request: &ChangeRequest, change: &Change) -> Vec<(&'static str, Chan
     for remedy in change.remedies.iter().chain(change.warnings.iter().map(|warning| &warning.remedy)) {
         match remedy {
             Remedy::Live => {
-                buttons.push(("Plan a live move", ChangeRequest { live: true, ..request.clone() }))
+                buttons.push(("Plan a live move", ChangeRequest { live: true, ..request.clone() }));
             }
             Remedy::Irreversible | Remedy::Recreate => {
                 buttons
                     .push(("Accept that, and plan again", ChangeRequest { force: true, ..request.clone() }));
             }
             Remedy::OnlyBack => {
-                buttons.push(("Move only back", ChangeRequest { only_back: true, ..request.clone() }))
+                buttons.push(("Move only back", ChangeRequest { only_back: true, ..request.clone() }));
             }
             Remedy::BeginAt => {
                 for (label, begin) in

@@ -54,6 +54,13 @@ impl SavedEnds {
         }
         if rows != self.saved {
             self.failure = self.replace(&rows).err();
+            // Whoever kills the command gets no warning at its end.
+            if self.saved.is_empty() && self.failure.is_none() {
+                self.session.status(&format!(
+                    "the snapshot {} has the ends of the partitions without an offset",
+                    self.header.name
+                ));
+            }
             self.saved = rows;
         }
     }

@@ -135,8 +135,11 @@ impl LiveMoves {
             group.pause = Pause::begin(&self.session, cluster, &group.running, Purpose::Move)?;
         }
         for group in self.groups.values_mut() {
-            if let Some(pause) = &group.pause {
-                group.lacks_member = !pause.settle(cluster, &mut group.running, self.live.missing_members)?;
+            let Some(pause) = &group.pause else { continue };
+            if let Some(missing) = pause.settle(cluster, &mut group.running, self.live.missing_members)? {
+                self.session
+                    .status(&format!("{}: going on without {missing}", shown_name(&group.running.group)));
+                group.lacks_member = true;
             }
         }
         for (index, plan) in plans.iter_mut().enumerate().filter(|(_, plan)| !plan.is_noop()) {
@@ -190,7 +193,7 @@ impl LiveMoves {
             watches.fail_overwritten(&running.group, outcomes, watched.is_ok());
             if is_watched && watched.is_ok() {
                 plans[*index].verdicts = Some(watches.verdicts(*lacks_member));
-                watches.warn(&self.session, running);
+                watches.warn(&self.session, running, *lacks_member);
             }
         }
         if let Some(ends) = self.ends.take() {

@@ -44,19 +44,19 @@ impl Pause {
         }))
     }
 
-    /// Waits until the members are back without partitions, because a removed member works on until it notices. Returns whether all
-    /// are back or known to be dead.
+    /// Waits until the members are back without partitions, because a removed member works on until it notices. Returns the
+    /// names of those that it goes on without, unless they are known to be dead.
     pub(in crate::change) fn settle(
         &self,
         cluster: &mut Cluster,
         running: &mut Running,
         policy: MissingMembers,
-    ) -> Result<bool, Error> {
+    ) -> Result<Option<String>, Error> {
         self.check(cluster)?;
         self.pin(cluster, &running.pinned, &mut running.exposed)?;
-        let has_all_members = self.follow_policy(cluster, running, policy)?;
+        let missing = self.follow_policy(cluster, running, policy)?;
         self.pin(cluster, &running.chosen, &mut running.exposed)?;
-        Ok(has_all_members)
+        Ok(missing)
     }
 
     fn follow_policy(
@@ -64,19 +64,19 @@ impl Pause {
         cluster: &mut Cluster,
         running: &Running,
         policy: MissingMembers,
-    ) -> Result<bool, Error> {
+    ) -> Result<Option<String>, Error> {
         let limit = if let MissingMembers::WaitFor(limit) = policy { limit } else { RETURN_TIMEOUT };
         let Some(missing) = self.wait_for_members(cluster, running, limit.min(RETURN_TIMEOUT))? else {
-            return Ok(true);
+            return Ok(None);
         };
 
         let group = shown_name(&self.group);
         match policy {
-            MissingMembers::AreDead => Ok(true),
+            MissingMembers::AreDead => Ok(None),
             MissingMembers::Warn => {
-                let message = format!("{group}: {missing} did not come back, and may still be working");
+                let message = format!("{group}: {missing} did not come back in time, and may have worked on");
                 self.session.warn(Remark::new(Code::MemberMissing, message, Remedy::WaitForMembers));
-                Ok(false)
+                Ok(Some(missing))
             }
             MissingMembers::WaitFor(_) => {
                 if self.begun.elapsed() < limit {
@@ -85,9 +85,9 @@ impl Pause {
                         in_words(limit)
                     ));
                 }
-                let Some(missing) = self.wait_for_members(cluster, running, limit)? else { return Ok(true) };
+                let Some(missing) = self.wait_for_members(cluster, running, limit)? else { return Ok(None) };
                 let message = format!(
-                    "{group}: no offset was moved, because {missing} did not come back within {}",
+                    "{group}: no offset was moved, because {missing} did not come back within {}; until it does, another member may work beside it",
                     in_words(limit)
                 );
                 Err(Error::Refused(Remark::new(Code::MemberMissing, message, Remedy::AssumeDead)))

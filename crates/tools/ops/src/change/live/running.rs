@@ -102,7 +102,7 @@ impl Running {
     pub(in crate::change) fn announce(&self, session: &Session, written: &BTreeSet<TopicPartition>) {
         let group = shown_name(&self.group);
         session.note(&format!(
-            "{group}: milepost interrupts {}; uncommitted work repeats in all partitions, and a commit or poll may fail",
+            "{group}: milepost interrupts {}; they finish the records that they have polled, uncommitted work repeats in all partitions, and a commit or poll may fail",
             counted(self.description.members.len(), "member")
         ));
         if self.protocol.is_none() {

@@ -101,7 +101,7 @@ impl Watches {
                 let offset = offset.map_or("none".to_owned(), |offset| offset.to_string());
                 *result = Err(Reason::other(format!(
                     "{} {partition}: the move did not hold, the offset became {offset}; if `milepost group history` shows no other move, \
-                     the program has committed work from before the move, so stop it and move it again",
+                     the program has committed work from before the move; unless its next commit corrects that, stop it and move it again",
                     shown_name(group)
                 )));
             }
@@ -118,7 +118,7 @@ impl Watches {
     }
 
     /// Says what has become of the group during the watch.
-    pub(super) fn warn(&self, session: &Session, running: &Running) {
+    pub(super) fn warn(&self, session: &Session, running: &Running, lacks_member: bool) {
         let group = shown_name(&running.group);
         if let Some(host) = &self.other_guest {
             let message = format!(
@@ -129,12 +129,28 @@ impl Watches {
                 message,
                 "read `milepost group history` before an undo, which may take its move back too",
             ));
-        } else if !self.has_members {
+            return;
+        }
+
+        // A member that is still busy has its own warning.
+        if !self.has_members && !lacks_member {
             let message = format!(
                 "{group}: the offsets were written, but the group had {} and has none, so its programs may have ended",
                 counted(running.description.members.len(), "member")
             );
             session.warn(Remark::manual(Code::MembersGone, message, "start them again"));
+        }
+        for (partition, watch) in &self.partitions {
+            if matches!(watch.verdict, Verdict::Returned(_)) && watch.awaits_commit() {
+                let message = format!(
+                    "{group} {partition}: the only commit since the rewind may be from before it, and a restart would then lose the rewind"
+                );
+                session.warn(Remark::manual(
+                    Code::LateCommit,
+                    message,
+                    "check the consumer's output before you restart it",
+                ));
+            }
         }
     }
 }

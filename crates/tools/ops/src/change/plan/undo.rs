@@ -10,7 +10,7 @@ use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::plan::{EpochSource, OffsetPlan};
 use milepost_kafka_admin::recorded::undo::{self, Effects};
 use milepost_kafka_admin::recorded::{partition, removed, skips, words};
-use milepost_kafka_admin::{TopicFilter, counted, gather, shown_name};
+use milepost_kafka_admin::{Logs, TopicFilter, counted, gather, shown_name};
 use milepost_model::Timestamp;
 use milepost_systems::kafka::logs::partition_of;
 
@@ -173,16 +173,7 @@ fn of_group(
     let mut facts = gather::reset(&mut cluster, &group, earlier.partitions().cloned().collect())?;
     facts.left_out.extend(earlier.left_out);
     let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
-    let reread_count = undo::leave_reread(&found.history, event, &mut plan);
-    let effects = undo::effects(&found.history, event, &plan, &facts.logs);
-    report_effects(session, &effects);
-    if reread_count > 0 {
-        let partitions = counted(reread_count, "partition");
-        session.note(&format!(
-            "{}: nothing to undo in {partitions}, because the group has read those records again",
-            shown_name(name)
-        ));
-    }
+    let effects = settle_effects(session, &found.history, event, &mut plan, &facts.logs);
     let open_skip = if id.is_none() {
         note_open_skip(session, &mut cluster, &found.history, event, &plan, options)?
     } else {
@@ -201,11 +192,28 @@ fn of_group(
     Ok(prepared)
 }
 
-fn report_effects(session: &Session, effects: &Effects) {
+/// Leaves out what needs no undo, and reports what the rest means for the consumers.
+fn settle_effects(
+    session: &Session,
+    history: &History,
+    event: &Event,
+    plan: &mut OffsetPlan,
+    logs: &Logs,
+) -> Effects {
+    let reread_count = undo::leave_reread(history, event, plan);
+    let effects = undo::effects(history, event, plan, logs);
     let replays = if effects.replays.len() <= REPLAYS_SHOWN_MAX { &effects.replays[..] } else { &[] };
     for sentence in effects.summary.iter().chain(replays) {
         session.note(sentence);
     }
+    if reread_count > 0 {
+        let partitions = counted(reread_count, "partition");
+        session.note(&format!(
+            "{}: nothing to undo in {partitions}, because the group has read those records again",
+            shown_name(&event.group)
+        ));
+    }
+
     let warnings = [
         (Code::Retention, &effects.gone, "get them from their source"),
         (Code::SkipsRecords, &effects.skips, CHECK),
@@ -216,6 +224,7 @@ fn report_effects(session: &Session, effects: &Effects) {
             session.warn(Remark::manual(code, message, remedy));
         }
     }
+    effects
 }
 
 /// Names the oldest open skip that the undo of the last event leaves.

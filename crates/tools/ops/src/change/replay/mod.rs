@@ -83,6 +83,13 @@ impl Replay {
             "old records then come after newer ones with the same key",
             "if the consumer keeps the last value of each key, use `milepost group undo` instead",
         ));
+        if without_bad_record {
+            session.warn(Remark::manual(
+                Code::BadRecord,
+                "a consumer reads on until it has committed, so it may still reach the bad record and fail there",
+                "`milepost consume --skipped GROUP --without-bad-record` gets the records without that risk",
+            ));
+        }
         Ok(Self {
             rewind: GroupChange::new(session, cluster, vec![plan])?,
             options: options.clone(),
