@@ -2,8 +2,6 @@
 
 use milepost_ops::{Remark, Remedy, quote};
 
-use crate::failure::say;
-
 /// The message and its remedy.
 pub(crate) fn sentence(remark: &Remark) -> String {
     let remedy = match &remark.remedy {
@@ -20,12 +18,4 @@ pub(crate) fn sentence(remark: &Remark) -> String {
         Remedy::Command(_) | Remedy::Manual(_) => return remark.to_string(),
     };
     format!("{}; {remedy}", remark.message)
-}
-
-/// Writes warnings to standard error. Only a possible loss has capital letters.
-pub(crate) fn say_warnings(warnings: &[Remark]) {
-    for warning in Remark::fold(warnings) {
-        let label = if warning.code.may_lose_records() { "WARNING" } else { "warning" };
-        say(&format!("{label}: {}", sentence(&warning)));
-    }
 }

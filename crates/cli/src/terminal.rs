@@ -22,7 +22,7 @@ impl Reporter for Terminal {
     }
 
     fn warn(&self, warning: Remark) {
-        remarks::say_warnings(&[warning]);
+        say_warnings(&[warning]);
     }
 
     fn is_told_to_go_on(&self) -> bool {
@@ -50,4 +50,12 @@ pub(crate) fn session() -> Session {
 pub(crate) fn user(session: &Session) -> String {
     let named = ["SUDO_USER", "USER", "LOGNAME"].iter().find_map(|name| session.environment.text(name));
     named.unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw()))
+}
+
+/// Writes warnings to standard error. Only a possible loss has capital letters.
+pub(crate) fn say_warnings(warnings: &[Remark]) {
+    for warning in Remark::fold(warnings) {
+        let label = if warning.code.may_lose_records() { "WARNING" } else { "warning" };
+        say(&format!("{label}: {}", remarks::sentence(&warning)));
+    }
 }

@@ -14,9 +14,9 @@ use super::readers::MoveFlags;
 use super::{plan_view, words};
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, SAFETY_HEADING as HEADING, StoreFlags};
 use crate::failure::{Failure, say, say_above};
-use crate::remarks::say_warnings;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Headings, Surface};
+use crate::terminal::say_warnings;
 use crate::visible::visible;
 use crate::{confirm, output, terminal};
 

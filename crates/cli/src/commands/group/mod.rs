@@ -13,6 +13,7 @@ mod live;
 mod members;
 mod metadata_view;
 mod operations;
+mod partition_row;
 mod pause;
 mod peek;
 mod plan_view;

@@ -1,20 +1,19 @@
 //! Shows plans and their results.
 
 use milepost_doctor::size;
-use milepost_kafka_admin::target::write_time;
 use milepost_kafka_admin::{counted, shown_name};
-use milepost_model::Timestamp;
 use milepost_ops::change::{self, Document, Outcome, PlanDocument, Prepared};
 use milepost_ops::documents::group_protect::Protection;
 use milepost_ops::documents::member_change::Member;
 use milepost_ops::documents::plan::ClusterName;
 use milepost_ops::log::State;
 
-use super::short_plan::{self, ROWS_MAX, up_to};
+use super::partition_row::PartitionRow;
+use super::short_plan::{self, ROWS_MAX};
 use super::words;
 use crate::documents::group_delete::{self, Deletion};
 use crate::documents::group_retention::GroupRetention;
-use crate::documents::offset_change::{Change, Group, OffsetChange, Partition, Written};
+use crate::documents::offset_change::{OffsetChange, Partition, Written};
 use crate::documents::positions::changes::{Effect, Moves, ReadBack, ReleasedKeeper, Step};
 use crate::failure::Failure;
 use crate::output;
@@ -49,52 +48,6 @@ it reads the new offsets back to verify them. It writes nothing for partitions w
 
 To take the change back, run `milepost group undo GROUP`. If the cluster has no history, use the line that the command prints after \
 `undo:`, which restores the snapshot.";
-
-/// A partition, with its group.
-pub(super) struct PartitionRow<'a> {
-    pub(super) group: &'a Group,
-    pub(super) partition: &'a Partition,
-}
-
-impl<'a> PartitionRow<'a> {
-    pub(super) const COLUMNS: &'a [Column<Self>] = &[
-        Column::new("GROUP", |row| Cell::name(&row.group.group)),
-        Column::new("TOPIC", |row| row.partition.topic.as_str().into()),
-        Column::new("PARTITION", |row| row.partition.partition.to_string().into()),
-        Column::new("OLD", |row| Cell::or_dash(row.partition.offsets.old_offset)),
-        Column::new("NEW", |row| Cell::or_dash(row.partition.offsets.new_offset)),
-        Column::new("CHANGE", |row| change(row.partition, row.group.is_share_group)),
-        Column::new("FROM", |row| time(row.partition.way.and_then(|way| way.from_time_ms))),
-        Column::new("TO", |row| time(row.partition.way.and_then(|way| way.to_time_ms))),
-        Column::wide("OLD-EPOCH", |row| Cell::or_dash(row.partition.offsets.old_leader_epoch)),
-        Column::wide("NEW-EPOCH", |row| Cell::or_dash(row.partition.offsets.new_leader_epoch)),
-        Column::wide("OLD-METADATA", |row| {
-            row.partition.offsets.old_metadata.as_deref().unwrap_or_default().into()
-        }),
-        Column::wide("NEW-METADATA", |row| {
-            row.partition.offsets.new_metadata.as_deref().unwrap_or_default().into()
-        }),
-        Column::wide("RESULT", |row| match (row.partition.result, &row.partition.problem) {
-            (None, _) => "-".into(),
-            (Some(Written::Ok), _) => Cell::toned("ok", Tone::Good),
-            (Some(Written::Failed), problem) => {
-                let error = problem.as_ref().map(|problem| problem.error.as_str());
-                Cell::toned(error.unwrap_or("failed"), Tone::Bad)
-            }
-        }),
-        Column::if_any(
-            "MATCH",
-            |row| row.partition.matched.is_some(),
-            |row| Cell::or_dash(row.partition.matched),
-        ),
-    ];
-
-    pub(super) fn all(document: &'a OffsetChange) -> impl Iterator<Item = Self> {
-        let of_group =
-            |group: &'a Group| group.partitions.iter().map(move |partition| Self { group, partition });
-        document.groups.iter().flat_map(of_group)
-    }
-}
 
 const STEPS: &[Column<Step>] = &[
     Column::new("READER", |row| row.address.as_str().into()),
@@ -332,25 +285,6 @@ pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<()
         // It has no field for a failure.
         Document::Retention(_) | Document::Protection(_) if outcome.state != State::Done => Ok(()),
         _ => show(report, &outcome.document, IfEmpty::Reported),
-    }
-}
-
-fn time(ms: Option<i64>) -> Cell {
-    Cell::or_dash(ms.map(|ms| write_time(Timestamp(ms))))
-}
-
-fn change(partition: &Partition, is_bound: bool) -> Cell {
-    let records = partition.way.and_then(|way| way.records).unwrap_or_default();
-    let records = format!("{}{records}", up_to(records, is_bound));
-    let is_clamped = partition.way.is_some_and(|way| way.clamped_from.is_some());
-    let clamped = if is_clamped { " (clamped)" } else { "" };
-    match partition.change {
-        Change::Replays => Cell::toned(format!("replays {records}{clamped}"), Tone::Warning),
-        Change::Skips => Cell::toned(format!("skips {records}{clamped}"), Tone::Bad),
-        Change::Stays if partition.offsets.is_same() => format!("none{clamped}").into(),
-        Change::Stays => format!("stays{clamped}").into(),
-        Change::First => format!("first{clamped}").into(),
-        Change::Deletes => Cell::toned("deletes", Tone::Bad),
     }
 }
 

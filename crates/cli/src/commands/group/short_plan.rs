@@ -7,7 +7,7 @@ use milepost_kafka_admin::counted;
 use milepost_kafka_admin::target::write_time;
 use milepost_model::Timestamp;
 
-use super::plan_view::PartitionRow;
+use super::partition_row::{PartitionRow, up_to};
 use crate::documents::offset_change::{Change, OffsetChange};
 use crate::palette::Tone;
 use crate::report;
@@ -139,8 +139,4 @@ pub(super) fn totals(plan: &OffsetChange) -> String {
         );
     }
     text + "\n"
-}
-
-pub(super) const fn up_to(count: i64, is_bound: bool) -> &'static str {
-    if is_bound && count > 0 { "up to " } else { "" }
 }
