@@ -144,13 +144,16 @@ impl Rhythm {
 
     /// The time that every record waits.
     pub(super) fn delay_ms(&self) -> i64 {
+        // Recorded commits may give only a few latencies, and each is a lower bound.
+        if self.latencies_ms.len() < LATENCIES_KEPT {
+            return self.latencies_ms.iter().copied().max().unwrap_or(0);
+        }
         let mut sorted = [0; LATENCIES_KEPT];
-        let sorted = &mut sorted[..self.latencies_ms.len().min(LATENCIES_KEPT)];
         for (slot, latency_ms) in sorted.iter_mut().zip(&self.latencies_ms) {
             *slot = *latency_ms;
         }
         sorted.sort_unstable();
-        sorted.get(sorted.len() / 2).copied().unwrap_or(0)
+        sorted[LATENCIES_KEPT / 2]
     }
 
     /// The longest wait that the reader's regular habits explain.
