@@ -15,7 +15,7 @@ pub(super) const OWN_SETTINGS: &[Setting] = &[
         "milepost.holds.max.bytes",
         Kind::Long { min: 0, max: i64::MAX },
         "100000000000",
-        "Maximum sum of the sizes of all holds. Above it, the server refuses a new or larger one. This setting does not exist in Kafka.",
+        "How many bytes all holds together may keep past their retention. Above it, the largest holds give up records. This setting does not exist in Kafka.",
     ),
     setting(
         "milepost.memory.max.bytes",

@@ -71,6 +71,8 @@ pub struct BrokerSettings {
     pub audit: Option<AuditSettings>,
     /// The history of positions.
     pub history: HistorySettings,
+    /// The most that protected groups may hold together.
+    pub holds_max_bytes: u64,
     /// Maximum number of commits per second of each group; `None` for no limit.
     pub group_commits_per_second: Option<f64>,
     /// The shortest session timeout that a member of a group can have.
@@ -192,6 +194,7 @@ impl BrokerSettings {
             monitoring: MonitoringSettings::read(&text)?,
             audit: AuditSettings::read(&text),
             history: HistorySettings::read(&text),
+            holds_max_bytes: ms("milepost.holds.max.bytes"),
             group_commits_per_second: limit(int("milepost.group.commits.per.second")).map(f64::from),
             session_min_ms: ms("group.min.session.timeout.ms")
                 .min(ms("group.consumer.min.session.timeout.ms")),

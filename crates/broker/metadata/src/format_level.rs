@@ -7,7 +7,7 @@
 //! | 3 | version 2 of rounds and manifests in the store of a cluster (`milepost-volumes`) |
 //! | 4 | the settings `offsets.retention.minutes` and `milepost.commit.guard.enable` of groups; the logs of the history of positions |
 //! | 5 | jumps, deliveries and acknowledgements in the history of positions; protected groups |
-//! | 6 | version 3 of manifests: pieces, and chains of changes |
+//! | 6 | version 3 of manifests: pieces, and chains of changes; jumps without a commit in the history of positions |
 
 /// The level of data without a record of its level.
 pub const FORMAT_LEVEL_MIN: i16 = 1;
@@ -23,5 +23,7 @@ pub const HISTORY_FROM_LEVEL: i16 = 4;
 pub const DELIVERIES_FROM_LEVEL: i16 = 5;
 /// The first level at which every server of a cluster keeps the records of protected groups.
 pub const HOLDS_FROM_LEVEL: i16 = 5;
+/// The first level at which the history has jumps without a commit. An older server would take their offsets for committed ones.
+pub const UNCOMMITTED_JUMPS_FROM_LEVEL: i16 = 6;
 /// The newest level that this version understands.
 pub const FORMAT_LEVEL_MAX: i16 = 6;

@@ -24,6 +24,7 @@ pub use first_records::{
 pub use format_level::{
     COMMIT_GUARD_FROM_LEVEL, DELIVERIES_FROM_LEVEL, FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN,
     GROUP_RETENTION_FROM_LEVEL, HISTORY_FROM_LEVEL, HOLDS_FROM_LEVEL, TAKEOVERS_FROM_LEVEL,
+    UNCOMMITTED_JUMPS_FROM_LEVEL,
 };
 pub use image::{
     BrokerConfigs, ClientEntity, ClientQuotas, EntityName, GroupConfigs, InvalidRecord, MetadataChange,

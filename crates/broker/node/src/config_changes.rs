@@ -364,7 +364,7 @@ fn check_hold(
         node.access(context.key).topic(topic).map_err(denied)?;
     }
     if granted.is_none() {
-        node.holds().ok_or(ErrorCode::NotController)?.admit(group, &hold, values)?;
+        node.holds().ok_or(ErrorCode::NotController)?.admit(group, &hold)?;
     }
     changed.insert(HOLD_BYTES.to_owned(), hold.max_bytes.to_string());
     Ok(())

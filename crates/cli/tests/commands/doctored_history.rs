@@ -137,7 +137,7 @@ fn offsets_that_expire_soon_or_explicitly_are_found() {
     let ran = server.run(&["doctor", "old", "--format", "csv", "--columns", "severity,rule,fix"]);
     assert!(
         ran.stdout.contains(
-            "\nwarning,near-expiry,milepost group reset old +0 --keep-metadata --all-topics --renew\n"
+            "\ncritical,near-expiry,milepost group reset old +0 --keep-metadata --all-topics --renew\n"
         ),
         "{ran:?}"
     );

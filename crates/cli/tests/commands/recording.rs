@@ -216,7 +216,7 @@ fn the_offsets_log_adds_only_what_a_kept_history_lacks() {
                     .is_some()
             );
         }
-        let sequel = Sequel::open(&mut cluster, logs.as_deref_mut(), &wanted, ago(0), 1).unwrap();
+        let mut sequel = Sequel::open(&mut cluster, logs.as_deref_mut(), &wanted, ago(0), 1).unwrap();
         assert!(sequel.read(&mut cluster, &mut reader, None, &|_| {}).unwrap());
         let history = reader.finish();
         assert_eq!(changes(&history), [("g".into(), None, Some(5)), ("g".into(), Some(5), Some(1))]);

@@ -31,35 +31,35 @@ fn kept_ms(server: &Server) -> Option<i64> {
 fn the_retention_of_a_group_is_shown_set_and_cleared() {
     let server = server();
     commit(&server, "g", &[(0, 4, None, "")]);
-    assert_eq!((retention(&server, &[]).as_str(), kept_ms(&server)), ("g,7d,cluster,7d", Some(7 * DAY_MS)));
+    assert_eq!((retention(&server, &[]).as_str(), kept_ms(&server)), ("g,7d,cluster,7d,-", Some(7 * DAY_MS)));
     assert_eq!(
         (retention(&server, &["30d"]).as_str(), kept_ms(&server)),
-        ("g,30d,group,7d", Some(30 * DAY_MS))
+        ("g,30d,group,7d,-", Some(30 * DAY_MS))
     );
-    assert_eq!(retention(&server, &["never", "--dry-run"]), "g,never,group,7d");
-    assert_eq!(retention(&server, &[]), "g,30d,group,7d");
-    assert_eq!((retention(&server, &["never"]).as_str(), kept_ms(&server)), ("g,never,group,7d", None));
+    assert_eq!(retention(&server, &["never", "--dry-run"]), "g,never,group,7d,-");
+    assert_eq!(retention(&server, &[]), "g,30d,group,7d,-");
+    assert_eq!((retention(&server, &["never"]).as_str(), kept_ms(&server)), ("g,never,group,7d,-", None));
 
     server.run(&["group", "delete", "g", "--yes"]).ok();
     let gone = server.run(&["group", "retention", "g", "--format", "json"]);
     assert!(gone.stderr.contains("the group does not exist; the retention applies once it does"), "{gone:?}");
     assert_eq!(gone.json()["retention_minutes"], -1, "the setting outlasts the group");
-    assert_eq!(retention(&server, &["default"]), "g,7d,cluster,7d");
-    assert_eq!(retention(&server, &[]), "g,7d,cluster,7d");
+    assert_eq!(retention(&server, &["default"]), "g,7d,cluster,7d,-");
+    assert_eq!(retention(&server, &[]), "g,7d,cluster,7d,-");
 }
 
 #[test]
 fn a_retention_that_lets_offsets_expire_at_once_needs_a_confirmation_and_leaves_a_snapshot() {
     let server = server();
     commit(&server, "g", &[(0, 4, None, "")]);
-    assert_eq!(retention(&server, &["1d"]), "g,1d,group,7d", "shorter, and harmless");
+    assert_eq!(retention(&server, &["1d"]), "g,1d,group,7d,-", "shorter, and harmless");
     let unasked = server.run(&["group", "retention", "g", "5m"]);
     assert_eq!(unasked.code, 2, "{unasked:?}");
     assert!(
         unasked.stderr.contains("g: this retention lets 1 committed offset expire at once"),
         "{unasked:?}"
     );
-    assert_eq!(retention(&server, &[]), "g,1d,group,7d");
+    assert_eq!(retention(&server, &[]), "g,1d,group,7d,-");
     let done = server.run(&["group", "retention", "g", "5m", "--yes", "--format", "json"]).json();
     assert_eq!(done["retention_minutes"], 5);
     assert!(done["undo"].as_str().unwrap().contains("snapshot restore retention-g-"), "{done}");

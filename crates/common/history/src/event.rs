@@ -75,7 +75,8 @@ pub enum EventKind {
     /// Commits from outside come steadily, so consumers use `assign()`. What looked like resets since [`Event::previous`] was their
     /// progress. A [`crate::History`] has neither those nor this event.
     SelfAssigned,
-    /// A consumer's commit passed offsets that the server had not given to the group.
+    /// A consumer's commit passed offsets that the server had not given to the group. Without [`Event::record`], a consumer
+    /// that had no committed offset began later than where it had waited, and the move has these two offsets.
     Jump,
 }
 
@@ -203,6 +204,16 @@ impl Event {
             self.group.as_bytes(),
         );
         EventId(numbers.iter().fold(start, |sum, number| crc32c::crc32c_append(sum, &number.to_be_bytes())))
+    }
+
+    /// Whether it only commits the same offsets again without their leader epochs, as a commit with a retention time does.
+    #[must_use]
+    pub fn is_renewal(&self) -> bool {
+        let stays = |moved: &Move| {
+            let (Some(before), Some(after)) = (&moved.before, &moved.after) else { return false };
+            before.offset == after.offset && before.metadata == after.metadata && after.leader_epoch.is_none()
+        };
+        self.kind == EventKind::Reset && self.moves.iter().all(stays)
     }
 }
 

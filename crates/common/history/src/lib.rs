@@ -33,6 +33,8 @@ pub use format::notes::{NOTE_BYTES_MAX, for_each_note, seal_notes};
 pub use format::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, Filter, FormatError, HEADER_BYTES, extract};
 pub use planted_bug::PlantedBug;
 pub use position::{LogEnds, Members, Place, Position, RecordId};
-pub use reader::{Evidence, History, LogPoint, PastPosition, Point, Query, Reader, SKIP_LASTS_MS, Skip};
+pub use reader::{
+    Evidence, History, LogPoint, PastPosition, Point, Query, Reader, RemovedOffset, SKIP_LASTS_MS, Skip,
+};
 pub use recorder::{Cause, Context, NoContext, Recorder, Restore, Settings, Stored};
 pub use tier::Tier;

@@ -51,6 +51,10 @@ pub(crate) struct Membership {
     pub(crate) consumers: Vec<u32>,
     /// Whether commits from outside come steadily.
     pub(crate) is_self_assigned: bool,
+    /// Whether somebody outside has committed since the classic group became empty. Such a commit does not delay its expiry.
+    pub(crate) has_commit_since_empty: bool,
+    /// Whether an offset may have a retention time of its own.
+    pub(crate) has_own_expiry: bool,
 }
 
 /// A whole sample and the differences that follow it.

@@ -64,7 +64,10 @@ impl<T> Open<T> {
         for record in &records {
             let record = record?;
             let written = Written { log, offset: record.offset, time: record.timestamp };
-            let Some(kept) = read(written, Record::decode(record.key, record.value).ok()) else { continue };
+            let Some(kept) = read(written, Record::decode_from_any_broker(record.key, record.value).ok())
+            else {
+                continue;
+            };
             match batch.producer().filter(|_| batch.is_transactional()) {
                 Some(_) if self.room == 0 => self.left_out += 1,
                 Some(producer) => {

@@ -143,6 +143,11 @@ impl Connection {
         self.versions.common(api, &self.address)
     }
 
+    /// As [`Connection::version`], for a request with a field that later versions lack.
+    pub(crate) fn version_up_to(&self, api: ApiKey, version_max: i16) -> Result<i16, ClientError> {
+        self.versions.common_up_to(api, version_max, &self.address)
+    }
+
     /// Whether the broker supports any version of an API.
     #[must_use]
     pub fn has(&self, api: ApiKey) -> bool {

@@ -3,7 +3,7 @@
 use milepost_model::Timestamp;
 use milepost_wire::messages::acknowledge_skips::{AcknowledgeSkipsRequest, AcknowledgeSkipsResponse};
 use milepost_wire::messages::read_history::{
-    BELOW_FORMAT_LEVEL, NAMES_MAX, RECORDING, ReadHistoryRequest, ReadHistoryResponse,
+    BELOW_FORMAT_LEVEL, NAMES_MAX, RECORDING, ReadHistoryRequest, ReadHistoryResponse, SHARED_CLIENT,
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
@@ -44,6 +44,21 @@ pub enum State {
     BelowFormatLevel,
 }
 
+/// Why a server cannot tell whether a group was given the records that it has committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// They went to a client that reads for other groups too.
+    SharedClient,
+    /// They went to a client without a group.
+    ReaderWithoutGroup,
+}
+
+impl Doubt {
+    const fn from_wire(reason: i8) -> Self {
+        if reason == SHARED_CLIENT { Self::SharedClient } else { Self::ReaderWithoutGroup }
+    }
+}
+
 /// A part of one log.
 #[derive(Clone, Debug)]
 pub struct Page {
@@ -57,10 +72,21 @@ pub struct Page {
     pub through: Option<Timestamp>,
     /// On a first page: the named groups that the client may not describe.
     pub refused_groups: Vec<String>,
+    /// On the first page of events: the groups that the server has lately been unable to check for skips.
+    pub unchecked_groups: Vec<(String, Doubt)>,
     /// There may be none although more follow.
     pub chunks: Vec<Vec<u8>>,
     /// `None` at the end.
     pub next: Option<Cursor>,
+}
+
+/// Whether the brokers are milepost's, of version 0.1.2 or later.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn is_milepost(cluster: &mut Cluster) -> Result<bool, ClientError> {
+    let deadline = cluster.deadline();
+    cluster.with(Target::Any, deadline, |connection| Ok(connection.has(ApiKey::ReadHistory)))
 }
 
 /// Reads a page. `None`: the cluster keeps no history, because it is Kafka or an older milepost.
@@ -101,6 +127,11 @@ pub fn page(cluster: &mut Cluster, asked: &Asked<'_>) -> Result<Option<Page>, Cl
             is_disk_full: answer.is_disk_full,
             through: (answer.through_timestamp >= 0).then_some(Timestamp(answer.through_timestamp)),
             refused_groups: answer.refused_groups.iter().map(|group| group.group_id.to_owned()).collect(),
+            unchecked_groups: answer
+                .unchecked_groups
+                .iter()
+                .map(|group| (group.group_id.to_owned(), Doubt::from_wire(group.reason)))
+                .collect(),
             chunks: answer.chunks.iter().map(|chunk| chunk.to_vec()).collect(),
             next: answer.has_more.then_some(Cursor(Some(answer.next_offset))),
         }))

@@ -44,7 +44,16 @@ impl Versions {
 
     /// The highest version that both sides support.
     pub(crate) fn common(&self, api: ApiKey, address: &Address) -> Result<i16, ClientError> {
-        let ours = (api.range().min_served, highest(api));
+        self.common_up_to(api, highest(api), address)
+    }
+
+    pub(crate) fn common_up_to(
+        &self,
+        api: ApiKey,
+        version_max: i16,
+        address: &Address,
+    ) -> Result<i16, ClientError> {
+        let ours = (api.range().min_served, version_max);
         let none = |theirs: String| ClientError::NoVersion { address: address.clone(), api, ours, theirs };
         let Some(&(min, max)) = self.of.get(&api.code()) else { return Err(none("no version".to_owned())) };
         let version = max.min(ours.1);

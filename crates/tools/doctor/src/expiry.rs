@@ -3,19 +3,64 @@
 use milepost_model::Timestamp;
 
 use crate::facts::{Facts, GroupFacts, GroupKind, PartitionFacts, Retention};
+use crate::time::DAY_MS;
+
+/// The default of `offsets.retention.minutes`, in milliseconds.
+pub const KAFKAS_DEFAULT_MS: i64 = 7 * DAY_MS;
+/// An expiry is near in this last part (one nth) of an offset's lifetime.
+pub const NEAR_PART: i64 = 4;
 
 /// When the committed offset of a partition expires if no member commits, joins or leaves. `None` while it cannot expire, as for
 /// topics that members read, and if unknown.
 #[must_use]
-pub fn expires(facts: &Facts, group: &GroupFacts, one: &PartitionFacts) -> Option<Timestamp> {
-    if let Some(explicit) = one.commits?.expires {
-        return (group.retention != Retention::Forever).then_some(explicit);
+pub fn expires(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<Timestamp> {
+    let clock_start = clock_start(group, partition)?;
+    if let Some(own_expiry) = partition.commits?.expires {
+        return (group.retention != Retention::Forever).then_some(own_expiry);
     }
-    Some(Timestamp(clock_start(group, one)?.0.saturating_add(retention_ms(facts, group)?)))
+    Some(Timestamp(clock_start.0.saturating_add(retention_ms(facts, group)?)))
+}
+
+/// For an offset that only the members of its group keep: from when on it would expire as soon as they stop.
+pub(crate) fn expires_after_stop(
+    facts: &Facts,
+    group: &GroupFacts,
+    partition: &PartitionFacts,
+) -> Option<Timestamp> {
+    let commits = partition.commits?;
+    if group.members? == 0 || clock_start(group, partition).is_some() {
+        return None;
+    }
+    // The clock of a classic group starts only when it stops.
+    if commits.expires.is_none() && group.kind != Some(GroupKind::Consumer) {
+        return None;
+    }
+    Some(Timestamp(commits.last.0.saturating_add(lifetime_ms(facts, group, partition)?)))
+}
+
+/// For how long an unused offset is kept: the retention time of its commit, or else that of its group. `None` if for ever, and if unknown.
+#[must_use]
+pub fn lifetime_ms(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<i64> {
+    let commits = partition.commits?;
+    match commits.expires {
+        Some(own_expiry) if group.retention != Retention::Forever => {
+            Some(own_expiry.0.saturating_sub(commits.last.0))
+        }
+        _ => retention_ms(facts, group),
+    }
+}
+
+/// Whether an offset that ends at this time is in the last part of its lifetime.
+pub(crate) fn is_near(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts, end: Timestamp) -> bool {
+    let (Some(now), Some(lifetime_ms)) = (facts.now, lifetime_ms(facts, group, partition)) else {
+        return false;
+    };
+    end.0.saturating_sub(now.0) < lifetime_ms / NEAR_PART
 }
 
 /// The retention time of a group: its own, or else the cluster's. `None` if its offsets never expire, and if unknown.
-pub(crate) fn retention_ms(facts: &Facts, group: &GroupFacts) -> Option<i64> {
+#[must_use]
+pub fn retention_ms(facts: &Facts, group: &GroupFacts) -> Option<i64> {
     match group.retention {
         Retention::OfCluster => facts.cluster.offsets_retention_ms,
         Retention::OwnMs(ms) => Some(ms),
@@ -69,7 +114,6 @@ mod tests {
         }
         facts.groups[0].partitions[0].commits.as_mut().unwrap().expires = Some(Timestamp(7));
         assert_eq!(expiry(&facts), Some(Timestamp(7)));
-        facts.groups[0].partitions[0].commits.as_mut().unwrap().expires = None;
         facts.groups[0].state = Some("Stable".to_owned());
         assert_eq!(expiry(&facts), None);
         facts.groups[0].partitions[0].commits = None;

@@ -6,6 +6,7 @@ use std::ops::Range;
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
 
 use crate::elsewhere::Elsewhere;
+use crate::removed::{OverwrittenFacts, RemovedFacts};
 use crate::time::moment;
 
 /// The facts for all rules.
@@ -23,6 +24,20 @@ pub struct Facts {
     pub earlier: Option<Earlier>,
     /// The partitions of `__consumer_offsets` that were read to their end.
     pub logs: Vec<LogFacts>,
+    /// The offsets that groups have lost and not committed again, by group and in order. Such a group need not exist any more.
+    pub removed: BTreeMap<String, Vec<RemovedFacts>>,
+    /// The moves that a renewal of milepost has overwritten.
+    pub overwritten: Vec<OverwrittenFacts>,
+}
+
+impl Facts {
+    /// The offset that a group has lost in a partition.
+    pub(crate) fn removed_in(&self, group: &GroupFacts, partition: &PartitionFacts) -> Option<&RemovedFacts> {
+        let all = self.removed.get(&group.group)?;
+        let place = (&partition.topic, partition.partition);
+        let index = all.binary_search_by(|removed| (&removed.topic, removed.partition).cmp(&place)).ok()?;
+        all.get(index)
+    }
 }
 
 /// The cluster.
@@ -32,6 +47,8 @@ pub struct ClusterFacts {
     pub address: String,
     /// Whether the brokers are Redpanda's.
     pub is_redpanda: bool,
+    /// Whether the brokers are milepost's.
+    pub is_milepost: bool,
     /// The number of brokers.
     pub brokers: usize,
     /// `offsets.retention.minutes`, in milliseconds.
@@ -210,6 +227,14 @@ pub enum GroupKind {
     Consumer,
 }
 
+impl GroupKind {
+    /// Whether the retention of its offsets counts from when its last member left. A later commit then does not delay their expiry.
+    #[must_use]
+    pub const fn counts_from_stop(self) -> bool {
+        matches!(self, Self::Classic | Self::Connect | Self::ClassicOther)
+    }
+}
+
 /// How long the unused offsets of a group are kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Retention {
@@ -306,7 +331,7 @@ pub struct HoldFacts {
     pub unread_bytes: i64,
     /// The offsets that retention has deleted where the group had no offset.
     pub given_up_offsets: i64,
-    /// Whether it gives way to the disk, or will soon.
+    /// Whether it gives way to the disk or to the cap of the server, or will soon.
     pub is_disk_low: bool,
 }
 
@@ -474,6 +499,20 @@ impl GroupFacts {
         const PREFIXES: [&str; 2] = ["console-consumer-", "perf-consumer-"];
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         PREFIXES.iter().any(|prefix| name.strip_prefix(prefix).is_some_and(is_number))
+    }
+
+    /// Whether the name suggests that no consumer will use the group again: it is one for a single run, or has a UUID, as when each
+    /// start of a program makes a new group.
+    #[must_use]
+    pub fn is_throw_away_name(name: &str) -> bool {
+        const UUID_LENGTH: usize = 36;
+        let is_uuid = |bytes: &[u8]| {
+            let fits = |(index, byte): (usize, &u8)| {
+                if matches!(index, 8 | 13 | 18 | 23) { *byte == b'-' } else { byte.is_ascii_hexdigit() }
+            };
+            bytes.iter().enumerate().all(fits)
+        };
+        Self::is_name_for_one_run(name) || name.as_bytes().windows(UUID_LENGTH).any(is_uuid)
     }
 
     pub(crate) fn is_protected_in(&self, topic: &str) -> bool {

@@ -10,6 +10,7 @@ mod facts;
 mod finding;
 mod info;
 pub mod over_time;
+mod removed;
 mod rules;
 #[cfg(test)]
 mod testing;
@@ -18,7 +19,7 @@ pub mod visibility;
 mod words;
 
 pub use elsewhere::Elsewhere;
-pub use expiry::expires;
+pub use expiry::{KAFKAS_DEFAULT_MS, NEAR_PART, expires, lifetime_ms, retention_ms};
 pub use facts::{
     Blindness, ClusterFacts, CommitFacts, Earlier, Facts, GroupFacts, GroupKind, HoldFacts, Log, LogFacts,
     PartitionFacts, Position, Replicas, Retention, ServerFacts, SkipFacts, StalledTask, SuspectFacts,
@@ -26,6 +27,10 @@ pub use facts::{
 };
 pub use finding::{Command, Extent, Finding, Fix, Severity, Subject};
 pub use info::{Need, RuleInfo};
-pub use rules::{RULES, Rule, examine, examine_positions, is_about_position};
+pub use removed::{OverwrittenFacts, RemovedFacts};
+pub use rules::{
+    EXPIRES_AT_STOP, LOST_OFFSETS, NEAR_EXPIRY, OVERWRITTEN_MOVE, RULES, Rule, examine, examine_positions,
+    is_about_position,
+};
 pub use time::{moment, span};
 pub use words::{counted, size};

@@ -32,6 +32,7 @@ pub(crate) fn well() -> Facts {
             blindness: Vec::new(),
             address: "broker:9092".to_owned(),
             is_redpanda: false,
+            is_milepost: false,
             brokers: 3,
             offsets_retention_ms: Some(7 * DAY_MS),
             metadata_max_bytes: Some(4096),
@@ -53,6 +54,8 @@ pub(crate) fn well() -> Facts {
         }],
         now: Some(NOW),
         earlier: None,
+        removed: BTreeMap::new(),
+        overwritten: Vec::new(),
         logs: vec![LogFacts { bytes: 4000, records: 40, live: 1, ..LogFacts::default() }],
     }
 }
@@ -89,6 +92,24 @@ pub(crate) fn suspect(suspicion: Suspicion) -> SuspectFacts {
         partition: PartitionIndex(0),
         offset: Offset(1),
         before: Some(Offset(10)),
+    }
+}
+
+/// The offset 5 of a partition of `t` has expired, and five records wait.
+pub(crate) fn removed(index: i32) -> crate::RemovedFacts {
+    crate::RemovedFacts {
+        topic: "t".to_owned(),
+        partition: PartitionIndex(index),
+        offset: Offset(5),
+        waiting_records: 5,
+        deleted_records: 0,
+        has_reader: false,
+        is_intended: false,
+        is_throw_away: false,
+        is_in_doubt: false,
+        time: NOW,
+        event: "1".to_owned(),
+        cause: "the expiry".to_owned(),
     }
 }
 

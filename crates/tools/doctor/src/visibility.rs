@@ -4,8 +4,15 @@ use crate::finding::Severity;
 use crate::info::RuleInfo;
 
 /// The rules of this module.
-pub const ALL: [RuleInfo; 6] =
-    [POLL_FAILED, POLL_INCOMPLETE, CHECK_FAILED, CHECK_REFUSED, LOSS_UNKNOWN, RECORDER_BEHIND];
+pub const ALL: [RuleInfo; 7] = [
+    POLL_FAILED,
+    POLL_INCOMPLETE,
+    CHECK_FAILED,
+    CHECK_REFUSED,
+    LOSS_UNKNOWN,
+    RECORDER_BEHIND,
+    RENEWAL_FAILED,
+];
 
 /// Whether the rule with this id is one of them.
 #[must_use]
@@ -77,4 +84,15 @@ pub const RECORDER_BEHIND: RuleInfo = RuleInfo {
     finds: "with `--record`: the history lacks the newest changes",
     why: "a skip may go unnoticed, and have no undo",
     fix: "read the reason in the log of milepost",
+};
+
+/// This process cannot keep the offsets that it was told to keep.
+pub const RENEWAL_FAILED: RuleInfo = RuleInfo {
+    id: "renewal-failed",
+    severity: Severity::Warning,
+    exceptions: &[],
+    needs: None,
+    finds: "with `--keep-offsets`: milepost cannot read when offsets expire, or cannot write them",
+    why: "the offsets of a stopped group may expire",
+    fix: "solve the error in the finding; until then, keep the offsets with `milepost group retention`",
 };

@@ -10,22 +10,21 @@ use milepost_client::topics::{self, Settings};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, servers};
 use milepost_doctor as doctor;
 use milepost_history::Skip;
-use milepost_model::{PartitionIndex, partition_for};
+use milepost_model::PartitionIndex;
 
 use crate::collect::{self, Detail, GROUPS_AT_ONCE};
 use crate::facts::{GroupFacts, PartitionFacts, Position};
 use crate::lag::PositionStatus;
 use crate::ledger::Ledger;
+use crate::offsets_topic::{Layout, OffsetsTopic, TOPIC as OFFSETS_TOPIC};
 use crate::reason::{Cause, Reason};
 use crate::recorded;
+use crate::words::few;
 
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The error of brokers for an offset that an open transaction is about to change.
 const UNSTABLE: &str = "UNSTABLE_OFFSET_COMMIT";
 /// The error of brokers for a topic that the user may not describe.
 const FORBIDDEN_TOPIC: &str = "TOPIC_AUTHORIZATION_FAILED";
-/// Redpanda begins the id of each cluster like this.
-pub const REDPANDA_PREFIX: &str = "redpanda.";
 const MINUTE_MS: i64 = 60_000;
 /// How many of the groups and topics are named that a broker gave no answer about.
 const NAMES_SHOWN: usize = 5;
@@ -42,8 +41,8 @@ pub struct Checkup {
     pub absent: BTreeSet<String>,
     /// The groups and topics that a broker gave no answer about, by the error of that broker.
     unanswered: BTreeMap<String, BTreeSet<String>>,
-    /// Whether the brokers are milepost's, on which a group can have its own retention.
-    is_milepost: bool,
+    /// `None` if it is unusable.
+    offsets_topic: Option<OffsetsTopic>,
 }
 
 /// Collects the facts about a cluster and these groups. Changes nothing.
@@ -168,30 +167,30 @@ impl Checkup {
             None => Settings::new(),
         };
         // The topic is created with the first commit, so it may not exist yet.
-        if let Some(error) = metadata.partitions_of(OFFSETS_TOPIC).err().map(Reason::from)
-            && !error.is_gone()
-        {
-            self.miss(OFFSETS_TOPIC, error);
+        match OffsetsTopic::in_metadata(cluster, &metadata).map_err(Reason::from) {
+            Ok(topic) => self.offsets_topic = Some(topic),
+            Err(reason) if reason.is_gone() => {}
+            Err(reason) => self.miss(OFFSETS_TOPIC, reason),
         }
-        self.note_brokers(metadata.cluster_id.as_deref(), &settings);
+        self.note_brokers(Layout::find(cluster, &metadata)?, &settings);
         self.facts.cluster.offsets_topic =
             self.topics(cluster, &[OFFSETS_TOPIC], &metadata)?.remove(OFFSETS_TOPIC);
         Ok(())
     }
 
     /// A setting that the brokers do not report stays unknown.
-    fn note_brokers(&mut self, cluster_id: Option<&str>, settings: &Settings) {
-        self.is_milepost = settings.keys().any(|name| name.starts_with("milepost."));
+    fn note_brokers(&mut self, layout: Layout, settings: &Settings) {
         let facts = &mut self.facts.cluster;
+        facts.is_milepost = settings.keys().any(|name| name.starts_with("milepost."));
         let number = |name: &str| settings.get(name).and_then(|value| value.parse::<i64>().ok());
         facts.offsets_retention_ms =
             number("offsets.retention.minutes").map(|minutes| minutes.saturating_mul(MINUTE_MS));
         facts.metadata_max_bytes = number("offset.metadata.max.bytes");
         facts.offsets_partitions =
             number("offsets.topic.num.partitions").and_then(|count| usize::try_from(count).ok());
-        facts.is_redpanda = !self.is_milepost && cluster_id.is_some_and(|id| id.starts_with(REDPANDA_PREFIX));
+        facts.is_redpanda = layout == Layout::Redpanda;
         if facts.is_redpanda {
-            let words = "the log and the replicas of __consumer_offsets, and the expiry of offsets: Redpanda's differ from Kafka's";
+            let words = "the health of __consumer_offsets, and when offsets expire: Redpanda differs from Kafka there";
             self.miss(OFFSETS_TOPIC, Reason::other(words));
         }
     }
@@ -271,7 +270,7 @@ impl Checkup {
 
     /// Asks only about groups that have settings, so that nobody needs the right to read the settings of the others.
     fn look_at_retentions(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        if !self.is_milepost {
+        if !self.facts.cluster.is_milepost {
             return Ok(());
         }
         let special = groups::with_settings(cluster)?;
@@ -354,18 +353,15 @@ impl Checkup {
     /// The partitions of `__consumer_offsets` with the records of the collected groups, and of those that do not exist.
     #[must_use]
     pub fn homes(&self) -> BTreeSet<PartitionIndex> {
-        let home = self.home();
+        let Some(topic) = self.offsets_topic else { return BTreeSet::new() };
         let groups = self.facts.groups.iter().map(|group| &group.group).chain(&self.absent);
-        groups.filter_map(|group| Some((home.as_ref()?)(group))).collect()
+        groups.map(|group| topic.partition_of(group)).collect()
     }
 
-    /// Returns a function that finds the partition of `__consumer_offsets` for a group; `None` if the topic is not known, or is
-    /// not Kafka's.
-    fn home(&self) -> Option<impl Fn(&str) -> PartitionIndex + use<>> {
-        let cluster = &self.facts.cluster;
-        let partitions = cluster.offsets_topic.as_ref().filter(|_| !cluster.is_redpanda)?.partitions.len();
-        let count = u32::try_from(partitions).ok().filter(|count| *count > 0)?;
-        Some(move |group: &str| partition_for(group, count))
+    /// The cluster's `__consumer_offsets`; `None` if it is unusable.
+    #[must_use]
+    pub const fn offsets_topic(&self) -> Option<OffsetsTopic> {
+        self.offsets_topic
     }
 
     /// Adds the facts of an earlier collection, `ms` milliseconds before this one.
@@ -375,10 +371,18 @@ impl Checkup {
 
     /// Adds the facts from the records of `__consumer_offsets`. Only the partitions in `whole` were read to their end.
     pub fn note(&mut self, ledger: &Ledger, whole: &BTreeSet<PartitionIndex>) {
-        let Some(home) = self.home() else { return };
+        let Some(topic) = self.offsets_topic else { return };
+        let mut unseen = Vec::new();
         for group in &mut self.facts.groups {
-            if !whole.contains(&home(&group.group)) {
+            if !whole.contains(&topic.partition_of(&group.group)) {
                 continue;
+            }
+            let has_offsets = group
+                .partitions
+                .iter()
+                .any(|partition| matches!(partition.position, doctor::Position::Committed { .. }));
+            if has_offsets && !ledger.has_group(&group.group) && self.facts.earlier.is_none() {
+                unseen.push(group.group.clone());
             }
             let rounds = ledger.rounds(&group.group);
             (group.empty_since, group.rounds_without_progress) =
@@ -388,8 +392,12 @@ impl Checkup {
                 one.commits = ledger.commit(&group.group, &partition).copied();
             }
         }
-        self.facts.logs = ledger.logs(home);
+        self.facts.logs = ledger.logs(|group| topic.partition_of(group));
         self.facts.logs.retain(|log| whole.contains(&log.partition));
+        if !unseen.is_empty() {
+            let groups = few(unseen.iter().map(String::as_str));
+            self.miss(OFFSETS_TOPIC, Reason::other(recorded::words::unseen_history(&groups)));
+        }
     }
 
     /// Adds the records that the groups have skipped.
@@ -511,7 +519,8 @@ fn members_behind(description: &GroupDescription) -> BTreeMap<String, i32> {
 }
 
 /// The kind of a group, as far as the expiry of its offsets depends on it.
-fn kind(description: &GroupDescription) -> Option<doctor::GroupKind> {
+#[must_use]
+pub fn kind(description: &GroupDescription) -> Option<doctor::GroupKind> {
     match (&description.kind, description.protocol_type.as_str()) {
         (GroupKind::Classic, "") => Some(doctor::GroupKind::OffsetsOnly),
         (GroupKind::Classic, "consumer") => Some(doctor::GroupKind::Classic),
@@ -552,40 +561,5 @@ fn partition(one: &PartitionFacts, is_pending: bool) -> doctor::PartitionFacts {
         log,
         has_reader: one.member.is_some(),
         commits: None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_log_of_redpanda_is_not_read_and_its_missing_settings_are_unknown() {
-        let checkup = |cluster_id| {
-            let mut checkup = Checkup::default();
-            let settings = Settings::from([("log.retention.ms".to_owned(), "604800000".to_owned())]);
-            checkup.note_brokers(Some(cluster_id), &settings);
-            let replicas = |index| doctor::Replicas {
-                partition: PartitionIndex(index),
-                all: 3,
-                in_sync: 3,
-                has_leader: true,
-            };
-            checkup.facts.cluster.offsets_topic = Some(doctor::TopicFacts {
-                partitions: (0..16).map(replicas).collect(),
-                ..doctor::TopicFacts::default()
-            });
-            checkup.absent.insert("billing".to_owned());
-            checkup
-        };
-        let kafka = checkup("MkU3OEVBNTcwNTJENDM2Qk");
-        assert_eq!(
-            (kafka.facts.cluster.is_redpanda, kafka.homes().len(), kafka.unseen().len()),
-            (false, 1, 0)
-        );
-        let redpanda = checkup("redpanda.0b5c1f0e-7d2a-4c1e-9a55-3f6d8e2b7c10");
-        let facts = &redpanda.facts.cluster;
-        assert_eq!((facts.is_redpanda, redpanda.homes().len(), redpanda.unseen().len()), (true, 0, 1));
-        assert_eq!((facts.offsets_retention_ms, facts.offsets_partitions), (None, None));
     }
 }

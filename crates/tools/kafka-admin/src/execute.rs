@@ -8,7 +8,7 @@ use milepost_client::guest::Committer;
 use milepost_client::{ClientError, Cluster, PerPartition, TopicPartition, epochs, stamps};
 
 use crate::commit_metadata;
-use crate::plan::{Deletion, OffsetPlan, SpanEnd, share};
+use crate::plan::{Deletion, OffsetPlan, SpanEnd, Unchanged, share};
 use crate::reason::Reason;
 
 /// How long to look for the results of a change after a stop.
@@ -32,7 +32,11 @@ pub struct Outcome {
 /// If the cluster does not answer. What is not known of a single partition stays open.
 pub fn complete(cluster: &mut Cluster, plan: &mut OffsetPlan) -> Result<(), ClientError> {
     for one in &mut plan.moves {
-        one.new.metadata = commit_metadata::writable(&one.new.metadata).to_owned();
+        let is_renewal = plan.unchanged == Unchanged::Renewed
+            && one.old.as_ref().is_some_and(|old| old.offset == one.new.offset);
+        if !is_renewal {
+            one.new.metadata = commit_metadata::writable(&one.new.metadata).to_owned();
+        }
     }
     plan.carry_finished();
     let lacking = plan.without_epoch();
@@ -112,7 +116,7 @@ pub fn write(
         let answers = each(committer.commit(cluster, &plan.group, &wanted), wanted.keys());
         replies.extend(answers.into_iter().map(|(one, reply)| match reply {
             // An earlier attempt may have stored the offset.
-            Reply::Refused(reason) if !matches!(committer, Committer::Outside) => {
+            Reply::Refused(reason) if !matches!(committer, Committer::Outside | Committer::Retaining(_)) => {
                 (one, Reply::Missing(reason))
             }
             reply => (one, reply),

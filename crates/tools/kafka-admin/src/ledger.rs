@@ -3,7 +3,7 @@
 //!
 //! The log is compacted, so it may have fewer commits than were made.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milepost_batch::{BatchError, BatchView};
@@ -29,6 +29,8 @@ pub(crate) struct Rounds {
     pub(crate) empty_since: Option<Timestamp>,
     /// The number of rebalances since one of its offsets last moved forward.
     pub(crate) without_progress: u32,
+    /// Whether it has had members. Otherwise each offset expires by the time of its commit.
+    has_protocol: bool,
 }
 
 /// The statistics. An offset counts when its partition of the log was read to the end.
@@ -41,6 +43,8 @@ pub struct Ledger {
     /// A series outlives the deletion of its group, as its consumer does.
     series: BTreeMap<Arc<str>, Series>,
     traces: Traces,
+    /// For the groups with a trace: the last removal in each partition that has no offset now.
+    removals: BTreeMap<Arc<str>, BTreeMap<TopicPartition, Removal>>,
     open: Open<Entry>,
     logs: BTreeMap<PartitionIndex, LogFacts>,
 }
@@ -66,6 +70,7 @@ enum What {
         generation: Generation,
         members: Vec<Arc<str>>,
         since: Option<Timestamp>,
+        has_protocol: bool,
     },
     /// A record about the members of a consumer group (KIP-848).
     Members,
@@ -82,6 +87,35 @@ struct Line {
     facts: CommitFacts,
     /// The minute of the last commit, and the number of commits in it.
     minute: (i64, u32),
+    /// What its offset has replaced.
+    replaced: Option<Replaced>,
+}
+
+/// What a partition had before its present offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Replaced {
+    /// Another offset.
+    Offset(Offset),
+    /// None, because the one before had been removed.
+    Removal,
+}
+
+/// The tombstone of an offset.
+#[derive(Debug)]
+struct Removal {
+    time: Timestamp,
+    /// The last commit before it, if the log still has that.
+    commit: Option<CommitFacts>,
+    /// Since when its classic group had been empty.
+    empty_since: Option<Timestamp>,
+}
+
+impl Removal {
+    fn was_due(&self, retention_ms: i64) -> bool {
+        let Some(commit) = self.commit else { return false };
+        let by_retention = self.empty_since.unwrap_or(commit.last).plus_ms(retention_ms);
+        self.time >= commit.expires.unwrap_or(by_retention)
+    }
 }
 
 impl Ledger {
@@ -142,12 +176,16 @@ impl Ledger {
                 if lines.get(&partition).is_none_or(|line| line.facts.offset != offset) {
                     self.traces.note_move(&group, &partition, place.time, offset);
                 }
+                let was_removed =
+                    self.removals.get_mut(&group).and_then(|removals| removals.remove(&partition)).is_some();
                 let line = lines.entry(partition).or_insert_with(|| {
                     self.held += 1;
-                    Box::new(Line { facts: CommitFacts::first(offset, place.time), minute: (0, 0) })
+                    let replaced = was_removed.then_some(Replaced::Removal);
+                    Box::new(Line { facts: CommitFacts::first(offset, place.time), minute: (0, 0), replaced })
                 });
-                let has_room = self.series.len() < POSITIONS_MAX;
-                if offset >= line.facts.offset && (has_room || self.series.contains_key(&group)) {
+                let has_room = self.series.len() < POSITIONS_MAX || self.series.contains_key(&group);
+                let is_renewal = expires.is_some() && offset == line.facts.offset;
+                if offset >= line.facts.offset && has_room && !is_renewal {
                     self.series.entry(Arc::clone(&group)).or_default().add(place.time);
                 }
                 let is_empty = self.rounds.get(&group).is_some_and(|rounds| rounds.empty_since.is_some());
@@ -155,12 +193,8 @@ impl Ledger {
                     self.rounds.entry(group).or_default().without_progress = 0;
                 }
             }
-            What::Removed { partition } => {
-                let removed = self.positions.get_mut(&group).and_then(|lines| lines.remove(&partition));
-                self.held -= usize::from(removed.is_some());
-                self.traces.note_removal(&group, &partition);
-            }
-            What::Shared { generation, members, since } => {
+            What::Removed { partition } => self.remove(group, partition, place.time),
+            What::Shared { generation, members, since, has_protocol } => {
                 let has_members = !members.is_empty();
                 self.traces
                     .note_members(&group, place.time, |present| *present = members.into_iter().collect());
@@ -170,6 +204,7 @@ impl Ledger {
                     rounds.without_progress += u32::from(rounds.generation.is_some());
                 }
                 rounds.generation = Some(generation);
+                rounds.has_protocol = has_protocol;
                 rounds.empty_since = since.filter(|_| !has_members);
             }
             What::Members => drop(self.series.remove(&group)),
@@ -185,6 +220,62 @@ impl Ledger {
             }
             What::Gone => drop(self.rounds.remove(&group)),
         }
+    }
+
+    fn remove(&mut self, group: Arc<str>, partition: TopicPartition, time: Timestamp) {
+        let line = self.positions.get_mut(&group).and_then(|lines| lines.remove(&partition));
+        if line.is_some() {
+            self.held -= 1;
+        }
+        self.traces.note_removal(&group, &partition);
+        if self.traces.get(&group).is_some() {
+            let removal =
+                Removal { time, commit: line.map(|line| line.facts), empty_since: self.empty_since(&group) };
+            self.removals.entry(group).or_default().insert(partition, removal);
+        }
+    }
+
+    /// The offsets of a group with a trace that have certainly expired. A deletion leaves the same tombstones, but it also takes offsets
+    /// that are not due yet. So all that were removed at one time must have been due.
+    #[must_use]
+    pub fn expired(&self, group: &str, retention_ms: i64) -> BTreeMap<TopicPartition, Offset> {
+        let Some(removals) = self.removals.get(group) else { return BTreeMap::new() };
+        let deletions: BTreeSet<Timestamp> = removals
+            .values()
+            .filter(|removal| !removal.was_due(retention_ms))
+            .map(|removal| removal.time)
+            .collect();
+        let expired = removals.iter().filter(|(_, removal)| !deletions.contains(&removal.time));
+        expired.filter_map(|(partition, removal)| Some((partition.clone(), removal.commit?.offset))).collect()
+    }
+
+    /// What the present offset of a partition has replaced. Only a group with a trace has [`Replaced::Removal`].
+    #[must_use]
+    pub fn replaced(&self, group: &str, partition: &TopicPartition) -> Option<Replaced> {
+        self.positions.get(group)?.get(partition)?.replaced
+    }
+
+    /// Since when a classic group that has had members is empty. The expiry of its offsets counts from then.
+    #[must_use]
+    pub fn empty_since(&self, group: &str) -> Option<Timestamp> {
+        let rounds = self.rounds(group);
+        rounds.empty_since.filter(|_| rounds.has_protocol)
+    }
+
+    /// The last commits of a group.
+    pub fn commits(&self, group: &str) -> impl Iterator<Item = &CommitFacts> {
+        self.positions.get(group).into_iter().flat_map(BTreeMap::values).map(|line| &line.facts)
+    }
+
+    /// Whether somebody outside has committed for a group more than once, the last time at `since` or later.
+    #[must_use]
+    pub fn is_committing(&self, group: &str, since: Timestamp) -> bool {
+        self.series.get(group).is_some_and(|series| series.has_repeated_since(since))
+    }
+
+    /// Whether the log has had a commit of this group.
+    pub(crate) fn has_group(&self, group: &str) -> bool {
+        self.positions.contains_key(group)
     }
 
     /// When a group without members last committed an offset or had a member, as far as it is known.
@@ -206,7 +297,9 @@ impl Ledger {
         self.left_out + self.open.left_out()
     }
 
-    pub(crate) fn commit(&self, group: &str, partition: &TopicPartition) -> Option<&CommitFacts> {
+    /// The last commit of a group for a partition.
+    #[must_use]
+    pub fn commit(&self, group: &str, partition: &TopicPartition) -> Option<&CommitFacts> {
         Some(&self.positions.get(group)?.get(partition)?.facts)
     }
 
@@ -241,6 +334,7 @@ impl Line {
         let moved = facts.commits > 1 && offset > before;
         if offset != before {
             facts.reached = time;
+            self.replaced = Some(Replaced::Offset(before));
         }
         // Whoever moves a group back while its members are away does so on purpose.
         if offset < before && !is_group_empty {
@@ -276,6 +370,7 @@ fn entry(place: Written, record: Record<'_>) -> Option<Entry> {
                 generation: value.generation,
                 members: value.members.iter().map(|member| member.member_id.into()).collect(),
                 since: value.current_state_timestamp,
+                has_protocol: value.protocol_type.is_some(),
             });
             (key.group, what)
         }

@@ -23,6 +23,7 @@ pub mod history;
 mod lag;
 pub mod ledger;
 mod name_map;
+pub mod offsets_topic;
 pub mod outside;
 pub mod peek;
 pub mod plan;

@@ -49,6 +49,10 @@ impl Series {
         }
     }
 
+    pub(crate) fn has_repeated_since(self, since: Timestamp) -> bool {
+        self.commits > 1 && self.last >= since
+    }
+
     /// The time of the last commit, if another one must be expected.
     pub(crate) fn going_on(self, now: Timestamp) -> Option<Timestamp> {
         let silence_ms = (self.longest_pause_ms * PAUSES_MISSED).clamp(SILENCE_MS_MIN, PAUSE_MS_MAX);

@@ -104,19 +104,35 @@ pub(crate) fn read_since(
     since: Timestamp,
     time: Duration,
 ) -> Result<(Ledger, Option<Reason>), ClientError> {
-    let mut at = |moment: Moment| {
-        let asked = partitions.iter().map(|index| (TopicPartition::new(TOPIC, *index), moment)).collect();
-        let found =
-            offsets::list(cluster, &asked)?.into_iter().filter_map(|(one, offset)| Some((one, offset?)));
-        Ok::<BTreeMap<_, _>, ClientError>(found.collect())
-    };
-    let (starts, mut ends) = (at(Moment::Time(since))?, at(Moment::Latest)?);
-    ends.retain(|one, _| starts.contains_key(one));
-    let mut reading = Reading::default();
+    let starts = offsets_at(cluster, partitions.iter().copied(), Moment::Time(since))?;
+    read_from(session, cluster, &starts, time, Ledger::default())
+}
+
+/// The offsets of these partitions of the log at a moment. A partition has none for a time after its last record.
+pub(crate) fn offsets_at(
+    cluster: &mut Cluster,
+    partitions: impl IntoIterator<Item = PartitionIndex>,
+    moment: Moment,
+) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
+    let asked = partitions.into_iter().map(|index| (TopicPartition::new(TOPIC, index), moment)).collect();
+    let found = offsets::list(cluster, &asked)?;
+    Ok(found.into_iter().filter_map(|(partition, offset)| Some((partition, offset?))).collect())
+}
+
+/// As [`read_since`], from these offsets on and into this ledger.
+pub(crate) fn read_from(
+    session: &Session,
+    cluster: &mut Cluster,
+    starts: &BTreeMap<TopicPartition, Offset>,
+    time: Duration,
+    ledger: Ledger,
+) -> Result<(Ledger, Option<Reason>), ClientError> {
+    let ends = offsets_at(cluster, starts.keys().map(|start| start.partition), Moment::Latest)?;
+    let mut reading = Reading { ledger, ..Reading::default() };
     let reached = offsets_log::read_partitions(
         session,
         cluster,
-        &starts,
+        starts,
         &ends,
         Until::EndOr(Deadline::after(time)),
         &mut reading,
@@ -206,11 +222,21 @@ pub fn with_commits(
     cluster: &mut Cluster,
     groups: &[String],
 ) -> Result<Checkup, ClientError> {
+    with_ledger(session, cluster, groups, Ledger::default()).map(|(checkup, _)| checkup)
+}
+
+/// As [`with_commits`]. It reads into this ledger, and returns what it has read.
+pub(crate) fn with_ledger(
+    session: &Session,
+    cluster: &mut Cluster,
+    groups: &[String],
+    ledger: Ledger,
+) -> Result<(Checkup, History), ClientError> {
     let mut checkup = checkup::gather(cluster, groups)?;
-    let history = read(session, cluster, &checkup.homes(), None)?;
+    let history = read_with(session, cluster, &checkup.homes(), None, ledger, None)?;
     checkup.note(&history.ledger, &history.whole);
-    for (what, reason) in history.unseen {
-        checkup.miss(&what, reason);
+    for (what, reason) in &history.unseen {
+        checkup.miss(what, reason.clone());
     }
-    Ok(checkup)
+    Ok((checkup, history))
 }

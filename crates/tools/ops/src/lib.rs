@@ -26,6 +26,7 @@ pub mod quote;
 pub mod recorded;
 mod registries;
 mod remark;
+pub mod renewer;
 mod reporter;
 pub mod select;
 mod session;

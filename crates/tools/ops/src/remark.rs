@@ -44,6 +44,8 @@ pub enum Code {
     PositionElsewhere,
     /// A consumer without membership commits, or may commit.
     MayBeOverwritten,
+    /// It is not known when the offsets expire.
+    ExpiryUnknown,
     /// Finished or acknowledged records come again.
     RepeatsFinished,
     /// The state of Kafka Streams does not move.

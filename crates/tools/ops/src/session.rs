@@ -20,7 +20,7 @@ use crate::environment::{
 use crate::registries::Registries;
 use crate::reporter::{Notes, Reporter};
 use crate::settings::{self, ADDRESSES, ClientSettings, INCLUDE, LAG_LIMITS, Properties};
-use crate::{Error, Remark, quote};
+use crate::{Error, Remark, pattern, quote};
 
 /// The brokers if nothing names any.
 pub const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
@@ -62,6 +62,8 @@ pub struct Session {
     pub snapshots: Option<PathBuf>,
     /// Limits on the lags of readers. They come before those of the profile.
     pub lag_limits: Vec<LagLimit>,
+    /// Patterns for the groups whose offsets this process keeps from expiring.
+    pub kept_groups: Vec<String>,
     /// The addresses of the schema registry.
     pub schema_registry: Option<String>,
     /// The registries in use, with their schemas.
@@ -89,6 +91,7 @@ impl Session {
             recorded: None,
             snapshots: None,
             lag_limits: Vec::new(),
+            kept_groups: Vec::new(),
             schema_registry: None,
             registries: Registries::default(),
             identity: Identity::default(),
@@ -310,6 +313,15 @@ impl Session {
         folder.map(Store::at).ok_or_else(|| {
             Error::Usage("cannot find the folder of snapshots: HOME is not set; use --snapshots".to_owned())
         })
+    }
+
+    pub(crate) fn keeps_offsets_of(&self, group: &str) -> bool {
+        self.kept_groups.iter().any(|kept| pattern::matches(kept, group))
+    }
+
+    /// Whether a group seems to be made for one run. A group that the user keeps is not.
+    pub(crate) fn is_throw_away(&self, group: &str) -> bool {
+        milepost_doctor::GroupFacts::is_throw_away_name(group) && !self.keeps_offsets_of(group)
     }
 
     /// The limits on lags that the session and the profile set.

@@ -4,6 +4,7 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 
+use milepost_doctor::LOST_OFFSETS;
 use milepost_ops::monitor::{Lag, Why};
 use serde::Serialize;
 
@@ -92,6 +93,10 @@ impl<'a> Line<'a> {
         self.open_findings().any(|one| one.rule == SKIPPED)
     }
 
+    pub(crate) fn has_lost_offsets(&self) -> bool {
+        self.open_findings().any(|finding| finding.rule == LOST_OFFSETS)
+    }
+
     /// Whether it has an open warning or critical finding.
     pub(crate) fn needs_action(&self) -> bool {
         self.severity().is_some_and(|severity| severity > Severity::Notice)
@@ -113,7 +118,7 @@ impl<'a> Line<'a> {
     }
 
     fn is_losing(&self) -> bool {
-        self.has_lost() || self.has_skipped()
+        self.has_lost() || self.has_skipped() || self.has_lost_offsets()
     }
 
     /// When it loses records or its position. An unknown expiry does not hide that it keeps up.

@@ -1,11 +1,12 @@
 //! What a [`crate::Source`] tells about readers, in the same form for every system. Times are milliseconds since 1970.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milepost_doctor::{Need, RULES};
+use milepost_doctor::{LOST_OFFSETS, Need, RULES};
 use milepost_ops::assess::visibility::Unguarded;
 use milepost_ops::recorded::Freshness;
+use milepost_ops::renewer::RenewalProblem;
 use serde::{Deserialize, Serialize};
 
 pub use milepost_ops::monitor::{Bound, CatchUp, Lag, Lane, Member, Point, ReaderStatus, When, Why};
@@ -28,6 +29,8 @@ pub struct Place {
     pub targets: Option<&'static str>,
     /// Its recorder, if this process has one.
     pub recorder: Option<Freshness>,
+    /// Why this process cannot keep its offsets, if it was told to.
+    pub renewal: RenewalProblem,
 }
 
 impl Place {
@@ -115,9 +118,18 @@ pub struct Check {
     pub expiry: When,
     /// The records that it has skipped.
     pub skips: Vec<Skip>,
+    /// The events that have removed the offsets which it lacks.
+    #[serde(skip)]
+    pub removals: BTreeSet<String>,
     /// Whether the findings that need `__consumer_offsets` may be missing.
     #[serde(skip)]
     pub lacks_commits: bool,
+}
+
+impl Check {
+    pub(crate) fn has_lost_offsets(&self) -> bool {
+        self.findings.iter().any(|finding| finding.rule == LOST_OFFSETS)
+    }
 }
 
 impl Default for Check {
@@ -126,6 +138,7 @@ impl Default for Check {
             findings: Vec::new(),
             expiry: When::Unknown(Why::NotTold),
             skips: Vec::new(),
+            removals: BTreeSet::new(),
             lacks_commits: false,
         }
     }

@@ -43,7 +43,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &FetchReque
             return Ok(());
         }
     };
-    node.note_fetch_offsets(context.key, request);
+    node.note_fetch_offsets(context.key, request, context.now);
     let max_wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
     let deadline = context.now.monotonic.plus_ms(max_wait_ms);
     let wait_policy = if max_wait_ms == 0 { WaitPolicy::ReadAvailable } else { WaitPolicy::UntilDeadline };

@@ -11,7 +11,7 @@ use milepost_groups::{
     CommittedOffset, Epoch, FetchedTopic, GroupError, OffsetFetch, PartitionToFetch, PartitionsToFetch,
     Reply, Request, Stability,
 };
-use milepost_model::{PartitionIndex, Timestamp, TopicId};
+use milepost_model::{Offset, PartitionIndex, Timestamp, TopicId};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse, OffsetFetchResponseGroup,
@@ -344,14 +344,20 @@ fn found(node: &Node, key: &RequestKey, group: &AskedGroup, result: GroupResult)
     }
 }
 
-/// Consumers name their partitions. Those of a protected group get the log start in place of "none", so `auto.offset.reset` never applies.
+/// Consumers name their partitions. Those of a protected group get the log start in place of "none", and of an offset whose record
+/// is gone. So `auto.offset.reset` does not apply, which could skip the records that are left.
 fn start_protected(node: &Node, key: &RequestKey, group: &AskedGroup, topics: &mut [FoundTopic]) {
     let (Some(holds), Ok(permit)) = (node.holds(), node.access(key).group(&group.group_id)) else { return };
     for topic in topics {
-        for (index, offset) in topic.partitions.iter_mut().filter(|(_, offset)| matches!(offset, Ok(None))) {
-            *offset = Ok(holds
-                .start(&permit, &topic.name, *index)
-                .map(|start| CommittedOffset::new(start, Timestamp(0))));
+        for (index, result) in &mut topic.partitions {
+            let (Ok(committed), Some(start)) = (result, holds.start(&permit, &topic.name, *index)) else {
+                continue;
+            };
+            let is_deleted =
+                |committed: &CommittedOffset| (Offset::ZERO..start).contains(&committed.offset());
+            if committed.as_ref().is_none_or(is_deleted) {
+                *committed = Some(CommittedOffset::new(start, Timestamp(0)));
+            }
         }
     }
 }

@@ -11,11 +11,13 @@ use milepost_log::LogSet;
 use milepost_model::{Instant, Offset, Timestamp};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::read_history::{
-    NAMES_MAX, ReadHistoryRequest, ReadHistoryResponse, RefusedGroup,
+    NAMES_MAX, READER_WITHOUT_GROUP, ReadHistoryRequest, ReadHistoryResponse, RefusedGroup, SHARED_CLIENT,
+    UncheckedGroup,
 };
 
 use super::{Context, Handled};
 use crate::errors::Refusal;
+use crate::history::deliveries::Doubt;
 use crate::history::pages::{HistoryPage, HistoryQuery};
 use crate::node::Node;
 use crate::request::RequestKey;
@@ -97,7 +99,15 @@ fn respond(node: &mut Node, key: &RequestKey, query: &HistoryQuery, page: &Histo
     let named = query.groups.iter().flatten().filter(|_| query.offset.is_none());
     let refused =
         named.filter_map(|id| Some(RefusedGroup { group_id: id, error_code: access.group(id).err()? }));
+    let unchecked = page.unchecked.iter().map(|(group_id, doubt)| {
+        let reason = match doubt {
+            Doubt::SharedClient => SHARED_CLIENT,
+            Doubt::ReaderWithoutGroup => READER_WITHOUT_GROUP,
+        };
+        UncheckedGroup { group_id, reason }
+    });
     let response = ReadHistoryResponse {
+        unchecked_groups: unchecked.collect(),
         state: page.state,
         is_current: page.is_current,
         through_timestamp: page.through.map_or(-1, |time| time.0),

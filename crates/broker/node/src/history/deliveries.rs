@@ -1,8 +1,8 @@
 //! Which offsets this ownership has given to which client.
 //!
-//! A Fetch names no group. A client is its principal, host and client id, and belongs to the groups whose offsets it has asked for. Every
-//! doubt counts as a delivery: a client without a group may read for any, and what is forgotten or older than the ownership may have
-//! gone to anybody. So a limit hides a skip rather than invent one.
+//! A Fetch names no group. A client is its principal, host and client id, and belongs to the groups whose offsets it has asked for. A client
+//! without a group may read for any, and what is forgotten or older than the ownership may have gone to anybody. No doubt makes a
+//! skip, but a [`Doubt`] that lasts is reported, so that nobody takes the group for checked.
 
 use std::hash::BuildHasher as _;
 use std::ops::Range;
@@ -28,6 +28,25 @@ const CLIENT_GROUPS_MAX: usize = 8;
 /// The hash of a client or of a group. Two with one hash share their deliveries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Name(u64);
+
+/// Why the server cannot tell whether a group was given the offsets that its commit passes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Doubt {
+    /// They went to a client that reads for other groups too.
+    SharedClient,
+    /// They went to a client without a group.
+    ReaderWithoutGroup,
+}
+
+/// What the server can say about the offsets that a commit passes.
+#[derive(Default)]
+pub(super) struct Judgement {
+    /// For the history. It is no miss if there is a doubt.
+    pub(super) delivery: Delivery,
+    /// After a miss: from where the group has read on.
+    pub(super) began: Option<Offset>,
+    pub(super) doubt: Option<Doubt>,
+}
 
 /// Offsets that one client was given without a gap.
 struct Span {
@@ -160,7 +179,7 @@ impl Deliveries {
         id: TopicPartition,
         advance: &Advance<'_>,
         committer: impl FnOnce() -> Option<Name>,
-    ) -> Option<(Delivery, Option<Offset>)> {
+    ) -> Option<Judgement> {
         let partition = self.partitions.get(&id)?;
         let passed = advance.offsets.start..advance.offsets.end.min(partition.end);
         if passed.is_empty() {
@@ -171,11 +190,11 @@ impl Deliveries {
             partition.refusals.iter().find(|one| (one.client, one.offset) == (committer, passed.start))
         {
             // The next fetch of a client with several groups may be that of another one.
-            let is_alone = self.groups.get(&committer).is_some_and(|groups| groups.len() == 1);
+            let is_alone = self.has_one_group(committer);
             let began =
                 refusal.next.filter(|next| is_alone && passed.contains(next)).unwrap_or(advance.offsets.end);
             if began > passed.start {
-                return Some((Delivery::Part, Some(began)));
+                return Some(Judgement { delivery: Delivery::Part, began: Some(began), doubt: None });
             }
         }
         let covers = |span: &Span| {
@@ -184,9 +203,67 @@ impl Deliveries {
                 && advance.offsets.end <= span.offsets.end
         };
         if partition.spans.iter().any(covers) {
-            return Some((Delivery::All, None));
+            let doubt = self.has_several_groups(committer).then_some(Doubt::SharedClient);
+            return Some(Judgement { delivery: Delivery::All, began: None, doubt });
         }
-        self.find_miss(partition, advance, &passed, committer)
+        let (delivery, began) = self.find_miss(partition, advance, &passed, committer).unwrap_or_default();
+        let doubt = if delivery.is_miss() {
+            None
+        } else {
+            self.find_doubt(partition, advance.group, &passed, committer)
+        };
+        Some(Judgement { delivery, began, doubt })
+    }
+
+    pub(super) fn has_one_group(&self, client: Name) -> bool {
+        self.groups.get(&client).is_some_and(|groups| groups.len() == 1)
+    }
+
+    #[inline]
+    fn has_several_groups(&self, client: Name) -> bool {
+        self.groups.get(&client).is_some_and(|groups| groups.len() > 1)
+    }
+
+    /// The groups of a client; `None` if it may read for any.
+    fn groups_of(&self, client: Name) -> Option<&Vec<Name>> {
+        self.groups.get(&client).filter(|groups| groups.len() <= CLIENT_GROUPS_MAX)
+    }
+
+    /// Whether no client that may read for the group was given any of these offsets.
+    pub(super) fn has_missed_all(&self, id: TopicPartition, group: &str, offsets: &Range<Offset>) -> bool {
+        let Some(partition) = self.partitions.get(&id) else { return false };
+        let group = Name(self.hasher.hash_one(group));
+        let may_be_own =
+            |span: &Span| self.groups_of(span.client).is_none_or(|groups| groups.contains(&group));
+        let is_known = partition.known_from <= offsets.start && offsets.end <= partition.end;
+        is_known && partition.holes(offsets, may_be_own).next().as_ref() == Some(offsets)
+    }
+
+    /// Finds out whether the offsets count as delivered only because of a client that may read for somebody else.
+    fn find_doubt(
+        &self,
+        partition: &Partition,
+        group: &str,
+        passed: &Range<Offset>,
+        committer: Name,
+    ) -> Option<Doubt> {
+        let group = Name(self.hasher.hash_one(group));
+        let known = passed.start.max(partition.known_from)..passed.end;
+        let is_own = |span: &Span| {
+            span.client == committer
+                || self.groups_of(span.client).is_some_and(|groups| groups.contains(&group))
+        };
+        let is_only_own = |span: &Span| is_own(span) && !self.has_several_groups(span.client);
+        let may_be_own = |span: &Span| is_own(span) || self.groups_of(span.client).is_none();
+
+        if known.is_empty() || partition.holes(&known, is_only_own).next().is_none() {
+            return None;
+        }
+        if partition.holes(&known, is_own).next().is_none() {
+            return Some(Doubt::SharedClient);
+        }
+        // If nobody was given the offsets, the group reads elsewhere, and a mirror commits for it.
+        partition.holes(&known, may_be_own).next().is_none().then_some(Doubt::ReaderWithoutGroup)
     }
 
     fn find_miss(
@@ -197,7 +274,7 @@ impl Deliveries {
         committer: Name,
     ) -> Option<(Delivery, Option<Offset>)> {
         let group = Name(self.hasher.hash_one(advance.group));
-        let groups = |span: &Span| self.groups.get(&span.client).filter(|all| all.len() <= CLIENT_GROUPS_MAX);
+        let groups = |span: &Span| self.groups_of(span.client);
         let is_own =
             |span: &Span| span.client == committer || groups(span).is_some_and(|all| all.contains(&group));
         let may_be_own = |span: &Span| is_own(span) || groups(span).is_none();

@@ -7,7 +7,7 @@
 
 mod causes;
 pub(crate) mod counts;
-mod deliveries;
+pub(crate) mod deliveries;
 pub(crate) mod follower;
 pub(crate) mod inputs;
 mod lines;
@@ -17,5 +17,7 @@ mod recent;
 mod recording;
 mod restoring;
 mod returns;
+mod starts;
+mod unchecked;
 mod witness;
 mod writing;

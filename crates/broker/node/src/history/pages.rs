@@ -1,6 +1,7 @@
 //! Pages of the history for clients. A page has only the names that its client may describe.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use milepost_history::{ChunkHeader, Damage, Filter, Tier, extract};
 use milepost_history_logs::{self as history_logs, Unread};
@@ -8,6 +9,7 @@ use milepost_log::{LogSet, Space};
 use milepost_model::{Instant, Offset, Timestamp};
 use milepost_wire::messages::read_history::{BELOW_FORMAT_LEVEL, DISABLED, RECORDING};
 
+use super::deliveries::Doubt;
 use super::follower::{History, State};
 use crate::access::Access;
 
@@ -44,6 +46,8 @@ pub(crate) struct HistoryPage {
     pub(crate) next: Option<Offset>,
     pub(crate) has_more: bool,
     pub(crate) is_disk_full: bool,
+    /// On the first page of events: the groups that cannot be checked for skips.
+    pub(crate) unchecked: Vec<(Arc<str>, Doubt)>,
     /// The page would be better after a download, or when the history has caught up.
     pub(crate) is_worth_waiting: bool,
     /// The work that it has taken.
@@ -87,6 +91,7 @@ impl History {
         }
         if let (State::Recording(recording), true, false) = (&self.state, is_first, page.is_worth_waiting) {
             page.chunks.extend(recording.damaged_samples().map(|damage| damage.stand_in().bytes));
+            page.unchecked = self.notes.unchecked.list(now);
         }
         Ok(page)
     }
@@ -121,6 +126,7 @@ pub(super) fn filter(
     access: Access<'_, '_>,
 ) -> Result<(), Unread> {
     let (tier, mut visible) = (query.tier, Visible { query, access });
+    page.unchecked.retain(|(group, _)| visible.keeps_group(group));
     for chunk in std::mem::take(&mut page.chunks) {
         if Damage::of_chunk(&chunk).is_some() {
             page.chunks.push(chunk);

@@ -6,8 +6,8 @@ use std::ops::Range;
 use milepost_history::{Acknowledgement, Place};
 use milepost_history_logs::Unread;
 use milepost_log::LogSet;
-use milepost_metadata::DELIVERIES_FROM_LEVEL;
-use milepost_model::{Instant, Offset, PartitionIndex, TopicId, TopicPartition};
+use milepost_metadata::{DELIVERIES_FROM_LEVEL, UNCOMMITTED_JUMPS_FROM_LEVEL};
+use milepost_model::{Instant, Now, Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::fetch::FetchRequest;
 
@@ -67,7 +67,10 @@ impl History {
                 );
             }
         };
-        if !recording.recorder.acknowledge(one) {
+        // The recorder forgets a group whose offsets are gone, but its events remain.
+        let has_history =
+            recording.recorder.knows_group(&one.group) || self.notes.recent.group(&one.group).is_some();
+        if !has_history || !recording.recorder.acknowledge(one) {
             return refused(
                 "the group has no history, or has used its share of it; check the name, or try again later"
                     .to_owned(),
@@ -111,54 +114,116 @@ impl History {
         }
         let is_early = self.is_reading_events();
         let notes = &mut self.notes;
-        notes.deliveries.note_group(notes.deliveries.name(&Client::of(key)), group);
-        let group = notes.recent.group(group).cloned().or_else(|| is_early.then(|| group.into()));
-        let Some(group) = &group else { return };
+        let client = Client::of(key);
+        let client_name = notes.deliveries.name(&client);
+        notes.deliveries.note_group(client_name, group);
+        // The Fetch of a client with several groups may be for any of them.
+        let has_own_id = client.is_tracked() && notes.deliveries.has_one_group(client_name);
+        let shared_name = notes.recent.group(group).cloned().or_else(|| is_early.then(|| group.into()));
+
         for (name, index) in partitions {
             let Some(id) = known.image.topic(name).and_then(|topic| topics::partition(topic, index.0)) else {
                 continue;
             };
-            if is_early {
-                notes.returns.note_told_early(key, group, id);
-            } else if notes.recent.lost(group, name, index).is_some() {
-                notes.returns.note_told(key, group, id);
+            match &shared_name {
+                Some(group) if is_early => notes.returns.note_told_early(key, group, id),
+                Some(group) if notes.recent.lost(group, name, index).is_some() => {
+                    notes.returns.note_told(key, group, id);
+                }
+                _ if has_own_id => notes.starts.note_told(client_name, group, id),
+                _ => {}
             }
         }
     }
 
-    /// A client fetches. It may be a consumer that returns to a group which has lost its offsets.
+    /// A client fetches. It may be a consumer that starts where its group has no offset.
     pub(crate) fn note_fetch_offsets(
         &mut self,
         known: Known<'_>,
         key: &RequestKey,
         request: &FetchRequest<'_>,
+        now: Now,
     ) {
-        if self.notes.returns.is_empty() {
-            return;
+        if !self.notes.returns.is_empty() {
+            self.find_returns(known, key, request);
         }
+        if self.notes.starts.awaits_fetch() {
+            self.find_jumps(known, key, request, now);
+        }
+    }
+
+    /// Warns of a consumer that returns to a group which has lost its offsets.
+    fn find_returns(&mut self, known: Known<'_>, key: &RequestKey, request: &FetchRequest<'_>) {
         let mut returns: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for asked in &request.topics {
-            let topic = match asked.topic_id {
-                TopicId::ZERO => known.image.topic(asked.topic),
-                id => known.image.topic_by_id(id),
-            };
-            let Some(topic) = topic.filter(|topic| known.access(key).sees_topic(&topic.name)) else {
-                continue;
-            };
-            let notes = &mut self.notes;
-            for one in &asked.partitions {
-                let Some(id) = topics::partition(topic, one.partition) else { continue };
-                let offset = Offset(one.fetch_offset);
-                notes.returns.note_fetch(key, id, offset, |group| {
-                    let lost = notes.recent.lost(group, &topic.name, id.partition);
-                    let one = lost.map(|lost| (Place::new(&*topic.name, id.partition), lost, offset));
-                    returns.entry(group.clone()).or_default().extend(one);
-                });
-            }
+        let notes = &mut self.notes;
+        for (topic, id, offset) in fetched(known, key, request) {
+            notes.returns.note_fetch(key, id, offset, |group| {
+                let lost = notes.recent.lost(group, topic, id.partition);
+                let one = lost.map(|lost| (Place::new(topic, id.partition), lost, offset));
+                returns.entry(group.clone()).or_default().extend(one);
+            });
         }
         for (group, returns) in returns.into_iter().filter(|_| !self.is_reading_events()) {
             lines::log_return(&group, Some(&Client::of(key).actor()), (READS_FROM, &returns), known.audit);
         }
+    }
+
+    /// Writes the event of a consumer that starts later than where it had waited without a commit.
+    fn find_jumps(&mut self, known: Known<'_>, key: &RequestKey, request: &FetchRequest<'_>, now: Now) {
+        let client = Client::of(key);
+        let notes = &mut self.notes;
+        let client_name = notes.deliveries.name(&client);
+        if !notes.deliveries.has_one_group(client_name) {
+            return;
+        }
+        let mut jumps: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (topic, id, offset) in fetched(known, key, request) {
+            let Some((group, offsets)) = notes.starts.note_fetch(client_name, id, offset) else { continue };
+            // A consumer that was given records, and never commits, starts at the end by design.
+            if notes.deliveries.has_missed_all(id, &group, &offsets) {
+                jumps.entry(group).or_default().push((Place::new(topic, id.partition), offsets));
+            }
+        }
+
+        let State::Recording(recording) = &mut self.state else { return };
+        if jumps.is_empty() || !known.has_level(UNCOMMITTED_JUMPS_FROM_LEVEL) {
+            return;
+        }
+        for (group, jumps) in jumps {
+            recording.recorder.note_jumps(
+                &group,
+                &jumps,
+                client.actor(),
+                now.wall,
+                &mut notes.witness(known, now),
+            );
+        }
+        self.follow_at(now.monotonic, now.monotonic);
+    }
+
+    /// The offset of a group before the commits that the history has yet to judge. While it loads, that may be any.
+    pub(crate) fn judged_offset(
+        &mut self,
+        group: &str,
+        topic: &str,
+        partition: PartitionIndex,
+    ) -> Option<Offset> {
+        match &mut self.state {
+            State::Recording(recording) => recording.recorder.offset(group, topic, partition),
+            State::Restoring(_) => Some(Offset::ZERO),
+            State::Waiting | State::Off | State::Damaged(_) => None,
+        }
+    }
+
+    /// The first offset that a group has skipped in a partition, while that skip is open.
+    pub(crate) fn first_skipped(
+        &mut self,
+        group: &str,
+        topic: &str,
+        partition: PartitionIndex,
+        now: Timestamp,
+    ) -> Option<Offset> {
+        self.notes.recent.first_skipped(group, &Place::new(topic, partition), now)
     }
 
     /// Whether the restore has yet to show which groups have lost offsets. Clients get answers meanwhile, and do not ask again.
@@ -181,4 +246,24 @@ impl History {
             lines::log_return(&group, Some(&actor), (READS_FROM, &returns), known.audit);
         }
     }
+}
+
+/// The partitions of a Fetch that its client may see, each with the name of its topic and the offset.
+fn fetched<'a>(
+    known: Known<'a>,
+    key: &'a RequestKey,
+    request: &'a FetchRequest<'_>,
+) -> impl Iterator<Item = (&'a str, TopicPartition, Offset)> {
+    let visible = request.topics.iter().filter_map(move |asked| {
+        let topic = match asked.topic_id {
+            TopicId::ZERO => known.image.topic(asked.topic)?,
+            id => known.image.topic_by_id(id)?,
+        };
+        known.access(key).sees_topic(&topic.name).then_some((topic, &asked.partitions))
+    });
+    visible.flat_map(|(topic, partitions)| {
+        partitions.iter().filter_map(move |asked| {
+            Some((&*topic.name, topics::partition(topic, asked.partition)?, Offset(asked.fetch_offset)))
+        })
+    })
 }

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use milepost_history::{
-    AcknowledgedRange, Acknowledgement, Event, EventKind, Evidence, Move, Position, Query, Reader,
+    AcknowledgedRange, Acknowledgement, Event, EventKind, Evidence, Move, Place, Position, Query, Reader,
     SKIP_LASTS_MS,
 };
 use milepost_metrics::Skipped;
@@ -33,8 +33,17 @@ struct Group {
     /// Without their texts.
     acknowledgements: VecDeque<Acknowledgement>,
     bytes: usize,
-    /// The numbers of skipped records by topic, evidence and time; `None` after a change.
-    skips: Option<BTreeMap<SkipKey, u64>>,
+    /// `None` after a change.
+    skips: Option<Skips>,
+}
+
+/// The open skips of a group.
+#[derive(Default)]
+struct Skips {
+    /// The numbers of skipped records by topic, evidence and time.
+    counts: BTreeMap<SkipKey, u64>,
+    /// For each partition: the first offset and the time of each skip that an undo can bring back.
+    starts: BTreeMap<Place, Vec<(Offset, Timestamp)>>,
 }
 
 type SkipKey = (Arc<str>, Evidence, Timestamp);
@@ -136,6 +145,14 @@ impl Recent {
         (event.kind.is_removal() && event.kind != EventKind::TopicDeletion).then_some(lost)
     }
 
+    /// The first offset that a group has skipped in a partition, while that skip is open.
+    pub(super) fn first_skipped(&mut self, group: &str, place: &Place, now: Timestamp) -> Option<Offset> {
+        let group = self.groups.get_mut(group)?;
+        let skips = group.skips.get_or_insert_with(|| skips(&group.events, &group.acknowledgements));
+        let open = skips.starts.get(place)?.iter().filter(|(_, time)| now < time.plus_ms(SKIP_LASTS_MS));
+        open.map(|(offset, _)| *offset).min()
+    }
+
     /// The next group after `last`, and the records that it has skipped.
     pub(super) fn skipped_after(
         &mut self,
@@ -150,7 +167,8 @@ impl Recent {
             skips(&group.events, &group.acknowledgements)
         });
         let mut sums: BTreeMap<_, u64> = BTreeMap::new();
-        for ((topic, evidence, _), count) in skips.iter().filter(|(of, _)| now < of.2.plus_ms(SKIP_LASTS_MS))
+        for ((topic, evidence, _), count) in
+            skips.counts.iter().filter(|(of, _)| now < of.2.plus_ms(SKIP_LASTS_MS))
         {
             let sum = sums.entry((topic, *evidence)).or_default();
             *sum = sum.saturating_add(*count);
@@ -176,26 +194,27 @@ impl Group {
     }
 }
 
-fn skips(
-    events: &VecDeque<(u64, Event)>,
-    acknowledgements: &VecDeque<Acknowledgement>,
-) -> BTreeMap<(Arc<str>, Evidence, Timestamp), u64> {
+fn skips(events: &VecDeque<(u64, Event)>, acknowledgements: &VecDeque<Acknowledgement>) -> Skips {
     let mut reader = Reader::new(Query::default());
     for (_, event) in events {
         reader.take_event(event.clone());
     }
     acknowledgements.iter().for_each(|one| reader.take_acknowledgement(one.clone()));
-    let (history, mut sums) = (reader.finish(), BTreeMap::new());
+    let history = reader.finish();
+    let mut open = Skips::default();
     for skip in history
         .unconfirmed_skips(Timestamp(0), &[])
         .iter()
         .filter(|skip| skip.evidence != Evidence::Unverified)
     {
         let sum: &mut u64 =
-            sums.entry((Arc::clone(&skip.place.topic), skip.evidence, skip.time)).or_default();
+            open.counts.entry((Arc::clone(&skip.place.topic), skip.evidence, skip.time)).or_default();
         *sum = sum.saturating_add(skip.count());
+        if !skip.is_deleted {
+            open.starts.entry(skip.place.clone()).or_default().push((skip.offsets.start, skip.time));
+        }
     }
-    sums
+    open
 }
 
 fn size_bytes(event: &Event) -> usize {

@@ -14,6 +14,8 @@ use super::inputs::Known;
 use super::lines;
 use super::recent::Recent;
 use super::returns::Returns;
+use super::starts::Starts;
+use super::unchecked::Unchecked;
 use crate::topics;
 
 /// Events that are older than the start by this much get no line, in milliseconds. A new history finds those of weeks.
@@ -25,6 +27,8 @@ pub(super) struct Notes {
     pub(super) causes: Causes,
     pub(super) deliveries: Deliveries,
     pub(super) returns: Returns,
+    pub(super) starts: Starts,
+    pub(super) unchecked: Unchecked,
     pub(super) recent: Recent,
     pub(super) events: BTreeMap<EventKind, u64>,
     began: Timestamp,
@@ -45,7 +49,7 @@ impl Notes {
     }
 
     pub(super) fn witness<'a>(&'a mut self, known: Known<'a>, now: Now) -> Witness<'a> {
-        let Self { causes, deliveries, returns, recent, events, began } = self;
+        let Self { causes, deliveries, returns, starts, unchecked, recent, events, began } = self;
         let deliveries = known.has_level(DELIVERIES_FROM_LEVEL).then_some(&*deliveries);
         Witness {
             known,
@@ -54,6 +58,8 @@ impl Notes {
             last_topic: None,
             causes,
             returns,
+            starts,
+            unchecked,
             recent,
             events,
             news_from: began.plus_ms(-NEWS_MS),
@@ -69,6 +75,8 @@ pub(super) struct Witness<'a> {
     /// Commits for one topic follow each other.
     last_topic: Option<(Arc<str>, Option<TopicId>)>,
     returns: &'a mut Returns,
+    starts: &'a mut Starts,
+    unchecked: &'a mut Unchecked,
     recent: &'a mut Recent,
     events: &'a mut BTreeMap<EventKind, u64>,
     news_from: Timestamp,
@@ -101,9 +109,12 @@ impl Context for Witness<'_> {
                 .filter(|client| client.is_tracked())
                 .map(|client| deliveries.name(client))
         };
-        deliveries
-            .judge(TopicPartition { topic, partition: advance.partition }, advance, committer)
-            .unwrap_or_default()
+        let partition = TopicPartition { topic, partition: advance.partition };
+        let judgement = deliveries.judge(partition, advance, committer).unwrap_or_default();
+        if let Some(doubt) = judgement.doubt {
+            self.unchecked.note(advance.group, doubt, self.now.monotonic);
+        }
+        (judgement.delivery, judgement.began)
     }
 
     fn is_newer(&mut self, place: &Place, time: Timestamp) -> bool {
@@ -130,6 +141,7 @@ impl Context for Witness<'_> {
 
     fn began_at(&mut self, group: &str, place: &Place, committer: Option<&Actor>) -> Option<Offset> {
         let partition = topics::partition(self.known.image.topic(&place.topic)?, place.partition.0)?;
+        self.starts.forget(group, partition);
         self.returns.take(group, partition, committer, self.now.monotonic)
     }
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use milepost_history::Acknowledgement;
-use milepost_model::{Instant, Offset, TopicPartition};
+use milepost_model::{Instant, Now, Offset, TopicPartition};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::fetch::FetchRequest;
 
@@ -92,9 +92,9 @@ impl Node {
     }
 
     /// A client fetches. It may be a consumer that returns to a group which has lost its offsets.
-    pub(crate) fn note_fetch_offsets(&mut self, key: &RequestKey, request: &FetchRequest<'_>) {
+    pub(crate) fn note_fetch_offsets(&mut self, key: &RequestKey, request: &FetchRequest<'_>, now: Now) {
         if let Some((history, _, known)) = self.history() {
-            history.note_fetch_offsets(known, key, request);
+            history.note_fetch_offsets(known, key, request, now);
         }
     }
 

@@ -291,7 +291,14 @@ impl Node {
 
     pub(crate) fn holds(&self) -> Option<HoldsView<'_>> {
         let Ownership { metadata, logs, shards, held, .. } = self.ownership.as_ref()?;
-        Some(HoldsView { metadata, logs, shards, held, is_on_disk: self.placement.me().is_none() })
+        Some(HoldsView {
+            metadata,
+            logs,
+            shards,
+            held,
+            cap_bytes: self.settings().holds_max_bytes,
+            is_on_disk: self.placement.me().is_none(),
+        })
     }
 
     pub(crate) fn records(&mut self) -> Records<'_> {

@@ -1,4 +1,4 @@
-//! Makes retention wait for protected groups. Each check counts anew, so nothing is stored .
+//! Makes retention wait for protected groups. Each check counts anew, so nothing is stored.
 
 use milepost_groups::Hold;
 use std::collections::BTreeMap;
@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use milepost_log::{Device, Holds, PartitionLog};
 use milepost_metadata::MetadataImage;
-use milepost_model::Offset;
+use milepost_model::{Offset, Timestamp, TopicPartition};
 
 use super::shards::Shards;
+use crate::history::follower::History;
 
 /// Holds leave a twentieth of the disk free, but no more than this.
 const RESERVE_BYTES_MAX: u64 = 4_000_000_000;
@@ -24,6 +25,12 @@ pub(super) fn shortage_bytes(device: &Device, reserves: u64) -> u64 {
 #[derive(Default)]
 pub(crate) struct HeldBytes {
     by_group: BTreeMap<Arc<str>, u64>,
+    /// What each group would hold without the cap of the server.
+    wanted_by_group: BTreeMap<Arc<str>, u64>,
+    /// The most that one group may hold in this check, if the groups wanted more than the cap in the last one.
+    share_bytes: Option<u64>,
+    /// For each group: the first offset of its open skips in each partition.
+    skipped_from: BTreeMap<Arc<str>, BTreeMap<TopicPartition, Offset>>,
     /// What the disk still needs.
     to_free: u64,
     is_disk_short: bool,
@@ -32,6 +39,16 @@ pub(crate) struct HeldBytes {
 }
 
 impl HeldBytes {
+    /// What all groups together wanted to hold in the last check.
+    pub(super) fn wanted_bytes(&self) -> u64 {
+        self.wanted_by_group.values().fold(0, |sum, bytes| sum.saturating_add(*bytes))
+    }
+
+    /// The first offset of the skips that were open at the last check.
+    pub(super) fn skipped_from(&self, group: &str, partition: TopicPartition) -> Option<Offset> {
+        self.skipped_from.get(group)?.get(&partition).copied()
+    }
+
     pub(super) fn given_up_offsets(&self, group: &str, hold: &Hold) -> i64 {
         self.given_up.get(group).filter(|(limit, _)| *limit == hold.max_bytes).map_or(0, |(_, count)| *count)
     }
@@ -42,6 +59,10 @@ pub(crate) struct Holding<'a> {
     pub(crate) image: &'a MetadataImage,
     pub(crate) shards: &'a Shards,
     pub(crate) held: &'a mut HeldBytes,
+    pub(crate) history: &'a mut History,
+    pub(crate) now: Timestamp,
+    /// The most that all groups may hold together.
+    pub(crate) cap_bytes: u64,
     /// In a cluster the disk is only a cache.
     pub(crate) is_on_disk: bool,
 }
@@ -53,6 +74,9 @@ impl Holds for Holding<'_> {
         self.held.to_free = if self.held.is_disk_short { shortage } else { 0 };
         self.held.is_disk_short = shortage > 0;
         self.held.by_group.clear();
+        self.held.skipped_from.clear();
+        let wanted = std::mem::take(&mut self.held.wanted_by_group);
+        self.held.share_bytes = fair_share(wanted.into_values().collect(), self.cap_bytes);
         let settings = self.shards.groups().metadata();
         self.held
             .given_up
@@ -77,11 +101,21 @@ impl Holds for Holding<'_> {
                 continue;
             };
             let committed = shard.committed_offset(group, topic, index);
-            let position = committed.unwrap_or(start).max(start);
+            // The undo of a skip must still find the records, and the latest commits may turn out to be one.
+            let skipped = self.history.first_skipped(group, topic, index, self.now);
+            let judged = self.history.judged_offset(group, topic, index);
+            let position =
+                skipped.into_iter().chain(judged).fold(committed.unwrap_or(start), Offset::min).max(start);
+            if let Some(skipped) = skipped {
+                self.held.skipped_from.entry(Arc::clone(group)).or_default().insert(log.id(), skipped);
+            }
+
             let used = self.held.by_group.entry(Arc::clone(group)).or_default();
             let wanted: u64 = after(position).map(|(_, bytes)| bytes).sum();
-            let (first, dropped) =
-                drop_oldest(after(position), (*used + wanted).saturating_sub(hold.max_bytes));
+            let wanted_in_all = self.held.wanted_by_group.entry(Arc::clone(group)).or_default();
+            *wanted_in_all = wanted_in_all.saturating_add(wanted).min(hold.max_bytes);
+            let limit_bytes = self.held.share_bytes.map_or(hold.max_bytes, |share| share.min(hold.max_bytes));
+            let (first, dropped) = drop_oldest(after(position), (*used + wanted).saturating_sub(limit_bytes));
             let before = std::mem::replace(used, *used + wanted - dropped);
             if (before..*used).contains(&(hold.max_bytes / 5 * 4)) {
                 tracing::warn!(
@@ -94,8 +128,14 @@ impl Holds for Holding<'_> {
         let (first, freed) = drop_oldest(after(start), self.held.to_free);
         self.held.to_free = self.held.to_free.saturating_sub(freed);
         let for_disk = first.unwrap_or(expired);
-        let (end, why) =
-            if for_disk > end { (for_disk, "the disk is nearly full") } else { (end, "its hold is full") };
+        let why = if for_disk > end {
+            "the disk is nearly full"
+        } else if self.held.share_bytes.is_some() {
+            "its hold is full, or has its share of milepost.holds.max.bytes"
+        } else {
+            "its hold is full"
+        };
+        let end = end.max(for_disk);
         for (group, position, limit) in positions.into_iter().filter(|(_, position, _)| *position < end) {
             if let Some(limit) = limit {
                 self.held.given_up.entry(Arc::clone(group)).or_insert((limit, 0)).1 += end.0 - position.0;
@@ -107,6 +147,21 @@ impl Holds for Holding<'_> {
         }
         end
     }
+}
+
+/// The most that each hold may keep so that all fit below the cap; `None` if they fit as they are. Only the largest holds shrink, so
+/// a group with a small backlog never pays for one with a large backlog.
+fn fair_share(mut wanted_bytes: Vec<u64>, cap_bytes: u64) -> Option<u64> {
+    wanted_bytes.sort_unstable();
+    let mut left_bytes = cap_bytes;
+    for (index, bytes) in wanted_bytes.iter().enumerate() {
+        let share = left_bytes / (wanted_bytes.len() - index) as u64;
+        if *bytes > share {
+            return Some(share);
+        }
+        left_bytes -= bytes;
+    }
+    None
 }
 
 /// Passes over segments until they have so many bytes. Returns where the next one begins, and their bytes.
@@ -123,7 +178,14 @@ fn drop_oldest(segments: impl Iterator<Item = (Range<Offset>, u64)>, bytes: u64)
 
 #[cfg(test)]
 mod tests {
-    use super::{Device, Offset, drop_oldest, shortage_bytes};
+    use super::{Device, Offset, drop_oldest, fair_share, shortage_bytes};
+
+    #[test]
+    fn only_the_largest_holds_give_way_to_the_cap() {
+        assert_eq!(fair_share(vec![10, 90], 100), None);
+        assert_eq!(fair_share(vec![80, 10, 0, 70], 100), Some(45));
+        assert_eq!(fair_share(vec![5], 0), Some(0));
+    }
 
     #[test]
     fn a_nearly_full_disk_takes_only_the_oldest_segments_that_it_needs() {

@@ -1,6 +1,5 @@
 //! What handlers see of protected groups.
 
-use milepost_config::{Values, broker_setting};
 use milepost_groups::Hold;
 use milepost_log::{LogSet, PartitionLog};
 use milepost_metadata::MetadataLog;
@@ -27,34 +26,33 @@ pub(crate) struct HoldsView<'a> {
     pub(crate) logs: &'a LogSet,
     pub(crate) shards: &'a Shards,
     pub(crate) held: &'a HeldBytes,
+    /// The most that all groups may hold together.
+    pub(crate) cap_bytes: u64,
     pub(crate) is_on_disk: bool,
 }
 
 impl<'a> HoldsView<'a> {
-    /// Where a group without an offset begins in a partition, if it is protected there.
+    /// Where a group without a usable offset begins in a partition, if it is protected there.
     pub(crate) fn start(self, group: &GroupPermit<'_>, topic: &str, index: i32) -> Option<Offset> {
         self.shards.groups().metadata().hold_of(group.id())?.topics.get(topic)?;
         let partition = topics::partition(self.metadata.image().topic(topic)?, index)?;
         Some(self.logs.log(partition).map_or(Offset::ZERO, PartitionLog::log_start_offset))
     }
 
-    /// Checks a new or larger hold against the cap. So no hold ever has to give way to another.
-    pub(crate) fn admit(self, group: &GroupPermit<'_>, hold: &Hold, values: &Values) -> Result<(), Refusal> {
-        let cap: u64 =
-            values.get(broker_setting(CAP)).0.trim().parse().expect("the value was checked when it was set");
-        let others = || self.shards.groups().metadata().holds().filter(|(other, _)| ***other != *group.id());
-        let (size, left) =
-            (hold.max_bytes, others().fold(cap, |left, (_, other)| left.saturating_sub(other.max_bytes)));
+    /// Checks a new or larger hold. It reserves nothing, because most holds are empty most of the time.
+    pub(crate) fn admit(self, group: &GroupPermit<'_>, hold: &Hold) -> Result<(), Refusal> {
+        let others = self.shards.groups().metadata().holds().filter(|(other, _)| ***other != *group.id());
         let (code, why) = if self.metadata.has_pending() {
             (ErrorCode::NotController, "another change is in progress; try again".to_owned())
-        } else if size > left {
+        } else if hold.max_bytes > self.cap_bytes {
             (
                 ErrorCode::InvalidConfig,
                 format!(
-                    "a hold of {size} bytes exceeds the {left} that are left of {CAP}; choose a smaller one, or raise that setting"
+                    "a hold of {} bytes exceeds the {} of {CAP}; choose a smaller one, or raise that setting",
+                    hold.max_bytes, self.cap_bytes
                 ),
             )
-        } else if others().count() >= HOLDS_MAX {
+        } else if others.count() >= HOLDS_MAX {
             (
                 ErrorCode::InvalidConfig,
                 format!(
@@ -98,34 +96,32 @@ impl<'a> HoldsView<'a> {
                     .flat_map(|topic| (0..).map_while(|index| topics::partition(topic, index)));
                 for log in partitions.filter_map(|id| self.logs.log(id)) {
                     entries += 1;
-                    measure(
-                        log,
-                        shard.committed_offset(group, name, log.id().partition),
-                        now,
-                        &mut described,
-                        &mut held,
-                    );
+                    let committed = shard.committed_offset(group, name, log.id().partition);
+                    let skipped = self.held.skipped_from(group, log.id());
+                    let held_from = committed.map(|committed| committed.min(skipped.unwrap_or(committed)));
+                    measure(log, held_from, now, &mut described, &mut held);
                 }
                 entries += 1;
                 described.topics.extend(access.sees_topic(name).then_some(held));
             }
             page.holds.push(described);
         }
-        page.is_disk_low =
-            !page.holds.is_empty() && self.is_on_disk && shortage_bytes(&self.logs.device(), 2) > 0;
+        let is_disk_low = self.is_on_disk && shortage_bytes(&self.logs.device(), 2) > 0;
+        let is_cap_near = self.held.wanted_bytes() > self.cap_bytes / 5 * 4;
+        page.is_disk_low = !page.holds.is_empty() && (is_disk_low || is_cap_near);
         Ok(page)
     }
 }
 
 fn measure(
     log: &PartitionLog,
-    committed: Option<Offset>,
+    held_from: Option<Offset>,
     now: Timestamp,
     hold: &mut DescribedHold<'_>,
     topic: &mut HeldTopic<'_>,
 ) {
     let Some(expired) = log.expired_before(now) else { return };
-    let position = committed.unwrap_or_default().max(log.log_start_offset());
+    let position = held_from.unwrap_or_default().max(log.log_start_offset());
     for (offsets, bytes) in log.extents().filter(|(offsets, _)| position < offsets.end) {
         hold.unread_bytes += bytes.cast_signed();
         hold.spanned_offsets += offsets.end.0 - offsets.start.0;

@@ -12,7 +12,7 @@ use crate::{output, terminal};
 const EXAMPLE: &str = "Example: milepost group acknowledge billing --reason 'test data'";
 
 const HELP: &str = "\
-The command ends the findings and the metric about the records that the group has skipped so far, and about the gaps in its history. \
+The command ends the findings and the metric about the records that the group has skipped so far, about the offsets that it has lost, and about the gaps in its history. \
 A later skip is reported again. It moves nothing, and `milepost group undo` still works afterwards.
 
 The acknowledgement is stored with the history, so it holds for everybody who reads that.";
@@ -43,7 +43,10 @@ pub(super) fn run(flags: &Acknowledge) -> Result<(), Failure> {
     let session = flags.cluster.session_with(&flags.recorded, &flags.store)?;
     let ended = acknowledge(&session, &flags.group, &flags.topics, &terminal::user(&session), &flags.reason)?;
     if ended.is_empty() {
-        say(&format!("{}: there is no open skip or gap to acknowledge", shown_name(&flags.group)));
+        say(&format!(
+            "{}: there is no open skip, lost offset or gap to acknowledge",
+            shown_name(&flags.group)
+        ));
     }
     ended.iter().try_for_each(|sentence| output::print(&format!("acknowledged: {}\n", visible(sentence))))
 }

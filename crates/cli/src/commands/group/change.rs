@@ -228,6 +228,9 @@ fn ask(session: &Session, prepared: &Prepared, document: &Document) -> Result<()
             format!("Delete {} and its committed offsets?", shown_name(&only.name))
         }
         (Document::Deletions(_), all) => format!("Delete {} groups and their committed offsets?", all.len()),
+        (Document::Retention(_), [only]) if !only.lanes.is_empty() => {
+            format!("Commit the offsets of {names} again, with this retention?")
+        }
         (Document::Retention(_), _) => format!("Shorten the retention of {names}?"),
         (Document::Members(plan), _) => match plan.pause_ms {
             Some(ms) => format!("Pause {names} for {}?", words::duration(ms)),

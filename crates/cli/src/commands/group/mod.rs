@@ -92,7 +92,7 @@ pub(crate) enum Group {
     Undelete(undelete::Undelete),
     /// Keep a group from losing offsets or records, on a milepost server
     Protect(protect::Protect),
-    /// Show or set how long a milepost server keeps a group's offsets
+    /// Show or set how long a group's offsets are kept
     Retention(retention::GroupRetention),
     /// Show or change the settings of a group
     Config(config::GroupConfig),

@@ -13,7 +13,7 @@ use super::short_plan::{self, ROWS_MAX};
 use super::words;
 use crate::documents::group_delete::{self, Deletion};
 use crate::documents::group_retention::GroupRetention;
-use crate::documents::offset_change::{OffsetChange, Partition, Written};
+use crate::documents::offset_change::{OffsetChange, OffsetExpiry, Partition, Written};
 use crate::documents::positions::changes::{Effect, Moves, ReadBack, ReleasedKeeper, Step};
 use crate::failure::Failure;
 use crate::output;
@@ -139,7 +139,14 @@ const RETENTION: &[Column<GroupRetention>] = &[
     Column::new("RETENTION", |row| retention(row.retention_minutes)),
     Column::new("SET-FOR", |row| if row.is_own { "group" } else { "cluster" }.into()),
     Column::new("DEFAULT", |row| retention(row.default_minutes)),
+    Column::if_any("EXPIRES", |row| row.expiry.is_some(), |row| Cell::or_dash(row.expiry.map(expiry))),
 ];
+
+fn expiry(expiry: OffsetExpiry) -> String {
+    let evidence = if expiry.is_expiry_verified { "verified" } else { "assumed" };
+    format!("{}, {evidence}", milepost_doctor::moment(milepost_model::Timestamp(expiry.expires_ms)))
+}
+
 fn retention(minutes: i32) -> Cell {
     if minutes < 0 { "never".into() } else { words::duration(i64::from(minutes) * 60_000).into() }
 }

@@ -86,9 +86,9 @@ pub(crate) struct Reset {
     /// the old offset.
     #[arg(long, hide_short_help = true)]
     keep_metadata: bool,
-    /// Also commit offsets that do not change
+    /// Commit all offsets again, so that they expire later
     ///
-    /// This renews the time of the commit. Without members, Kafka deletes offsets offsets.retention.minutes after that time.
+    /// A classic group needs a commit with a retention time for that, which has no leader epoch.
     #[arg(long, hide_short_help = true)]
     renew: bool,
     #[command(flatten)]

@@ -14,16 +14,18 @@ const MINUTE_MS: i64 = 60_000;
 const EXAMPLE: &str = "Example: milepost group retention billing never";
 
 const HELP: &str = "\
-Only milepost's server has this setting, offsets.retention.minutes of a group. It belongs to the name of the group: you can set it \
-before the group exists, and it stays when the group is deleted.
+On Kafka, the group must be stopped. The command commits its offsets again with this retention time, which must not be less than the \
+cluster's. That lasts in each partition until the next commit there, and the offsets lose their leader epochs.
 
-If a shorter retention lets offsets expire within ten minutes, the command asks first, and saves them as a snapshot.";
+A milepost server has the setting offsets.retention.minutes for a group. It belongs to the name of the group: you can set it before \
+the group exists, and it stays when the group is deleted. If a shorter retention lets offsets expire within ten minutes, the command \
+asks first, and saves them as a snapshot.";
 
 /// The flags of `group retention`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE, after_long_help = format!("{HELP}\n\n{EXAMPLE}"))]
 pub(crate) struct GroupRetention {
-    /// Group; it need not exist
+    /// Group; on a milepost server it need not exist
     group: String,
     /// A time such as 30d, `never`, or `default`; omit it to show
     #[arg(value_parser = parse)]

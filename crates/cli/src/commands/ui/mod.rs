@@ -7,9 +7,11 @@ use std::io;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use milepost_client::Stop;
 use milepost_config::{Endpoint, parse_metrics_address};
 use milepost_keys::Passwords;
@@ -71,6 +73,12 @@ pub(crate) struct Ui {
     /// Keep a history of positions, as `milepost record` does
     #[arg(long, help_heading = TEAM)]
     record: bool,
+    /// Keep the offsets of these groups from expiring
+    ///
+    /// `*` stands for any text. milepost renews the offsets of a stopped group before they expire, and restores them if it was too
+    /// late. That needs the rights of a reset, and to read __consumer_offsets. Can be given several times.
+    #[arg(long, value_name = "PATTERN", value_parser = NonEmptyStringValueParser::new(), help_heading = TEAM)]
+    keep_offsets: Vec<String>,
     /// Tell the webhooks in this file of findings
     #[arg(long, value_name = "FILE", help_heading = TEAM)]
     notify: Option<PathBuf>,
@@ -114,6 +122,7 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
         ui.lag_limits.apply(ui.registry.apply(ui.cluster.session_with(&ui.recorded, &ui.store)?));
     // A signal ends the page, but must not cut a change short.
     let stop = std::mem::take(&mut session.stop);
+    session.kept_groups.clone_from(&ui.keep_offsets);
     let (address, log) = (ui.address()?, Log(Arc::clone(&session.reporter)));
     let mut setup = Setup::of(&session, &ui.addresses)?;
     let webhooks = ui.notify.as_deref().map(|path| Webhooks::read(path, setup.places())).transpose()?;
@@ -121,7 +130,12 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
         return send_tests(webhooks, &ui.url(address));
     }
     // With --login alone, the login of the profile is never used.
-    if !ui.people.uses_own_logins() || ui.metrics.is_some() || ui.record || webhooks.is_some() {
+    if !ui.people.uses_own_logins()
+        || ui.metrics.is_some()
+        || ui.record
+        || webhooks.is_some()
+        || !ui.keep_offsets.is_empty()
+    {
         setup.check()?;
     }
     if ui.metrics.is_some() {
@@ -166,6 +180,7 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     let recorders = recorded.into_iter().map(|(what, freshness)| ui.start_recorder(what, freshness, &stop));
     let recorders: Vec<Recorder> = recorders.collect::<Result<_, _>>()?;
     let page = Page::serve(socket, options).map_err(unserved)?;
+    let renewers = start_renewers(&setup, &stop)?;
     output::print(&ready)?;
     if ui.of_server {
         let stop = stop.clone();
@@ -177,7 +192,20 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     }
     while clock::pause_until(Instant::now() + SLEEP, &stop) {}
     drop(page);
+    for renewer in renewers {
+        renewer.join().map_err(|_| Failure::Failed("the renewal of offsets has failed".to_owned()))?;
+    }
     recorders.into_iter().try_for_each(Recorder::finish)
+}
+
+fn start_renewers(setup: &Setup, stop: &Stop) -> Result<Vec<JoinHandle<()>>, Failure> {
+    let mut threads = Vec::new();
+    for renewer in setup.renewers() {
+        let stop = stop.clone();
+        let thread = std::thread::Builder::new().name("renewer".to_owned()).spawn(move || renewer.run(&stop));
+        threads.push(thread.map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?);
+    }
+    Ok(threads)
 }
 
 fn send_tests(webhooks: &Webhooks, page: &str) -> Result<(), Failure> {

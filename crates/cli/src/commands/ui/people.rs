@@ -14,7 +14,7 @@ pub(super) struct PeopleFlags {
     /// Let people log in as users of the Kafka cluster
     ///
     /// The page connects with each person's name and password, so the cluster's ACLs and audit log apply. It tries these mechanisms in
-    /// order. Only --metrics, --record and --notify use the login in the profile.
+    /// order. Only --metrics, --record, --notify and --keep-offsets use the login in the profile.
     #[arg(
         long, value_name = "MECHANISM,...", num_args = 0..=1, require_equals = true, value_delimiter = ',',
         default_missing_value = "SCRAM-SHA-512,SCRAM-SHA-256", value_parser = MECHANISMS,

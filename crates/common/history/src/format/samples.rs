@@ -40,7 +40,19 @@ pub(crate) fn encode(series: &mut Series, rate: Rate, now: Timestamp, out: &mut 
     put_signed(out, series.time.0.wrapping_sub(now.0));
     put_record(out, series.record);
     let Membership { classic, is_consumer_group, consumers, is_self_assigned, .. } = &series.membership;
-    put_flags(out, [classic.is_some(), *classic == Some(true), *is_consumer_group, *is_self_assigned]);
+    let Membership { has_commit_since_empty, has_own_expiry, .. } = series.membership;
+    // Version 0.1.3 ignores the last two flags.
+    put_flags(
+        out,
+        [
+            classic.is_some(),
+            *classic == Some(true),
+            *is_consumer_group,
+            *is_self_assigned,
+            has_commit_since_empty,
+            has_own_expiry,
+        ],
+    );
     if number == 0 {
         put_count(out, consumers.len());
         out.extend(consumers.iter().flat_map(|hash| hash.to_be_bytes()));
@@ -95,12 +107,26 @@ fn head(input: &mut Input<'_>, base: Timestamp) -> Result<Head, FormatError> {
     let number = input.unsigned()?;
     let time = Timestamp(base.0.wrapping_add(input.signed()?));
     let record = record(input)?;
-    let [is_classic, has_members, is_consumer_group, is_self_assigned] = flags(input)?;
+    let [
+        is_classic,
+        has_members,
+        is_consumer_group,
+        is_self_assigned,
+        has_commit_since_empty,
+        has_own_expiry,
+    ] = flags(input)?;
     let count = if number == 0 { input.unsigned()? } else { 0_u32 };
     let consumers = (0..count).map(|_| input.array().map(u32::from_be_bytes)).collect::<Result<_, _>>()?;
     let classic = is_classic.then_some(has_members);
-    let membership =
-        Membership { classic, is_consumer_group, consumers, is_self_assigned, ..Membership::default() };
+    let membership = Membership {
+        classic,
+        is_consumer_group,
+        consumers,
+        is_self_assigned,
+        has_commit_since_empty,
+        has_own_expiry,
+        ..Membership::default()
+    };
     Ok(Head { number, time, record, membership })
 }
 

@@ -4,6 +4,7 @@ mod events;
 mod evidence;
 mod gaps;
 mod past;
+mod removed;
 mod skips;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -19,6 +20,7 @@ use crate::{Damage, Event, FormatError, Gap, GapReason, LogEnds, Place, Position
 
 pub use evidence::Evidence;
 pub use past::{LogPoint, PastPosition, Point};
+pub use removed::RemovedOffset;
 pub use skips::{SKIP_LASTS_MS, Skip};
 
 /// The most moves of events that a reader keeps, about 200 MB. It drops the oldest.

@@ -75,6 +75,8 @@ struct Track<'a> {
     added_epoch: Option<&'a Position>,
     /// How many commits of unknown clients have kept that epoch since.
     epoch_kept: usize,
+    /// Where a consumer without a committed offset has begun, after a jump.
+    uncommitted: Option<Offset>,
 }
 
 impl History {
@@ -101,6 +103,7 @@ impl<'a> Track<'a> {
         let is_other =
             moved.before.as_ref().zip(next).is_some_and(|(before, next)| before.is_of_other_topic(next));
         let before = moved.before.as_ref().map(|before| before.offset);
+        self.take_first_commit(event, moved);
         if event.kind == EventKind::TopicDeletion || is_other || (before.is_none() && moved.is_new_log) {
             *self = Self::default();
             return self.take_new_log(event, moved);
@@ -122,6 +125,20 @@ impl<'a> Track<'a> {
             (Some(after), None) if after >= before => self.take_advance(event, moved, before..after, row),
             (Some(after), None) if after >= Offset::ZERO => self.go_back(event, moved, before, after),
             _ => {}
+        }
+    }
+
+    /// The undo of a jump without a commit has no offset before it, so the track remembers where the consumer was.
+    fn take_first_commit(&mut self, event: &Event, moved: &Move) {
+        let uncommitted = self.uncommitted.take();
+        let Some(after) = moved.after.as_ref().map(|after| after.offset) else { return };
+        if event.kind == EventKind::Jump && event.record.is_none() {
+            self.uncommitted = Some(after);
+        } else if let Some(from) = uncommitted
+            && moved.before.is_none()
+            && after < from
+        {
+            self.go_back(event, moved, from, after);
         }
     }
 

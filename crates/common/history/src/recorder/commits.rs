@@ -140,9 +140,12 @@ impl Applier<'_> {
             {
                 continue;
             }
-            match Record::decode(record.key, record.value) {
+            match Record::decode_from_any_broker(record.key, record.value) {
                 Ok(Record::OffsetCommit { key, value: Some(value) }) => {
                     self.commit(at, record.offset, key, value.into());
+                    if let Some(expiry) = value.expire_timestamp {
+                        self.note_own_expiry(at, key.group, expiry);
+                    }
                 }
                 Ok(Record::OffsetCommit { key, value: None }) => self.remove(at, key),
                 Ok(Record::GroupMetadata { key, value }) => {
@@ -213,7 +216,8 @@ impl Applier<'_> {
             (series.membership.is_self_assigned, group.streak_since) = (false, OptionalTime::NONE);
         }
         if after.0 == Some(false) && before.0 != after.0 {
-            group.emptied = at.time;
+            group.emptied = OptionalTime::some(at.time);
+            series.membership.has_commit_since_empty = false;
         }
         if series.lists.is_empty() {
             series.time = series.time.max(at.time);
@@ -226,6 +230,17 @@ impl Applier<'_> {
             }
         }
         self.groups.note_if_gone(index);
+    }
+
+    fn note_own_expiry(&mut self, at: At, name: &str, expiry: Timestamp) {
+        let Some(index) = self.group_of(at, name) else { return };
+        let group = self.groups.at(index);
+        group.own_expiry_set = OptionalTime::some(group.series.time);
+        group.own_expiry = OptionalTime::some(expiry);
+        if !group.series.membership.has_own_expiry {
+            group.series.membership.has_own_expiry = true;
+            group.series.note_change();
+        }
     }
 
     /// Applies a commit of a transaction, unless a later record has set or removed the offset (KAFKA-14505).
@@ -400,7 +415,7 @@ impl Applier<'_> {
         };
         let list = &mut series.lists[place];
         self.source.is_uncertain &= !list.slots.is_after_gap(slot, self.source.gap_number);
-        self.run.last_use = self.run.last_use.max(Some(list.time.max(group.emptied)));
+        self.run.last_commit = self.run.last_commit.max(Some(list.time));
         let moved = Move::new(list.place(slot), Some(list.position(slot)), None);
         let slot_bytes = list.slots.bytes_of(slot);
         list.slots.remove(slot);

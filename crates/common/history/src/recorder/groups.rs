@@ -30,7 +30,10 @@ pub(super) struct Group {
     /// The last tombstone of one of its offsets.
     pub(super) last_removal: Offset,
     /// When its classic group last became empty. Expiry counts from there.
-    pub(super) emptied: Timestamp,
+    pub(super) emptied: OptionalTime,
+    /// The time of the last commit with a retention time of its own, and when that ends.
+    pub(super) own_expiry_set: OptionalTime,
+    pub(super) own_expiry: OptionalTime,
     /// A time at which it had an offset already.
     pub(super) since: OptionalTime,
     /// Whether a tool has committed since its consumers last did.
@@ -121,7 +124,9 @@ impl Groups {
             bytes: 0,
             restored_end: Offset::ZERO,
             last_removal: Offset::ZERO,
-            emptied: Timestamp::default(),
+            emptied: OptionalTime::NONE,
+            own_expiry_set: OptionalTime::NONE,
+            own_expiry: OptionalTime::NONE,
             streak_since: OptionalTime::NONE,
             since: OptionalTime::NONE,
             is_after_tool: false,

@@ -19,11 +19,13 @@ mod outbox;
 mod polling;
 mod progress;
 mod quotas;
+mod removals;
 mod restore;
 mod runs;
 mod sampling;
 mod source;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use milepost_batch::BatchView;
@@ -33,7 +35,10 @@ use crate::acknowledgement::Acknowledgement;
 use crate::delivery::{Advance, Delivery};
 use crate::settled::Open;
 use crate::tier::{HOUR_MS, MINUTE_MS, Rate};
-use crate::{Actor, Chunk, Damage, Event, Gap, GapReason, LogEnds, Place, PlantedBug, RecordId};
+use crate::{
+    Actor, Chunk, Damage, Event, EventKind, Gap, GapReason, LogEnds, Members, Move, Place, PlantedBug,
+    Position, RecordId,
+};
 use commits::{Applier, Pending};
 use groups::Groups;
 use logs::Logs;
@@ -285,13 +290,64 @@ impl Recorder {
         self.outbox.push_gap(gap);
     }
 
-    /// Writes an acknowledgement. Returns false if the group is unknown, or has used its quota.
+    /// Writes an acknowledgement. Returns false if the group has used its quota, or finds no memory.
     pub fn acknowledge(&mut self, one: &Acknowledgement) -> bool {
         self.outbox.now = one.time;
-        let index = self.groups.find(&one.group);
-        index.is_some_and(|index| {
-            self.outbox.push_acknowledgement(one, self.groups.at(index).quotas.of_acknowledgements())
-        })
+        let Some(index) = self.groups.find_or_add(&one.group, one.time) else { return false };
+        self.groups.note_if_gone(index);
+        self.outbox.push_acknowledgement(one, self.groups.at(index).quotas.of_acknowledgements())
+    }
+
+    /// Writes the jump of a consumer that has no committed offset in these partitions: it had waited at the start of each range,
+    /// and has now begun at its end. No record shows that, so only the driver can know it.
+    pub fn note_jumps(
+        &mut self,
+        name: &str,
+        jumps: &[(Place, Range<Offset>)],
+        actor: Actor,
+        time: Timestamp,
+        context: &mut dyn Context,
+    ) {
+        self.outbox.now = time;
+        let Some(index) = self.groups.find_or_add(name, time) else { return };
+        self.groups.note_if_gone(index);
+        let group = self.groups.at(index);
+
+        let jump = |(place, offsets): &(Place, Range<Offset>)| Move {
+            began: Some(offsets.end),
+            delivery: Delivery::Nothing,
+            ..Move::new(place.clone(), Some(Position::at(offsets.start)), Some(Position::at(offsets.end)))
+        };
+        let mut moves: Vec<Move> = jumps.iter().map(jump).collect();
+        moves.sort_by(|moved, other| moved.place.cmp(&other.place));
+        let event = Event {
+            group: Arc::clone(&group.name),
+            kind: EventKind::Jump,
+            time,
+            previous: None,
+            record: None,
+            members: Members::Active,
+            is_exact: true,
+            is_group_gone: false,
+            actor: Some(actor),
+            moves,
+        };
+        if self.outbox.push_event(&event, group.quotas.of_consumers()) {
+            context.on_event(&event);
+        }
+    }
+
+    /// Whether the recorder has seen a record of this group, and still knows it.
+    pub fn knows_group(&mut self, group: &str) -> bool {
+        self.groups.find(group).is_some()
+    }
+
+    /// The offset of a group after the last record that the recorder has taken.
+    pub fn offset(&mut self, group: &str, topic: &str, partition: PartitionIndex) -> Option<Offset> {
+        let index = self.groups.find(group)?;
+        let series = &self.groups.at(index).series;
+        let slots = &series.lists[series.find(topic).ok()?].slots;
+        Some(slots.offset(slots.find(partition).ok()?))
     }
 
     /// Whether a group has an offset in a topic.

@@ -37,6 +37,7 @@ impl Applier<'_> {
         let is_progress = matches!(self.run.committer, Committer::Member | Committer::SelfAssigned)
             && (Offset::ZERO..=commit.offset).contains(&before)
             && !list.slots.is_overtaken(slot)
+            && commit.expire_timestamp.is_none()
             && list.slots.has_detail(slot, commit.leader_epoch, commit.metadata)
             && (commit.topic_id.is_none() || commit.topic_id == list.topic_id);
         if !is_progress {

@@ -148,7 +148,9 @@ impl Restore {
                         (*last, *there) = (record.offset, BTreeSet::new());
                     }
                     there.extend((record.offset == *last).then(|| key_of(&event)));
-                } else if event.kind != EventKind::Overtaken && chunk.written >= self.from(Tier::Fine) {
+                } else if !matches!(event.kind, EventKind::Overtaken | EventKind::Jump)
+                    && chunk.written >= self.from(Tier::Fine)
+                {
                     self.polled.push(event);
                 }
             }

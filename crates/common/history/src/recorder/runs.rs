@@ -22,6 +22,7 @@ use milepost_model::{Offset, Timestamp};
 use super::Cause;
 use super::commits::{Applier, At};
 use super::progress::Step;
+use super::removals::Removal;
 use crate::delivery::Delivery;
 use crate::format::Kind;
 use crate::optional_time::OptionalTime;
@@ -54,8 +55,8 @@ pub(super) struct Run {
     /// Whether any change is a step back or a first commit, or follows an overtaking.
     is_notable: bool,
     longest_streak: u8,
-    /// The latest time from which the retention of a removed offset counted.
-    pub(super) last_use: Option<Timestamp>,
+    /// The last commit in the topics of the removed offsets.
+    pub(super) last_commit: Option<Timestamp>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -141,10 +142,17 @@ impl Applier<'_> {
             group.streak_since = OptionalTime::some(at.time);
             series.lists.iter_mut().for_each(|list| list.slots.end_streaks());
         }
+        if !is_removal
+            && series.membership.classic == Some(false)
+            && !series.membership.has_commit_since_empty
+        {
+            series.membership.has_commit_since_empty = true;
+            series.note_change();
+        }
         let previous = (!series.lists.is_empty()).then_some(series.time);
         let run = &mut *self.run;
         (run.of, run.at, run.previous, run.committer) = (Some((index, is_removal)), at, previous, committer);
-        (run.bytes, run.is_notable, run.longest_streak, run.last_use) = (0, false, 0, None);
+        (run.bytes, run.is_notable, run.longest_streak, run.last_commit) = (0, false, 0, None);
     }
 
     #[inline]
@@ -173,6 +181,8 @@ impl Applier<'_> {
             self.groups.at(index).streak_since = OptionalTime::NONE;
             self.groups.at(index).series.membership.is_self_assigned = false;
             let kind = self.kind_of_removal(index, &moves);
+            let series = &mut self.groups.at(index).series;
+            series.membership.has_own_expiry &= !series.lists.is_empty();
             return self.write(index, kind, moves);
         }
         if self.run.committer == Committer::GuestOrMember {
@@ -243,20 +253,22 @@ impl Applier<'_> {
     /// Guesses the cause of a removal. [`Applier::write`] replaces it if the driver knows.
     fn kind_of_removal(&mut self, index: usize, moves: &[Move]) -> EventKind {
         let group = self.groups.at(index);
-        let (Some(retention_ms), Some(last_use)) =
-            (self.context.offsets_retention_ms(&group.name), self.run.last_use)
-        else {
-            return EventKind::Removal;
-        };
+        let Some(last_commit) = self.run.last_commit else { return EventKind::Removal };
         if self.source.is_uncertain {
-            EventKind::Removal
-        } else if self.run.at.time >= last_use.plus_ms(retention_ms) {
-            EventKind::Expiry
-        } else if moves.iter().all(|one| group.series.find(&one.place.topic).is_err()) {
-            EventKind::Deletion
-        } else {
+            return EventKind::Removal;
+        }
+        let removal = Removal {
+            time: self.run.at.time,
+            last_commit,
+            retention_ms: self.context.offsets_retention_ms(&group.name),
+            is_polled: self.run.at.record.is_none(),
+        };
+        let has_whole_topics = moves.iter().all(|moved| group.series.find(&moved.place.topic).is_err());
+        match removal.was_due(group) {
+            Some(true) => EventKind::Expiry,
+            Some(false) if has_whole_topics => EventKind::Deletion,
             // The other partitions of the topic may have had later commits.
-            EventKind::Removal
+            Some(false) | None => EventKind::Removal,
         }
     }
 

@@ -13,6 +13,14 @@ pub(super) const TYPE: i16 = 2;
 /// The version that Kafka 4.x writes. Version 4 can only be read.
 const VERSION: i16 = 3;
 
+/// How a broker writes the members of a group.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MemberLayout {
+    Kafka,
+    /// Redpanda repeats the version of the value before each member.
+    Redpanda,
+}
+
 /// The key of a classic group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupMetadataKey<'a> {
@@ -80,6 +88,10 @@ impl<'a> GroupMetadataValue<'a> {
     /// # Errors
     /// [`DecodeError::UnsupportedVersion`], or another [`DecodeError`] if the bytes are malformed.
     pub fn decode(value: &'a [u8]) -> Result<Self, DecodeError> {
+        Self::decode_with(value, MemberLayout::Kafka)
+    }
+
+    pub(super) fn decode_with(value: &'a [u8], layout: MemberLayout) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(value);
         let version = reader.i16("the version")?;
         if !(0..=4).contains(&version) {
@@ -96,6 +108,15 @@ impl<'a> GroupMetadataValue<'a> {
         };
         let mut members = Vec::new();
         for _ in 0..reader.array_length(format, "members")? {
+            if layout == MemberLayout::Redpanda {
+                let own_version = reader.i16("the version of a member")?;
+                if own_version != version {
+                    return Err(DecodeError::UnsupportedVersion {
+                        record: "MemberMetadata",
+                        version: own_version,
+                    });
+                }
+            }
             members.push(GroupMetadataMember::read(&mut reader, version, format)?);
         }
         if format == Format::Flexible {

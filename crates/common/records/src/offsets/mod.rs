@@ -25,6 +25,7 @@ pub const DONE_MAP_PREFIX: &str = "milepost:done=";
 use crate::DecodeError;
 use crate::bytes::Reader;
 use consumer_group::{ConsumerGroupKey, ConsumerGroupRecord};
+use group_metadata::MemberLayout;
 
 /// A record's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,6 +113,23 @@ pub enum Record<'a> {
 }
 
 impl<'a> Record<'a> {
+    /// As [`Record::decode`], for tools that read another broker's log. It also decodes a group in Redpanda's layout.
+    ///
+    /// # Errors
+    /// Those of [`Record::decode`].
+    pub fn decode_from_any_broker(
+        key: Option<&'a [u8]>,
+        value: Option<&'a [u8]>,
+    ) -> Result<Self, DecodeError> {
+        Self::decode(key, value).or_else(|error| Self::decode_redpanda_group(key, value).ok_or(error))
+    }
+
+    fn decode_redpanda_group(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> Option<Self> {
+        let Ok(Key::GroupMetadata(key)) = Key::decode(key?) else { return None };
+        let value = GroupMetadataValue::decode_with(value?, MemberLayout::Redpanda).ok()?;
+        Some(Self::GroupMetadata { key, value: Some(value) })
+    }
+
     /// Decodes a record of the log.
     ///
     /// # Errors

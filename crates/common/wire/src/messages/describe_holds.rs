@@ -14,7 +14,7 @@ messages! {
         throttle_time_ms: i32 [0..],
         error_code: ErrorCode [0..],
         has_more: bool [0..],
-        /// Whether holds give way to the disk, or will soon.
+        /// Whether holds give way to the disk or to the cap of the server, or will soon.
         is_disk_low: bool [0..],
         holds: Vec<DescribedHold<'a>> [0..],
     }

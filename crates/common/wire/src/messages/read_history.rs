@@ -12,6 +12,11 @@ pub const DISABLED: i8 = 1;
 /// The state of a cluster whose format level has no history.
 pub const BELOW_FORMAT_LEVEL: i8 = 2;
 
+/// The records of a group went to a client that reads for other groups too.
+pub const SHARED_CLIENT: i8 = 0;
+/// They went to a client without a group.
+pub const READER_WITHOUT_GROUP: i8 = 1;
+
 messages! {
     /// Asks for a page of one log of the history of positions.
     pub struct ReadHistoryRequest<'a>: request of ReadHistory {
@@ -47,6 +52,14 @@ messages! {
         chunks: Vec<&'a [u8]> [0..],
         /// Whether the server has no space, and so refuses commits.
         is_disk_full: bool [0..] tag 0,
+        /// On the first page of events: the groups with a commit in the last day that the server could not check for a skip.
+        unchecked_groups: Vec<UncheckedGroup<'a>> [0..] tag 1,
+    }
+
+    /// A group that may have skipped records unnoticed.
+    pub struct UncheckedGroup<'a> {
+        group_id: &'a str [0..],
+        reason: i8 [0..],
     }
 
     /// A group whose history is left out.

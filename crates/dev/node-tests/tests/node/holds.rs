@@ -27,12 +27,17 @@ fn protect(broker: &mut Broker, group: &str, topics: &str, bytes: usize) -> Erro
 
 /// Two partitions with four segments of one record. All are past their retention at the next check.
 fn filled() -> Broker {
-    let mut broker = Broker::start(&[
+    filled_with(&[])
+}
+
+fn filled_with(more: &[&str]) -> Broker {
+    let settings = [
         "log.segment.bytes=1200000",
         "message.max.bytes=1200000",
         "log.retention.bytes=0",
         "offsets.retention.minutes=1",
-    ]);
+    ];
+    let mut broker = Broker::start(&[&settings, more].concat());
     broker.create_topic("t", 2);
     for index in 0..8 {
         broker.produce("t", index % 2, &batch(&[&"x".repeat(SEGMENT - 1000)])).unwrap();
@@ -81,7 +86,26 @@ fn retention_waits_for_the_slowest_group_up_to_its_limit_also_while_offsets_load
     protect(&mut broker, "b", "t", 3 * SEGMENT);
     assert_eq!((starts(&mut broker), starts(&mut broker)), ([3, 2], [3, 2]));
     broker.ask(8, &commit("b", 4));
+    // This check comes before the history has judged the commit, which could be a skip.
+    assert_eq!(starts(&mut broker), [3, 2]);
     assert_eq!(starts(&mut broker), [4, 2]);
+}
+
+#[test]
+fn above_the_cap_the_largest_hold_gives_way_and_its_group_starts_at_what_is_left() {
+    let mut broker = filled_with(&[&format!("milepost.holds.max.bytes={}", 8 * SEGMENT)]);
+    for (group, offset) in [("far", 0), ("near", 3)] {
+        broker.ask(8, &commit(group, offset));
+        assert_eq!(protect(&mut broker, group, "t", 8 * SEGMENT), ErrorCode::None);
+    }
+    // The first check only counts: `far` wants eight segments, and `near` five. Each then gets four.
+    assert_eq!(starts(&mut broker), [0, 0]);
+    let [first, second] = starts(&mut broker);
+    assert_eq!((first.min(1), second > 0), (0, true));
+
+    protect(&mut broker, "far", "t", 0);
+    assert_eq!(starts(&mut broker)[0], 3);
+    assert_eq!(offset_or_code(&broker.ask(5, &committed("far"))), Ok(3));
 }
 
 #[test]
@@ -100,15 +124,15 @@ fn a_group_starts_at_the_beginning_and_keeps_its_offsets_until_the_protection_en
 }
 
 #[test]
-fn a_hold_needs_the_format_level_and_room_below_the_cap() {
+fn a_hold_needs_the_format_level_and_a_size_within_the_cap() {
     let mut broker = founded(4, &[]);
     broker.replace_with(me(5), &["milepost.holds.max.bytes=10"]).unwrap();
     assert_eq!(protect(&mut broker, "a", "t", 6), ErrorCode::InvalidConfig);
     assert_eq!(upgrade(&mut broker, 5), None);
-    let steps = [("a", 6), ("b", 5), ("b", 4), ("a", 7), ("a", 1), ("b", 9)];
+    let steps = [("a", 6), ("b", 10), ("b", 11), ("c", 10)];
     assert_eq!(
         steps.map(|(group, bytes)| protect(&mut broker, group, "t", bytes) == ErrorCode::None),
-        [true, false, true, false, true, true]
+        [true, true, false, true]
     );
 }
 

@@ -25,11 +25,16 @@ const PARTITIONS_A_REQUEST: usize = 1000;
 /// The size of the metadata in one request.
 const METADATA_A_REQUEST_BYTES: usize = 256 << 10;
 
+/// The last version of OffsetCommit with a retention time. It has no leader epoch.
+const RETENTION_VERSION_MAX: i16 = 4;
+
 /// Who commits.
 #[derive(Clone, Copy)]
 pub(crate) enum Sender<'a> {
     /// Somebody outside, who removes these members first.
     Outside(&'a [MemberDescription]),
+    /// Somebody outside, who asks the cluster to keep the offsets for this many milliseconds.
+    Retaining(i64),
     /// The member with this id, and this generation or epoch.
     Member(&'a str, i32),
 }
@@ -45,6 +50,17 @@ pub fn alter(
     offsets: &BTreeMap<TopicPartition, Committed>,
 ) -> Result<PerPartition<()>, ClientError> {
     alter_as(cluster, group, Sender::Outside(&[]), offsets)
+}
+
+/// Checks that the coordinator of a group takes a commit with a retention time.
+///
+/// # Errors
+/// [`ClientError::NoVersion`] if it does not, or another one if the cluster does not answer.
+pub fn check_retention_commits(cluster: &mut Cluster, group: &str) -> Result<(), ClientError> {
+    let deadline = cluster.deadline();
+    cluster.with(Target::Coordinator(group), deadline, |connection| {
+        connection.version_up_to(ApiKey::OffsetCommit, RETENTION_VERSION_MAX).map(drop)
+    })
 }
 
 pub(crate) fn alter_as(
@@ -116,7 +132,10 @@ fn commit(
     deadline: Deadline,
     altered: &mut PerPartition<()>,
 ) -> Result<(), ClientError> {
-    let version = connection.version(ApiKey::OffsetCommit)?;
+    let version = match sender {
+        Sender::Retaining(_) => connection.version_up_to(ApiKey::OffsetCommit, RETENTION_VERSION_MAX)?,
+        Sender::Outside(_) | Sender::Member(..) => connection.version(ApiKey::OffsetCommit)?,
+    };
     let mut topics = Vec::new();
     for (name, of_it) in by_topic(part.iter().copied()) {
         let partitions = of_it.into_iter().map(|(index, committed)| committed.in_request(index));
@@ -129,6 +148,10 @@ fn commit(
     let mut request = OffsetCommitRequest { group_id: group, topics, ..OffsetCommitRequest::default() };
     let removed = match sender {
         Sender::Outside(members) => members,
+        Sender::Retaining(retention_ms) => {
+            request.retention_time_ms = retention_ms;
+            &[]
+        }
         Sender::Member(id, generation) => {
             (request.member_id, request.generation_id_or_member_epoch) = (id, generation);
             &[]

@@ -17,7 +17,7 @@ mod retention;
 mod share_offsets;
 mod suspect_commits;
 
-pub use alter::alter;
+pub use alter::{alter, check_retention_commits};
 pub use commits::{Commits, Committed, Pending, committed};
 pub use delete::delete;
 pub use delete_offsets::delete_offsets;

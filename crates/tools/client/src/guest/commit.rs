@@ -17,6 +17,8 @@ use crate::topic_partition::TopicPartition;
 pub enum Committer<'a> {
     /// Somebody outside a group without members.
     Outside,
+    /// The same, with a retention time in milliseconds. Such a commit has no leader epoch.
+    Retaining(i64),
     /// Somebody outside, who removes all members and commits before they are back.
     Evicting,
     /// The guest of the group.
@@ -38,6 +40,9 @@ impl Committer<'_> {
         loop {
             let results = match self {
                 Self::Outside => return alter(cluster, group, offsets),
+                Self::Retaining(retention_ms) => {
+                    return alter_as(cluster, group, Sender::Retaining(retention_ms), offsets);
+                }
                 Self::Evicting => {
                     let members = describe_one(cluster, group)?.members;
                     evictions += 1;

@@ -37,6 +37,10 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     if *offset <= start || group.elsewhere.is_some() {
         return None;
     }
+    // A commit with a retention time cannot have an epoch.
+    if one.commits.is_some_and(|commits| commits.expires.is_some()) {
+        return None;
+    }
     // Tools commit without an epoch, which says nothing about the group's client.
     let has_consumer = one.has_reader || one.commits.is_some_and(|commits| commits.moves >= MOVES_MIN);
     if !has_consumer {

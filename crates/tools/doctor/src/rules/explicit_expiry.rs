@@ -1,7 +1,8 @@
 //! Offsets were committed with an explicit retention time.
 
 use super::{Hit, Rule};
-use crate::facts::{Facts, Retention};
+use crate::expiry::{KAFKAS_DEFAULT_MS, retention_ms};
+use crate::facts::{CommitFacts, Facts, Retention};
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
 use crate::time::{moment, span};
@@ -12,8 +13,8 @@ pub(super) const RULE: Rule = Rule {
         severity: Severity::Notice,
         exceptions: &[],
         needs: Some(Need::OffsetsTopic),
-        finds: "a client committed offsets with an expiry time of their own",
-        why: "such an offset expires at that time even while the group is active, regardless of offsets.retention.minutes, and has no leader epoch",
+        finds: "a client committed offsets with a retention time of their own that is shorter than the cluster's",
+        why: "after that time such an offset expires as soon as the group stops, regardless of offsets.retention.minutes; and it has no leader epoch",
         fix: "make the clients commit without a retention time (OffsetCommit version 5 or later), or with -1",
     },
     check,
@@ -24,8 +25,11 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if group.retention == Retention::Forever {
             return None;
         }
-        let explicit =
-            group.partitions.iter().filter_map(|one| one.commits.filter(|it| it.expires.is_some()));
+        // milepost itself commits with a retention time to keep offsets, but never with a shorter one.
+        let usual_ms = retention_ms(facts, group).unwrap_or(KAFKAS_DEFAULT_MS);
+        let is_short =
+            |commits: &CommitFacts| commits.expires.is_some_and(|end| end.0 - commits.last.0 < usual_ms);
+        let explicit = group.partitions.iter().filter_map(|partition| partition.commits).filter(is_short);
         let explicit: Vec<_> = explicit.collect();
         let first = explicit.iter().min_by_key(|commits| commits.expires)?;
         let expires = first.expires?;
@@ -52,7 +56,7 @@ mod tests {
     use milepost_model::Timestamp;
 
     use super::RULE;
-    use crate::testing::{NOW, findings_of_commits};
+    use crate::testing::{DAY_MS, NOW, findings_of_commits};
 
     #[test]
     fn an_explicit_expiry_is_found() {
@@ -65,6 +69,6 @@ mod tests {
             [format!("{head} 2023-11-14T22:23:20Z (10 minutes after its commit)")]
         );
         assert_eq!(with(Some(0)), [format!("{head} 2023-11-14T22:13:20Z (immediately)")]);
-        assert!(with(None).is_empty());
+        assert!(with(None).is_empty() && with(Some(7 * DAY_MS)).is_empty());
     }
 }

@@ -12,7 +12,7 @@ pub(super) const RULE: Rule = Rule {
         severity: Severity::Warning,
         exceptions: &[(Severity::Critical, "once it has given records up")],
         needs: Some(Need::MilepostServer),
-        finds: "retention waits for a [protected group](../protection.md), and its unread segments have 80% of the limit, or the disk is nearly full; or the hold has given records up where the group had no offset",
+        finds: "retention waits for a [protected group](../protection.md), and its unread segments have 80% of the limit, or the server is short of room for holds; or the hold has given records up where the group had no offset",
         why: "at its limit a hold gives records up, and a consumer whose next record is gone may skip all others too",
         fix: "let the group read, raise the limit with `milepost group protect --max-bytes`, or free space",
     },
@@ -43,8 +43,13 @@ fn near_limit(facts: &Facts) -> Vec<Hit> {
         let (held, unread, limit) = (size(hold.held_bytes), size(hold.unread_bytes), size(hold.max_bytes));
         if hold.is_disk_low {
             return Some((
-                format!("it holds {held} past retention, but the disk is nearly full"),
-                Fix::ByHand("let the group read, or free space on the disk".to_owned()),
+                format!(
+                    "it holds {held} past retention, but the disk is nearly full, or all holds together near their limit"
+                ),
+                Fix::ByHand(
+                    "let the group read, free space on the disk, or raise milepost.holds.max.bytes"
+                        .to_owned(),
+                ),
             ));
         }
         let raise = Command::new("group protect", &[&group.group])

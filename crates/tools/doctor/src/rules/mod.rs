@@ -12,10 +12,12 @@ mod connector_not_running;
 mod constant_lag_of_one;
 mod ephemeral_groups;
 mod epoch_newer_than_log;
+mod expires_at_stop;
 mod explicit_expiry;
 mod foreign_commit;
 mod hold_near_limit;
 mod hot_offsets_partition;
+mod lost_offsets;
 mod member_behind;
 mod member_rewind;
 mod metadata_near_limit;
@@ -30,6 +32,7 @@ mod offsets_topic_not_compacted;
 mod offsets_topic_one_replica;
 mod offsets_topic_partitions_changed;
 mod offsets_topic_under_replicated;
+mod overwritten_move;
 mod partition_offline;
 mod partly_committed;
 mod paused;
@@ -59,6 +62,11 @@ use crate::finding::{Command, Extent, Finding, Fix, Severity, Subject};
 use crate::info::RuleInfo;
 use crate::time::DAY_MS;
 
+pub use expires_at_stop::EXPIRES_AT_STOP;
+pub use lost_offsets::LOST_OFFSETS;
+pub use near_expiry::NEAR_EXPIRY;
+pub use overwritten_move::OVERWRITTEN_MOVE;
+
 /// A rule.
 #[derive(Clone, Copy, Debug)]
 pub struct Rule {
@@ -85,6 +93,9 @@ pub const RULES: &[Rule] = &[
     hot_offsets_partition::RULE,
     offset_retention_below_topic_retention::RULE,
     near_expiry::RULE,
+    expires_at_stop::RULE,
+    lost_offsets::RULE,
+    overwritten_move::RULE,
     explicit_expiry::RULE,
     partition_offline::RULE,
     below_log_start::RULE,
@@ -219,6 +230,10 @@ impl Hit {
         Self::new(Subject::default(), message, fix)
     }
 
+    fn group(group: &str, message: String, fix: Fix) -> Self {
+        Self::new(Subject { group: Some(group.to_owned()), ..Subject::default() }, message, fix)
+    }
+
     fn topic(topic: &str, message: String, fix: Fix) -> Self {
         Self::new(Subject { topic: Some(topic.to_owned()), ..Subject::default() }, message, fix)
     }
@@ -237,7 +252,7 @@ fn moving(group: &GroupFacts, reset: Command) -> Fix {
 fn groups(facts: &Facts, hit: impl Fn(&GroupFacts) -> Option<(String, Fix)>) -> Vec<Hit> {
     let of_one = |group: &GroupFacts| {
         let (message, fix) = hit(group)?;
-        Some(Hit::new(Subject { group: Some(group.group.clone()), ..Subject::default() }, message, fix))
+        Some(Hit::group(&group.group, message, fix))
     };
     facts.groups.iter().filter_map(of_one).collect()
 }

@@ -3,71 +3,82 @@
 use milepost_model::Timestamp;
 
 use super::{Hit, Rule};
-use crate::expiry::{expires, retention_ms};
-use crate::facts::{Facts, GroupFacts, GroupKind, Log, PartitionFacts, Position};
+use crate::expiry::{expires, is_near};
+use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
 use crate::time::{DAY_MS, moment, span};
+use crate::words::counted;
 
-/// How long before the expiry the rule reports it, unless the whole retention time is not much longer.
-const NEAR_MS: i64 = DAY_MS;
-/// The rule reports it at most during this part (one nth) of the retention time.
-const NEAR_PART: i64 = 4;
+/// The id of the rule.
+pub const NEAR_EXPIRY: &str = "near-expiry";
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
-        id: "near-expiry",
+        id: NEAR_EXPIRY,
         severity: Severity::Warning,
-        exceptions: &[],
+        exceptions: &[
+            (Severity::Critical, "on the last day, if the group is stopped and records wait"),
+            (Severity::Notice, "for a [throw-away group](../expiry.md#throw-away-groups)"),
+        ],
         needs: Some(Need::OffsetsTopic),
-        finds: "committed offsets expire within a day, or within a quarter of the retention time if that is shorter",
+        finds: "committed offsets are in the last quarter of their retention time",
         why: "once offsets have expired, auto.offset.reset applies: the group reads everything again, or skips records written in the meantime",
-        fix: "start a member, or save the offsets with `milepost group snapshot create`; where another commit renews them, the finding has that command",
+        fix: "start a member, or [renew the offsets](../expiry.md#keep-the-offsets-of-a-stopped-group) with the command in the finding; delete a group that is retired",
     },
     check,
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let Some(now) = facts.now else { return Vec::new() };
-    super::groups(facts, |group| {
-        let existing = group.partitions.iter().filter(|partition| partition.log != Log::Gone);
-        let soon: Vec<i64> =
-            existing.filter_map(|partition| near_end_ms(facts, group, partition, now)).collect();
-        let first = *soon.iter().min()?;
-        let message = format!(
-            "the offsets of {} of {} partitions start to expire at {}, in {}",
-            soon.len(),
-            group.partitions.iter().filter(|one| one.position != Position::Never).count(),
-            moment(Timestamp(first)),
-            span((first - now.0).max(0))
-        );
-        Some((message, fix(group)))
-    })
+    facts.groups.iter().filter_map(|group| hit(facts, group)).collect()
 }
 
-/// When the offset expires, if that is near.
-fn near_end_ms(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts, now: Timestamp) -> Option<i64> {
-    let end = expires(facts, group, partition)?;
-    let commits = partition.commits?;
-    let lifetime_ms = match commits.expires {
-        Some(explicit) => explicit.0.saturating_sub(commits.last.0),
-        None => retention_ms(facts, group)?,
+fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
+    let now = facts.now?;
+    let mut near: Vec<(&PartitionFacts, Timestamp)> = Vec::new();
+    for partition in group.partitions.iter().filter(|partition| partition.log != Log::Gone) {
+        if let Some(end) = expires(facts, group, partition)
+            && is_near(facts, group, partition, end)
+        {
+            near.push((partition, end));
+        }
+    }
+    let first_end = near.iter().map(|(_, end)| *end).min()?;
+
+    let mut message = format!(
+        "the offsets of {} of {} partitions start to expire at {}, in {}",
+        near.len(),
+        group.partitions.iter().filter(|partition| partition.position != Position::Never).count(),
+        moment(first_end),
+        span((first_end.0 - now.0).max(0))
+    );
+    let waiting: i64 = near.iter().filter_map(|(partition, _)| partition.waiting()).sum();
+    if waiting > 0 {
+        message += &format!("; the group has yet to read up to {} there", counted(waiting, "record"));
+    }
+
+    // The offsets of a running group expire only in topics that it has stopped reading. A copy of positions is not where it starts.
+    let needs_offsets = group.members == Some(0) && group.elsewhere.is_none();
+    let is_urgent =
+        near.iter().any(|(partition, end)| end.0 - now.0 < DAY_MS && partition.waiting().is_some());
+    let severity = if GroupFacts::is_throw_away_name(&group.group) {
+        Severity::Notice
+    } else if needs_offsets && is_urgent {
+        Severity::Critical
+    } else {
+        Severity::Warning
     };
-    let is_near = end.0.saturating_sub(now.0) < NEAR_MS.min(lifetime_ms / NEAR_PART);
-    is_near.then_some(end.0)
+    Some(Hit { severity: Some(severity), ..Hit::group(&group.group, message, fix(group)) })
 }
 
 fn fix(group: &GroupFacts) -> Fix {
-    // Another commit only helps if the retention time counts from the last commit.
-    let counts_from_commit = matches!(group.kind, Some(GroupKind::OffsetsOnly | GroupKind::Consumer));
-    if !counts_from_commit || group.members != Some(0) {
-        let keep = format!(
-            "start a member of {} that reads these topics, or save its offsets with milepost group snapshot create",
-            group.group
-        );
-        return Fix::ByHand(keep);
+    if group.members == Some(0) {
+        return Fix::commit_again(&group.group).flag("--all-topics").flag("--renew").into();
     }
-    Fix::commit_again(&group.group).flag("--all-topics").flag("--renew").into()
+    Fix::ByHand(format!(
+        "start a member of {} that reads these topics, or save its offsets with milepost group snapshot create",
+        group.group
+    ))
 }
 
 #[cfg(test)]
@@ -76,11 +87,11 @@ mod tests {
 
     use super::RULE;
     use crate::facts::{GroupKind, Retention};
-    use crate::finding::{Command, Fix};
-    use crate::testing::{DAY_MS, NOW, findings, well};
+    use crate::finding::{Command, Fix, Severity};
+    use crate::testing::{DAY_MS, NOW, findings, partition, well};
 
     #[test]
-    fn another_commit_is_recommended_only_if_it_helps() {
+    fn the_fix_for_any_stopped_group_is_a_renewal() {
         let fix = |kind: GroupKind| {
             let mut facts = well();
             let group = &mut facts.groups[0];
@@ -95,8 +106,24 @@ mod tests {
         let again = Fix::from(again);
         assert_eq!(fix(GroupKind::OffsetsOnly), again);
         assert_eq!(fix(GroupKind::Consumer), again);
-        assert!(matches!(fix(GroupKind::Classic), Fix::ByHand(_)));
-        assert!(matches!(fix(GroupKind::Connect), Fix::ByHand(_)));
+        assert_eq!(fix(GroupKind::Classic), again);
+    }
+
+    #[test]
+    fn the_last_quarter_is_a_warning_and_the_last_day_is_critical_if_records_wait() {
+        let severity = |name: &str, offset: i64, left_hours: i64| {
+            let mut facts = well();
+            let group = &mut facts.groups[0];
+            (group.group, group.state, group.members) = (name.to_owned(), Some("Empty".to_owned()), Some(0));
+            group.partitions = vec![partition(0, offset)];
+            group.empty_since = Some(Timestamp(NOW.0 - 7 * DAY_MS + left_hours * 3_600_000));
+            RULE.find(&facts).pop().map(|finding| finding.severity)
+        };
+        assert_eq!(severity("g", 5, 43), None);
+        assert_eq!(severity("g", 5, 41), Some(Severity::Warning));
+        assert_eq!(severity("g", 5, 23), Some(Severity::Critical));
+        assert_eq!(severity("g", 10, 23), Some(Severity::Warning));
+        assert_eq!(severity("anonymous.3f2504e0-4f89-11d3-9a0c-0305e82c3301", 5, 23), Some(Severity::Notice));
     }
 
     /// Findings for a group without members whose last commit has this age; the retention time is seven days.
@@ -110,8 +137,10 @@ mod tests {
     }
 
     #[test]
-    fn an_expiry_within_a_day_is_found_with_its_time() {
-        let found = ["the offsets of 1 of 1 partitions start to expire at 2023-11-15T10:13:20Z, in 12 hours"];
+    fn a_near_expiry_is_found_with_its_time() {
+        let found = [
+            "the offsets of 1 of 1 partitions start to expire at 2023-11-15T10:13:20Z, in 12 hours; the group has yet to read up to 5 records there",
+        ];
         let old_ms = 6 * DAY_MS + DAY_MS / 2;
         assert_eq!(with(GroupKind::OffsetsOnly, old_ms, None), found);
         assert_eq!(with(GroupKind::Consumer, old_ms, None), found);
@@ -132,7 +161,9 @@ mod tests {
         };
         assert_eq!(
             with("other"),
-            ["the offsets of 1 of 1 partitions start to expire at 2023-11-14T22:13:20Z, in 0 s"]
+            [
+                "the offsets of 1 of 1 partitions start to expire at 2023-11-14T22:13:20Z, in 0 s; the group has yet to read up to 5 records there"
+            ]
         );
         assert!(with("t").is_empty());
     }

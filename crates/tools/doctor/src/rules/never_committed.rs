@@ -1,8 +1,8 @@
 //! A partition is assigned to a member, but has no committed offset.
 
-use super::{Hit, Rule};
+use super::{Hit, Rule, lost_offsets};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
-use crate::finding::{Fix, Severity};
+use crate::finding::{Command, Fix, Severity};
 use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
@@ -19,17 +19,28 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    super::partitions(facts, hit)
+    super::partitions(facts, |group, partition| hit(facts, group, partition))
 }
 
-fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
+fn hit(facts: &Facts, group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     if one.position != Position::Never || !one.has_reader {
         return None;
     }
-    let fix = format!(
+    if let Some(removed) = facts.removed_in(group, one) {
+        if lost_offsets::is_needed(removed) {
+            return None;
+        }
+        let message = format!("{} lost its offset with {}; no record waits there", one.name(), removed.cause);
+        return Some((message, Command::new("group undelete", &[&group.group]).flag("--live").into()));
+    }
+
+    let mut fix = format!(
         "make sure that the members of {} commit, or set auto.offset.reset=earliest for them",
         group.group
     );
+    if facts.cluster.is_milepost {
+        fix += "; milepost group protect starts the group at the first record";
+    }
     Some((format!("{} has no committed offset", one.name()), Fix::ByHand(fix)))
 }
 

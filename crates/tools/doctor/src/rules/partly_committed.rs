@@ -1,6 +1,6 @@
 //! A group without members has committed offsets for some partitions of a topic, while records wait in others.
 
-use super::{Hit, Rule};
+use super::{Hit, Rule, lost_offsets};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
 use crate::finding::{Command, Severity, Subject};
 use crate::info::RuleInfo;
@@ -20,7 +20,7 @@ pub(super) const RULE: Rule = Rule {
 
 fn check(facts: &Facts) -> Vec<Hit> {
     let idle = facts.groups.iter().filter(|group| group.members == Some(0));
-    idle.flat_map(|group| topics(group).filter_map(|topic| hit(group, topic))).collect()
+    idle.flat_map(|group| topics(group).filter_map(|topic| hit(facts, group, topic))).collect()
 }
 
 /// The partitions of the group, topic by topic.
@@ -28,11 +28,13 @@ fn topics(group: &GroupFacts) -> impl Iterator<Item = &[PartitionFacts]> {
     group.partitions.chunk_by(|left, right| left.topic == right.topic)
 }
 
-fn hit(group: &GroupFacts, partitions: &[PartitionFacts]) -> Option<Hit> {
+fn hit(facts: &Facts, group: &GroupFacts, partitions: &[PartitionFacts]) -> Option<Hit> {
     let topic =
         &partitions.iter().find(|one| one.committed().is_some() && !group.is_protected_in(&one.topic))?.topic;
-    let lacking: Vec<(&PartitionFacts, i64)> =
-        partitions.iter().filter_map(|one| Some((one, unread(one)?))).collect();
+    let lacking: Vec<(&PartitionFacts, i64)> = partitions
+        .iter()
+        .filter_map(|partition| Some((partition, unread(facts, group, partition)?)))
+        .collect();
     let (first, _) = lacking.first()?;
     let records: i64 = lacking.iter().map(|(_, records)| records).sum();
     let numbers: Vec<String> = lacking.iter().map(|(one, _)| one.partition.to_string()).collect();
@@ -45,12 +47,21 @@ fn hit(group: &GroupFacts, partitions: &[PartitionFacts]) -> Option<Hit> {
         topic: Some(topic.clone()),
         partition: (lacking.len() == 1).then_some(first.partition),
     };
-    let fix = Command::new("group reset", &[&group.group, "earliest"]).of_topic(names).into();
+    let has_deleted = lacking.iter().any(|(partition, _)| facts.removed_in(group, partition).is_some());
+    let fix = if has_deleted {
+        Command::new("group undelete", &[&group.group]).of_topic(topic).into()
+    } else {
+        Command::new("group reset", &[&group.group, "earliest"]).of_topic(names).into()
+    };
     Some(Hit::new(subject, message, fix))
 }
 
 /// The number of waiting records, if there are any and no offset is committed.
-fn unread(one: &PartitionFacts) -> Option<i64> {
+fn unread(facts: &Facts, group: &GroupFacts, one: &PartitionFacts) -> Option<i64> {
+    if let Some(removed) = facts.removed_in(group, one) {
+        let is_reported = lost_offsets::is_needed(removed);
+        return (!is_reported && removed.waiting_records > 0).then_some(removed.waiting_records);
+    }
     let (start, end) = one.ends().filter(|_| one.position == Position::Never)?;
     Some(end.0 - start.0).filter(|records| *records > 0)
 }
@@ -61,7 +72,8 @@ mod tests {
 
     use super::RULE;
     use crate::facts::{Facts, Log, PartitionFacts, Position};
-    use crate::testing::{findings, partition, well};
+    use crate::removed::RemovedFacts;
+    use crate::testing::{findings, partition, removed, well};
 
     fn never(index: i32) -> PartitionFacts {
         PartitionFacts { position: Position::Never, has_reader: false, commits: None, ..partition(index, 0) }
@@ -80,6 +92,18 @@ mod tests {
         idle(&mut facts, vec![partition(0, 5), never(1)]);
         let found = RULE.find(&facts);
         assert_eq!(found[0].subject.partition, Some(never(1).partition));
+    }
+
+    #[test]
+    fn the_history_tells_where_a_partition_was() {
+        let with = |removed: RemovedFacts| {
+            findings(&RULE, |facts| {
+                idle(facts, vec![partition(0, 5), never(1)]);
+                facts.removed.insert("g".to_owned(), vec![removed]);
+            })
+        };
+        assert!(with(removed(1)).is_empty(), "`lost-offsets` reports it");
+        assert!(with(RemovedFacts { is_intended: true, ..removed(1) })[0].ends_with("unread records: 5"));
     }
 
     #[test]

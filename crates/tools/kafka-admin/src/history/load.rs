@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
-use milepost_client::{Cluster, Deadline, Isolation};
+use milepost_client::groups::{self, Commits, Pending};
+use milepost_client::{ClientError, Cluster, Deadline, Isolation};
 use milepost_history::{Damage, Query, Reader, Recorder, Settings, Tier};
 use milepost_model::{Budget, Instant, Now, Timestamp};
 
@@ -108,6 +109,8 @@ pub struct Sequel {
     /// The tiers that the reader gets.
     tiers: Vec<Tier>,
     began: Timestamp,
+    /// The named groups that had offsets before the ends were read.
+    groups_with_offsets: Vec<String>,
 }
 
 impl Sequel {
@@ -122,6 +125,7 @@ impl Sequel {
         now: Timestamp,
         seed: u128,
     ) -> Result<Self, HistoryError> {
+        let groups_with_offsets = with_offsets(cluster, wanted)?;
         let metadata = cluster.metadata(Some(&[TOPIC]))?;
         let ends = offsets_log::ends(cluster, &metadata, wanted.groups.as_ref())?;
         offsets_log::check_right(cluster, &ends)?;
@@ -141,7 +145,7 @@ impl Sequel {
             None => Recorder::new(settings),
         };
         offsets_log::restart_shorter(&mut recorder, &ends, now);
-        Ok(Self { recorder, ends, tiers, began: now })
+        Ok(Self { recorder, ends, tiers, began: now, groups_with_offsets })
     }
 
     /// Whether the cluster has the topic.
@@ -158,12 +162,18 @@ impl Sequel {
         usize::try_from(left.sum::<i64>()).unwrap_or(usize::MAX)
     }
 
+    /// After a read to the end: the groups that have offsets, but no record in their partitions. The cluster keeps them elsewhere.
+    pub fn unseen_groups(&mut self) -> Vec<String> {
+        let groups = std::mem::take(&mut self.groups_with_offsets);
+        groups.into_iter().filter(|group| !self.recorder.knows_group(group)).collect()
+    }
+
     /// Reads to the end, or for at most `time`. `advance` gets the number of offsets of each step. Returns whether it reached the end.
     ///
     /// # Errors
     /// If the cluster refuses or does not answer. The reader has what was read until then.
     pub fn read(
-        mut self,
+        &mut self,
         cluster: &mut Cluster,
         reader: &mut Reader,
         time: Option<Duration>,
@@ -219,4 +229,16 @@ impl Sequel {
         }
         Ok(())
     }
+}
+
+/// The named groups that have a committed offset. A group that the user may not describe counts as one without.
+fn with_offsets(cluster: &mut Cluster, wanted: &Wanted) -> Result<Vec<String>, ClientError> {
+    let names: Vec<&str> = wanted.groups.iter().flatten().map(String::as_str).collect();
+    let committed = groups::committed(cluster, &names, Pending::Passed)?;
+    let has_offset = |commits: &Commits| commits.values().any(|commit| matches!(commit, Ok(Some(_))));
+    Ok(committed
+        .into_iter()
+        .filter(|(_, commits)| commits.as_ref().is_ok_and(has_offset))
+        .map(|(name, _)| name)
+        .collect())
 }

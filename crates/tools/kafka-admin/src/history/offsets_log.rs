@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::{self, Retention};
 use milepost_client::offsets::{self, Moment};
-use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, stamps, topics};
+use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, history, stamps, topics};
 use milepost_history::{Context, Event, Place, Recorder};
-use milepost_model::{Offset, Timestamp, partition_for};
+use milepost_model::{Offset, Timestamp};
 
+use crate::offsets_topic::OffsetsTopic;
 use crate::reason::Reason;
 
-/// The name of the topic.
-pub const TOPIC: &str = "__consumer_offsets";
+pub use crate::offsets_topic::TOPIC;
+
 const RETENTION: &str = "offsets.retention.minutes";
 /// The most groups whose retention is remembered.
 const GROUPS_MAX: usize = 10_000;
@@ -45,22 +46,22 @@ pub(super) fn ends(
     metadata: &Metadata,
     groups: Option<&BTreeSet<String>>,
 ) -> Result<Ends, ClientError> {
-    let mut partitions = match metadata.partitions_of(TOPIC) {
+    let topic = match OffsetsTopic::in_metadata(cluster, metadata) {
         Err(error) if Reason::from(&error).is_gone() => {
             if groups::list(cluster, &groups::ListFilter::default())?.groups.is_empty() {
                 return Ok(Ends::new());
             }
             // The first group has just created it, or the cluster hides it.
-            cluster.metadata(Some(&[TOPIC]))?.partitions_of(TOPIC)?
+            OffsetsTopic::find(cluster)?
         }
         found => found?,
     };
-    if let Some(groups) = groups {
-        let count = u32::try_from(partitions.len()).unwrap_or(u32::MAX);
-        let homes: BTreeSet<_> = groups.iter().map(|group| partition_for(group, count)).collect();
-        partitions.retain(|one| homes.contains(&one.partition));
-    }
-    let found = offsets::list(cluster, &partitions.into_iter().map(|one| (one, Moment::Latest)).collect())?;
+    let partitions: BTreeSet<_> = match groups {
+        Some(groups) => groups.iter().map(|group| topic.partition_of(group)).collect(),
+        None => topic.partitions().collect(),
+    };
+    let asked = partitions.into_iter().map(|index| (TopicPartition::new(TOPIC, index), Moment::Latest));
+    let found = offsets::list(cluster, &asked.collect())?;
     let lacking =
         |one: &TopicPartition| ClientError::Incomplete { what: "ListOffsets".into(), lacks: one.to_string() };
     found.into_iter().map(|(one, end)| end.ok_or_else(|| lacking(&one)).map(|end| (one, end))).collect()
@@ -70,6 +71,16 @@ pub(super) fn ends(
 pub(super) fn check_right(cluster: &mut Cluster, ends: &Ends) -> Result<(), ClientError> {
     let first = ends.iter().take(1).map(|(one, end)| (one.clone(), *end)).collect();
     stamps::first_at(cluster, &first)?.into_values().try_for_each(|found| found.map(drop))
+}
+
+/// Fails unless the user may read the topic, or no group has created it yet.
+///
+/// # Errors
+/// Why it cannot be read.
+pub fn check_readable(cluster: &mut Cluster) -> Result<(), ClientError> {
+    let metadata = cluster.metadata(Some(&[TOPIC]))?;
+    let ends = ends(cluster, &metadata, None)?;
+    check_right(cluster, &ends)
 }
 
 /// Begins the partitions again that have lost records which the recorder has seen. Returns whether there are any.
@@ -94,6 +105,16 @@ pub(super) struct Asking<'a> {
     pub(super) cluster: &'a mut Cluster,
     pub(super) retentions: &'a mut Retentions,
     pub(super) events: &'a mut Vec<Event>,
+}
+
+/// The retention of the offsets of these groups, as far as the cluster tells it.
+pub fn retentions(cluster: &mut Cluster, names: &[&str]) -> BTreeMap<String, Retention> {
+    if !history::is_milepost(cluster).unwrap_or(false) {
+        let Some(retention) = of_broker(cluster) else { return BTreeMap::new() };
+        return names.iter().map(|name| ((*name).to_owned(), retention)).collect();
+    }
+    let found = groups::retention(cluster, names).unwrap_or_default();
+    found.into_iter().filter_map(|(name, retention)| Some((name, retention.ok()??.effective()))).collect()
 }
 
 fn of_broker(cluster: &mut Cluster) -> Option<Retention> {

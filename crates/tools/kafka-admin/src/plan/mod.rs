@@ -15,6 +15,6 @@ pub mod share;
 pub mod watch;
 
 pub use offsets::{
-    Clamped, Deletion, Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Progress, Shift, Span,
-    SpanEnd, Unchanged,
+    Clamped, Deletion, Doubt, EpochSource, Expiry, LeftOut, Move, OffsetPlan, Presence, Progress, Shift,
+    Span, SpanEnd, Unchanged,
 };

@@ -195,8 +195,27 @@ pub enum Unchanged {
     /// Nothing.
     #[default]
     Skipped,
-    /// They are committed again, which renews the time of the commit.
+    /// They are committed again, so that all offsets of the plan are kept for another retention time.
     Renewed,
+}
+
+/// When the offsets of a plan expire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expiry {
+    /// For how long they are kept after the commit.
+    pub lifetime_ms: i64,
+    /// When that ends.
+    pub time: Timestamp,
+    /// Whether `__consumer_offsets` has shown it. Otherwise it is an assumption.
+    pub is_verified: bool,
+}
+
+impl Expiry {
+    /// That of a commit at this time.
+    #[must_use]
+    pub fn assumed(lifetime_ms: i64, now: Timestamp) -> Self {
+        Self { lifetime_ms, time: now.plus_ms(lifetime_ms), is_verified: false }
+    }
 }
 
 /// The plan for one group.
@@ -212,6 +231,12 @@ pub struct OffsetPlan {
     pub moves: Vec<Move>,
     /// What happens to those of them that change nothing.
     pub unchanged: Unchanged,
+    /// The retention time that the commit has, if it has one.
+    pub retention_ms: Option<i64>,
+    /// Only if it renews the offsets, or carries their retention time over.
+    pub expiry: Option<Expiry>,
+    /// Whether the cluster does not tell its retention of offsets, so that the plan assumes Kafka's default.
+    pub assumes_retention: bool,
     /// Partitions whose committed offset is deleted, with that offset.
     pub forgets: Vec<(TopicPartition, Committed)>,
     /// How these are deleted.
@@ -260,6 +285,9 @@ impl OffsetPlan {
             share: None,
             moves: Vec::new(),
             unchanged: Unchanged::Skipped,
+            retention_ms: None,
+            expiry: None,
+            assumes_retention: false,
             forgets: Vec::new(),
             deletion: Deletion::ByPartition,
             left_out: Vec::new(),
@@ -270,6 +298,12 @@ impl OffsetPlan {
             keeps_finished: false,
             verdicts: None,
         }
+    }
+
+    /// Whether its purpose is to keep offsets. A plan that rebuilds its group also commits them again, but only because it has deleted them.
+    #[must_use]
+    pub fn is_renewal(&self) -> bool {
+        self.unchanged == Unchanged::Renewed && self.deletion != Deletion::WithGroup
     }
 
     /// The moves that are written.
@@ -322,6 +356,16 @@ impl OffsetPlan {
             !(passes_records || (may_exist && planned.is_late_first()))
         });
         count - self.moves.len()
+    }
+
+    /// Lets the commit have a retention time. No version of the request has both that and a leader epoch.
+    pub fn retain_for(&mut self, retention_ms: i64) {
+        self.retention_ms = Some(retention_ms);
+        let written = self.touched();
+        for planned in self.moves.iter_mut().filter(|planned| written.contains(&planned.partition)) {
+            planned.new.leader_epoch = None;
+            planned.epoch = EpochSource::AsGiven;
+        }
     }
 
     /// Gives the new offsets their maps of finished records, if the plan keeps those.

@@ -1,6 +1,6 @@
 //! Skips as facts for `doctor`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
@@ -57,6 +57,28 @@ pub fn facts(skip: &Skip<'_>) -> SkipFacts {
         event: skip.event.id().to_string(),
         cause: format!("{commit}{}", words::headline(skip.event)),
     }
+}
+
+/// Whether these single offsets are committed records, and not markers of transactions. It leaves out those that it cannot read in time.
+///
+/// # Errors
+/// [`ClientError::Stopped`].
+pub fn are_records(
+    cluster: &mut Cluster,
+    offsets: BTreeSet<(TopicPartition, Offset)>,
+) -> Result<BTreeMap<(TopicPartition, Offset), bool>, ClientError> {
+    let deadline = Deadline::after(COUNTING);
+    let mut reader = Reader::new(cluster.options(), Isolation::ReadCommitted);
+    let mut found = BTreeMap::new();
+    for (partition, offset) in offsets {
+        reader.assign([(partition.clone(), offset)]);
+        match count_until(cluster, &mut reader, partition.clone(), offset.plus(1), deadline) {
+            Ok(Some(count)) => drop(found.insert((partition, offset), count > 0)),
+            Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+            Ok(None) | Err(_) => {}
+        }
+    }
+    Ok(found)
 }
 
 /// Counts the committed records that the logs still have of the skips. A skip that cannot be read in time stays without a count.

@@ -14,7 +14,7 @@ use crate::reason::Reason;
 use crate::topic_filter::TopicFilter;
 use crate::words::{counted, shown_name};
 
-/// The event with this id. Without an id, the last one that changed these partitions and is not a start. A start counts if a
+/// The event with this id. Without an id, the last one that changed these partitions and is neither a renewal nor a start. A start counts if a
 /// command of ours (`is_ours`) added partitions to a group that had offsets.
 ///
 /// # Errors
@@ -31,6 +31,7 @@ pub fn choose<'a>(
     let Some(id) = id else {
         let is_candidate = |event: &&Event| {
             event.kind != EventKind::Overtaken
+                && !event.is_renewal()
                 && (event.kind != EventKind::Start || (event.previous.is_some() && is_ours(event)))
                 && event.moves.iter().any(|one| is_meant(topics, &one.place))
         };

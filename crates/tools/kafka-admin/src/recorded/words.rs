@@ -17,7 +17,13 @@ const RANGES_MAX: usize = 3;
 #[must_use]
 pub fn headline(event: &Event) -> String {
     let by = event.actor.as_ref().map(|actor| format!(" by {}", who(actor))).unwrap_or_default();
-    let what = if event.is_in_live_move() { "commit in a live move" } else { noun(event.kind) };
+    let what = if event.is_in_live_move() {
+        "commit in a live move"
+    } else if event.is_renewal() {
+        "renewal"
+    } else {
+        noun(event.kind)
+    };
     format!("the {what} {} at {}{by}", event.id(), write_time(event.time))
 }
 
@@ -162,6 +168,14 @@ pub fn gap(gap: &Gap) -> String {
         Some(from) => format!("events since {} may be missing: {why}", write_time(from)),
         None => format!("earlier events may be missing: {why}"),
     }
+}
+
+/// For groups that have offsets, but no record in their partitions of `__consumer_offsets`.
+#[must_use]
+pub fn unseen_history(groups: &str) -> String {
+    format!(
+        "the history of {groups} cannot be seen, because __consumer_offsets lacks the committed offsets; `milepost record --poll` keeps one"
+    )
 }
 
 /// Which log of a history is damaged, and what that costs.

@@ -1,7 +1,7 @@
 //! The findings about milepost's own view of a cluster. Each cause is one finding, however many readers it hides.
 
 use milepost_doctor::visibility::{
-    CHECK_FAILED, CHECK_REFUSED, LOSS_UNKNOWN, POLL_FAILED, POLL_INCOMPLETE, RECORDER_BEHIND,
+    CHECK_FAILED, CHECK_REFUSED, LOSS_UNKNOWN, POLL_FAILED, POLL_INCOMPLETE, RECORDER_BEHIND, RENEWAL_FAILED,
 };
 use milepost_doctor::{Finding, RuleInfo, Subject, counted};
 use milepost_kafka_admin::shown_name;
@@ -25,6 +25,8 @@ pub struct Obstacles<'a> {
     pub check_refusal: Option<&'a str>,
     /// Whether the recorder of this process is behind.
     pub is_recorder_behind: bool,
+    /// Why this process cannot keep offsets.
+    pub renewal_failure: Option<&'a str>,
 }
 
 /// Counts the readers with a limit of retention that could not be read or measured.
@@ -64,6 +66,7 @@ pub fn findings(obstacles: &Obstacles<'_>) -> Vec<Finding> {
     if is_poll_whole && obstacles.is_recorder_behind {
         all.push(finding(RECORDER_BEHIND, "the history lacks the newest changes"));
     }
+    all.extend(obstacles.renewal_failure.map(|failure| finding(RENEWAL_FAILED, failure)));
     if let Some(Unguarded { count, example: Some(example) }) = obstacles.unguarded {
         let message = format!(
             "milepost cannot tell when retention reaches {}, such as {example}",

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::{Committed, holds};
+use milepost_client::groups::{self, Committed, holds};
 use milepost_client::guest::Committer;
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::execute::{self, Outcome};
+use milepost_kafka_admin::ledger::Replaced;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::{Deletion, OffsetPlan, Presence};
 use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
@@ -14,8 +15,10 @@ use milepost_kafka_admin::{GroupFacts, Reason, counted, gather, shown_name};
 
 use super::live::LiveMoves;
 use super::request::Live;
-use super::{group_warnings, outside};
+use super::stopped::StoppedGroups;
+use super::{expiry, group_warnings, outside, renewal};
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
+use crate::documents::group_retention::GroupRetention;
 use crate::documents::offset_change::{OffsetChange, Stage};
 use crate::documents::plan::ClusterName;
 use crate::forecast::{self, PlanForecast};
@@ -36,6 +39,10 @@ pub(super) struct GroupChange {
     /// Why groups were not tried, or not watched.
     pub(super) interruption: Option<Error>,
     live: Option<LiveMoves>,
+    /// By group: the changes of others that a renewal has overwritten.
+    overwritten: BTreeMap<String, BTreeMap<TopicPartition, Replaced>>,
+    /// Only for `group retention`: what its one plan sets.
+    retention: Option<groups::GroupRetention>,
 }
 
 impl GroupChange {
@@ -50,6 +57,8 @@ impl GroupChange {
             outcomes: None,
             interruption: None,
             live: None,
+            overwritten: BTreeMap::new(),
+            retention: None,
         })
     }
 
@@ -60,6 +69,19 @@ impl GroupChange {
             change.add(plan)?;
         }
         change.report(group_warnings::for_name);
+        change.warn()?;
+        Ok(change)
+    }
+
+    /// The change that gives a group on Kafka a retention of its own, or ends that.
+    pub(super) fn of_retention(
+        session: &Session,
+        cluster: Cluster,
+        plan: OffsetPlan,
+        retention: groups::GroupRetention,
+    ) -> Result<Self, Error> {
+        let mut change = Self { retention: Some(retention), ..Self::empty(session, cluster)? };
+        change.add(plan)?;
         change.warn()?;
         Ok(change)
     }
@@ -90,17 +112,28 @@ impl GroupChange {
             holds.get(&plan.group).map(|hold| group_warnings::for_protected(plan, hold)).unwrap_or_default()
         });
         let names: Vec<&str> = changed(&self.plans).map(|plan| plan.group.as_str()).collect();
-        let committing = outside::warn(&self.session, &mut self.cluster, &names)?;
+        let stopped = StoppedGroups::read(&self.session, &mut self.cluster, &names)?;
+        let committing = outside::warn(&self.session, &stopped);
         for plan in &mut self.plans {
             plan.outside = committing.get(&plan.group).copied().unwrap_or_default();
         }
-        Ok(())
+        let choice = if self.retention.is_some() { expiry::Choice::Made } else { expiry::Choice::Open };
+        expiry::settle(&self.session, &mut self.cluster, &stopped, &mut self.plans, choice)
     }
 
     /// Writes one plan, and reads it back.
     pub(super) fn write_plan(&mut self, index: usize) -> Result<&[Outcome], ClientError> {
         let committer = self.live.as_ref().map_or(Committer::Outside, |live| live.committer(index));
-        let outcomes = execute::write(&mut self.cluster, &self.plans[index], committer)?;
+        let plan = &mut self.plans[index];
+        let outcomes = if plan.expiry.is_some() && matches!(committer, Committer::Outside) {
+            let written = renewal::write(&self.session, &mut self.cluster, plan)?;
+            self.overwritten.insert(plan.group.clone(), written.overwritten);
+            written.outcomes
+        } else {
+            // A member has joined since the plan, so the offsets do not expire.
+            plan.expiry = None;
+            execute::write(&mut self.cluster, plan, committer)?
+        };
         Ok(self
             .outcomes
             .get_or_insert_default()
@@ -134,9 +167,11 @@ impl GroupChange {
         let state = self.outcomes.as_ref().map_or(State::Started, |all| {
             State::of_all(all.get(&plan.group).into_iter().flatten().map(of_one))
         });
-        let moves = plan
-            .written()
-            .map(|one| LaneChange::of_offsets(&one.partition, one.old.as_ref(), Some(&one.new)));
+        let overwritten = self.overwritten.get(&plan.group);
+        let moves = plan.written().map(|planned| LaneChange {
+            overwrote: overwritten.and_then(|all| all.get(&planned.partition)).copied().map(Into::into),
+            ..LaneChange::of_offsets(&planned.partition, planned.old.as_ref(), Some(&planned.new))
+        });
         let deletions = plan.forgets.iter().map(|(one, old)| LaneChange::of_offsets(one, Some(old), None));
         Subject {
             name: plan.group.clone(),
@@ -150,6 +185,11 @@ impl GroupChange {
 
 impl Steps for GroupChange {
     fn document(&self, report: &Report) -> Document {
+        if let (Some(retention), [plan]) = (self.retention, &self.plans[..]) {
+            return Document::Retention(
+                GroupRetention::new(&plan.group, retention, report.undo.clone()).until(plan.expiry),
+            );
+        }
         let (stage, outcomes) = match &self.outcomes {
             Some(outcomes) => (Stage::Written, outcomes),
             None => (Stage::Planned, &BTreeMap::new()),
@@ -274,6 +314,12 @@ impl Steps for GroupChange {
     fn conclude(&mut self, state: State, report: &mut Report) {
         let outcomes = self.outcomes.iter().flat_map(BTreeMap::values).flatten();
         report.errors.extend(outcomes.filter_map(|one| one.result.clone().err()).map(Error::from));
+        report.has_unverified_expiry =
+            self.plans.iter().filter_map(|plan| plan.expiry).any(|expiry| !expiry.is_verified);
+        if self.retention.is_some_and(|retention| retention.own.is_some()) {
+            // A restore would carry the retention time over. `group retention default` ends it.
+            report.undo = None;
+        }
         match (state, &report.undo) {
             (State::Unchanged, _) => {
                 report.undo = None;

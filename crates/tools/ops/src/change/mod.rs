@@ -4,6 +4,7 @@
 
 mod collector;
 mod deletion;
+mod expiry;
 mod group_warnings;
 mod groups;
 mod kafka_view;
@@ -16,11 +17,13 @@ mod plan;
 mod prepared;
 mod protection;
 mod readers;
+mod renewal;
 mod replay;
 mod request;
 mod results;
 mod retention;
 mod steps;
+mod stopped;
 #[cfg(test)]
 mod tests;
 mod unread;

@@ -249,11 +249,9 @@ impl Steps for ProtectionChange {
         if self.new.unread_bytes > self.new.max_bytes && self.new.max_bytes > 0 {
             report.notes.push(format!("the segments that the group has not finished have {}, more than the hold keeps; raise --max-bytes", size(self.new.unread_bytes)));
         }
-        report.notes.extend(
-            self.new
-                .is_disk_low
-                .then(|| "the disk of the server is nearly full, and holds give way to it".to_owned()),
-        );
+        report.notes.extend(self.new.is_disk_low.then(|| {
+            "the server is short of room for holds, on its disk or below milepost.holds.max.bytes".to_owned()
+        }));
     }
 }
 

@@ -114,6 +114,17 @@ pub enum Request {
         /// Its own retention, or `Some(None)` for that of the cluster. With `None`, the plan only shows the present one.
         own: Option<Option<Retention>>,
     },
+    /// Commit the offsets of a stopped group again as they are.
+    Renew {
+        /// The group.
+        group: String,
+        /// For how long they are then kept.
+        lifetime_ms: i64,
+        /// Whether a plain commit would not keep them that long.
+        needs_retention_time: bool,
+    },
+    /// As [`Request::Undelete`], with the checks of a renewal, for a caller that no person watches.
+    RestoreExpired(String),
 }
 
 impl Request {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use milepost_doctor::moment;
 use milepost_kafka_admin::{counted, shown_name};
+use milepost_model::Timestamp;
 
 use crate::documents::offset_change::{Group, OffsetChange, Partition, Seen, Written};
 
@@ -11,6 +13,8 @@ use crate::documents::offset_change::{Group, OffsetChange, Partition, Seen, Writ
 enum Status {
     Failed,
     Verified,
+    /// The offset is verified, but not for how long the cluster keeps it.
+    ExpiryAssumed,
     Watched(Seen),
     Unwatched,
     MayBeOverwritten,
@@ -31,6 +35,9 @@ impl Status {
         Some(match (partition.seen.0, partition.held.0) {
             (Some(seen), _) => Self::Watched(seen),
             (None, Some(_)) => Self::Unwatched,
+            (None, None) if group.expiry.is_some_and(|expiry| !expiry.is_expiry_verified) => {
+                Self::ExpiryAssumed
+            }
             (None, None) => Self::Verified,
         })
     }
@@ -42,6 +49,7 @@ impl Status {
         match self {
             Self::Failed | Self::Watched(Seen::Overwritten) => "FAILED".to_owned(),
             Self::Verified => "verified".to_owned(),
+            Self::ExpiryAssumed => "written".to_owned(),
             Self::Watched(Seen::Held) => format!("held, committed {records} past the target"),
             Self::Watched(Seen::Passed) => format!("written, committed {records} past the target"),
             Self::Watched(Seen::Returned) => "written, and back at the old position".to_owned(),
@@ -85,6 +93,7 @@ pub fn result_line(change: &OffsetChange) -> Option<String> {
         _ => counted(names.len(), "group"),
     };
 
+    let until = if by_status.contains_key(&Status::Failed) { String::new() } else { kept_until(change) };
     let mut parts = Vec::new();
     for (status, partitions) in &by_status {
         let words = status.words(partitions);
@@ -92,9 +101,17 @@ pub fn result_line(change: &OffsetChange) -> Option<String> {
             let Partition { topic, partition, offsets, .. } = partitions[0];
             let offset = offsets.new_offset.map_or_else(|| "deleted".to_owned(), |offset| offset.to_string());
             let result = if *status == Status::Failed { words } else { format!("{offset}, {words}") };
-            return Some(format!("{whose} {topic}:{partition}: {result}"));
+            return Some(format!("{whose} {topic}:{partition}: {result}{until}"));
         }
         parts.push(format!("{} {words}", counted(partitions.len(), "partition")));
     }
-    Some(format!("{whose}: {}", parts.join("; ")))
+    Some(format!("{whose}: {}{until}", parts.join("; ")))
+}
+
+/// For the end of the result of a renewal.
+fn kept_until(change: &OffsetChange) -> String {
+    let expiries = || change.groups.iter().filter_map(|group| group.expiry);
+    let Some(first_ms) = expiries().map(|expiry| expiry.expires_ms).min() else { return String::new() };
+    let kept = if expiries().all(|expiry| expiry.is_expiry_verified) { "kept" } else { "assumed to be kept" };
+    format!("; {kept} until {}", moment(Timestamp(first_ms)))
 }

@@ -1,8 +1,9 @@
-//! The steps of a change to the retention of a group's offsets. A shorter one can delete them.
+//! The steps of a change to the retention of a group's offsets on a milepost server. A shorter one can delete them.
 
 use milepost_client::groups::{self, Retention};
 use milepost_client::{ClientError, Cluster};
 use milepost_doctor::{Position, expires};
+use milepost_kafka_admin::plan::Expiry;
 use milepost_kafka_admin::snapshot::{Header, Scope};
 use milepost_kafka_admin::{Reason, checkup, counted, gather, shown_name};
 
@@ -10,7 +11,6 @@ use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::plan::ClusterName;
 use crate::log::{State, Subject};
-use crate::pipeline::resolve_group;
 use crate::{Code, Error, Remark, Session, clock, ledger};
 
 /// An expiry within this time counts as immediate: by default the server looks for expired offsets that often.
@@ -24,20 +24,40 @@ pub(super) struct RetentionChange {
     group: String,
     /// What it is afterwards.
     retention: groups::GroupRetention,
+    /// Only on Kafka.
+    expiry: Option<Expiry>,
     /// Whether offsets may expire at once.
     is_risky: bool,
     failure: Option<ClientError>,
 }
 
 impl RetentionChange {
-    pub(super) fn plan(session: &Session, name: &str, own: Option<Option<Retention>>) -> Result<Self, Error> {
-        let (session, group) = resolve_group(session, name)?;
-        if group.is_empty() {
-            return Err(Error::Usage(
-                "the name of the group is empty; only a group with a name can have settings".to_owned(),
-            ));
+    /// A change that only shows a retention.
+    pub(super) fn shown(
+        session: &Session,
+        cluster: Cluster,
+        group: String,
+        retention: groups::GroupRetention,
+        expiry: Option<Expiry>,
+    ) -> Self {
+        Self {
+            session: session.clone(),
+            cluster,
+            subject: None,
+            group,
+            retention,
+            expiry,
+            is_risky: false,
+            failure: None,
         }
-        let mut cluster = session.connect()?;
+    }
+
+    pub(super) fn plan(
+        session: &Session,
+        mut cluster: Cluster,
+        group: String,
+        own: Option<Option<Retention>>,
+    ) -> Result<Self, Error> {
         let old = read(&mut cluster, &group)?;
         if gather::group(&mut cluster, &group)?.absence().is_some() {
             session.note(&format!(
@@ -60,7 +80,7 @@ impl RetentionChange {
             state: State::Started,
             lanes: Vec::new(),
         });
-        let mut change = Self { session, cluster, subject, group, retention, is_risky: false, failure: None };
+        let mut change = Self { subject, ..Self::shown(session, cluster, group, retention, None) };
         if retention.effective() < old.effective()
             && let Some(danger) =
                 danger(&change.session, &mut change.cluster, &change.group, retention.effective())?
@@ -79,7 +99,9 @@ impl RetentionChange {
 
 impl Steps for RetentionChange {
     fn document(&self, report: &Report) -> Document {
-        Document::Retention(GroupRetention::new(&self.group, self.retention, report.undo.clone()))
+        Document::Retention(
+            GroupRetention::new(&self.group, self.retention, report.undo.clone()).until(self.expiry),
+        )
     }
 
     fn clusters(&self) -> Vec<ClusterName> {

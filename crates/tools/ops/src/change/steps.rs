@@ -83,6 +83,8 @@ pub struct Report {
     pub finish: Option<String>,
     /// What became of the keepers of restored positions.
     pub keepers: Vec<String>,
+    /// Whether `__consumer_offsets` has not shown what a renewal has done.
+    pub has_unverified_expiry: bool,
     /// What else to know, and what to do next.
     pub notes: Vec<String>,
     /// The warnings that have come up since the plan.

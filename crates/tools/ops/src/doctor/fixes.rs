@@ -44,7 +44,7 @@ impl FixFlags {
             None => format!(" {name}"),
         };
         let mut flags: String = command.flags.iter().map(flag).collect();
-        if command.name == "group undo" {
+        if matches!(command.name, "group undo" | "group undelete") {
             flags += &self.of_history;
         }
         flags += &self.of_cluster;

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use milepost_client::history::Doubt;
 use milepost_client::{ClientError, Cluster};
-use milepost_doctor::{Command, Finding, GroupFacts, examine, is_about_position};
+use milepost_doctor::{Command, EXPIRES_AT_STOP, Finding, GroupFacts, examine, is_about_position};
 use milepost_history::{Evidence, Gap, GapReason, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{self, Checkup};
 use milepost_kafka_admin::ledger::Ledger;
@@ -20,7 +21,7 @@ use crate::assess::visibility::{self, Obstacles};
 use crate::ledger::{self, History};
 use crate::log::events;
 use crate::monitor::{Memory, Owner};
-use crate::recorded::{self, Found, OffsetsLog, Source, Wanted, past};
+use crate::recorded::{self, Found, OffsetsLog, Source, Wanted, overwritten, past, removed};
 use crate::silent::Outages;
 use crate::{DEFAULT_BOOTSTRAP, Error, Session, clock};
 
@@ -75,6 +76,8 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
     checkup.or_missed("leader epochs", truncated)?;
     checkup.facts.now = Some(clock::now());
     note_history(scope, &mut cluster, &recorded, &mut checkup)?;
+    note_lost_offsets(scope, &mut cluster, &recorded, &mut checkup)?;
+    note_unchecked(&recorded, &mut checkup);
     for error in refused {
         outages.note_unlisted(&error);
         checkup.miss("some groups", error.into());
@@ -88,7 +91,7 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
     }
 
     Ok(Examined {
-        found: findings(&checkup, watch.as_ref(), outages),
+        found: findings(session, &checkup, watch.as_ref(), outages),
         flags: FixFlags::of_cluster(session),
         undecided: watch.as_ref().map(Watch::undecided).unwrap_or_default(),
         pasts,
@@ -119,10 +122,15 @@ fn begin_watch(scope: &Scope<'_>) -> Result<Option<Watch>, Error> {
 }
 
 /// The most severe first.
-fn findings(checkup: &Checkup, watch: Option<&Watch>, outages: Outages) -> Vec<Finding> {
+fn findings(session: &Session, checkup: &Checkup, watch: Option<&Watch>, outages: Outages) -> Vec<Finding> {
     let mut of_rules = examine(&checkup.facts);
     // A monitor reports these, once it has confirmed them.
     of_rules.retain(|finding| !is_about_position(finding.rule));
+    // This process renews such a group as soon as it stops.
+    of_rules.retain(|finding| {
+        finding.rule != EXPIRES_AT_STOP
+            || !finding.subject.group.as_deref().is_some_and(|group| session.keeps_offsets_of(group))
+    });
     let Some(watch) = watch else { return of_rules };
 
     let mut found =
@@ -235,10 +243,15 @@ fn read_logs(scope: &Scope<'_>, cluster: &mut Cluster, checkup: &Checkup) -> Res
         found.sources.is_empty().then(|| Witness::new(retention_ms, clock::now(), recorded::seed()));
     let behind = checkup.facts.groups.iter().filter(|group| group.partitions.iter().any(suspects::has_lag));
     let ledger = Ledger::tracing(behind.map(|group| group.group.clone()));
+    // Without a kept history, only the log tells of the groups that are gone, and those may be in any partition.
+    let partitions = match checkup.offsets_topic() {
+        Some(topic) if witness.is_some() && scope.groups.is_empty() => topic.partitions().collect(),
+        _ => checkup.homes(),
+    };
     let read = ledger::read_with(
         scope.session,
         cluster,
-        &checkup.homes(),
+        &partitions,
         Some(query.history),
         ledger,
         witness.as_mut(),
@@ -300,6 +313,65 @@ fn note_history(
         scope.session.note("a recorder sees no fetches, so a consumer that seeks forward leaves no finding");
     }
     Ok(checkup.note_skips(cluster, &skips)?)
+}
+
+/// Adds the offsets that groups have lost, also for groups that no longer exist, and the moves that a renewal has overwritten.
+fn note_lost_offsets(
+    scope: &Scope<'_>,
+    cluster: &mut Cluster,
+    found: &Found,
+    checkup: &mut Checkup,
+) -> Result<(), Error> {
+    let existing: BTreeSet<String> = checkup.facts.groups.iter().map(|group| group.group.clone()).collect();
+    let is_wanted = |name: &str| {
+        if !scope.groups.is_empty() {
+            return scope.groups.iter().any(|group| group == name);
+        }
+        existing.contains(name)
+            || (scope.query.selection.filter.takes_gone_group(name) && !scope.session.is_throw_away(name))
+    };
+
+    let removed = removed::find(scope.session, cluster, &found.history, is_wanted)?;
+    checkup.facts.removed = removed.by_group;
+    for (what, reason) in removed.unseen {
+        checkup.miss(&what, reason);
+    }
+    match overwritten::find(scope.session, cluster, &found.history, |name| existing.contains(name)) {
+        Ok(overwritten) => checkup.facts.overwritten = overwritten,
+        Err(Error::Stopped) => return Err(Error::Stopped),
+        Err(error) => checkup
+            .miss("snapshots", Reason::other(format!("whether a renewal has overwritten a move: {error}"))),
+    }
+    Ok(())
+}
+
+/// Names the groups whose commits a milepost server cannot check for skips.
+fn note_unchecked(found: &Found, checkup: &mut Checkup) {
+    let names: BTreeSet<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
+    let mut unchecked: Vec<&(String, Doubt)> = found.unchecked_groups.iter().collect();
+    unchecked.retain(|(group, _)| names.contains(group.as_str()) && !GroupFacts::is_name_for_one_run(group));
+    if unchecked.is_empty() {
+        return;
+    }
+
+    let remedies = [
+        (Doubt::SharedClient, "give the consumers of each group a client.id of their own"),
+        (
+            Doubt::ReaderWithoutGroup,
+            "give a group.id to the client that reads the same partitions without one",
+        ),
+    ];
+    let remedies: Vec<&str> = remedies
+        .into_iter()
+        .filter(|(doubt, _)| unchecked.iter().any(|(_, other)| other == doubt))
+        .map(|(_, remedy)| remedy)
+        .collect();
+    let message = format!(
+        "skips of {}, because the server cannot tell who was given the records; {}",
+        few(unchecked.iter().map(|(group, _)| group.as_str())),
+        remedies.join(", and ")
+    );
+    checkup.miss("the history", Reason::other(message));
 }
 
 /// Names what may be a skip, but looks like ordinary use.

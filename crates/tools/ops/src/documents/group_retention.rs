@@ -1,9 +1,11 @@
 //! The output of `milepost group retention`.
 
 use milepost_client::groups::{self, Retention};
+use milepost_kafka_admin::plan::Expiry;
 use serde::Serialize;
 
 use super::VERSION;
+use super::offset_change::OffsetExpiry;
 
 /// How long the unused offsets of a group are kept: after the change, or in a dry run as it would be.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
@@ -20,6 +22,9 @@ pub struct GroupRetention {
     pub default_minutes: i32,
     /// Command that restores the offsets that the change lets expire; null if no snapshot was saved.
     undo: Option<String>,
+    /// Only on Kafka, if it is known: when the first offset expires.
+    #[serde(flatten)]
+    pub expiry: Option<OffsetExpiry>,
 }
 
 impl GroupRetention {
@@ -35,6 +40,11 @@ impl GroupRetention {
             is_own: retention.of_group().is_some(),
             default_minutes: minutes(retention.default),
             undo,
+            expiry: None,
         }
+    }
+
+    pub(crate) fn until(self, expiry: Option<Expiry>) -> Self {
+        Self { expiry: expiry.map(Into::into), ..self }
     }
 }

@@ -7,7 +7,7 @@ use milepost_client::TopicPartition;
 use milepost_kafka_admin::execute::Outcome;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::watch::Verdict;
-use milepost_kafka_admin::plan::{LeftOut, Move, OffsetPlan, Presence, Shift};
+use milepost_kafka_admin::plan::{Expiry, LeftOut, Move, OffsetPlan, Presence, Shift};
 use milepost_model::Offset;
 use serde::Serialize;
 
@@ -65,10 +65,28 @@ pub struct Group {
     pub outside_commit_unknown: bool,
     /// True if a copy may skip records that `skipped` does not count. The warnings name the partitions.
     may_skip: bool,
+    /// Only if the change renews the offsets, or carries their retention time over.
+    #[serde(flatten)]
+    pub expiry: Option<OffsetExpiry>,
     /// The partitions of the plan.
     pub partitions: Vec<Partition>,
     /// Partitions that the command cannot change.
     left_out: Vec<Skipped>,
+}
+
+/// When the offsets of a stopped group expire.
+#[derive(Clone, Copy, Debug, Serialize, schemars::JsonSchema)]
+pub struct OffsetExpiry {
+    /// Only for offsets that a commit keeps: when the first of them expires, in milliseconds since 1970.
+    pub expires_ms: i64,
+    /// Only with `expires_ms`: true if `__consumer_offsets` has shown that time, and false if it is an assumption.
+    pub is_expiry_verified: bool,
+}
+
+impl From<Expiry> for OffsetExpiry {
+    fn from(expiry: Expiry) -> Self {
+        Self { expires_ms: expiry.time.0, is_expiry_verified: expiry.is_verified }
+    }
 }
 
 /// A partition of the plan.
@@ -277,6 +295,7 @@ impl Group {
             },
             outside_commit_unknown: plan.outside == Outside::Unknown,
             may_skip: !plan.doubts.is_empty(),
+            expiry: plan.expiry.map(Into::into),
             partitions: moves.chain(forgets).collect(),
             left_out: plan
                 .left_out

@@ -33,7 +33,8 @@ pub(crate) fn unconfirmed_skips_at<'a>(
     let mut confirmations = Vec::new();
     for (operation, subject) in changed(&log, cluster_id).filter(|(operation, _)| has_ended(operation)) {
         let (group, time) = (&subject.name, Timestamp(operation.time_ms));
-        let moves = subject.lanes.iter().filter_map(offsets);
+        // A renewal moves nothing, so it must not stand for somebody's reset from the same offset.
+        let moves = subject.lanes.iter().filter(|lane| lane.from != lane.to).filter_map(offsets);
         confirmations.extend(moves.map(|(place, [from, _])| Confirmation {
             group: group.clone(),
             place,

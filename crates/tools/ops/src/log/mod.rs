@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::addresses::{self, is_address, is_kafka};
 use crate::{Error, Session};
 
-pub use operation::{Kind, LaneChange, Operation, Origin, State, Subject};
+pub use operation::{Kind, LaneChange, Operation, Origin, Overwritten, State, Subject};
 
 const EXTENSION: &str = "operation";
 /// That of the file in which a skip saves a corrupt batch.

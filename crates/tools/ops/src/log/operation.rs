@@ -2,6 +2,7 @@
 
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
+use milepost_kafka_admin::ledger::Replaced;
 use milepost_positions::Position;
 use milepost_systems::kafka::logs;
 use serde::{Deserialize, Serialize};
@@ -37,7 +38,7 @@ pub struct Operation {
 pub enum Origin {
     /// In a command.
     CommandLine,
-    /// On the web page.
+    /// On the web page, or by its `--keep-offsets`.
     Page,
 }
 
@@ -63,7 +64,7 @@ pub enum Kind {
     DeleteOffsets,
     /// `group delete`
     Delete,
-    /// `group retention`
+    /// `group retention`, or a renewal by `ui --keep-offsets`
     Retention,
     /// `group protect`
     Protect,
@@ -119,6 +120,25 @@ pub struct LaneChange {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub skips_to: Option<Position>,
+    /// Only for a renewal that has overwritten somebody's change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overwrote: Option<Overwritten>,
+}
+
+/// A change that came between the last read of a renewal and its commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct Overwritten {
+    /// The offset that it had set; null if it was a deletion.
+    pub offset: Option<i64>,
+}
+
+impl From<Replaced> for Overwritten {
+    fn from(replaced: Replaced) -> Self {
+        match replaced {
+            Replaced::Offset(offset) => Self { offset: Some(offset.0) },
+            Replaced::Removal => Self { offset: None },
+        }
+    }
 }
 
 impl Kind {
@@ -181,12 +201,12 @@ impl LaneChange {
         to: Option<&Committed>,
     ) -> Self {
         let [from, to] = [from, to].map(|one| one.map(|one| one.offset.to_string()));
-        Self { lane: logs::name(partition), from, to, skips_to: None }
+        Self { lane: logs::name(partition), from, to, skips_to: None, overwrote: None }
     }
 
     pub(crate) fn of_positions(lane: &str, from: &Position, to: &Position) -> Self {
         let skips_to = to.compare(from).filter(|order| order.is_gt()).map(|_| to.clone());
         let [from, to] = [from, to].map(|one| (*one != Position::Never).then(|| one.to_string()));
-        Self { lane: lane.to_owned(), from, to, skips_to }
+        Self { lane: lane.to_owned(), from, to, skips_to, overwrote: None }
     }
 }

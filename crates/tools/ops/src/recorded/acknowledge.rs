@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 
 use milepost_client::Cluster;
 use milepost_client::history::{self, SkippedRange};
+use milepost_doctor::{OverwrittenFacts, RemovedFacts};
 use milepost_history::{AcknowledgedRange, Acknowledgement, ChunkHeader, Place, Skip, Tier};
 use milepost_kafka_admin::history::kept::{DEFAULT_TOPIC, Location};
 use milepost_kafka_admin::history::offsets_log;
@@ -12,12 +13,56 @@ use milepost_kafka_admin::recorded::{partition, words};
 use milepost_kafka_admin::{TopicFilter, gather};
 use milepost_model::Timestamp;
 
-use super::{Source, is_server_recording, past};
+use super::{Source, is_server_recording, overwritten, past, removed};
 use crate::log::events::unconfirmed_skips;
 use crate::pipeline::resolve_group;
 use crate::{Error, Session, clock};
 
-/// Ends the open skips and gaps of a group, and moves nothing. Returns a sentence for each.
+/// Something that an acknowledgement ends.
+struct Accepted {
+    range: AcknowledgedRange,
+    time: Timestamp,
+    sentence: String,
+}
+
+impl Accepted {
+    fn skip(skip: &Skip<'_>) -> Self {
+        let Skip { place, offsets, event, .. } = skip;
+        Self {
+            range: AcknowledgedRange { place: (*place).clone(), from: Some(offsets.start), to: offsets.end },
+            time: skip.time,
+            sentence: format!(
+                "offsets {} to {} of {place}, passed with {}",
+                offsets.start,
+                offsets.end.plus(-1),
+                words::headline(event)
+            ),
+        }
+    }
+
+    fn removed(removed: &RemovedFacts) -> Self {
+        let place = Place::new(removed.topic.as_str(), removed.partition);
+        Self {
+            sentence: format!("the offset {} of {place}, lost with {}", removed.offset, removed.cause),
+            range: AcknowledgedRange { place, from: Some(removed.offset), to: removed.offset },
+            time: removed.time,
+        }
+    }
+
+    fn overwritten(overwritten: &OverwrittenFacts) -> Self {
+        let place = Place::new(overwritten.topic.as_str(), overwritten.partition);
+        Self {
+            sentence: format!(
+                "the offset {} of {place}, which a renewal wrote over a move",
+                overwritten.renewed
+            ),
+            range: AcknowledgedRange { place, from: Some(overwritten.renewed), to: overwritten.renewed },
+            time: overwritten.time,
+        }
+    }
+}
+
+/// Ends the open skips, lost offsets and gaps of a group, and moves nothing. Returns a sentence for each.
 pub fn acknowledge(
     session: &Session,
     name: &str,
@@ -27,23 +72,31 @@ pub fn acknowledge(
 ) -> Result<Vec<String>, Error> {
     let (session, group) = &resolve_group(session, name)?;
     let mut cluster = session.connect()?;
-    if let Some(absence) = gather::group(&mut cluster, group)?.absence() {
-        return Err(absence.into());
-    }
-    let (found, now) = (past::load(session, &mut cluster, &past::events_of(group))?, clock::now());
+    let absence = gather::group(&mut cluster, group)?.absence();
+    let found = past::load(session, &mut cluster, &past::events_of(group))?;
+    let now = clock::now();
     past::require_last_event(&found, group)?;
     let metadata = cluster.metadata(Some(&[]))?;
-    let mut skips = unconfirmed_skips(session, &found.history, metadata.cluster_id.as_deref())?;
-    skips.retain(|skip| topics.is_empty() || topics.iter().any(|topic| topic.takes(&partition(skip.place))));
-    let newest_gap = found.open_gaps(group, now).map(|gap| gap.until).max().filter(|_| topics.is_empty());
-    let Some(until) = skips.iter().map(|skip| skip.time).max().max(newest_gap) else { return Ok(Vec::new()) };
 
-    let range = |skip: &Skip<'_>| AcknowledgedRange {
-        place: skip.place.clone(),
-        from: Some(skip.offsets.start),
-        to: skip.offsets.end,
+    let removed = removed::find(session, &mut cluster, &found.history, |other| other == group)?;
+    session.fail(removed.unseen.into_iter().map(|(_, reason)| reason).collect())?;
+    let mut accepted: Vec<Accepted> = removed.by_group.values().flatten().map(Accepted::removed).collect();
+    if let Some(absence) = absence.filter(|_| accepted.is_empty()) {
+        return Err(absence.into());
+    }
+    let skips = unconfirmed_skips(session, &found.history, metadata.cluster_id.as_deref())?;
+    accepted.extend(skips.iter().map(Accepted::skip));
+    let overwritten = overwritten::find(session, &mut cluster, &found.history, |other| other == group)?;
+    accepted.extend(overwritten.iter().map(Accepted::overwritten));
+    accepted.retain(|accepted| {
+        topics.is_empty() || topics.iter().any(|topic| topic.takes(&partition(&accepted.range.place)))
+    });
+
+    let newest_gap = found.open_gaps(group, now).map(|gap| gap.until).max().filter(|_| topics.is_empty());
+    let Some(until) = accepted.iter().map(|accepted| accepted.time).max().max(newest_gap) else {
+        return Ok(Vec::new());
     };
-    let ranges = skips.iter().map(range).collect();
+    let ranges = accepted.iter().map(|accepted| accepted.range.clone()).collect();
     let whole = Acknowledgement {
         group: group.as_str().into(),
         time: now,
@@ -80,17 +133,8 @@ pub fn acknowledge(
             ));
         }
     }
-    let of_skip = |skip: &Skip<'_>| {
-        format!(
-            "offsets {} to {} of {}, passed with {}",
-            skip.offsets.start,
-            skip.offsets.end.plus(-1),
-            skip.place,
-            words::headline(skip.event)
-        )
-    };
     let gaps = found.open_gaps(group, now).filter(|_| newest_gap.is_some()).map(words::gap);
-    Ok(skips.iter().map(of_skip).chain(gaps).collect())
+    Ok(accepted.into_iter().map(|accepted| accepted.sentence).chain(gaps).collect())
 }
 
 fn to_wire(AcknowledgedRange { place, from, to }: &AcknowledgedRange) -> SkippedRange<'_> {

@@ -4,8 +4,10 @@ pub mod acknowledge;
 mod blindness;
 mod freshness;
 mod news;
+pub mod overwritten;
 pub mod past;
 pub mod readers;
+pub mod removed;
 mod server;
 pub mod skipped;
 
@@ -16,8 +18,10 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use milepost_client::history::Doubt;
 use milepost_client::{ClientError, Cluster};
 use milepost_history::{Damage, History, Reader, Tier};
+use milepost_kafka_admin::few;
 use milepost_kafka_admin::history::kept::{self, DEFAULT_TOPIC, HistoryError, Location, Logs};
 use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX, Sequel};
 use milepost_kafka_admin::history::offsets_log::{self, TOPIC};
@@ -78,6 +82,8 @@ pub struct Found {
     pub stopped: Option<Timestamp>,
     /// Whether the server has no space, and so refuses commits.
     pub is_disk_full: bool,
+    /// The groups that the server has lately been unable to check for skips.
+    pub unchecked_groups: Vec<(String, Doubt)>,
     /// Where its acknowledgements are, unless the server has them.
     home: Option<Location>,
 }
@@ -235,14 +241,27 @@ impl Loading<'_> {
 
     fn read_offsets_log(&mut self, kept: Option<&mut Kept>, time: Option<Duration>) -> Result<(), Error> {
         let logs = kept.map(|kept| &mut *kept.logs);
-        let sequel = match Sequel::open(self.cluster, logs, self.wanted, self.began, seed()) {
+        let mut sequel = match Sequel::open(self.cluster, logs, self.wanted, self.began, seed()) {
             Ok(sequel) => sequel,
             Err(error) => return self.excuse(TOPIC, error),
         };
         self.found.sources.extend(sequel.has_log().then_some(Source::OffsetsLog));
         let progress = self.session.reporter.progress("reading __consumer_offsets", sequel.left());
         match sequel.read(self.cluster, &mut self.reader, time, &progress) {
-            Ok(true) => (self.found.is_current, self.extent.through) = (true, Some(self.began)),
+            Ok(true) => {
+                let unseen = sequel.unseen_groups();
+                if unseen.is_empty() {
+                    self.found.is_current = true;
+                    self.extent.through = Some(self.began);
+                } else {
+                    self.note(words::unseen_history(&few(unseen.iter().map(String::as_str))));
+                    if self.found.sources == [Source::OffsetsLog]
+                        && self.wanted.groups.as_ref().is_some_and(|all| all.len() == unseen.len())
+                    {
+                        self.found.sources.clear();
+                    }
+                }
+            }
             Ok(false) => {
                 let seconds = time.unwrap_or_default().as_secs_f64();
                 self.note(format!("{TOPIC} was not read to its end within {seconds} s"));
@@ -256,7 +275,7 @@ impl Loading<'_> {
     fn fill_gaps(&mut self, time: Option<Duration>) -> Result<(), Error> {
         let wanted = Wanted { groups: self.wanted.groups.clone(), ..Wanted::default() };
         let mut other = wanted.reader(&self.cluster_id);
-        let read = Sequel::open(self.cluster, None, &wanted, self.began, seed()).and_then(|sequel| {
+        let read = Sequel::open(self.cluster, None, &wanted, self.began, seed()).and_then(|mut sequel| {
             let progress = self.session.reporter.progress("reading __consumer_offsets", sequel.left());
             sequel.read(self.cluster, &mut other, time, &progress)
         });

@@ -1,4 +1,4 @@
-//! Notices the groups whose skips have changed in a history, so that a process can check them at once.
+//! Notices the groups whose skips or lost offsets have changed in a history, so that a process can check them at once.
 
 use std::collections::BTreeMap;
 
@@ -32,6 +32,13 @@ impl SkipNews {
             *hash = stable_hash([
                 format!("{hash} {} {:?} {:?}", skip.place, skip.offsets, skip.evidence).as_str()
             ]);
+        }
+
+        for removed in found.history.removed_offsets() {
+            if !session.is_throw_away(&removed.event.group) {
+                let hash = present.entry(removed.event.group.to_string()).or_default();
+                *hash = stable_hash([format!("{hash} {} {}", removed.place, removed.event.id()).as_str()]);
+            }
         }
 
         let mut changed = Vec::new();

@@ -35,6 +35,7 @@ impl Loading<'_> {
             }
         }
         (self.extent.through, self.found.is_disk_full) = (first.through, first.is_disk_full);
+        self.found.unchecked_groups.clone_from(&first.unchecked_groups);
         self.found.is_current = first.is_current && is_whole && first.refused_groups.is_empty();
         for group in &first.refused_groups {
             self.note(format!(

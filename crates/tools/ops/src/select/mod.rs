@@ -79,6 +79,11 @@ impl Filter {
             && (!self.idle || matches!(reader.activity, Activity::Idle | Activity::SeemsIdle))
     }
 
+    /// Whether it selects a group that no longer exists, and so has neither a state nor a type.
+    pub(crate) fn takes_gone_group(&self, name: &str) -> bool {
+        self.state.is_empty() && self.kind.is_empty() && self.takes_name(name)
+    }
+
     fn takes_name(&self, name: &str) -> bool {
         self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(name))
     }

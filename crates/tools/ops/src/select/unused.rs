@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use milepost_client::Cluster;
 use milepost_client::groups::Listed;
-use milepost_client::{Cluster, start};
 use milepost_kafka_admin::few;
-use milepost_kafka_admin::history::offsets_log::TOPIC;
-use milepost_model::{Timestamp, partition_for};
+use milepost_kafka_admin::offsets_topic::{OffsetsTopic, TOPIC};
+use milepost_model::Timestamp;
 
 use super::has_no_members;
 use crate::{Error, Session, clock, ledger};
@@ -23,16 +23,15 @@ pub(super) fn keep(
     if listed.groups.is_empty() {
         return Ok(());
     }
-    let count = start::partitions(cluster, &[TOPIC.to_owned()], None)?.len();
-    let count = u32::try_from(count).unwrap_or(u32::MAX);
-    let homes: BTreeSet<_> = listed.groups.keys().map(|group| partition_for(group, count)).collect();
+    let topic = OffsetsTopic::find(cluster)?;
+    let homes: BTreeSet<_> = listed.groups.keys().map(|group| topic.partition_of(group)).collect();
     let history = ledger::read(session, cluster, &homes, None)?;
     for (what, reason) in &history.unseen {
         session.note(&format!("cannot read {what}: {reason}"));
     }
     let mut unseen = Vec::new();
     listed.groups.retain(|group, _| {
-        let is_whole = history.whole.contains(&partition_for(group, count));
+        let is_whole = history.whole.contains(&topic.partition_of(group));
         let last_use = history.ledger.last_use(group).filter(|_| is_whole);
         if last_use.is_none() {
             unseen.push(group.clone());

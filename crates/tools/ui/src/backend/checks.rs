@@ -69,6 +69,7 @@ pub(super) fn of_groups(
             lacks_commits: group.partitions.iter().filter(is_committed).any(|one| one.commits.is_none()),
             expiry: expiry(checked, group),
             skips: group.skips.iter().map(skip).collect(),
+            removals: BTreeSet::new(),
         };
         checks.readers.insert(group.group.clone(), check);
     }
@@ -77,6 +78,11 @@ pub(super) fn of_groups(
         by_reader(found.iter().filter(|finding| finding.subject.group.is_some()), flags, true)
     {
         checks.readers.entry(group).or_default().findings = findings;
+    }
+    for (group, removed) in &checked.examined.facts.removed {
+        if let Some(check) = checks.readers.get_mut(group) {
+            check.removals = removed.iter().map(|removed| removed.event.clone()).collect();
+        }
     }
     let general = found.iter().filter(|finding| finding.subject.group.is_none());
     checks.general.extend(general.map(|finding| Finding::new(finding, flags)));

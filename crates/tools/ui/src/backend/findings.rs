@@ -118,6 +118,7 @@ fn request(found: &doctor::Finding) -> Option<ChangeRequest> {
             "--event" => request.event.clone_from(value),
             "--offset" => request.skip.clone_from(value),
             "--topic" | "--lane" if request.lane.is_none() => request.lane.clone_from(value),
+            "--live" => request.live = true,
             "--all-topics" => {}
             _ => return None,
         }

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Login};
+use milepost_doctor::{LOST_OFFSETS, OVERWRITTEN_MOVE};
 use milepost_history::PAGE_CLIENT_ID;
 use milepost_kafka_admin::TopicFilter;
 use milepost_ops::doctor::{Continuity, Examined};
@@ -22,11 +23,15 @@ use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject};
 use super::trails::Trails;
 use super::{changes, documents, past};
 use crate::marks::Acknowledgement;
-use crate::model::{Acknowledged, Check, Checks, Finding, Key, Place, SKIPPED, Statuses, Story};
+use crate::model::{
+    Acknowledged, Check, Checks, Finding, Key, Lag, Place, ReaderStatus, SKIPPED, Statuses, Story, When,
+};
 use crate::{Apply, Change, ChangeRequest, Document, Marks, Problem, Reach, Silence, Source, lock};
 
 type FindingsByReader = BTreeMap<String, Vec<Finding>>;
 
+/// The rules whose acknowledgement is stored with the history, so that it holds for everybody.
+const OF_HISTORY: [&str; 3] = [SKIPPED, LOST_OFFSETS, OVERWRITTEN_MOVE];
 /// One check covers all systems but Kafka, because rules compare them. It serves those that ask within this time.
 const SHARED_CHECK: Duration = Duration::from_secs(4);
 /// The most groups that one event in the history has checked at once. The next check of all groups covers the rest.
@@ -54,6 +59,8 @@ struct PlaceState {
     /// The findings of the last poll, if that was complete.
     polled_findings: Mutex<Option<Arc<FindingsByReader>>>,
     continuity: Mutex<Continuity>,
+    /// The groups that have lost offsets. The list keeps a line for each, although the cluster may no longer have the group.
+    without_offsets: Mutex<BTreeSet<String>>,
     /// With the connection that reads the history.
     news: Mutex<(SkipNews, Option<Cluster>)>,
 }
@@ -87,6 +94,7 @@ impl Principal {
                 metrics: Mutex::default(),
                 polled_findings: Mutex::default(),
                 continuity: Mutex::default(),
+                without_offsets: Mutex::default(),
                 news: Mutex::default(),
             }
         };
@@ -264,6 +272,7 @@ impl Source for Principal {
 
         let mut polled = polled?;
         lock(&self.places[source].trails).note(&mut polled);
+        add_gone_groups(&mut polled, lock(&self.places[source].without_offsets).clone());
         Ok(polled)
     }
 
@@ -280,6 +289,7 @@ impl Source for Principal {
                 checks::of_readers(&*self.check_readers(*pipeline)?, address)
             }
         };
+        *lock(&state.without_offsets) = without_offsets(&checks.readers).collect();
         self.renew_marks(source, &checks);
         checks.unseen.extend(self.setup.marks.get().problem.clone());
         Ok(checks)
@@ -300,13 +310,21 @@ impl Source for Principal {
         if changed.is_empty() {
             return Ok(Some(BTreeMap::new()));
         }
-        let checks = checks::of_groups(&session, &changed, BTreeSet::from_iter(changed.clone()), |_| {})?;
+        let mut checks = checks::of_groups(&session, &changed, BTreeSet::from_iter(changed.clone()), |_| {})?;
         // A check that lacks facts could end a finding that still holds.
-        Ok(Some(if checks.unreachable.is_some() || checks.lacks_history {
-            BTreeMap::new()
-        } else {
-            checks.readers
-        }))
+        if checks.unreachable.is_some() || checks.lacks_history {
+            return Ok(Some(BTreeMap::new()));
+        }
+
+        let mut gone = lock(&self.places[source].without_offsets);
+        for group in changed {
+            // The findings of a group that does not exist end only with a check of its own.
+            if gone.remove(&group) {
+                checks.readers.entry(group).or_default();
+            }
+        }
+        gone.extend(without_offsets(&checks.readers));
+        Ok(Some(checks.readers))
     }
 
     fn story(&self, key: &Key, span_ms: i64) -> Result<Story, Problem> {
@@ -363,7 +381,9 @@ impl Source for Principal {
     ) -> Result<Vec<String>, Problem> {
         let place = &self.setup.places[source];
         match reader.map(|key| self.visible_subject(key)).transpose()? {
-            Some(subject) if place.is_kafka() && findings.iter().any(|one| one.rule == SKIPPED) => {
+            Some(subject)
+                if place.is_kafka() && findings.iter().any(|finding| OF_HISTORY.contains(&finding.rule)) =>
+            {
                 let user = acknowledged.user.as_deref().unwrap_or("the page");
                 Ok(acknowledge(&subject.session, &subject.name, &[], user, &acknowledged.reason)?)
             }
@@ -394,4 +414,25 @@ impl Source for Principal {
     fn metrics(&self, source: usize) -> Option<Arc<Polled>> {
         lock(&self.places[source].metrics).clone()
     }
+}
+
+fn without_offsets(checks: &BTreeMap<String, Check>) -> impl Iterator<Item = String> {
+    checks.iter().filter(|(_, check)| check.has_lost_offsets()).map(|(name, _)| name.clone())
+}
+
+fn add_gone_groups(polled: &mut Statuses, mut names: BTreeSet<String>) {
+    if names.is_empty() {
+        return;
+    }
+    for row in &polled.rows {
+        names.remove(&row.name);
+    }
+    let now_ms = clock::now().0;
+    polled.rows.extend(names.into_iter().map(|name| ReaderStatus {
+        state: Some("Dead".to_owned()),
+        lag: Lag::NeverCommitted,
+        loss: When::Never,
+        members: Some(Vec::new()),
+        ..ReaderStatus::unread(name, now_ms)
+    }));
 }

@@ -1,5 +1,6 @@
 //! What a page shows. Nothing in a request can lead it to another server or to a file.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use milepost_ops::doctor::FixFlags;
 use milepost_ops::monitor::{Memory, Owner};
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::recorded::Freshness;
+use milepost_ops::renewer::{RenewalProblem, Renewer};
 use milepost_ops::{DEFAULT_BOOTSTRAP, Error, Identity, Notes, Session};
 use milepost_positions::Address;
 use milepost_systems::{Moves, System, kafka};
@@ -72,6 +74,7 @@ fn place(address: String, system: &System) -> Place {
         depth: system.path.len(),
         targets,
         recorder: None,
+        renewal: RenewalProblem::default(),
     }
 }
 
@@ -230,6 +233,22 @@ impl Setup {
             all.push((recorded, freshness));
         }
         Ok(all)
+    }
+
+    /// One for each Kafka cluster in which the caller has to keep offsets.
+    #[must_use]
+    pub fn renewers(&self) -> Vec<Renewer> {
+        let mut clusters = BTreeSet::new();
+        let mut renewers = Vec::new();
+        for (origin, place) in self.origins.iter().zip(&self.places) {
+            if let Origin::Kafka { session, .. } = origin
+                && !session.kept_groups.is_empty()
+                && clusters.insert(&session.bootstrap)
+            {
+                renewers.push(Renewer::new(Session::clone(session), place.renewal.clone()));
+            }
+        }
+        renewers
     }
 
     /// Checks the settings at the start. A server that does not answer is no reason to stop.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use milepost_doctor::LOST_OFFSETS;
 use milepost_doctor::over_time::NEAR_LOSS;
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +42,7 @@ pub(super) struct Alert {
     pub(super) positions: Vec<(u64, u64)>,
     /// Whether it is news even if it ends before it is sent.
     pub(super) is_lasting: bool,
-    /// The events that caused its skips. Another one is news, although the alert has not ended.
+    /// The events that caused its skips, or removed its offsets. Another one is news, although the alert has not ended.
     pub(super) events: BTreeSet<String>,
 }
 
@@ -86,6 +87,9 @@ fn alert(board: &Board, reader: Option<&str>, alike: &[&Finding]) -> Alert {
         is_lasting: first.rule == LOST,
         events: skips.filter_map(|skip| skip.event.clone()).collect(),
     };
+    if first.rule == LOST_OFFSETS {
+        alert.events = check.map(|check| check.removals.clone()).unwrap_or_default();
+    }
     if first.rule == NEAR_LOSS.id {
         alert.lane.clone_from(&first.lane);
         alert.positions = positions_in_danger(board, reader);

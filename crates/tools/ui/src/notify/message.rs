@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use milepost_doctor::NEAR_EXPIRY;
 use milepost_ops::quote::is_hidden;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -167,6 +168,9 @@ impl Message<'_> {
                             "GONE",
                             "The reader has expired, was deleted, or is hidden from milepost. Its history can bring it back.",
                         ),
+                        Outcome::Lost if rule == NEAR_EXPIRY => {
+                            ("EXPIRED", "It has happened: the offsets are gone.")
+                        }
                         Outcome::Lost => ("LOST", "It has happened: the log now begins after the position."),
                     };
                     (title, [format!("It was: {cost}"), now.to_owned()])

@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 
-use milepost_doctor::{is_about_position, over_time, visibility};
+use milepost_doctor::{LOST_OFFSETS, NEAR_EXPIRY, is_about_position, over_time, visibility};
 use serde::{Deserialize, Serialize};
 
 use super::alerts::{Alert, lane_id, number};
 use crate::collector::Board;
-use crate::model::{Acknowledged, Finding, ReaderStatus, SKIPPED, Why};
+use crate::model::{Acknowledged, Check, Finding, ReaderStatus, SKIPPED, Why};
 
 /// What the boards say about an alert that is not among their alerts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,6 +100,14 @@ impl<'a> Witness<'a> {
         // Other systems can delete from the middle of a log, or replace a reader, and no poll shows it.
         let at_best = if board.place.is_kafka() { Outcome::Cleared } else { Outcome::Unknown };
         let polled = |outcome| Some(Evidence::Absent(board.poll.time_ms, outcome));
+        let check = reader.and_then(|reader| board.checks.value.as_ref()?.readers.get(reader));
+        // An expiry ends the warning of it, and a consumer's first commit ends the lack of offsets. Neither is good news.
+        if alert.rule == NEAR_EXPIRY && check.is_some_and(Check::has_lost_offsets) {
+            return polled(Outcome::Lost);
+        }
+        if alert.rule == LOST_OFFSETS && has_skips(board, reader) {
+            return polled(Outcome::Unknown);
+        }
         match (row, reader) {
             (None, Some(_)) => return polled(Outcome::Gone),
             (Some(row), _) if alert.lane.is_some() => {

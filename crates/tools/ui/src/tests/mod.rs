@@ -48,7 +48,15 @@ struct Counting {
 
 pub(crate) fn place() -> Place {
     let (name, address) = ("eu".to_owned(), "brokers".to_owned());
-    Place { name, address, system: "kafka", depth: 1, targets: Some("`latest`"), recorder: None }
+    Place {
+        name,
+        address,
+        system: "kafka",
+        depth: 1,
+        targets: Some("`latest`"),
+        recorder: None,
+        renewal: Default::default(),
+    }
 }
 
 pub(crate) fn finding(rule: &'static str, severity: Severity) -> Finding {

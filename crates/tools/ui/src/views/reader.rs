@@ -69,7 +69,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
             }
         }
         div.grey[is_grey] { @if let Some(line) = &line { (figures(frame, line)) } }
-        div { @if row.is_some() || poll.value.is_none() { (found(frame, detail)) } }
+        div { @if row.is_some() || poll.value.is_none() || !detail.findings.is_empty() { (found(frame, detail)) } }
         div.grey[is_grey] { @if let Some(row) = row { (lanes::tables(frame, detail, row, query)) } }
         div.columns {
             div { (history(frame, detail, row, query, may_move)) (records(detail, may_move)) }

@@ -191,6 +191,9 @@ pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
     if line.has_skipped() {
         return (html! { strong.bad { "records skipped" } }, "it has passed unread records");
     }
+    if line.has_lost_offsets() {
+        return (html! { strong.bad { "offsets lost" } }, "records wait, and it has no offset");
+    }
     let trouble = line.trouble();
     // Between two commits, the rates of a healthy reader point to a loss.
     let is_running = line.row.members.as_ref().is_some_and(|members| !members.is_empty());

@@ -24,11 +24,15 @@ pub(super) fn complete(
     budgets: &mut Budgets<'_>,
     done: &mut dyn FnMut(&'static str),
 ) {
+    let cap_bytes = node.settings().holds_max_bytes;
     let Some(owned) = &mut node.ownership else { return };
     let mut holding = Holding {
         image: owned.metadata.image(),
         shards: &owned.shards,
         held: &mut owned.held,
+        history: &mut owned.history,
+        now: now.wall,
+        cap_bytes,
         is_on_disk: node.placement.me().is_none(),
     };
     let progress = owned.logs.poll_holding(now, &mut budgets.upkeep, Some(&mut holding));

@@ -53,7 +53,7 @@ pub(super) struct Filter {
 
 impl<'a> What<'a> {
     fn of(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> Self {
-        let record = match (Record::decode(key, value), key) {
+        let record = match (Record::decode_from_any_broker(key, value), key) {
             (Ok(Record::Unknown { record_type }), Some(key)) => match DescribedRecord::decode(key, value) {
                 Ok(Some(record)) => return Self::Described { record, key, value },
                 Ok(None) => Ok(Record::Unknown { record_type }),

@@ -8,6 +8,7 @@ mod flink_copy;
 mod import;
 mod reset;
 mod restore;
+mod retention;
 mod skip;
 mod skip_message;
 mod stuck_partition;
@@ -16,6 +17,7 @@ mod undo_share;
 
 use milepost_kafka_admin::Target;
 use milepost_kafka_admin::formats::OffsetFile;
+use milepost_kafka_admin::plan::Unchanged;
 use milepost_kafka_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
 
 use super::collector::Collector;
@@ -23,7 +25,6 @@ use super::live::in_words;
 use super::members::MembersChange;
 use super::protection::ProtectionChange;
 use super::replay::Replay;
-use crate::change::retention::RetentionChange;
 use crate::change::{MissingMembers, Options, Prepared, Request, Reset};
 use crate::log::{self, Kind};
 use crate::{Code, Error, Remark, Remedy, Session, clock, pattern, quote, settings};
@@ -113,7 +114,7 @@ fn of_request(session: &Session, request: Request, options: &Options) -> Result<
             copy::plan(session, [from, to], from_profile, &mapping, options)
         }
         Request::Undo { name, event } => undo::plan(session, &name, event, options),
-        Request::Undelete(group) => undo::plan_undelete(session, &group, options),
+        Request::Undelete(group) => undo::plan_undelete(session, &group, Unchanged::Skipped, options),
         Request::Restore { snapshot, names } => restore::plan(session, &snapshot, &names, options),
         Request::RestoreGroup { snapshot, group } => restore::plan_group(session, &snapshot, group, options),
         Request::DeleteOffsets { group, unsubscribed, gone, deletion } => {
@@ -124,9 +125,11 @@ fn of_request(session: &Session, request: Request, options: &Options) -> Result<
             };
             delete::plan_offsets(session, &group, &choice, deletion, options)
         }
-        Request::Retention { group, own } => {
-            Ok(Prepared::new(session, options, Kind::Retention, RetentionChange::plan(session, &group, own)?))
+        Request::Retention { group, own } => retention::plan(session, &group, own, options),
+        Request::Renew { group, lifetime_ms, needs_retention_time } => {
+            retention::plan_renewal(session, &group, lifetime_ms, needs_retention_time, options)
         }
+        Request::RestoreExpired(group) => undo::plan_undelete(session, &group, Unchanged::Renewed, options),
         Request::Protect(protect) => {
             check_new_name(&protect.group)?;
             Ok(Prepared::new(session, options, Kind::Protect, ProtectionChange::plan(session, &protect)?))

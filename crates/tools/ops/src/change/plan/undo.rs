@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::Cluster;
 use milepost_history::{Event, EventId, EventKind, Evidence, History};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
-use milepost_kafka_admin::plan::{EpochSource, OffsetPlan};
+use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Unchanged};
 use milepost_kafka_admin::recorded::undo::{self, Effects};
 use milepost_kafka_admin::recorded::{partition, removed, skips, words};
 use milepost_kafka_admin::{Logs, TopicFilter, counted, gather, shown_name};
@@ -100,7 +100,9 @@ fn note_last_change(
     let (log, cluster_id) = (Log::read_or_note(session, since), cluster.metadata(Some(&[]))?.cluster_id);
     let last = events::changed(&log, cluster_id.as_deref())
         .filter(|(operation, subject)| {
-            subject.name == group && (operation.snapshot.is_some() || !subject.lanes.is_empty())
+            subject.name == group
+                && operation.kind != Kind::Retention
+                && (operation.snapshot.is_some() || !subject.lanes.is_empty())
         })
         .last();
     if let Some(snapshot) = last.and_then(|(operation, _)| operation.snapshot.as_deref()) {
@@ -278,7 +280,12 @@ fn refuse_unseen_skip(event: &Event, effects: &Effects, is_named: bool) -> Resul
     Err(Error::Refused(Remark::new(Code::SkipsAgain, message, remedy)))
 }
 
-pub(super) fn plan_undelete(session: &Session, name: &str, options: &Options) -> Result<Prepared, Error> {
+pub(super) fn plan_undelete(
+    session: &Session,
+    name: &str,
+    unchanged: Unchanged,
+    options: &Options,
+) -> Result<Prepared, Error> {
     let (session, name) = &resolve_group(session, name)?;
     let mut cluster = session.connect()?;
     let wanted = past::events_of(name);
@@ -311,7 +318,8 @@ pub(super) fn plan_undelete(session: &Session, name: &str, options: &Options) ->
     facts.left_out.extend(removed.earlier.left_out);
     let restored =
         removed.earlier.positions.into_iter().filter_map(|(one, committed)| Some((one, committed?)));
-    let plan =
+    let mut plan =
         reset::plan(&facts, &Destination::Given(restored.collect(), EpochSource::AsGiven), Metadata::Kept);
+    plan.unchanged = unchanged;
     Ok(Prepared::new(session, options, Kind::Undelete, GroupChange::new(session, cluster, vec![plan])?))
 }

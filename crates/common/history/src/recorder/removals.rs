@@ -1,0 +1,65 @@
+//! Tells an expiry from a deletion. Both leave the same tombstones, so only their time can tell: an expiry comes when the offsets are due.
+
+use milepost_model::Timestamp;
+
+use super::groups::Group;
+
+/// Offsets of one group that were removed together.
+pub(super) struct Removal {
+    pub(super) time: Timestamp,
+    /// The last commit in their topics.
+    pub(super) last_commit: Timestamp,
+    /// The retention of the group's offsets, if the driver knows it.
+    pub(super) retention_ms: Option<i64>,
+    pub(super) is_polled: bool,
+}
+
+impl Removal {
+    /// Whether the retention of the offsets had ended. `None` if the recorder has not seen enough to tell.
+    pub(super) fn was_due(&self, group: &Group) -> Option<bool> {
+        if self.is_polled {
+            return self.was_due_by_polls(group);
+        }
+        if !group.series.membership.has_own_expiry {
+            return self.was_due_by_retention(group);
+        }
+
+        // A restart forgets the time.
+        let own_expiry = group.own_expiry.get()?;
+        let is_of_last_commit = group.own_expiry_set.get().is_some_and(|set| set >= self.last_commit);
+        if is_of_last_commit {
+            return Some(self.time >= own_expiry);
+        }
+        // Consumers have committed since, but a quiet partition may still have its own expiry.
+        let was_due = self.was_due_by_retention(group)?;
+        (was_due || self.time < own_expiry).then_some(was_due)
+    }
+
+    fn was_due_by_retention(&self, group: &Group) -> Option<bool> {
+        let retention_ms = self.retention_ms?;
+        let membership = &group.series.membership;
+        let is_empty_classic = membership.classic == Some(false);
+        if is_empty_classic && let Some(emptied) = group.emptied.get() {
+            return Some(self.time >= emptied.plus_ms(retention_ms));
+        }
+
+        let was_due = self.time >= self.last_commit.plus_ms(retention_ms);
+        // After a restart, the time at which the group became empty is unknown. It may lie long before the last commit.
+        let may_be_due_earlier = is_empty_classic && membership.has_commit_since_empty;
+        (was_due || !may_be_due_earlier).then_some(was_due)
+    }
+
+    /// Polls show neither the protocol of a group nor the exact time of a change, so only a clear case counts.
+    fn was_due_by_polls(&self, group: &Group) -> Option<bool> {
+        let retention_ms = self.retention_ms?;
+        let emptied = group.emptied.get().unwrap_or(self.last_commit);
+        if self.time >= self.last_commit.max(emptied).plus_ms(retention_ms) {
+            return Some(true);
+        }
+
+        // The offsets that the first poll found may have had any age.
+        let has_seen_commit = group.since.get().is_some_and(|since| since < self.last_commit);
+        let is_early = self.time < self.last_commit.min(emptied).plus_ms(retention_ms / 2);
+        (has_seen_commit && is_early).then_some(false)
+    }
+}

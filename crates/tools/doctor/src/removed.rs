@@ -1,0 +1,51 @@
+//! The facts about offsets that a group had, and has no longer.
+
+use milepost_model::{Offset, PartitionIndex, Timestamp};
+
+/// An offset that has expired or was deleted.
+#[derive(Clone, Debug)]
+pub struct RemovedFacts {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// What the group had committed.
+    pub offset: Offset,
+    /// The most records that were written from that offset on.
+    pub waiting_records: i64,
+    /// How many of these retention has deleted.
+    pub deleted_records: i64,
+    /// Whether a member has the partition now.
+    pub has_reader: bool,
+    /// Whether the removal was meant: somebody deleted the offset, or the group had stopped reading the topic while it ran.
+    pub is_intended: bool,
+    /// Whether the group was made for one run.
+    pub is_throw_away: bool,
+    /// Whether it may be harmless: the removal may have been a deletion, or the only offset that waits may be a marker.
+    pub is_in_doubt: bool,
+    /// When it was removed.
+    pub time: Timestamp,
+    /// The id of the event.
+    pub event: String,
+    /// That event in words.
+    pub cause: String,
+}
+
+/// Somebody moved a group just before milepost renewed its offset, so the renewal took that move back.
+#[derive(Clone, Debug)]
+pub struct OverwrittenFacts {
+    /// The group.
+    pub group: String,
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// The offset that the renewal wrote.
+    pub renewed: Offset,
+    /// The offset of the move; `None` if it was a deletion.
+    pub wanted: Option<Offset>,
+    /// When the renewal began.
+    pub time: Timestamp,
+    /// The id of the renewal's event, if the history has one.
+    pub event: Option<String>,
+}

@@ -1,0 +1,131 @@
+//! A group has lost offsets while records wait. Until a consumer starts, an undo costs nothing.
+
+use super::{Hit, Rule};
+use crate::facts::Facts;
+use crate::finding::{Command, Extent, Severity};
+use crate::info::{Need, RuleInfo};
+use crate::removed::RemovedFacts;
+use crate::words::counted;
+
+/// The id of the rule.
+pub const LOST_OFFSETS: &str = "lost-offsets";
+
+pub(super) const RULE: Rule = Rule {
+    info: RuleInfo {
+        id: LOST_OFFSETS,
+        severity: Severity::Critical,
+        exceptions: &[(
+            Severity::Warning,
+            "if no consumer is back, and it may have been a deletion, or only a marker may wait",
+        )],
+        needs: Some(Need::History),
+        finds: "records wait, and the [offsets of the group have expired](../expiry.md#after-an-expiry); or they were deleted, and a consumer is back",
+        why: "without an offset, auto.offset.reset applies: the group reads everything again, or skips the records that wait",
+        fix: "restore the offsets with the command in the finding; if the group is retired, run `milepost group acknowledge`",
+    },
+    check,
+};
+
+fn check(facts: &Facts) -> Vec<Hit> {
+    facts.removed.iter().filter_map(|(group, removed)| hit(group, removed)).collect()
+}
+
+/// Whether somebody must restore this offset.
+pub(super) fn is_needed(removed: &RemovedFacts) -> bool {
+    let may_return = !removed.is_intended && !removed.is_throw_away;
+    removed.waiting_records > 0 && (removed.has_reader || may_return)
+}
+
+fn hit(group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
+    let needed: Vec<&RemovedFacts> = removed.iter().filter(|removed| is_needed(removed)).collect();
+    let first = *needed.iter().min_by_key(|removed| removed.time)?;
+    let waiting: i64 = needed.iter().map(|removed| removed.waiting_records).sum();
+    let deleted: i64 = needed.iter().map(|removed| removed.deleted_records).sum();
+    let is_back = needed.iter().any(|removed| removed.has_reader);
+
+    let mut message = format!("lost its offset {} of {}:{}", first.offset, first.topic, first.partition);
+    if needed.len() > 1 {
+        message += &format!(" and {} more", needed.len() - 1);
+    }
+    message += &format!(" with {}; it has yet to read up to {}", first.cause, counted(waiting, "record"));
+    if deleted > 0 {
+        message += &format!(", of which retention has deleted {deleted}");
+    }
+    if is_back {
+        message += "; a consumer is back, and has not committed yet";
+    }
+
+    // Each partition of a group can expire at its own time, and an undo takes back only one event.
+    let mut fix = if removed.iter().all(|other| other.event == first.event) {
+        Command::new("group undo", &[group]).with("--event", &first.event)
+    } else {
+        Command::new("group undelete", &[group])
+    };
+    if removed.iter().any(|removed| removed.has_reader) {
+        fix = fix.flag("--live");
+    }
+    let is_certain = is_back || needed.iter().any(|removed| !removed.is_in_doubt);
+    Some(Hit {
+        severity: (!is_certain).then_some(Severity::Warning),
+        extent: Extent { since: Some(first.time), ..Extent::default() },
+        ..Hit::group(group, message, fix.into())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::finding::Finding;
+    use crate::testing::{removed, well};
+
+    fn found(group: &str, all: Vec<RemovedFacts>) -> Option<Finding> {
+        let mut facts = well();
+        facts.removed.insert(group.to_owned(), all);
+        RULE.find(&facts).pop()
+    }
+
+    #[test]
+    fn an_expiry_is_critical_while_records_wait() {
+        let finding =
+            found("gone", vec![removed(0), RemovedFacts { deleted_records: 2, ..removed(1) }]).unwrap();
+        assert_eq!(
+            finding.message,
+            "lost its offset 5 of t:0 and 1 more with the expiry; it has yet to read up to 10 records, of which retention has deleted 2"
+        );
+        assert_eq!(finding.severity, Severity::Critical);
+        assert_eq!(finding.fix, Command::new("group undo", &["gone"]).with("--event", "1").into());
+        assert_eq!(found("gone", vec![RemovedFacts { waiting_records: 0, ..removed(0) }]), None);
+    }
+
+    #[test]
+    fn a_doubt_makes_it_a_warning_until_a_consumer_is_back() {
+        let severity = |has_reader| {
+            found("g", vec![RemovedFacts { is_in_doubt: true, has_reader, ..removed(0) }]).unwrap().severity
+        };
+        assert_eq!([false, true].map(severity), [Severity::Warning, Severity::Critical]);
+    }
+
+    #[test]
+    fn a_deletion_and_a_throw_away_group_count_only_when_a_consumer_is_back() {
+        let deleted = RemovedFacts { is_intended: true, ..removed(0) };
+        for (group, removed) in
+            [("g", deleted), ("cache", RemovedFacts { is_throw_away: true, ..removed(0) })]
+        {
+            assert_eq!(found(group, vec![removed.clone()]), None);
+            let finding = found(group, vec![RemovedFacts { has_reader: true, ..removed }]).unwrap();
+            assert_eq!(
+                finding.fix,
+                Command::new("group undo", &[group]).with("--event", "1").flag("--live").into()
+            );
+        }
+    }
+
+    #[test]
+    fn one_command_restores_the_offsets_of_several_expiries() {
+        let later = RemovedFacts { event: "2".to_owned(), ..removed(1) };
+        assert_eq!(
+            found("g", vec![removed(0), later]).unwrap().fix,
+            Command::new("group undelete", &["g"]).into()
+        );
+    }
+}

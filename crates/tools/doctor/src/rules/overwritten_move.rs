@@ -1,0 +1,48 @@
+//! A renewal of milepost has taken back somebody's move. Kafka has no compare-and-set that could prevent it.
+
+use super::{Hit, Rule};
+use crate::facts::Facts;
+use crate::finding::{Command, Extent, Severity, Subject};
+use crate::info::{Need, RuleInfo};
+use crate::removed::OverwrittenFacts;
+use crate::time::moment;
+
+/// The id of the rule.
+pub const OVERWRITTEN_MOVE: &str = "overwritten-move";
+
+pub(super) const RULE: Rule = Rule {
+    info: RuleInfo {
+        id: OVERWRITTEN_MOVE,
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: Some(Need::History),
+        finds: "somebody moved or deleted an offset in the moment in which milepost [renewed it](../expiry.md#a-renewal-beside-a-move)",
+        why: "the renewal took that change back, so the group does not start where somebody wanted it to",
+        fix: "make the change again with the command in the finding; `milepost group acknowledge` accepts the present offset",
+    },
+    check,
+};
+
+fn check(facts: &Facts) -> Vec<Hit> {
+    facts.overwritten.iter().map(hit).collect()
+}
+
+fn hit(overwritten: &OverwrittenFacts) -> Hit {
+    let OverwrittenFacts { group, topic, partition, renewed, wanted, time, event } = overwritten;
+    let name = format!("{topic}:{partition}");
+    let change = wanted.map_or_else(|| "a deletion".to_owned(), |wanted| format!("a move to {wanted}"));
+    let message =
+        format!("the renewal at {} wrote the offset {renewed} of {name} over {change}", moment(*time));
+
+    let fix = match (wanted, event) {
+        (Some(_), Some(event)) => Command::new("group undo", &[group]).with("--event", event),
+        (Some(wanted), None) => Command::new("group reset", &[group, &wanted.to_string()]).of_topic(name),
+        (None, _) => Command::new("group delete-offsets", &[group]).of_topic(name),
+    };
+    let subject =
+        Subject { group: Some(group.clone()), topic: Some(topic.clone()), partition: Some(*partition) };
+    Hit {
+        extent: Extent { since: Some(*time), ..Extent::default() },
+        ..Hit::new(subject, message, fix.into())
+    }
+}

@@ -1,0 +1,293 @@
+//! Decides how the commit of a plan keeps its offsets from expiring, and warns if they will expire soon.
+//!
+//! Kafka has three clocks for an unused offset. In a classic group that has had members, the time counts from when the last one left,
+//! and a later commit does not restart it. In any other group, it counts from the commit. A commit with a retention time replaces both
+//! clocks until the next commit for its partition, but cannot have a leader epoch.
+//!
+//! So a renewal sends a retention time only for such a classic group, and any plan sends one if it would otherwise cut one short.
+
+use std::collections::BTreeSet;
+
+use milepost_client::groups::{self, GroupDescription, Retention};
+use milepost_client::offsets::Moment;
+use milepost_client::{ClientError, Cluster};
+use milepost_doctor::{CommitFacts, GroupKind, KAFKAS_DEFAULT_MS, NEAR_PART, moment, span};
+use milepost_kafka_admin::history::offsets_log;
+use milepost_kafka_admin::ledger::Ledger;
+use milepost_kafka_admin::offsets_topic::OffsetsTopic;
+use milepost_kafka_admin::plan::{Deletion, Expiry, OffsetPlan, Presence};
+use milepost_kafka_admin::{Reason, checkup, shown_name};
+use milepost_model::Timestamp;
+
+use super::stopped::{LOG_TIMEOUT, StoppedGroups};
+use crate::{Code, Error, Remark, Remedy, Session, clock, ledger, quote};
+
+/// What a renewal sends if the cluster does not tell its retention. A shorter time than the cluster's would let the offsets expire earlier.
+const BLIND_RETENTION_MS: i64 = 365 * 86_400_000;
+
+/// Whether the plans may get a retention time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Choice {
+    /// Each gets one if it needs one.
+    Open,
+    /// The user has said which they have.
+    Made,
+}
+
+/// What decides when the offsets of a stopped group expire.
+struct Clocks<'a> {
+    now: Timestamp,
+    /// The retention of the group's offsets; `None` if the cluster does not tell.
+    retention_ms: Option<i64>,
+    /// Whether the time counts from when the group became empty.
+    counts_from_stop: bool,
+    /// The group's records in `__consumer_offsets`, or why they cannot be read.
+    log: Result<&'a Ledger, &'a Reason>,
+}
+
+/// Completes the plans of stopped groups, and reports what they mean for the expiry.
+pub(super) fn settle(
+    session: &Session,
+    cluster: &mut Cluster,
+    stopped: &StoppedGroups,
+    plans: &mut [OffsetPlan],
+    choice: Choice,
+) -> Result<(), Error> {
+    let mut concerned = Vec::new();
+    for plan in plans.iter_mut().filter(|plan| plan.share.is_none() && plan.written().next().is_some()) {
+        match stopped.descriptions.get(&plan.group) {
+            Some(description) => concerned.push((plan, description)),
+            None => refuse_blind_renewal(plan)?,
+        }
+    }
+    // A plain commit gives any other group a whole retention time.
+    concerned.retain(|(plan, description)| {
+        plan.is_renewal() || counts_from_stop(plan, description) || may_have_own_expiry(plan)
+    });
+    if concerned.is_empty() {
+        return Ok(());
+    }
+
+    let names: Vec<&str> = concerned.iter().map(|(plan, _)| plan.group.as_str()).collect();
+    let retentions = offsets_log::retentions(cluster, &names);
+    let with_old_records: BTreeSet<String> = concerned
+        .iter()
+        .filter(|(plan, description)| needs_old_records(plan, description, &stopped.recent))
+        .map(|(plan, _)| plan.group.clone())
+        .collect();
+    let whole = match &stopped.unseen {
+        Some(reason) => Err(reason.clone()),
+        None => read_whole(session, cluster, &with_old_records)?,
+    };
+
+    for (plan, description) in concerned {
+        let retention_ms = match retentions.get(&plan.group) {
+            Some(Retention::Forever) => continue,
+            Some(Retention::Minutes(minutes)) => Some(i64::from(*minutes) * 60_000),
+            None => None,
+        };
+        let has_all = stopped.unseen.is_none() && !with_old_records.contains(&plan.group);
+        let log = if has_all { Ok(&stopped.recent) } else { whole.as_ref() };
+        let clocks = Clocks {
+            now: clock::now(),
+            retention_ms,
+            counts_from_stop: counts_from_stop(plan, description),
+            log,
+        };
+        plan.assumes_retention = retention_ms.is_none();
+        if choice == Choice::Open {
+            clocks.choose(plan);
+        }
+        if plan.retention_ms.is_some() {
+            check_version(cluster, &plan.group)?;
+        }
+        clocks.report(session, plan);
+    }
+    Ok(())
+}
+
+fn refuse_blind_renewal(plan: &OffsetPlan) -> Result<(), Error> {
+    let (true, Presence::Unknown(reason)) = (plan.is_renewal(), &plan.presence) else {
+        return Ok(());
+    };
+    let message = format!(
+        "{}: cannot renew the offsets, because the kind of the group is unknown: {reason}",
+        shown_name(&plan.group)
+    );
+    Err(Reason { message, cause: reason.cause.clone() }.into())
+}
+
+/// Refuses a commit with a retention time on a cluster that has no such request.
+pub(super) fn check_version(cluster: &mut Cluster, group: &str) -> Result<(), Error> {
+    match groups::check_retention_commits(cluster, group) {
+        Err(error @ ClientError::NoVersion { .. }) => Err(Error::Failed(format!(
+            "{}: only a commit with a retention time keeps these offsets, and {error}; start a member, or save the offsets with `milepost group snapshot create`",
+            shown_name(group)
+        ))),
+        checked => Ok(checked?),
+    }
+}
+
+/// A group that the plan rebuilds has never had a member afterwards.
+fn counts_from_stop(plan: &OffsetPlan, description: &GroupDescription) -> bool {
+    let stays = description.exists() && plan.deletion != Deletion::WithGroup;
+    stays && checkup::kind(description).is_some_and(GroupKind::counts_from_stop)
+}
+
+/// An offset with a leader epoch has no retention time of its own.
+fn may_have_own_expiry(plan: &OffsetPlan) -> bool {
+    plan.written().any(|planned| planned.old.as_ref().is_some_and(|old| old.leader_epoch.is_none()))
+}
+
+/// Whether the recent records leave the expiry open. Reading a whole partition of the log can take seconds.
+fn needs_old_records(plan: &OffsetPlan, description: &GroupDescription, recent: &Ledger) -> bool {
+    let lacks_stop = counts_from_stop(plan, description) && recent.empty_since(&plan.group).is_none();
+    let lacks_commit = plan.written().any(|planned| {
+        let lacks_epoch = planned.old.as_ref().is_some_and(|old| old.leader_epoch.is_none());
+        lacks_epoch && recent.commit(&plan.group, &planned.partition).is_none()
+    });
+    lacks_stop || lacks_commit
+}
+
+/// The whole partitions of the log that have these groups, or why they cannot be read.
+fn read_whole(
+    session: &Session,
+    cluster: &mut Cluster,
+    groups: &BTreeSet<String>,
+) -> Result<Result<Ledger, Reason>, Error> {
+    if groups.is_empty() {
+        return Ok(Ok(Ledger::default()));
+    }
+    let mut read = || {
+        let topic = OffsetsTopic::find(cluster)?;
+        let partitions = groups.iter().map(|group| topic.partition_of(group));
+        let starts = ledger::offsets_at(cluster, partitions, Moment::Earliest)?;
+        ledger::read_from(session, cluster, &starts, LOG_TIMEOUT, Ledger::default())
+    };
+    match read() {
+        Ok((ledger, None)) => Ok(Ok(ledger)),
+        Ok((_, Some(reason))) => Ok(Err(reason)),
+        Err(ClientError::Stopped) => Err(Error::Stopped),
+        Err(error) => Ok(Err(error.into())),
+    }
+}
+
+impl Clocks<'_> {
+    fn assumed_retention_ms(&self) -> i64 {
+        self.retention_ms.unwrap_or(KAFKAS_DEFAULT_MS)
+    }
+
+    /// When the offsets would expire after a commit without a retention time. `None` if that is unknown.
+    fn plain_expiry(&self, group: &str) -> Option<Timestamp> {
+        let start = if self.counts_from_stop { self.log.ok()?.empty_since(group)? } else { self.now };
+        Some(start.plus_ms(self.assumed_retention_ms()))
+    }
+
+    fn is_near(&self, expiry: Timestamp) -> bool {
+        expiry.0 - self.now.0 < self.assumed_retention_ms() / NEAR_PART
+    }
+
+    /// The end of the latest retention time that the plan must not cut short. A renewal starts that time again.
+    fn own_expiry(&self, plan: &OffsetPlan) -> Option<Timestamp> {
+        let ledger = self.log.ok()?;
+        let plain_expiry = self.plain_expiry(&plan.group).unwrap_or(self.now);
+        let commits: Vec<&CommitFacts> = if self.is_near(plain_expiry) {
+            // A new offset would go at once, while the others of the group stay.
+            ledger.commits(&plan.group).collect()
+        } else {
+            plan.written().filter_map(|planned| ledger.commit(&plan.group, &planned.partition)).collect()
+        };
+
+        let latest = commits.into_iter().max_by_key(|commit| commit.expires)?;
+        let is_renewed = plan.is_renewal();
+        let expiry =
+            if is_renewed { self.now.plus_ms(latest.expires?.0 - latest.last.0) } else { latest.expires? };
+        (expiry > plain_expiry).then_some(expiry)
+    }
+
+    /// Gives the plan a retention time if it needs one. That is never less than the cluster's.
+    fn choose(&self, plan: &mut OffsetPlan) {
+        let usual_ms = self.assumed_retention_ms();
+        let own_ms = self.own_expiry(plan).map(|expiry| expiry.0 - self.now.0);
+        let is_renewed = plan.is_renewal();
+        if own_ms.is_none() && !is_renewed {
+            return;
+        }
+
+        let lifetime_ms = match own_ms {
+            Some(own_ms) => own_ms.max(usual_ms),
+            None if self.counts_from_stop => self.retention_ms.unwrap_or(BLIND_RETENTION_MS),
+            None => usual_ms,
+        };
+        if own_ms.is_some() || self.counts_from_stop {
+            plan.retain_for(lifetime_ms);
+        }
+        plan.expiry = Some(Expiry::assumed(lifetime_ms, self.now));
+    }
+
+    fn report(&self, session: &Session, plan: &OffsetPlan) {
+        let group = shown_name(&plan.group);
+        if let Some(expiry) = plan.expiry {
+            let cost = if plan.retention_ms.is_some() {
+                "; that lasts in each partition until its next commit, and the offsets get no leader epoch, so a consumer cannot notice a truncated log"
+            } else {
+                ""
+            };
+            session.note(&format!(
+                "{group}: the commit keeps the offsets for {}{cost}",
+                span(expiry.lifetime_ms)
+            ));
+        }
+        if let Some(expiry) = plan.expiry.filter(|_| plan.assumes_retention) {
+            let relation = if plan.retention_ms.is_some() { "at most " } else { "" };
+            let message = format!(
+                "{group}: the cluster does not tell its retention of offsets, so milepost assumes {relation}{}",
+                span(expiry.lifetime_ms)
+            );
+            session.warn(Remark::manual(
+                Code::ExpiryUnknown,
+                message,
+                "if it has another, set a time above it with `milepost group retention`",
+            ));
+        }
+        if let (Err(reason), true) = (self.log, may_have_own_expiry(plan)) {
+            let message = format!(
+                "{group}: cannot check whether the offsets have a retention time of their own, which this change ends ({reason})"
+            );
+            session.warn(Remark::manual(
+                Code::ExpiryUnknown,
+                message,
+                "if you have set one, run `milepost group retention` again",
+            ));
+        }
+
+        if plan.expiry.is_none() {
+            self.warn_of_plain_commit(session, plan);
+        }
+    }
+
+    /// Warns if the offsets expire soon after a commit without a retention time.
+    fn warn_of_plain_commit(&self, session: &Session, plan: &OffsetPlan) {
+        let group = shown_name(&plan.group);
+        let expiry = self.plain_expiry(&plan.group).filter(|_| self.retention_ms.is_some());
+        let message = match expiry {
+            Some(expiry) if self.is_near(expiry) => format!(
+                "{group}: the new offsets expire at {}, in {}",
+                moment(expiry),
+                span((expiry.0 - self.now.0).max(0))
+            ),
+            // The plan ends a retention time, which may have been all that kept the offsets.
+            None if plan.is_renewal() && self.counts_from_stop => {
+                format!("{group}: the offsets may expire at once")
+            }
+            _ => return,
+        };
+
+        let message = format!(
+            "{message}, because the time counts from when the last member left; start a member, or then run"
+        );
+        let flags = format!(" --all-topics --keep-metadata --renew{}", session.cluster_flags());
+        let renewal = quote::command("group reset", [plan.group.as_str(), "+0"], &flags);
+        session.warn(Remark::new(Code::Retention, message, Remedy::Command(renewal)));
+    }
+}

@@ -1,0 +1,148 @@
+//! Writes a commit that keeps offsets, and checks in `__consumer_offsets` what it has done.
+//!
+//! Kafka has no compare-and-set. If an operator moves a group from 3 to 1 while milepost renews the 3, the group is at 3 again, and
+//! skips two records. So a renewal notes the end of the log, reads the offsets once more, and commits at once. All records from
+//! that end on then show whether another change came between, and which expiry the cluster has stored.
+
+use std::collections::BTreeMap;
+
+use milepost_client::groups::{self, Pending};
+use milepost_client::guest::Committer;
+use milepost_client::offsets::Moment;
+use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_kafka_admin::execute::{self, Outcome};
+use milepost_kafka_admin::ledger::{Ledger, Replaced};
+use milepost_kafka_admin::offsets_topic::OffsetsTopic;
+use milepost_kafka_admin::plan::{Deletion, Expiry, OffsetPlan};
+use milepost_kafka_admin::{Reason, shown_name};
+use milepost_model::Offset;
+
+use super::stopped::LOG_TIMEOUT;
+use crate::{Session, clock, ledger, quote};
+
+/// What a renewal has done.
+pub(super) struct Written {
+    pub(super) outcomes: Vec<Outcome>,
+    /// The changes of others that it has overwritten.
+    pub(super) overwritten: BTreeMap<TopicPartition, Replaced>,
+}
+
+/// Writes a plan from outside its group, and corrects its expiry.
+pub(super) fn write(
+    session: &Session,
+    cluster: &mut Cluster,
+    plan: &mut OffsetPlan,
+) -> Result<Written, ClientError> {
+    let log_end = end_of_log(cluster, &plan.group);
+    if plan.is_renewal()
+        && let Err(reason) = check_unchanged(cluster, plan)
+    {
+        let refused = |partition| Outcome { partition, result: Err(reason.clone()), is_refused: true };
+        return Ok(Written {
+            outcomes: plan.touched().into_iter().map(refused).collect(),
+            overwritten: BTreeMap::new(),
+        });
+    }
+
+    let committer = plan.retention_ms.map_or(Committer::Outside, Committer::Retaining);
+    plan.expiry = plan.expiry.map(|expiry| Expiry::assumed(expiry.lifetime_ms, clock::now()));
+    let mut written =
+        Written { outcomes: execute::write(cluster, plan, committer)?, overwritten: BTreeMap::new() };
+
+    let since_end = Ledger::tracing([plan.group.clone()]);
+    let read =
+        log_end.and_then(|log_end| ledger::read_from(session, cluster, &log_end, LOG_TIMEOUT, since_end));
+    let reason = match read {
+        Ok((ledger, None)) => {
+            written.check(session, plan, &ledger);
+            return Ok(written);
+        }
+        Ok((_, Some(reason))) => reason,
+        Err(error) => error.into(),
+    };
+    session.note(&format!(
+        "{}: milepost assumes that the cluster keeps the offsets as asked, and that nobody moved them in that moment, because it cannot check ({reason})",
+        shown_name(&plan.group)
+    ));
+    Ok(written)
+}
+
+fn end_of_log(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
+    let partition = OffsetsTopic::find(cluster)?.partition_of(group);
+    ledger::offsets_at(cluster, [partition], Moment::Latest)
+}
+
+/// A commit would also replace the offset of an open transaction, so that counts as a change.
+fn check_unchanged(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<(), Reason> {
+    let group = plan.group.as_str();
+    let mut present = groups::committed(cluster, &[group], Pending::Refused)?
+        .remove(group)
+        .transpose()?
+        .unwrap_or_default();
+    for planned in plan.written() {
+        let committed = present.remove(&planned.partition).transpose()?.flatten();
+        if committed != planned.old {
+            return Err(Reason::other(format!(
+                "{} {} has moved since the plan",
+                shown_name(group),
+                planned.partition
+            )));
+        }
+    }
+    Ok(())
+}
+
+impl Written {
+    /// `ledger` has the records since just before the commit.
+    fn check(&mut self, session: &Session, plan: &mut OffsetPlan, ledger: &Ledger) {
+        let targets: BTreeMap<_, _> = plan.written().map(|planned| (&planned.partition, planned)).collect();
+        let mut expiries = Vec::new();
+        for outcome in self.outcomes.iter_mut().filter(|outcome| !outcome.is_refused) {
+            let Some(planned) = targets.get(&outcome.partition) else { continue };
+            let commit = ledger.commit(&plan.group, &outcome.partition);
+            let Some(commit) = commit.filter(|commit| commit.offset == planned.new.offset) else { continue };
+
+            let seen = match &planned.old {
+                Some(old) if plan.deletion != Deletion::WithGroup => Replaced::Offset(old.offset),
+                _ => Replaced::Removal,
+            };
+            if let Some(replaced) =
+                ledger.replaced(&plan.group, &outcome.partition).filter(|replaced| *replaced != seen)
+            {
+                outcome.result = Err(overwritten(session, &plan.group, &outcome.partition, replaced));
+                self.overwritten.insert(outcome.partition.clone(), replaced);
+            } else if plan.retention_ms.is_some() && commit.expires.is_none() {
+                outcome.result = Err(Reason::other(format!(
+                    "{}: the cluster has stored the offset without the retention time; start a member before the offsets expire",
+                    shown_name(&plan.group)
+                )));
+            } else if let Some(expiry) = plan.expiry {
+                expiries.push(commit.expires.unwrap_or(commit.last.plus_ms(expiry.lifetime_ms)));
+            }
+        }
+
+        let has_seen_all = expiries.len() == targets.len();
+        // After a plain commit the log has only its time, so the expiry also rests on the cluster's retention.
+        if let (Some(expiry), Some(first)) = (&mut plan.expiry, expiries.into_iter().min()) {
+            expiry.time = first;
+            expiry.is_verified = has_seen_all && (plan.retention_ms.is_some() || !plan.assumes_retention);
+        }
+    }
+}
+
+fn overwritten(session: &Session, group: &str, partition: &TopicPartition, replaced: Replaced) -> Reason {
+    let flags = quote::flag("--topic", &partition.to_string()) + &session.cluster_flags();
+    let (change, fix) = match replaced {
+        Replaced::Offset(offset) => {
+            (format!("move to {offset}"), quote::command("group reset", [group, &offset.to_string()], &flags))
+        }
+        Replaced::Removal => (
+            "deletion, unless the offset had just expired".to_owned(),
+            quote::command("group delete-offsets", [group], &flags),
+        ),
+    };
+    Reason::other(format!(
+        "{} {partition}: the commit has overwritten somebody's {change}; to make that again: {fix}",
+        shown_name(group)
+    ))
+}

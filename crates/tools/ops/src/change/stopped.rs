@@ -1,0 +1,63 @@
+//! What a plan knows about those of its groups that have no members: their kinds, and their recent commits.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use milepost_client::groups::{self, GroupDescription};
+use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::ledger::Ledger;
+use milepost_kafka_admin::offsets_topic::OffsetsTopic;
+use milepost_kafka_admin::outside::LOOKBACK_MS;
+
+use crate::{Error, Session, clock, ledger};
+
+/// How long a plan waits for one read of `__consumer_offsets`.
+pub(super) const LOG_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub(super) struct StoppedGroups {
+    /// A group that does not exist is among them.
+    pub(super) descriptions: BTreeMap<String, GroupDescription>,
+    pub(super) recent: Ledger,
+    /// Why some or all of the recent commits are not known.
+    pub(super) unseen: Option<Reason>,
+}
+
+impl StoppedGroups {
+    /// Only a signal fails it.
+    pub(super) fn read(session: &Session, cluster: &mut Cluster, names: &[&str]) -> Result<Self, Error> {
+        let described = match groups::describe(cluster, names) {
+            Ok(described) => described,
+            Err(ClientError::Stopped) => return Err(Error::Stopped),
+            // The plan says that the members are not known.
+            Err(_) => BTreeMap::new(),
+        };
+        let mut stopped = Self::default();
+        for (name, description) in described {
+            if let Ok(description) = description
+                && description.members.is_empty()
+            {
+                stopped.descriptions.insert(name, description);
+            }
+        }
+        if stopped.descriptions.is_empty() {
+            return Ok(stopped);
+        }
+
+        match stopped.read_recent(session, cluster) {
+            Ok(()) => {}
+            Err(ClientError::Stopped) => return Err(Error::Stopped),
+            Err(error) => stopped.unseen = Some(error.into()),
+        }
+        Ok(stopped)
+    }
+
+    fn read_recent(&mut self, session: &Session, cluster: &mut Cluster) -> Result<(), ClientError> {
+        let topic = OffsetsTopic::find(cluster)?;
+        let partitions = self.descriptions.keys().map(|name| topic.partition_of(name)).collect();
+        let since = clock::now().plus_ms(-LOOKBACK_MS);
+        (self.recent, self.unseen) = ledger::read_since(session, cluster, &partitions, since, LOG_TIMEOUT)?;
+        Ok(())
+    }
+}

@@ -1,0 +1,166 @@
+//! Compares the offsets that a history shows as removed with the cluster as it is now.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_doctor::RemovedFacts;
+use milepost_history::{EventKind, History, Members, RemovedOffset};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::recorded::{committed, partition, skips, words};
+use milepost_kafka_admin::{GroupFacts, Position, Reason, commit_metadata, same_topic};
+
+use crate::log::events::Causes;
+use crate::{Error, Session};
+
+/// The offsets that groups still lack.
+#[derive(Default)]
+pub struct Removed {
+    /// By group, in the order of their partitions.
+    pub by_group: BTreeMap<String, Vec<RemovedFacts>>,
+    /// The groups and partitions about which the cluster has not told enough, and why.
+    pub unseen: Vec<(String, Reason)>,
+}
+
+/// Finds the removed offsets of the wanted groups that an undo can restore.
+pub fn find(
+    session: &Session,
+    cluster: &mut Cluster,
+    history: &History,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<Removed, Error> {
+    let mut by_group: BTreeMap<&str, Vec<RemovedOffset<'_>>> = BTreeMap::new();
+    for removed in history.removed_offsets() {
+        // A consumer whose real position is elsewhere does not start from the copy.
+        let is_copy = commit_metadata::elsewhere([&committed(removed.position)]).is_some();
+        if is_wanted(&removed.event.group) && !is_copy {
+            by_group.entry(&removed.event.group).or_default().push(removed);
+        }
+    }
+    // The records do not always tell a deletion from an expiry, but our own log does.
+    let may_be_ours = by_group.values().flatten().any(|removed| removed.event.kind != EventKind::Deletion);
+    let causes = if may_be_ours { Causes::read(session, cluster, history)? } else { Causes::default() };
+
+    let mut found = Removed::default();
+    let names: Vec<&str> = by_group.keys().copied().collect();
+    for part in names.chunks(GROUPS_AT_ONCE) {
+        let groups = collect::groups(cluster, part, Detail::Members)?;
+        let mut lacking = Vec::new();
+        for group in &groups {
+            lacking.extend(found.still_lacking(group, &by_group[group.group.as_str()]));
+        }
+        found.add(session, cluster, &lacking, &causes)?;
+    }
+    found.leave_out_markers(cluster)?;
+    Ok(found)
+}
+
+/// A removed offset that its group has not committed again.
+struct Lacking<'a> {
+    removed: RemovedOffset<'a>,
+    partition: TopicPartition,
+    has_reader: bool,
+}
+
+impl Removed {
+    /// The history may lack the newest commits.
+    fn still_lacking<'a>(&mut self, group: &GroupFacts, removed: &[RemovedOffset<'a>]) -> Vec<Lacking<'a>> {
+        if let Some(reason) = &group.unknown {
+            // A recorder's history also has the groups that this user may not describe.
+            if !is_forbidden(reason) {
+                self.unseen.push((group.group.clone(), reason.clone()));
+            }
+            return Vec::new();
+        }
+
+        let mut lacking = Vec::new();
+        for removed in removed {
+            let partition = partition(removed.place);
+            let index = group.partitions.binary_search_by(|facts| facts.partition.cmp(&partition));
+            let facts = index.ok().map(|index| &group.partitions[index]);
+            if facts.is_none_or(|facts| facts.position == Position::Never) {
+                let has_reader = facts.is_some_and(|facts| facts.member.is_some());
+                lacking.push(Lacking { removed: *removed, partition, has_reader });
+            }
+        }
+        lacking
+    }
+
+    fn add(
+        &mut self,
+        session: &Session,
+        cluster: &mut Cluster,
+        lacking: &[Lacking<'_>],
+        causes: &Causes,
+    ) -> Result<(), ClientError> {
+        if lacking.is_empty() {
+            return Ok(());
+        }
+        let partitions: BTreeSet<TopicPartition> =
+            lacking.iter().map(|lacking| lacking.partition.clone()).collect();
+        let topics: BTreeSet<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
+        let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
+        let logs = collect::logs(cluster, partitions)?;
+
+        for Lacking { removed, partition, has_reader } in lacking {
+            let RemovedOffset { event, position, .. } = *removed;
+            let log = match logs.get(partition) {
+                Some(Ok(log)) => log,
+                Some(Err(reason)) if !reason.is_gone() && !is_forbidden(reason) => {
+                    self.unseen.push((partition.to_string(), reason.clone()));
+                    continue;
+                }
+                _ => continue,
+            };
+            let topic_id = metadata.topic(&partition.topic).and_then(|topic| topic.id);
+            let is_other_topic = same_topic::check(partition, position.topic_id, topic_id).is_err();
+            if is_other_topic || position.offset > log.end.offset {
+                continue;
+            }
+
+            self.by_group.entry(event.group.to_string()).or_default().push(RemovedFacts {
+                topic: partition.topic.to_string(),
+                partition: partition.partition,
+                offset: position.offset,
+                waiting_records: log.end.offset.0 - position.offset.0,
+                deleted_records: (log.start.offset.0 - position.offset.0).max(0),
+                has_reader: *has_reader,
+                is_intended: event.kind == EventKind::Deletion
+                    || event.members == Members::Active
+                    || causes.of(event).is_some(),
+                is_throw_away: session.is_throw_away(&event.group),
+                is_in_doubt: event.kind == EventKind::Removal,
+                time: event.time,
+                event: event.id().to_string(),
+                cause: words::headline(event),
+            });
+        }
+        Ok(())
+    }
+
+    /// Many consumers stay before the marker that ends a transaction, so a single offset does not count if it is a marker, or is gone.
+    fn leave_out_markers(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        let place = |removed: &RemovedFacts| {
+            (TopicPartition::new(removed.topic.as_str(), removed.partition), removed.offset)
+        };
+        let readable = self
+            .by_group
+            .values()
+            .flatten()
+            .filter(|removed| removed.waiting_records == 1 && removed.deleted_records == 0);
+        let are_records = skips::are_records(cluster, readable.map(place).collect())?;
+
+        for removed in self.by_group.values_mut().flatten().filter(|removed| removed.waiting_records == 1) {
+            let is_record = are_records.get(&place(removed)).copied();
+            removed.is_in_doubt |= is_record.is_none();
+            if is_record == Some(false) || removed.deleted_records > 0 {
+                removed.waiting_records = 0;
+                removed.deleted_records = 0;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn is_forbidden(reason: &Reason) -> bool {
+    reason.code().is_some_and(|code| code.contains("AUTHORIZATION"))
+}

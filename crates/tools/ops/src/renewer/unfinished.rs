@@ -1,0 +1,64 @@
+//! Checks the renewals that a kill or an outage has kept from their look at the log.
+
+use std::collections::BTreeMap;
+
+use milepost_client::Cluster;
+use milepost_history::SKIP_LASTS_MS;
+use milepost_kafka_admin::ledger::{Ledger, Replaced};
+use milepost_kafka_admin::recorded::partition;
+use milepost_model::Timestamp;
+
+use super::REASON;
+use crate::log::{self, LaneChange, Log, Origin, State, events};
+use crate::{Error, Session, clock, ledger};
+
+/// The commit of a renewal comes within this time after its operation has begun.
+const COMMIT_WITHIN_MS: i64 = 60_000;
+
+/// Adds to their operations what they have overwritten. `unverified` has the groups whose write could not look at the log, and when it began.
+pub(super) fn check(
+    session: &Session,
+    cluster: &mut Cluster,
+    unverified: &BTreeMap<String, Timestamp>,
+) -> Result<(), Error> {
+    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+    let log = Log::read(session, Some(clock::now().plus_ms(-SKIP_LASTS_MS)))?;
+    for mut operation in log.operations {
+        let is_ours = operation.origin == Some(Origin::Page) && operation.reason.as_deref() == Some(REASON);
+        let [subject] = &mut operation.subjects[..] else { continue };
+        let began = Timestamp(operation.time_ms);
+        let was_killed = operation.state == State::Started;
+        let is_unverified = unverified.get(&subject.name).is_some_and(|since| began >= *since);
+        if !is_ours || subject.cluster_id != cluster_id || !(was_killed || is_unverified) {
+            continue;
+        }
+
+        let groups = [subject.name.clone()];
+        let (_, history) = ledger::with_ledger(session, cluster, &groups, Ledger::tracing(groups.clone()))?;
+        session.fail(history.unseen.into_iter().map(|(_, reason)| reason).collect())?;
+        for lane in &mut subject.lanes {
+            lane.overwrote = overwritten(&history.ledger, &subject.name, lane, began).map(Into::into);
+        }
+
+        if was_killed || subject.lanes.iter().any(|lane| lane.overwrote.is_some()) {
+            subject.state = State::Incomplete;
+            operation.state = State::Incomplete;
+            log::update(&session.store()?, &operation)?;
+        }
+    }
+    Ok(())
+}
+
+/// The renewal had read its offset before it began. If the partition reached that offset again just afterwards, it had left it.
+fn overwritten(ledger: &Ledger, group: &str, lane: &LaneChange, began: Timestamp) -> Option<Replaced> {
+    let (place, [seen, renewed]) = events::offsets(lane)?;
+    let partition = partition(&place);
+    let commit = ledger.commit(group, &partition)?;
+    let is_reached_again =
+        Some(commit.offset) == renewed && (began..began.plus_ms(COMMIT_WITHIN_MS)).contains(&commit.reached);
+    if !is_reached_again {
+        return None;
+    }
+    let seen = seen.map_or(Replaced::Removal, Replaced::Offset);
+    ledger.replaced(group, &partition).filter(|replaced| *replaced != seen)
+}
