@@ -99,3 +99,25 @@ def test_without_a_history_an_acknowledgement_holds_and_a_fix_undoes_no_undo(own
     assert scene.skips(*flags) == []
     scene.cli.run(*found["fix"].split()[1:], "--yes").ok()
     scene.check.judge(lambda: scene.run(partitions=2))
+
+
+def test_a_hold_keeps_the_records_of_a_foreign_reset_until_its_undo(own: tuple[Any, Cli]) -> None:
+    scene, other = Scene(*own, "g"), Scene(*own, "other")
+    scene.fall_behind()
+    other.fall_behind()
+    scene.cli.run("group", "protect", "g").ok()
+    keep(scene, 0)
+    scene.reset(READ + WAITING)
+    keep(other, 0)
+    wait_for_deletion(other)
+    scene.cli.run("group", "undo", "g", "--yes").ok()
+    scene.check.judge(scene.run)
+
+
+def test_a_protected_group_whose_next_record_is_gone_gets_all_that_are_left(own: tuple[Any, Cli]) -> None:
+    scene = Scene(*own, "g")
+    scene.fall_behind()
+    scene.cli.run("group", "protect", "g").ok()
+    scene.ask(wire_admin.delete_records, 0, READ + 5)
+    scene.check.judge(scene.run, skips=5)
+    assert scene.verdict() == "critical"

@@ -1,0 +1,174 @@
+"""What renewals and lost offsets look like, without waiting for an expiry. `test_expiry.py` waits."""
+
+import contextlib
+import json
+import socket
+import socketserver
+import threading
+import time
+
+import pytest
+
+from harness import wire, wire_admin
+from harness.cli import Cli
+from harness.patience import wait_until
+from harness.redpanda import forward
+from harness.service import KINDS, Service
+from harness.team import Ui
+
+OFFSET_COMMIT = 8
+WEEK_MS = 7 * 86_400_000
+
+
+class Interfering(socketserver.BaseRequestHandler):
+    def handle(self):
+        def request(frame):
+            if int.from_bytes(frame[:2], "big") == OFFSET_COMMIT and self.server.before_commit:
+                self.server.before_commit.pop()()
+            return frame.replace(b"__consumer_offsets", b"__consumer_offsetz") if self.server.hides_log else frame
+
+        def answer(frame):
+            return frame.replace(b"__consumer_offsetz", b"__consumer_offsets")
+
+        with socket.create_connection(("127.0.0.1", self.server.real.port)) as upstream:
+            threading.Thread(target=forward, args=(upstream, self.request, answer), daemon=True).start()
+            forward(self.request, upstream, request)
+
+
+@pytest.fixture
+def proxy(new_server, pytestconfig, against_kafka):
+    """Our server behind a proxy that can act just before a commit, and can hide the log."""
+    if against_kafka:
+        pytest.skip("only milepost guarantees this")
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Interfering) as proxy:
+        proxy.daemon_threads, proxy.before_commit, proxy.hides_log = True, [], False
+        proxy.bootstrap = f"127.0.0.1:{proxy.server_address[1]}"
+        settings = {"advertised.listeners": f"PLAINTEXT://{proxy.bootstrap}", "group.initial.rebalance.delay.ms": "0"}
+        proxy.real = new_server(settings=settings).start()
+        proxy.connect = proxy.real.connect
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        proxy.cli = Cli(pytestconfig.getoption("--cli"), proxy)
+        yield proxy
+        proxy.cli.end()
+        proxy.real.end()
+        proxy.shutdown()
+
+
+def stopped(proxy, name="g", kind="classic"):
+    service = Service(proxy, proxy.cli, name, kind)
+    service.stop_with_backlog()
+    return service
+
+
+def renew(service, *flags):
+    return service.cli.run("group", "reset", service.name, "+0", "--all-topics", "--keep-metadata", "--renew", "--yes", *flags)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_renewal_keeps_the_leader_epoch_where_it_can_and_is_no_move_to_undo(proxy, kind):
+    service = stopped(proxy, kind=kind)
+    service.cli.run("group", "reset", "g", "7", "--all-topics", "--yes").ok()
+    began_ms = time.time() * 1000
+    [group] = renew(service, "--format", "json").json()["groups"]
+    assert group["is_expiry_verified"] and group["expires_ms"] >= began_ms + WEEK_MS - 1
+    [epochs, _] = service.ask(wire.fetch_offsets_with_epochs, [("g", 0)])
+    assert (epochs[("g", 0)][1] == -1) == (kind == "classic")
+    service.cli.run("group", "undo", "g", "--yes").ok()
+    service.check.judge(service.run)
+
+
+def test_a_rewind_that_a_renewal_overwrites_is_critical_until_its_fix(proxy):
+    service = stopped(proxy)
+    proxy.before_commit.append(lambda: service.ask(wire.commit, {("g", 0): (2, "")}))
+    ran = renew(service)
+    assert ran.code == 1 and "overwritten somebody's move to 2" in ran.err, ran
+    [finding] = service.findings("overwritten-move")
+    assert finding["severity"] == "critical"
+    service.apply(finding["fix"])
+    assert service.findings("overwritten-move") == []
+    service.check.judge(service.run, replays=3)
+
+
+def test_a_deletion_that_a_renewal_overwrites_is_reported_until_it_is_accepted(proxy):
+    service = stopped(proxy)
+    proxy.before_commit.append(lambda: service.ask(wire_admin.delete_group))
+    assert "overwritten somebody's deletion" in renew(service).err
+    assert len(service.findings("overwritten-move")) == 2
+    service.cli.run("group", "acknowledge", "g", "--reason", "still needed").ok()
+    assert service.findings("overwritten-move") == []
+
+
+def test_without_the_log_a_renewal_says_what_it_assumes_and_the_process_keeps_nothing(proxy):
+    service = stopped(proxy)
+    proxy.hides_log = True
+    ran = renew(service)
+    assert "assumed to be kept until" in ran.ok() and "verified" not in ran.out, ran
+    assert "retention time of their own" in service.cli.run("group", "reset", "g", "3", "--all-topics", "--dry-run").err
+
+    ui = Ui(service.cli, "--listen=0", "--metrics=0", "--interval=0.2", "--keep-offsets=g")
+    wait_until(lambda: any('rule="renewal-failed"' in series for series in ui.metrics()))
+    assert "keeps no offsets" in ui.log()
+
+
+def test_a_deletion_is_critical_only_when_a_consumer_is_back(proxy):
+    service = stopped(proxy)
+    service.ask(wire_admin.delete_group)
+    assert service.findings("lost-offsets") == []
+    with service.running() as step, stepping(step):
+        [finding] = service.findings("lost-offsets")
+        assert finding["severity"] == "critical" and "up to 20 records; a consumer is back" in finding["says"]
+        assert service.findings("never-committed") == []
+        service.apply(finding["fix"] + " --watch 1s")
+        wait_until(lambda: not service.check.skipped())
+    assert service.findings("lost-offsets") == []
+    service.check.judge(service.run)
+
+
+def test_a_restart_without_a_commit_is_a_skip_at_once(proxy):
+    service = Service(proxy, proxy.cli, "g")
+    with service.running() as step:
+        service.read_on(step, (0,))
+    service.write(10, (1,))
+    with service.running() as step, stepping(step):
+        [finding] = service.findings("skipped-records")
+        assert finding["severity"] == "critical" and "skipped 10 records of g:1" in finding["says"]
+    service.apply(finding["fix"])
+    assert service.findings("skipped-records") == []
+    service.check.judge(service.run)
+
+
+def test_a_consumer_that_reads_all_after_its_restart_is_not_accused(proxy):
+    service = Service(proxy, proxy.cli, "g")
+    for _ in range(2):
+        with service.running("earliest") as step:
+            service.read_on(step, (0,))
+        service.write(10, (1,))
+    assert service.findings("skipped-records") == []
+
+
+def test_doctor_names_the_groups_that_share_a_client_id_in_one_line(proxy):
+    first, second, alone = (stopped(proxy, name) for name in ("first", "second", "alone"))
+    with proxy.real.connect(client_id="first") as connection:
+        wire.committed(connection, second.name, first.name)
+    first.run()
+    alone.run()
+    unseen = json.dumps(json.loads(proxy.cli.run("doctor", "--format", "json").out)["unseen"])
+    assert "skips of first, because" in unseen and "a client.id of their own" in unseen
+
+
+@contextlib.contextmanager
+def stepping(step):
+    """Lets a consumer go on in the background."""
+    is_over = threading.Event()
+
+    def run():
+        while not is_over.is_set():
+            step()
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    try:
+        yield
+    finally:
+        is_over.set()
+        thread.join()
