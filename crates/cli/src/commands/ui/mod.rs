@@ -116,6 +116,15 @@ pub(crate) struct Ui {
     registry: RegistryFlags,
 }
 
+/// The page of a server ends with the server, which holds the other end of the standard input.
+fn stop_at_end_of_input(stop: Stop) {
+    std::thread::spawn(move || {
+        // An error ends the input too.
+        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+        stop.set();
+    });
+}
+
 /// Serves the page until a signal comes.
 pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     let mut session =
@@ -183,12 +192,7 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     let renewers = start_renewers(&setup, &stop)?;
     output::print(&ready)?;
     if ui.of_server {
-        let stop = stop.clone();
-        std::thread::spawn(move || {
-            // An error ends the input too.
-            let _ = io::copy(&mut io::stdin(), &mut io::sink());
-            stop.set();
-        });
+        stop_at_end_of_input(stop.clone());
     }
     while clock::pause_until(Instant::now() + SLEEP, &stop) {}
     drop(page);

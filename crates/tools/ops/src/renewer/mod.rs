@@ -60,11 +60,12 @@ impl RenewalProblem {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Returns whether it is another one than before.
+    /// Returns whether the problem has changed.
     fn set(&self, problem: Option<String>) -> bool {
-        let earlier =
-            std::mem::replace(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner), problem.clone());
-        earlier != problem
+        let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_changed = *current != problem;
+        *current = problem;
+        has_changed
     }
 }
 
