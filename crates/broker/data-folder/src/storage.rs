@@ -106,7 +106,7 @@ pub fn open(folder: &DataFolder) -> Result<Engine, AcquireError> {
             tracing::warn!("accepting an incomplete backup: {place}: {reason}");
         }
     }
-    let engine = LocalEngine::open_folder(&folder.path, settings.with_write_queue())?;
+    let engine = LocalEngine::open_folder(&folder.path, settings.with_write_queue().with_early_syncs())?;
     let path = folder.path.display();
     match make_private(&folder.path) {
         Ok(true) => tracing::info!("other users could read the data in {path}; now only its owner can"),

@@ -32,6 +32,7 @@ mod continuity;
 mod copy;
 mod core;
 mod descriptors;
+mod early_sync;
 mod flush;
 mod folder;
 mod frame;

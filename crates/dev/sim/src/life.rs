@@ -27,6 +27,8 @@ const HEALING_STEPS: usize = 4;
 const JUMP_MS_MAX: u64 = 500;
 /// A pause after which transactions time out: the clocks must have been in step for 15 s before.
 const PAUSE_MS: u64 = 16_000;
+/// The portion of early syncs, so small that the segments of a simulation fill one.
+const EARLY_SYNC_BYTES: u64 = 2 << 10;
 
 /// How a life ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -209,8 +211,12 @@ impl Run {
         self.starts += 1;
         let system = Arc::new(self.system.clone());
         let settings = LocalSettings { read_covered: Some(read_covered), ..LocalSettings::small() };
-        // A server has a queue of writes, and the embedded library has none.
-        let settings = if self.starts.is_multiple_of(3) { settings } else { settings.with_write_queue() };
+        // A server has a queue of writes, and the embedded library has none. Only busy files of a server are synced early.
+        let settings = match self.starts % 3 {
+            0 => settings,
+            1 => settings.with_write_queue(),
+            _ => LocalSettings { early_sync_bytes: Some(EARLY_SYNC_BYTES), ..settings.with_write_queue() },
+        };
         let engine = LocalEngine::open(system, settings).map_err(|error| error.to_string())?;
         let engine = match self.bug {
             Some(bug) => bug.plant_in_engine(engine),

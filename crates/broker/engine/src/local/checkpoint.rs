@@ -15,7 +15,9 @@ use super::core::{Core, locked};
 use super::names::{CHECKPOINT, CHECKPOINT_TEMPORARY};
 use super::settings::Durability;
 use super::{io_error, place};
-use crate::file_system::{File, FileSystem, OpenMode, is_full, is_out_of_descriptors, read_full, write_all};
+use crate::file_system::{
+    File, FileSystem, OpenMode, SYNC_PORTION_BYTES, is_full, is_out_of_descriptors, read_full, write_all,
+};
 use crate::{AcquireError, CheckpointState, StoreError};
 
 const MAGIC: [u8; 8] = *b"MILEPCKP";
@@ -108,7 +110,14 @@ fn write_temporary(system: &dyn FileSystem, document: &[u8]) -> io::Result<()> {
 
     let file = system.open(CHECKPOINT_TEMPORARY, OpenMode::Emptied)?;
     write_all(&*file, &header, 0)?;
-    write_all(&*file, document, WRAPPER_BYTES as u64)?;
+    let mut at = WRAPPER_BYTES as u64;
+    for (index, portion) in document.chunks(SYNC_PORTION_BYTES as usize).enumerate() {
+        if index > 0 {
+            file.sync_data()?;
+        }
+        write_all(&*file, portion, at)?;
+        at += portion.len() as u64;
+    }
     file.sync_data()
 }
 
@@ -147,7 +156,7 @@ impl Failure {
         }
     }
 
-    /// For the sync of segment files. After a failure the system may treat the lost pages as clean, so a later sync
+    /// For the sync of the journal. After a failure the system may treat the lost pages as clean, so a later sync
     /// would succeed and prove nothing, even if the device was only full.
     fn of_content(core: &Core, action: &str, path: &str, error: &io::Error) -> Self {
         Self::Broken(reason(core, action, path, error))
@@ -196,7 +205,8 @@ fn make(
             Err(error) if is_gone(&error) => continue,
             Err(error) => return Err(Failure::of_repeatable(core, "open", &path, &error)),
         };
-        handle.sync_data().map_err(|error| Failure::of_content(core, "sync", &path, &error))?;
+        // Early syncs only shorten this sync. They leave out the end of a file, and files that were closed.
+        core.sync_segment(&path, &*handle).map_err(Failure::Broken)?;
     }
     for directory in directories {
         if let Err(error) = core.system.sync_directory(directory)

@@ -1,12 +1,14 @@
 //! The state that both halves of a local engine and its threads share.
 //!
 //! A lock is held for a few instructions, never during a call to the file system, and never together with another one.
+//! The only exception is the lock that lets one segment file sync at a time.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use super::early_sync::EarlySyncs;
 use super::settings::LocalSettings;
 use super::space::{Reserve, Spares};
 use super::write_queue::WriteQueue;
@@ -90,6 +92,7 @@ pub(super) struct Core {
     pub(super) reserve: Mutex<Reserve>,
     pub(super) checkpoint: Mutex<CheckpointState>,
     pub(super) writes: WriteQueue,
+    pub(super) early_syncs: EarlySyncs,
     /// Folders in which names changed since the last sync.
     pub(super) changed_directories: Mutex<BTreeSet<String>>,
     /// With [`super::Durability::Os`], the current journal file and the last round in it.
@@ -114,6 +117,7 @@ impl Core {
             reserve: Mutex::default(),
             checkpoint: Mutex::default(),
             writes: WriteQueue::default(),
+            early_syncs: EarlySyncs::default(),
             changed_directories: Mutex::default(),
             unsynced: Mutex::default(),
             kept_descriptors: Mutex::default(),

@@ -99,9 +99,10 @@ impl Maintenance {
         }
     }
 
-    /// Whether the other thread uses the disk, or is about to.
+    /// Whether a task or an early sync uses the disk, or is about to.
     pub(super) fn is_busy(&self) -> bool {
-        locked(&self.queue.work).is_busy
+        let has_tasks = locked(&self.queue.work).is_busy;
+        has_tasks || self.core.early_syncs.is_busy()
     }
 
     fn ask(&self, ask: impl FnOnce(&mut Work)) {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::checkpoint::CheckpointJob;
 use super::core::{Core, locked};
+use super::early_sync::SyncThread;
 use super::maintenance::Maintenance;
 use super::names::is_segment_part;
 use super::write_queue::{Write, WriteThread};
@@ -71,6 +72,7 @@ pub(super) struct LocalSegments {
     /// The last round that began before a write, and the bytes that were written since then without the queue.
     direct: (RoundNumber, u64),
     _write_thread: Option<WriteThread>,
+    _sync_thread: Option<SyncThread>,
 }
 
 fn path_of(name: &FileName) -> Result<String, StoreError> {
@@ -88,6 +90,7 @@ impl LocalSegments {
         let open_files = core.settings.open_files_within(core.system.open_files_max());
         Ok(Self {
             _write_thread: WriteThread::start(&core)?,
+            _sync_thread: SyncThread::start(&core)?,
             core,
             maintenance,
             paths: BTreeMap::new(),
@@ -145,8 +148,9 @@ impl LocalSegments {
         self.core.check_not_poisoned()?;
         let (path, handle) = (self.path(file), self.handle(file)?);
         if self.takes_direct_write(bytes.len() as u64) {
-            return write_all(&*handle, bytes, at)
-                .map_err(|error| self.core.store_error("write", &path, error));
+            write_all(&*handle, bytes, at).map_err(|error| self.core.store_error("write", &path, error))?;
+            self.core.note_segment_write(&path, &handle, bytes.len() as u64);
+            return Ok(());
         }
         self.core.queue_write(Write { path, handle, at, bytes: keep() }, self.open_files)
     }
@@ -159,7 +163,7 @@ impl LocalSegments {
         }
         let round = locked(&self.core.progress).last_begun();
         let direct_bytes = size_bytes + if round == self.direct.0 { self.direct.1 } else { 0 };
-        // It must not overtake queued writes, and the sync of a checkpoint could block it.
+        // It must not overtake queued writes, and a sync of the same file could block it.
         let is_direct = direct_bytes <= queue_bytes / DIRECT_PARTS
             && self.core.writes.is_empty()
             && !self.maintenance.is_busy();
@@ -200,6 +204,7 @@ impl SegmentStore for LocalSegments {
         self.core.check_not_poisoned()?;
         let path = path_of(name)?;
         self.core.discard_writes_of(&path);
+        self.core.early_syncs.forget(&path);
         let opened = match self.open_file(&path, OpenMode::Emptied) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.core
@@ -262,6 +267,7 @@ impl SegmentStore for LocalSegments {
         self.core.check_not_poisoned()?;
         let path = path_of(name)?;
         self.core.discard_writes_of(&path);
+        self.core.early_syncs.forget(&path);
         match self.maintenance.remove(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             other => other.map_err(|error| self.core.store_error("remove", &path, error))?,

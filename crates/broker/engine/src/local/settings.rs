@@ -1,6 +1,7 @@
 //! The settings of the local engine.
 
 use crate::RoundNumber;
+use crate::file_system::SYNC_PORTION_BYTES;
 
 /// When a round is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -85,6 +86,8 @@ pub struct LocalSettings {
     /// The size of the queue from which another thread writes segment files. With 0, the caller writes them. It should not exceed the
     /// reserve, so that a full device has room for the queue.
     pub write_queue_bytes: u64,
+    /// Another thread syncs a segment file each time that it has received this many bytes. With `None`, only checkpoints sync it.
+    pub early_sync_bytes: Option<u64>,
     /// The number of segment files that are kept open, beside the few of the journal. `None` means a quarter of the process's limit,
     /// and at most [`MAX_OPEN_FILES`].
     pub open_files: Option<usize>,
@@ -111,6 +114,7 @@ impl Default for LocalSettings {
             reserve_bytes: 8 << 20,
             rounds_per_file: None,
             write_queue_bytes: 0,
+            early_sync_bytes: None,
             open_files: None,
             kept_descriptors: 0,
             least_epoch: 0,
@@ -136,6 +140,12 @@ impl LocalSettings {
     #[must_use]
     pub fn with_write_queue(self) -> Self {
         Self { write_queue_bytes: self.reserve_bytes, ..self }
+    }
+
+    /// These settings with early syncs, in portions that hardly delay the journal.
+    #[must_use]
+    pub fn with_early_syncs(self) -> Self {
+        Self { early_sync_bytes: Some(SYNC_PORTION_BYTES), ..self }
     }
 
     /// Small files, for tests that need many of them.

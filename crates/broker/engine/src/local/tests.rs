@@ -5,6 +5,7 @@ mod continuity;
 mod copying;
 mod crash;
 mod damage;
+mod early_sync;
 mod real;
 mod space;
 mod write_queue;

@@ -214,7 +214,9 @@ impl Core {
                 self.poison_by("write", &write.path, &source);
             }
             self.store_error("write", &write.path, source)
-        })
+        })?;
+        self.note_segment_write(&write.path, &write.handle, write.size_bytes());
+        Ok(())
     }
 
     fn end_write(&self, written: &Result<(), StoreError>) {

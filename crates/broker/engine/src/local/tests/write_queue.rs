@@ -35,7 +35,12 @@ fn used_bytes(system: &SimulatedFileSystem) -> u64 {
 
 /// Changes three files at random, and compares reads and checkpoints with what was written.
 fn play(system: &Arc<dyn FileSystem>, seed: u64) {
-    let settings = LocalSettings { open_files: Some(2 + seed as usize % 30), ..LocalSettings::small() };
+    let early_sync_bytes = seed.is_multiple_of(2).then_some(4000);
+    let settings = LocalSettings {
+        open_files: Some(2 + seed as usize % 30),
+        early_sync_bytes,
+        ..LocalSettings::small()
+    };
     let engine = LocalEngine::open(Arc::clone(system), settings.with_write_queue()).unwrap();
     let (mut engine, mut dice) = (Opened::read(engine).unwrap(), Dice::new(seed));
     let names = ["0.log", "1.log", "2.log"].map(|file| name("t-0", file));
