@@ -20,6 +20,7 @@ pytestmark = pytest.mark.own_binary
         ("large", "commits-1"),
         ("milepost", "stall-produce,stall-produce-wide,stall-fetch,stall-list-offsets"),
         ("milepost", "stall-list-groups,stall-describe-groups,stall-offset-fetch,stall-regex"),
+        ("milepost", "steady"),
         ("threaded", "commits-64-tls,tail-16-tls,produce-zstd"),
         ("unsynced", "tail-1"),
     ],

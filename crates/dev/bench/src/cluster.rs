@@ -2,7 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
+use milepost_wire::messages::create_topics::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
+};
 use milepost_wire::messages::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
 use milepost_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
@@ -25,11 +27,23 @@ const DEFAULT_REPLICAS_FROM: i16 = 4;
 
 /// Creates a topic unless it exists.
 pub(crate) fn create_topic(client: &mut Client, name: &str, partitions: u32) -> Result<(), BenchError> {
+    create_topic_with(client, name, partitions, &[])
+}
+
+/// Creates a topic with these settings unless it exists.
+pub(crate) fn create_topic_with(
+    client: &mut Client,
+    name: &str,
+    partitions: u32,
+    settings: &[(&str, &str)],
+) -> Result<(), BenchError> {
     let version = client.version(ApiKey::CreateTopics, 7)?;
+    let configs = settings.iter().map(|&(name, value)| CreatableTopicConfig { name, value: Some(value) });
     let topic = CreatableTopic {
         name,
         num_partitions: i32::try_from(partitions).unwrap_or(i32::MAX),
         replication_factor: if version >= DEFAULT_REPLICAS_FROM { -1 } else { 1 },
+        configs: configs.collect(),
         ..CreatableTopic::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: false };

@@ -18,6 +18,7 @@ mod limited;
 mod load;
 mod produce;
 mod report;
+mod schedule;
 mod tally;
 mod tls;
 mod usage;

@@ -77,13 +77,24 @@ pub(crate) fn run(produce: &Produce) -> Result<Report, BenchError> {
 
 /// A batch of equal records.
 pub(crate) fn batch(records: u32, record_bytes: u32, codec: Codec) -> Vec<u8> {
+    batch_with_keys(records, record_bytes, codec, |_| None)
+}
+
+/// A batch in which each record has the key that `key_of` returns for its index.
+pub(crate) fn batch_with_keys(
+    records: u32,
+    record_bytes: u32,
+    codec: Codec,
+    key_of: impl Fn(u32) -> Option<String>,
+) -> Vec<u8> {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     let timestamp = Timestamp(i64::try_from(now.as_millis()).unwrap_or(0));
     let mut builder = BatchBuilder::new(BatchOptions { codec, ..BatchOptions::default() });
     for index in 0..records {
         let value = value(index, record_bytes as usize);
+        let key = key_of(index).map(String::into_bytes);
         // A full batch has fewer records. The report shows its size.
-        if builder.append(timestamp, None, Some(&value), &[]).is_err() {
+        if builder.append(timestamp, key.as_deref(), Some(&value), &[]).is_err() {
             break;
         }
     }
@@ -105,11 +116,12 @@ fn value(record: u32, size_bytes: usize) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// The same batch again and again. Each connection has a partition of its own.
+/// The same batches again and again. Each connection has a partition of its own.
 pub(crate) struct Producing {
     version: i16,
     topic: String,
-    batch: Vec<u8>,
+    /// At least one. All have the same size.
+    batches: Vec<Vec<u8>>,
 }
 
 impl Producing {
@@ -123,7 +135,16 @@ impl Producing {
         cluster::create_topic(client, &topic, partitions)?;
         let leaders = cluster::leaders(client, &topic, partitions)?;
         let version = client.version(ApiKey::Produce, PRODUCE_VERSION_MAX)?;
-        Ok((Self { version, topic, batch }, leaders))
+        Ok((Self { version, topic, batches: vec![batch] }, leaders))
+    }
+
+    /// Sends these batches in turn instead. They must have the same size.
+    pub(crate) fn with_batches(self, batches: Vec<Vec<u8>>) -> Self {
+        Self { batches, ..self }
+    }
+
+    pub(crate) fn topic(&self) -> &str {
+        &self.topic
     }
 
     /// Appends the request for one partition to `out`.
@@ -134,7 +155,8 @@ impl Producing {
         out: &mut Vec<u8>,
     ) -> Result<(), EncodeError> {
         let index = i32::try_from(partition).unwrap_or(i32::MAX);
-        let partition = PartitionProduceData { index, records: Some(&self.batch) };
+        let batch = &self.batches[correlation_id.unsigned_abs() as usize % self.batches.len()];
+        let partition = PartitionProduceData { index, records: Some(batch) };
         let topic = TopicProduceData {
             name: &self.topic,
             partition_data: vec![partition],
@@ -155,7 +177,7 @@ impl Producing {
         let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
         let code = partition.map_or(ErrorCode::UnknownServerError, |partition| partition.error_code);
         let outcome = Outcome::of(code);
-        let units = if outcome.error.is_none() { self.batch.len() as u64 } else { 0 };
+        let units = if outcome.error.is_none() { self.batches[0].len() as u64 } else { 0 };
         Ok(Outcome { units, ..outcome })
     }
 }

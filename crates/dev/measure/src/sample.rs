@@ -31,6 +31,13 @@ pub enum Metric {
     /// 99.9 % of the requests took no longer.
     #[serde(rename = "p99_9_ms")]
     P999Ms,
+    /// Half of the commits took no longer, in a workload whose other latencies are those of records.
+    CommitP50Ms,
+    /// 99 % of those commits took no longer.
+    CommitP99Ms,
+    /// 99.9 % of those commits took no longer.
+    #[serde(rename = "commit_p99_9_ms")]
+    CommitP999Ms,
     /// Processor time of the whole process, divided by the commits.
     CpuUsPerCommit,
     /// Processor time of the server, divided by the requests.
@@ -62,6 +69,9 @@ impl Metric {
             Self::P50Ms => "p50, ms",
             Self::P99Ms => "p99, ms",
             Self::P999Ms => "p99.9, ms",
+            Self::CommitP50Ms => "p50 of commits, ms",
+            Self::CommitP99Ms => "p99 of commits, ms",
+            Self::CommitP999Ms => "p99.9 of commits, ms",
             Self::CpuUsPerCommit => "CPU per commit, µs",
             Self::ServerCpuUsPerRequest => "server CPU per request, µs",
             Self::NodeThreadCpuUsPerRequest => "CPU of the node's thread per request, µs",

@@ -146,7 +146,7 @@ fn measure(
     let mut contestants = Vec::new();
     for subject in &compare.servers {
         progress(workload, &format!("starting {}", subject.name()));
-        let server = Server::start(launcher, *subject, workload.protocol)?;
+        let server = Server::start(launcher, *subject, workload.protocol, workload.settings)?;
         if *subject == Subject::Large {
             large::fill(&server, Scale(compare.scale))?;
         }
@@ -185,6 +185,9 @@ fn measure(
 impl Contestant {
     /// Measures one round, and reports the steps that took too long in it.
     fn measure(&mut self, compare: &Compare, workload: &Workload) -> Result<(), BenchError> {
+        // Otherwise the system could write the unsynced records of one server during the round of another.
+        rustix::fs::sync();
+
         let earlier_steps = self.server.long_steps().len();
         let mut measure =
             |server: &mut Server| self.workload.measure(server, Duration::from_secs(compare.seconds));

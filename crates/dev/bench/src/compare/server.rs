@@ -57,28 +57,34 @@ impl Server {
         launcher: &Launcher,
         subject: Subject,
         protocol: Protocol,
+        settings: &[&str],
     ) -> Result<Self, BenchError> {
+        let mut flags: Vec<String> = settings.iter().map(|setting| format!("--set={setting}")).collect();
         let server = match subject {
             Subject::Bare | Subject::BareAppending | Subject::WithPage if protocol == Protocol::Tls => {
                 return Err(BenchError::NoTls(subject.name()));
             }
-            _ if protocol == Protocol::Tls => Self::launch_with_tls(launcher, subject)?,
+            _ if protocol == Protocol::Tls => Self::launch_with_tls(launcher, subject, flags)?,
             Subject::Bare | Subject::BareAppending => Self::launch_bare(launcher, subject)?,
             Subject::WithPage => {
                 let page = free_address()?;
-                let server =
-                    Self::launch(launcher, subject, free_address()?, &[], &[format!("--ui={page}")])?;
+                flags.push(format!("--ui={page}"));
+                let server = Self::launch(launcher, subject, free_address()?, &[], &flags)?;
                 server.wait_until_ready()?;
                 Self { _page: Some(OpenPage::at(page)?), ..server }
             }
-            _ => Self::launch(launcher, subject, free_address()?, &[], &[])?,
+            _ => Self::launch(launcher, subject, free_address()?, &[], &flags)?,
         };
         server.wait_until_ready()?;
         Ok(server)
     }
 
     /// The first listener has no TLS, for the requests that prepare a workload.
-    fn launch_with_tls(launcher: &Launcher, subject: Subject) -> Result<Self, BenchError> {
+    fn launch_with_tls(
+        launcher: &Launcher,
+        subject: Subject,
+        mut flags: Vec<String>,
+    ) -> Result<Self, BenchError> {
         let (keeper, address) = (Keeper::start(launcher.new_folder(subject))?, free_address()?);
         let mut tls_address = free_address()?;
         while tls_address == address {
@@ -87,14 +93,14 @@ impl Server {
         let key_store = keeper.folder.join("server.pem");
         std::fs::write(&key_store, tls::KEY_STORE)
             .map_err(|source| BenchError::Run { program: subject.name().to_owned(), source })?;
-        let flags = [
+        flags.extend([
             format!("--set=listeners=PLAINTEXT://{address},SSL://{tls_address}"),
             // Beside a listener with TLS, Kafka no longer assumes that its controller has none.
             "--set=listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"
                 .to_owned(),
             "--set=ssl.keystore.type=PEM".to_owned(),
             format!("--set=ssl.keystore.location={}", key_store.display()),
-        ];
+        ]);
         let server = Self::launch_in(keeper, launcher, subject, address, &[], &flags)?;
         Ok(Self { tls_address: Some(tls_address), ..server })
     }

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use milepost_wire::{DecodeError, EncodeError, ErrorCode};
 
 use crate::load::{Arrived, Next, Traffic};
+use crate::schedule::latency_begin;
 use crate::tally::{Outcome, Tally};
 
 /// The beginning of the ids of groups whose rebalance is measured.
@@ -23,8 +24,6 @@ const JOINING_PAUSE: Duration = Duration::from_millis(10);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// The pause between two commits of a member at work: the default of Kafka's consumers.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
-/// The generator's timers fire up to this much late, whatever the server does.
-const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 /// The session timeout. Members stay in their groups while another server is measured.
 const SESSION_TIMEOUT_MS: i32 = 1_800_000;
 /// How long a rebalance waits for a member.
@@ -146,8 +145,7 @@ impl<M: Member> Members<M> {
                 tally.add(Duration::ZERO, &Outcome::of(ErrorCode::RebalanceInProgress));
             }
             (Phase::Working, Reply::Rest) if action == Action::Commit => {
-                // Counted from the time when it was due, so that a slow server cannot hide behind requests that were sent late.
-                let begin = response.sent.min(due + TIMER_RESOLUTION);
+                let begin = latency_begin(due, response.sent);
                 tally.add(now.saturating_duration_since(begin), &Outcome { units: 1, error: None });
                 self.schedule(due + COMMIT_INTERVAL, member, Action::Commit);
             }

@@ -18,6 +18,7 @@ pub(super) const ONE_CONNECTION: Workload = Workload {
     description: "One connection commits one partition at a time.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, _| prepare(server, 1, 1),
 };
 
@@ -26,6 +27,7 @@ pub(super) const MANY_CONNECTIONS: Workload = Workload {
     description: "64 connections commit one partition at a time.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, _| prepare(server, 64, 1),
 };
 
@@ -41,6 +43,7 @@ pub(super) const MOST_CONNECTIONS: Workload = Workload {
     description: "200 connections commit one partition at a time.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, _| prepare(server, 200, 1),
 };
 
@@ -49,6 +52,7 @@ pub(super) const MANY_PARTITIONS: Workload = Workload {
     description: "64 connections commit 50 partitions at a time.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, _| prepare(server, 64, 50),
 };
 
@@ -57,6 +61,7 @@ pub(super) const MOST_PARTITIONS: Workload = Workload {
     description: "64 connections commit 1,000 partitions at a time.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, _| prepare(server, 64, 1000),
 };
 

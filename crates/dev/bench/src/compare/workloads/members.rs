@@ -29,6 +29,7 @@ pub(super) const WORKLOAD: Workload = Workload {
                   Latencies are those of commits, counted from when each was sent, or from 1 ms after it was due.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare,
 };
 

@@ -21,6 +21,7 @@ pub(super) const WORKLOAD: Workload = Workload {
                   before, once it is idle.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Once,
+    settings: &[],
     prepare: |_, scale| Ok(Box::new(Filling { groups: scale.of(GROUPS).max(CONNECTIONS) })),
 };
 

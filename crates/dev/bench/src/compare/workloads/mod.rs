@@ -8,6 +8,7 @@ mod produce;
 mod rebalance;
 mod restart;
 mod stalls;
+mod steady;
 mod tail;
 
 use std::time::Duration;
@@ -34,6 +35,7 @@ pub(crate) const ALL: &[Workload] = &[
     tail::ONE_PARTITION,
     tail::MANY_PARTITIONS,
     tail::ENCRYPTED,
+    steady::WORKLOAD,
     produce::WORKLOAD,
     produce::LZ4,
     produce::ZSTD,
@@ -59,6 +61,8 @@ pub(crate) struct Workload {
     pub(crate) protocol: Protocol,
     /// How often it is measured.
     pub(crate) rounds: Rounds,
+    /// Settings that every server gets for it, as `NAME=VALUE`.
+    pub(crate) settings: &'static [&'static str],
     /// Creates on a new server everything that the measurements need.
     pub(crate) prepare: fn(&Server, Scale) -> Prepared,
 }

@@ -26,6 +26,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     description: "64 connections ask for the committed offsets of 100 partitions at a time.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, _| prepare(server),
 };
 

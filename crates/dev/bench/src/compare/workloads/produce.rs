@@ -15,6 +15,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     description: "A producer writes batches of 16 records of 1,000 bytes to one partition, 5 batches in flight. A request is a batch.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, _| prepare(server, 1, Codec::None),
 };
 
@@ -23,6 +24,7 @@ pub(super) const LZ4: Workload = Workload {
     description: "16 producers write batches of 16 records of 1,000 bytes, compressed with lz4, each to a partition of its own, 5 batches in flight. A request is a batch; bytes are compressed.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, _| prepare(server, 16, Codec::Lz4),
 };
 
@@ -31,6 +33,7 @@ pub(super) const ZSTD: Workload = Workload {
     description: "The same, compressed with zstd.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, _| prepare(server, 16, Codec::Zstd),
 };
 

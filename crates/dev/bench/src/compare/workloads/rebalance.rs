@@ -27,6 +27,7 @@ pub(super) const CLASSIC: Workload = Workload {
                   The time ends when all of them have their assignment in one generation.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, scale| {
         prepare(server, scale, |group, topic, _| Classic::new(Rc::clone(group), Rc::clone(topic)))
     },
@@ -37,6 +38,7 @@ pub(super) const CONSUMER: Workload = Workload {
     description: "The same in the consumer protocol (KIP-848).",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, scale| {
         prepare(server, scale, |group, topic, index| {
             Consumer::new(Rc::clone(group), Rc::clone(topic), format!("{group}-{index}"))

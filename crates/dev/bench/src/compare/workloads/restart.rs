@@ -29,6 +29,7 @@ pub(super) const WORKLOAD: Workload = Workload {
                   A client asks for the offset of a small group until the server answers, then for those of all groups.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Cold,
+    settings: &[],
     prepare,
 };
 

@@ -1,7 +1,7 @@
 //! Consumers that read records as soon as they are written.
 
 use std::collections::VecDeque;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use milepost_batch::{BatchView, Codec};
 use milepost_measure::Metric;
@@ -11,8 +11,10 @@ use milepost_wire::{DecodeError, EncodeError, ErrorCode, decode_response, encode
 use crate::client::{CLIENT_ID, Client};
 use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::{Prepared, Rounds, Running, Workload};
+use crate::error::BenchError;
 use crate::load::{Arrived, Next, Traffic};
 use crate::produce::{self, Producing};
+use crate::schedule::Schedule;
 use crate::tally::{Outcome, Tally};
 
 /// The last version in which requests name topics. Both servers support it.
@@ -21,10 +23,10 @@ const FETCH_VERSION: i16 = 12;
 const MAX_WAIT_MS: i32 = 500;
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 /// Records in each batch, and the bytes of each.
-const RECORDS: u32 = 16;
-const RECORD_BYTES: u32 = 1000;
+pub(super) const RECORDS: u32 = 16;
+pub(super) const RECORD_BYTES: u32 = 1000;
 /// The most batches of a partition that are written or being written, and not read yet.
-const UNREAD_MAX: usize = 5;
+pub(super) const UNREAD_MAX: usize = 5;
 
 pub(super) const ONE_PARTITION: Workload = Workload {
     name: "tail-1",
@@ -32,6 +34,7 @@ pub(super) const ONE_PARTITION: Workload = Workload {
                   batches are on their way. Latencies are from producer to consumer; a request is a batch.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, _| prepare(server, 1),
 };
 
@@ -40,6 +43,7 @@ pub(super) const MANY_PARTITIONS: Workload = Workload {
     description: "The same with 16 partitions, each with its own producer and consumer.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
+    settings: &[],
     prepare: |server, _| prepare(server, 16),
 };
 
@@ -51,21 +55,17 @@ pub(super) const ENCRYPTED: Workload = Workload {
 };
 
 fn prepare(server: &Server, partitions: u32) -> Prepared {
-    let topic = format!("bench-tail-{partitions}");
-    let batch = produce::batch(RECORDS, RECORD_BYTES, Codec::None);
     let mut client = Client::connect(server.address())?;
-    let (producing, leaders) = Producing::prepare(&mut client, topic.clone(), partitions, batch)?;
-    let partitions = leaders.iter().map(|_| Partition::default()).collect();
-    let addresses: Vec<String> = leaders.into_iter().flat_map(|leader| [leader.clone(), leader]).collect();
-    let traffic = Tail { topic, producing, partitions, unblocked: Vec::new() };
-    Running::boxed(server, &addresses, UNREAD_MAX, traffic, Metric::MegabytesPerSecond)
+    let traffic = Tail::prepare(&mut client, format!("bench-tail-{partitions}"), partitions)?;
+    Running::boxed(server, &traffic.addresses(), UNREAD_MAX, traffic, Metric::MegabytesPerSecond)
 }
 
 /// Connection 2 × n is the producer of partition n, and the next one its consumer.
-struct Tail {
-    topic: String,
+pub(super) struct Tail {
     producing: Producing,
     partitions: Vec<Partition>,
+    /// The time between two batches of a partition. With `None`, producers write as fast as their consumers read.
+    interval: Option<Duration>,
     /// Producers that may write again.
     unblocked: Vec<usize>,
 }
@@ -73,7 +73,11 @@ struct Tail {
 /// A partition that only this program writes to, so the offsets of its batches are known in advance.
 #[derive(Default)]
 struct Partition {
-    /// The end offset of each batch that is not read yet, and when it was passed to the producer's socket.
+    /// The address of its leader.
+    leader: String,
+    /// When its batches are due, if the rate is fixed.
+    schedule: Option<Schedule>,
+    /// The end offset of each batch that is not read yet, and when its latency began.
     unread: VecDeque<(i64, Instant)>,
     /// The offset of the next batch that is written.
     end: i64,
@@ -83,6 +87,33 @@ struct Partition {
 }
 
 impl Tail {
+    /// Creates the topic unless it exists.
+    pub(super) fn prepare(client: &mut Client, topic: String, partitions: u32) -> Result<Self, BenchError> {
+        let batch = produce::batch(RECORDS, RECORD_BYTES, Codec::None);
+        let (producing, leaders) = Producing::prepare(client, topic, partitions, batch)?;
+        let partitions =
+            leaders.into_iter().map(|leader| Partition { leader, ..Partition::default() }).collect();
+        Ok(Self { producing, partitions, interval: None, unblocked: Vec::new() })
+    }
+
+    /// Each producer writes a batch in each interval, however far its consumer is behind.
+    pub(super) fn with_interval(self, interval: Duration) -> Self {
+        Self { interval: Some(interval), ..self }
+    }
+
+    /// The producers write these batches in turn. Each must have [`RECORDS`] records.
+    pub(super) fn with_batches(self, batches: Vec<Vec<u8>>) -> Self {
+        Self { producing: self.producing.with_batches(batches), ..self }
+    }
+
+    /// The address of each connection.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        self.partitions
+            .iter()
+            .flat_map(|partition| [partition.leader.clone(), partition.leader.clone()])
+            .collect()
+    }
+
     fn fetch(&self, index: usize, correlation_id: i32, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         let partition = FetchPartition {
             partition: i32::try_from(index).unwrap_or(i32::MAX),
@@ -90,7 +121,11 @@ impl Tail {
             partition_max_bytes: PARTITION_BYTES_MAX,
             ..FetchPartition::default()
         };
-        let topic = FetchTopic { topic: &self.topic, partitions: vec![partition], ..FetchTopic::default() };
+        let topic = FetchTopic {
+            topic: self.producing.topic(),
+            partitions: vec![partition],
+            ..FetchTopic::default()
+        };
         let request = FetchRequest {
             max_wait_ms: MAX_WAIT_MS,
             min_bytes: 1,
@@ -130,6 +165,12 @@ impl Traffic for Tail {
         for (_, sent) in self.partitions.iter_mut().flat_map(|partition| &mut partition.unread) {
             *sent = now;
         }
+
+        let count = self.partitions.len();
+        for (index, partition) in self.partitions.iter_mut().enumerate() {
+            partition.schedule =
+                self.interval.map(|interval| Schedule::staggered(now, interval, index, count));
+        }
     }
 
     fn request(
@@ -149,11 +190,16 @@ impl Traffic for Tail {
             return Ok(Next::Send);
         }
         let partition = &mut self.partitions[index];
-        if partition.unread.len() >= UNREAD_MAX {
-            return Ok(Next::Idle);
-        }
+        let latency_begin = match &mut partition.schedule {
+            Some(schedule) => match schedule.take(now) {
+                Ok(begin) => begin,
+                Err(due) => return Ok(Next::At(due)),
+            },
+            None if partition.unread.len() >= UNREAD_MAX => return Ok(Next::Idle),
+            None => now,
+        };
         partition.end += i64::from(RECORDS);
-        partition.unread.push_back((partition.end, now));
+        partition.unread.push_back((partition.end, latency_begin));
         self.producing.encode(index, correlation_id, out)?;
         Ok(Next::Send)
     }

@@ -33,6 +33,7 @@ pub(crate) const LIST: Workload = Workload {
     description: "A client lists a million groups, while another one sends a small request every millisecond.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Cold,
+    settings: &[],
     prepare: list,
 };
 

@@ -34,6 +34,7 @@ pub(crate) const PRODUCE: Workload = Workload {
                   millisecond.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Cold,
+    settings: &[],
     prepare: |server, scale| producing(server, DEEP.at(scale)),
 };
 
