@@ -44,11 +44,12 @@ pub(super) const WORKLOAD: Workload = Workload {
                   from when a request was sent, or from 1 ms after it was due. A round takes at least 10 s.",
     protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
-    // With the defaults, most rounds would end before the server looks for segments to delete or compact.
+    // With the defaults, the servers would delete and compact segments only in few rounds, and Kafka during another server's round.
     settings: &[
         "log.retention.check.interval.ms=1000",
         "log.cleaner.backoff.ms=1000",
         "log.initial.task.delay.ms=0",
+        "log.segment.delete.delay.ms=0",
     ],
     prepare,
 };
