@@ -1,5 +1,6 @@
 """Services stay off for longer than Kafka keeps their offsets, which is a minute here. The records that they get afterwards judge."""
 
+import contextlib
 import json
 import pathlib
 import random
@@ -7,6 +8,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from confluent_kafka import Consumer
 
 from harness import wire, wire_admin
 from harness.cli import Cli
@@ -104,6 +106,7 @@ def test_an_expiry_is_prevented_or_announced(kafka, full_tier):
             assert alert["severity"] == "critical" and service.findings("lost-offsets")
             assert service.name in ui.request("GET /api/list?show=losing")[1]
             assert any(f'reader="{service.name}",rule="lost-offsets"' in series for series in ui.metrics())
+            assert cli.run("doctor", service.name).code == 12
             service.apply(alert["fix"])
             assert service.findings("lost-offsets") == []
             service.check.judge(service.run)
@@ -136,6 +139,16 @@ def test_an_expiry_is_prevented_or_announced(kafka, full_tier):
             time.sleep(RETENTION_SECONDS * 0.3)
             service.check.judge(service.run)
 
+        def left_topic():
+            service = stopped(kafka, "kept-shared")
+            other = Service(*kafka, "other-topic")
+            consumer = Consumer({"bootstrap.servers": server.bootstrap, "group.id": service.name})
+            consumer.subscribe([other.name])
+            series = f'reader="{service.name}",rule="lost-offsets",severity="warning"'
+            with contextlib.closing(consumer):
+                consumer.poll(RETENTION_SECONDS)
+                wait_until(lambda: consumer.poll(1) or any(series in line for line in ui.metrics()), "no warning came", 1)
+
         scenes = {
             f"{scene.__name__} {kind}": lambda scene=scene, kind=kind: scene(kind)
             for scene in (kept, retained, renewed, unprotected)
@@ -143,7 +156,7 @@ def test_an_expiry_is_prevented_or_announced(kafka, full_tier):
         }
         scenes["console"] = lambda: unwanted("console-consumer-4711", is_deleted=False)
         scenes["deleted"] = lambda: unwanted("kept-deleted", is_deleted=True)
-        play(scenes | {"retired": retired, "quiet": quiet_partition})
+        play(scenes | {"retired": retired, "left topic": left_topic, "quiet": quiet_partition})
         assert not [alert for body in receiver.bodies("/pager") for alert in body["alerts"] if alert["reader"].startswith("kept-")]
 
     operations = json.dumps(cli.run("group", "operations", "kept-classic", "--format", "json").json())

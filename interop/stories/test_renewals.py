@@ -110,6 +110,17 @@ def test_without_the_log_a_renewal_says_what_it_assumes_and_the_process_keeps_no
     assert "keeps no offsets" in ui.log()
 
 
+def test_a_kept_group_without_an_offset_in_some_partition_is_a_warning(proxy):
+    for name in ("kept", "other"):
+        service = Service(proxy, proxy.cli, name)
+        service.write(3)
+        service.ask(wire.commit, {(name, 0): (0, "")})
+    ui = Ui(proxy.cli, "--listen=0", "--metrics=0", "--interval=0.2", "--keep-offsets=kept")
+    warning = 'rule="partly-committed",severity="warning"'
+    [series] = wait_until(lambda: [series for series in ui.metrics() if warning in series])
+    assert 'reader="kept"' in series
+
+
 def test_a_deletion_is_critical_only_when_a_consumer_is_back(proxy):
     service = stopped(proxy)
     service.ask(wire_admin.delete_group)

@@ -29,8 +29,8 @@ pub use finding::{Command, Extent, Finding, Fix, Severity, Subject};
 pub use info::{Need, RuleInfo};
 pub use removed::{OverwrittenFacts, RemovedFacts};
 pub use rules::{
-    EXPIRES_AT_STOP, LOST_OFFSETS, NEAR_EXPIRY, OVERWRITTEN_MOVE, RULES, Rule, examine, examine_positions,
-    is_about_position,
+    EXPIRES_AT_STOP, LOST_OFFSETS, NEAR_EXPIRY, OVERWRITTEN_MOVE, PARTLY_COMMITTED, RULES, Rule, examine,
+    examine_positions, is_about_position,
 };
 pub use time::{moment, span};
 pub use words::{counted, size};

@@ -94,7 +94,7 @@ pub(crate) fn of_reader(
 }
 
 fn of_visibility(place: &Place, poll: &Seen<Statuses>, checks: &Seen<Checks>) -> Vec<Finding> {
-    let renewal_failure = place.renewal.get();
+    let renewal_failure = place.renewal.problem();
     let mut obstacles = Obstacles {
         renewal_failure: renewal_failure.as_deref(),
         poll_failure: poll.problem.as_ref().map(|problem| problem.message.as_str()),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use milepost_doctor::{LOST_OFFSETS, Need, RULES};
 use milepost_ops::assess::visibility::Unguarded;
 use milepost_ops::recorded::Freshness;
-use milepost_ops::renewer::RenewalProblem;
+use milepost_ops::renewer::RenewalStatus;
 use serde::{Deserialize, Serialize};
 
 pub use milepost_ops::monitor::{Bound, CatchUp, Lag, Lane, Member, Point, ReaderStatus, When, Why};
@@ -29,8 +29,8 @@ pub struct Place {
     pub targets: Option<&'static str>,
     /// Its recorder, if this process has one.
     pub recorder: Option<Freshness>,
-    /// Why this process cannot keep its offsets, if it was told to.
-    pub renewal: RenewalProblem,
+    /// How this process keeps its offsets, if it was told to.
+    pub renewal: RenewalStatus,
 }
 
 impl Place {

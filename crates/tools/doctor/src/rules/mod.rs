@@ -66,6 +66,7 @@ pub use expires_at_stop::EXPIRES_AT_STOP;
 pub use lost_offsets::LOST_OFFSETS;
 pub use near_expiry::NEAR_EXPIRY;
 pub use overwritten_move::OVERWRITTEN_MOVE;
+pub use partly_committed::PARTLY_COMMITTED;
 
 /// A rule.
 #[derive(Clone, Copy, Debug)]

@@ -5,11 +5,14 @@ use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
 use crate::finding::{Command, Severity, Subject};
 use crate::info::RuleInfo;
 
+/// The id of the rule.
+pub const PARTLY_COMMITTED: &str = "partly-committed";
+
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
-        id: "partly-committed",
+        id: PARTLY_COMMITTED,
         severity: Severity::Notice,
-        exceptions: &[],
+        exceptions: &[(Severity::Warning, "in a process that keeps the group's offsets")],
         needs: None,
         finds: "a group without members has committed for some partitions of a topic, and records wait in the others",
         why: "auto.offset.reset decides where the next member starts in these partitions; with latest, it silently skips the records waiting there",

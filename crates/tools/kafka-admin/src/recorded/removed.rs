@@ -57,7 +57,11 @@ pub fn of_group<'a>(history: &'a History, group: &'a GroupFacts, topics: &[Topic
             continue;
         }
         earlier.set(place, moved.before.as_ref());
-        let verb = if event.kind == EventKind::Expiry { "expired" } else { "was deleted" };
+        let verb = match event.kind {
+            EventKind::Expiry => "expired",
+            EventKind::Removal => "expired or was deleted",
+            _ => "was deleted",
+        };
         removed.times.push(format!("{place}: the offset {verb} at {}", write_time(event.time)));
     }
     for (time, mut earlier) in by_time {

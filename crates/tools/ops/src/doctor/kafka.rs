@@ -5,7 +5,10 @@ use std::time::Instant;
 
 use milepost_client::history::Doubt;
 use milepost_client::{ClientError, Cluster};
-use milepost_doctor::{Command, EXPIRES_AT_STOP, Finding, GroupFacts, examine, is_about_position};
+use milepost_doctor::{
+    Command, EXPIRES_AT_STOP, Finding, GroupFacts, LOST_OFFSETS, PARTLY_COMMITTED, Severity, examine,
+    is_about_position,
+};
 use milepost_history::{Evidence, Gap, GapReason, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{self, Checkup};
 use milepost_kafka_admin::ledger::Ledger;
@@ -90,8 +93,10 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
         checkup.miss(&what, reason);
     }
 
+    let found = findings(session, &checkup, watch.as_ref(), outages);
     Ok(Examined {
-        found: findings(session, &checkup, watch.as_ref(), outages),
+        missed: first_unknown_group(groups, &checkup, &found).map(|name| Reason::no_such_group(name)),
+        found,
         flags: FixFlags::of_cluster(session),
         undecided: watch.as_ref().map(Watch::undecided).unwrap_or_default(),
         pasts,
@@ -99,15 +104,21 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
         unseen: checkup.unseen(),
         has_read_offsets_topic: !query.history.is_zero(),
         lacks_history,
-        missed: groups
-            .iter()
-            .find(|name| checkup.absent.contains(*name))
-            .map(|name| Reason::no_such_group(name)),
         checked: checkup.facts.groups.iter().filter(|group| is_seen(group)).count(),
         readers: Vec::new(),
         statuses: watch.map(|watch| watch.statuses).unwrap_or_default(),
         facts: checkup.facts,
     })
+}
+
+/// A group that has lost all its offsets does not exist either, but its finding shows that the name is right.
+fn first_unknown_group<'a>(names: &'a [String], checkup: &Checkup, found: &[Finding]) -> Option<&'a String> {
+    let has_lost_offsets = |name: &String| {
+        found
+            .iter()
+            .any(|finding| finding.rule == LOST_OFFSETS && finding.subject.group.as_ref() == Some(name))
+    };
+    names.iter().find(|name| checkup.absent.contains(*name) && !has_lost_offsets(name))
 }
 
 /// `None` if the caller watches the groups itself.
@@ -126,11 +137,17 @@ fn findings(session: &Session, checkup: &Checkup, watch: Option<&Watch>, outages
     let mut of_rules = examine(&checkup.facts);
     // A monitor reports these, once it has confirmed them.
     of_rules.retain(|finding| !is_about_position(finding.rule));
+    let is_kept = |finding: &Finding| {
+        finding.subject.group.as_deref().is_some_and(|group| session.keeps_offsets_of(group))
+    };
     // This process renews such a group as soon as it stops.
-    of_rules.retain(|finding| {
-        finding.rule != EXPIRES_AT_STOP
-            || !finding.subject.group.as_deref().is_some_and(|group| session.keeps_offsets_of(group))
-    });
+    of_rules.retain(|finding| finding.rule != EXPIRES_AT_STOP || !is_kept(finding));
+    // A kept group is meant to return, and no renewal protects the records of a partition without an offset.
+    for finding in of_rules.iter_mut().filter(|finding| finding.rule == PARTLY_COMMITTED && is_kept(finding))
+    {
+        finding.severity = Severity::Warning;
+    }
+    of_rules.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let Some(watch) = watch else { return of_rules };
 
     let mut found =

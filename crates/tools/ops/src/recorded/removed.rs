@@ -117,6 +117,10 @@ impl Removed {
                 continue;
             }
 
+            // A running group that loses the offsets of a topic has usually stopped reading it for good. But two services may
+            // share its name, so whoever keeps the group gets a warning.
+            let was_unsubscribed = event.members == Members::Active;
+            let has_left_topic = was_unsubscribed && !session.keeps_offsets_of(&event.group);
             self.by_group.entry(event.group.to_string()).or_default().push(RemovedFacts {
                 topic: partition.topic.to_string(),
                 partition: partition.partition,
@@ -125,10 +129,10 @@ impl Removed {
                 deleted_records: (log.start.offset.0 - position.offset.0).max(0),
                 has_reader: *has_reader,
                 is_intended: event.kind == EventKind::Deletion
-                    || event.members == Members::Active
+                    || has_left_topic
                     || causes.of(event).is_some(),
                 is_throw_away: session.is_throw_away(&event.group),
-                is_in_doubt: event.kind == EventKind::Removal,
+                is_in_doubt: event.kind == EventKind::Removal || was_unsubscribed,
                 time: event.time,
                 event: event.id().to_string(),
                 cause: words::headline(event),

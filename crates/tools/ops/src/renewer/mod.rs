@@ -6,11 +6,12 @@
 
 mod decision;
 mod restore;
+mod status;
 mod topic_ids;
 mod unfinished;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use milepost_client::groups::{self, Commits, ListFilter, Pending};
@@ -29,13 +30,14 @@ use crate::log::{Origin, State};
 use crate::state::stable_hash;
 use crate::{Error, Session, clock};
 use decision::Decision;
+pub use status::RenewalStatus;
 use topic_ids::TopicIds;
 
 /// The longest time for one request, unless the user has set another. The next step tries again.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// A KIP-848 group can lose old commits at the cluster's first check after its stop, so steps follow each other closely.
 const STEP_INTERVAL: Duration = Duration::from_secs(2);
-/// After a step, the next one waits this many times as long, up to [`REST_MAX`], so that a large cluster is not kept busy.
+/// After a step, the next one waits this many times as long as the listing took, up to [`REST_MAX`], so that a large cluster is not kept busy.
 const REST_FACTOR: u32 = 5;
 const REST_MAX: Duration = Duration::from_secs(60);
 /// This part (one nth) of the retention is a short time, but no more than [`SHORT_MS_MAX`]. A group counts as committing for that
@@ -49,25 +51,6 @@ const STALE_PART: i64 = 7;
 /// The time between two looks at the topics of a running group.
 const RUNNING_INTERVAL_MS: i64 = 60_000;
 const REASON: &str = "milepost ui --keep-offsets";
-
-/// Why a [`Renewer`] cannot do its work. Clones share it.
-#[derive(Clone, Debug, Default)]
-pub struct RenewalProblem(Arc<Mutex<Option<String>>>);
-
-impl RenewalProblem {
-    /// `None` while all is well.
-    pub fn get(&self) -> Option<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// Returns whether the problem has changed.
-    fn set(&self, problem: Option<String>) -> bool {
-        let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let has_changed = *current != problem;
-        *current = problem;
-        has_changed
-    }
-}
 
 /// What the last steps have seen of a group.
 #[derive(Default)]
@@ -93,7 +76,11 @@ struct Connected {
 /// Keeps the groups of one cluster that [`Session::kept_groups`] names.
 pub struct Renewer {
     session: Session,
-    problem: RenewalProblem,
+    status: RenewalStatus,
+    /// Whether the present step has written offsets.
+    has_written: bool,
+    /// How long the last step took to list the groups and fetch their offsets.
+    listing_time: Duration,
     groups: BTreeMap<String, Seen>,
     /// The groups whose last write has yet to be checked in the log, and when it began.
     unverified: BTreeMap<String, Timestamp>,
@@ -101,11 +88,13 @@ pub struct Renewer {
 
 impl Renewer {
     /// The stop of the session should stay unset, so that no signal cuts a renewal short.
-    pub fn new(session: Session, problem: RenewalProblem) -> Self {
+    pub fn new(session: Session, status: RenewalStatus) -> Self {
         let timeout = session.timeout.or(Some(TIMEOUT));
         Self {
             session: Session { timeout, ..session },
-            problem,
+            status,
+            has_written: false,
+            listing_time: Duration::ZERO,
             groups: BTreeMap::new(),
             unverified: BTreeMap::new(),
         }
@@ -115,7 +104,6 @@ impl Renewer {
     pub fn run(mut self, stop: &Stop) {
         let mut connected = None;
         loop {
-            let begun = Instant::now();
             let problem = match self.step(&mut connected, stop) {
                 Ok(()) => self.problem_of_groups(),
                 Err(error) => {
@@ -123,10 +111,15 @@ impl Renewer {
                     Some(format!("milepost keeps no offsets: {error}"))
                 }
             };
-            if self.problem.set(problem.clone()) {
+            if self.status.set_problem(problem.clone()) {
                 self.session.note(problem.as_deref().unwrap_or("milepost keeps the offsets again"));
             }
-            let rest = (begun.elapsed() * REST_FACTOR).clamp(STEP_INTERVAL, REST_MAX);
+            if std::mem::take(&mut self.has_written) {
+                self.status.note_written();
+            }
+
+            // Writes earn no rest, because more offsets have come due meanwhile.
+            let rest = (self.listing_time * REST_FACTOR).clamp(STEP_INTERVAL, REST_MAX);
             if !clock::pause_until(Instant::now() + rest, stop) {
                 return;
             }
@@ -166,6 +159,7 @@ impl Renewer {
             unfinished::check(&self.session.with_notes().0, &mut connected.cluster, &self.unverified)?;
             self.unverified.clear();
         }
+        let begun = Instant::now();
         let listed = groups::list(&mut connected.cluster, &ListFilter::default())?;
 
         // A group whose offsets have all expired is no longer listed.
@@ -181,6 +175,7 @@ impl Renewer {
         self.groups.retain(|name, _| running.contains_key(name));
 
         let wanted = self.find_wanted(connected, &running)?;
+        self.listing_time = begun.elapsed();
         let saved = connected.topic_ids.save();
         for part in wanted.chunks(GROUPS_AT_ONCE) {
             self.look(connected, part, stop)?;
@@ -371,7 +366,10 @@ impl Renewer {
         });
 
         match written {
-            Ok(()) => self.session.note(&format!("{}: {done}", shown_name(name))),
+            Ok(()) => {
+                self.has_written = true;
+                self.session.note(&format!("{}: {done}", shown_name(name)));
+            }
             // A consumer that has started meanwhile keeps the offsets itself.
             Err(_)
                 if gather::group(cluster, name)?.known().is_some_and(|group| !group.members.is_empty()) => {}

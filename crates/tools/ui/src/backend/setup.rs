@@ -11,7 +11,7 @@ use milepost_ops::doctor::FixFlags;
 use milepost_ops::monitor::{Memory, Owner};
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::recorded::Freshness;
-use milepost_ops::renewer::{RenewalProblem, Renewer};
+use milepost_ops::renewer::{RenewalStatus, Renewer};
 use milepost_ops::{DEFAULT_BOOTSTRAP, Error, Identity, Notes, Session};
 use milepost_positions::Address;
 use milepost_systems::{Moves, System, kafka};
@@ -74,7 +74,7 @@ fn place(address: String, system: &System) -> Place {
         depth: system.path.len(),
         targets,
         recorder: None,
-        renewal: RenewalProblem::default(),
+        renewal: RenewalStatus::default(),
     }
 }
 
