@@ -212,9 +212,10 @@ pub(crate) fn read_whole(file: &dyn File, limit_bytes: u64) -> io::Result<Vec<u8
     Ok(bytes)
 }
 
-/// How many bytes the engine syncs at once beside the journal: so few that the sync of a round does not wait long behind them.
-pub(crate) const SYNC_PORTION_BYTES: u64 = 256 << 10;
-/// How many bytes [`fill_with_zeros`] writes at once. Linux caches a larger write as one unit, and then needs more time for each small sync within it.
+/// How many bytes [`fill_with_zeros`] syncs at once: so few that the sync of a round does not wait long
+/// behind it.
+const ZERO_SYNC_BYTES: u64 = 1 << 20;
+/// How many it writes at once. Linux caches a larger write as one unit, and then needs more time for each small sync within it.
 const ZERO_WRITE_BYTES: u64 = 64 << 10;
 
 /// Writes zeros up to `length_bytes` and syncs them. The device has then allocated the space, and later syncs of the
@@ -229,7 +230,7 @@ pub(crate) fn fill_with_zeros(file: &dyn File, length_bytes: u64) -> io::Result<
         let count = (length_bytes - at).min(ZERO_WRITE_BYTES);
         write_all(file, &zeros[..usize::try_from(count).expect("below a megabyte")], at)?;
         at += count;
-        if at == length_bytes || at.is_multiple_of(SYNC_PORTION_BYTES) {
+        if at == length_bytes || at.is_multiple_of(ZERO_SYNC_BYTES) {
             file.sync_data()?;
         }
     }

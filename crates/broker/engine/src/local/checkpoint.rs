@@ -15,9 +15,7 @@ use super::core::{Core, locked};
 use super::names::{CHECKPOINT, CHECKPOINT_TEMPORARY};
 use super::settings::Durability;
 use super::{io_error, place};
-use crate::file_system::{
-    File, FileSystem, OpenMode, SYNC_PORTION_BYTES, is_full, is_out_of_descriptors, read_full, write_all,
-};
+use crate::file_system::{File, FileSystem, OpenMode, is_full, is_out_of_descriptors, read_full, write_all};
 use crate::{AcquireError, CheckpointState, StoreError};
 
 const MAGIC: [u8; 8] = *b"MILEPCKP";
@@ -100,8 +98,8 @@ fn read_document(file: &dyn File) -> Result<Vec<u8>, Fault> {
     Ok(document)
 }
 
-/// Writes and syncs the file that replaces the checkpoint.
-fn write_temporary(system: &dyn FileSystem, document: &[u8]) -> io::Result<()> {
+/// Writes and syncs the file that replaces the checkpoint. Beside a busy journal, a large document is synced in portions too.
+fn write_temporary(system: &dyn FileSystem, document: &[u8], portion_bytes: Option<u64>) -> io::Result<()> {
     let mut header = Vec::with_capacity(WRAPPER_BYTES);
     header.put_slice(&MAGIC);
     header.put_u32_le(FORMAT_VERSION);
@@ -110,8 +108,9 @@ fn write_temporary(system: &dyn FileSystem, document: &[u8]) -> io::Result<()> {
 
     let file = system.open(CHECKPOINT_TEMPORARY, OpenMode::Emptied)?;
     write_all(&*file, &header, 0)?;
+    let portion_bytes = portion_bytes.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(usize::MAX);
     let mut at = WRAPPER_BYTES as u64;
-    for (index, portion) in document.chunks(SYNC_PORTION_BYTES as usize).enumerate() {
+    for (index, portion) in document.chunks(portion_bytes).enumerate() {
         if index > 0 {
             file.sync_data()?;
         }
@@ -124,7 +123,7 @@ fn write_temporary(system: &dyn FileSystem, document: &[u8]) -> io::Result<()> {
 /// Writes a document into a folder that no engine uses.
 pub(super) fn write(system: &dyn FileSystem, document: &[u8]) -> Result<(), AcquireError> {
     let write = || {
-        write_temporary(system, document)?;
+        write_temporary(system, document, None)?;
         system.rename(CHECKPOINT_TEMPORARY, CHECKPOINT)?;
         system.sync_directory("")
     };
@@ -206,7 +205,7 @@ fn make(
             Err(error) => return Err(Failure::of_repeatable(core, "open", &path, &error)),
         };
         // Early syncs only shorten this sync. They leave out the end of a file, and files that were closed.
-        core.sync_segment(&path, &*handle).map_err(Failure::Broken)?;
+        core.sync_for_checkpoint(&path, &*handle).map_err(Failure::Broken)?;
     }
     for directory in directories {
         if let Err(error) = core.system.sync_directory(directory)
@@ -239,7 +238,7 @@ fn is_gone(error: &io::Error) -> bool {
 }
 
 fn replace_document(core: &Core, document: &[u8]) -> Result<(), Failure> {
-    let written = write_temporary(&*core.system, document);
+    let written = write_temporary(&*core.system, document, core.settings.early_sync_bytes);
     let replaced = written.and_then(|()| core.system.rename(CHECKPOINT_TEMPORARY, CHECKPOINT));
     if let Err(error) = replaced {
         if is_full(&error)

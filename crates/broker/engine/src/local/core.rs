@@ -1,7 +1,6 @@
 //! The state that both halves of a local engine and its threads share.
 //!
 //! A lock is held for a few instructions, never during a call to the file system, and never together with another one.
-//! The only exception is the lock that lets one segment file sync at a time.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;

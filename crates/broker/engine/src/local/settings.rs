@@ -1,7 +1,6 @@
 //! The settings of the local engine.
 
 use crate::RoundNumber;
-use crate::file_system::SYNC_PORTION_BYTES;
 
 /// When a round is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,6 +49,9 @@ pub type ReadCovered = fn(&[u8]) -> Option<Covered>;
 /// The largest number of segment files that are kept open, whatever the limit of the process. Each partition is written
 /// once a second, and a closed file must then be opened again.
 pub const MAX_OPEN_FILES: usize = 16_384;
+
+/// The portion of early syncs: so few bytes that the sync of a round does not wait long behind them.
+const EARLY_SYNC_BYTES: u64 = 256 << 10;
 
 /// Segment files take the limit of open files divided by this number.
 const SEGMENT_PARTS: u64 = 4;
@@ -142,10 +144,13 @@ impl LocalSettings {
         Self { write_queue_bytes: self.reserve_bytes, ..self }
     }
 
-    /// These settings with early syncs, in portions that hardly delay the journal.
+    /// These settings with early syncs, if rounds wait for the disk.
     #[must_use]
     pub fn with_early_syncs(self) -> Self {
-        Self { early_sync_bytes: Some(SYNC_PORTION_BYTES), ..self }
+        match self.durability {
+            Durability::Sync => Self { early_sync_bytes: Some(EARLY_SYNC_BYTES), ..self },
+            Durability::Os => self,
+        }
     }
 
     /// Small files, for tests that need many of them.

@@ -98,3 +98,16 @@ fn a_file_that_is_created_again_begins_a_new_portion() {
     engine.segments.write(file, 0, &[1; 600]).unwrap();
     assert_eq!(system.count(Operation::Sync), syncs_before);
 }
+
+#[test]
+fn a_document_of_several_portions_is_synced_for_each_and_opens_whole() {
+    let (system, mut engine, _) = engine_with_file();
+    let document: Vec<u8> = (0..2500_u32).map(|number| (number % 251) as u8).collect();
+    let syncs_before = system.count(Operation::Sync);
+    engine.segments.begin_checkpoint(&[], document.clone());
+    wait_checkpoint(&mut *engine.segments);
+    assert_eq!(system.count(Operation::Sync) - syncs_before, 3);
+    drop(engine);
+    system.crash(1);
+    assert_eq!(checkpoint::load(&system).unwrap(), Some(document));
+}
