@@ -40,6 +40,8 @@ def test_compare(pytestconfig, tmp_path, server, workloads):
     figures = {one["name"]: one["servers"][server]["figures"] for one in json.loads(done.stdout)["workloads"]}
     times = {name: one.get("p50_ms") or one["time_ms"] for name, one in figures.items()}
     assert list(times) == workloads.split(",") and all(time["median"] for time in times.values())
+    if workloads == "steady":
+        assert figures["steady"]["commit_p99_9_ms"]["median"] > 0
     if server == "threaded":
         assert all(one["node_thread_cpu_us_per_request"]["median"] < one["server_cpu_us_per_request"]["median"] for one in figures.values())
     assert not list(tmp_path.iterdir())

@@ -7,19 +7,27 @@ use milepost_measure::{Metric, Sample};
 
 use crate::compare::server::Server;
 use crate::error::BenchError;
-use crate::load::{Load, Traffic};
+use crate::load::{Load, Measured, Traffic};
 use crate::tally::Tally;
 
-/// Runs a load for a while and measures the server. An error in a response ends the measurement, because refused requests
-/// cost less than others.
+/// Runs a load for a while and measures the server.
 pub(crate) fn measure_load(
     server: &Server,
     load: &mut Load<impl Traffic>,
     time: Duration,
     rate: Metric,
 ) -> Result<Sample, BenchError> {
+    measure_run(server, rate, || load.run(time))
+}
+
+/// Measures the server during one run. An error in a response ends the measurement, because refused requests cost less than others.
+pub(crate) fn measure_run(
+    server: &Server,
+    rate: Metric,
+    run: impl FnOnce() -> Result<Measured, BenchError>,
+) -> Result<Sample, BenchError> {
     let (before, node_before) = (server.cpu_time()?, server.node_cpu_time()?);
-    let measured = load.run(time)?;
+    let measured = run()?;
     let cpu = server.cpu_time()?.saturating_sub(before);
     let node_cpu =
         server.node_cpu_time()?.zip(node_before).map(|(after, before)| after.saturating_sub(before));

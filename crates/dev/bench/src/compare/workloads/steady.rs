@@ -9,19 +9,19 @@ use milepost_wire::{DecodeError, EncodeError};
 
 use crate::client::Client;
 use crate::commits::{Committing, Shape};
-use crate::compare::sample::{measure_load, refuse_errors};
+use crate::compare::sample::{measure_run, refuse_errors};
 use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::tail::{RECORD_BYTES, RECORDS, Tail};
 use crate::compare::workloads::{Measure, Prepared, Rounds, Scale, Workload};
 use crate::error::BenchError;
 use crate::load::{Arrived, Load, Next, Traffic};
-use crate::schedule::Schedule;
+use crate::schedule::{Pace, Schedule};
 use crate::tally::Tally;
 use crate::{cluster, produce};
 
 const EVENTS_TOPIC: &str = "bench-steady-events";
 const EVENTS_PARTITIONS: u32 = 4;
-/// Retention deletes about one segment of 16 MiB a second.
+/// Retention deletes a segment of each partition every four seconds.
 const EVENTS_SETTINGS: &[(&str, &str)] = &[("segment.bytes", "16777216"), ("retention.bytes", "33554432")];
 const STATE_TOPIC: &str = "bench-steady-state";
 const STATE_SETTINGS: &[(&str, &str)] = &[("segment.bytes", "16777216"), ("cleanup.policy", "compact")];
@@ -36,6 +36,9 @@ const COMMIT_INTERVAL: Duration = Duration::from_millis(20);
 const IN_FLIGHT: usize = 5;
 /// A round of this length contains three of milepost's checkpoints.
 const ROUND_TIME_MIN: Duration = Duration::from_secs(10);
+
+/// How long a server may need after a round to answer the rest of it.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "steady",
@@ -57,11 +60,10 @@ pub(super) const WORKLOAD: Workload = Workload {
 fn prepare(server: &Server, scale: Scale) -> Prepared {
     let mut client = Client::connect(server.address())?;
     cluster::create_topic_with(&mut client, EVENTS_TOPIC, EVENTS_PARTITIONS, EVENTS_SETTINGS)?;
-    let events =
-        Tail::prepare(&mut client, EVENTS_TOPIC.to_owned(), EVENTS_PARTITIONS)?.with_interval(BATCH_INTERVAL);
+    let events = Tail::prepare(&mut client, EVENTS_TOPIC.to_owned(), EVENTS_PARTITIONS)?;
 
     cluster::create_topic_with(&mut client, STATE_TOPIC, 1, STATE_SETTINGS)?;
-    let state = Tail::prepare(&mut client, STATE_TOPIC.to_owned(), 1)?.with_interval(BATCH_INTERVAL);
+    let state = Tail::prepare(&mut client, STATE_TOPIC.to_owned(), 1)?;
     let state = state.with_batches((0..STATE_BATCHES).map(state_batch).collect());
 
     let shape = Shape { topic: EVENTS_TOPIC.to_owned(), ..Shape::new(GROUPS, GROUPS, EVENTS_PARTITIONS) };
@@ -70,7 +72,8 @@ fn prepare(server: &Server, scale: Scale) -> Prepared {
     let first_of_state = events.addresses().len();
     let first_of_groups = first_of_state + state.addresses().len();
     let addresses = [events.addresses(), state.addresses(), committing.addresses()].concat();
-    let groups = Groups { committing, connections: Vec::new(), tally: Tally::default() };
+    let groups =
+        Groups { committing, round_time: Duration::ZERO, connections: Vec::new(), tally: Tally::default() };
     let traffic = Steady { events, state, groups, first_of_state, first_of_groups };
     let load = Load::open(&addresses, IN_FLIGHT, traffic)?;
     Ok(Box::new(SteadyLoad { load, round_time_min: ROUND_TIME_MIN.mul_f64(scale.0) }))
@@ -89,7 +92,10 @@ struct SteadyLoad {
 impl Measure for SteadyLoad {
     fn measure(&mut self, server: &mut Server, time: Duration) -> Result<Sample, BenchError> {
         let time = time.max(self.round_time_min);
-        let mut sample = measure_load(server, &mut self.load, time, Metric::MegabytesPerSecond)?;
+        self.load.traffic().set_round_time(time);
+        // The round goes on until every request that was due has its answer, so a stall at its end counts too.
+        let mut sample =
+            measure_run(server, Metric::MegabytesPerSecond, || self.load.finish(time + BACKLOG_TIMEOUT))?;
         // The processor time is that of batches and commits together, so it is not known for either.
         sample.figures.remove(&Metric::ServerCpuUsPerRequest);
         sample.figures.remove(&Metric::NodeThreadCpuUsPerRequest);
@@ -115,6 +121,13 @@ struct Steady {
 }
 
 impl Steady {
+    fn set_round_time(&mut self, time: Duration) {
+        let pace = Pace { interval: BATCH_INTERVAL, time };
+        self.events.set_pace(pace);
+        self.state.set_pace(pace);
+        self.groups.round_time = time;
+    }
+
     /// The traffic that has a connection, and the connection's number there.
     fn part(&mut self, connection: usize) -> (&mut dyn Traffic, usize) {
         if connection >= self.first_of_groups {
@@ -154,11 +167,16 @@ impl Traffic for Steady {
         let of_events = self.events.unblocked();
         of_events.or_else(|| Some(self.first_of_state + self.state.unblocked()?))
     }
+
+    fn is_done(&self) -> bool {
+        self.events.is_done() && self.state.is_done() && self.groups.is_done()
+    }
 }
 
 /// Groups that commit on a schedule. They have a tally of their own, because the load's tally is that of the records.
 struct Groups {
     committing: Committing,
+    round_time: Duration,
     connections: Vec<GroupConnection>,
     tally: Tally,
 }
@@ -171,9 +189,10 @@ struct GroupConnection {
 
 impl Traffic for Groups {
     fn start(&mut self, now: Instant) {
+        let pace = Pace { interval: COMMIT_INTERVAL, time: self.round_time };
         let count = self.committing.addresses().len();
         let connection = |index| GroupConnection {
-            schedule: Schedule::staggered(now, COMMIT_INTERVAL, index, count),
+            schedule: Schedule::staggered(now, pace, index, count),
             latency_begins: VecDeque::new(),
         };
         self.connections = (0..count).map(connection).collect();
@@ -190,7 +209,7 @@ impl Traffic for Groups {
         let group = &mut self.connections[connection];
         match group.schedule.take(now) {
             Ok(begin) => group.latency_begins.push_back(begin),
-            Err(due) => return Ok(Next::At(due)),
+            Err(next) => return Ok(next),
         }
         self.committing.request(connection, correlation_id, now, out)
     }
@@ -200,5 +219,9 @@ impl Traffic for Groups {
         let sent =
             latency_begins.pop_front().expect("the load passes on only responses to requests in flight");
         self.committing.response(Arrived { sent, ..response }, &mut self.tally)
+    }
+
+    fn is_done(&self) -> bool {
+        self.connections.iter().all(|group| group.schedule.has_ended() && group.latency_begins.is_empty())
     }
 }

@@ -1,7 +1,7 @@
 //! Consumers that read records as soon as they are written.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use milepost_batch::{BatchView, Codec};
 use milepost_measure::Metric;
@@ -14,7 +14,7 @@ use crate::compare::workloads::{Prepared, Rounds, Running, Workload};
 use crate::error::BenchError;
 use crate::load::{Arrived, Next, Traffic};
 use crate::produce::{self, Producing};
-use crate::schedule::Schedule;
+use crate::schedule::{Pace, Schedule};
 use crate::tally::{Outcome, Tally};
 
 /// The last version in which requests name topics. Both servers support it.
@@ -64,8 +64,8 @@ fn prepare(server: &Server, partitions: u32) -> Prepared {
 pub(super) struct Tail {
     producing: Producing,
     partitions: Vec<Partition>,
-    /// The time between two batches of a partition. With `None`, producers write as fast as their consumers read.
-    interval: Option<Duration>,
+    /// With `None`, producers write as fast as their consumers read.
+    pace: Option<Pace>,
     /// Producers that may write again.
     unblocked: Vec<usize>,
 }
@@ -93,12 +93,12 @@ impl Tail {
         let (producing, leaders) = Producing::prepare(client, topic, partitions, batch)?;
         let partitions =
             leaders.into_iter().map(|leader| Partition { leader, ..Partition::default() }).collect();
-        Ok(Self { producing, partitions, interval: None, unblocked: Vec::new() })
+        Ok(Self { producing, partitions, pace: None, unblocked: Vec::new() })
     }
 
-    /// Each producer writes a batch in each interval, however far its consumer is behind.
-    pub(super) fn with_interval(self, interval: Duration) -> Self {
-        Self { interval: Some(interval), ..self }
+    /// From the next run on, each producer writes at this pace, however far its consumer is behind.
+    pub(super) fn set_pace(&mut self, pace: Pace) {
+        self.pace = Some(pace);
     }
 
     /// The producers write these batches in turn. Each must have [`RECORDS`] records.
@@ -168,8 +168,7 @@ impl Traffic for Tail {
 
         let count = self.partitions.len();
         for (index, partition) in self.partitions.iter_mut().enumerate() {
-            partition.schedule =
-                self.interval.map(|interval| Schedule::staggered(now, interval, index, count));
+            partition.schedule = self.pace.map(|pace| Schedule::staggered(now, pace, index, count));
         }
     }
 
@@ -193,7 +192,7 @@ impl Traffic for Tail {
         let latency_begin = match &mut partition.schedule {
             Some(schedule) => match schedule.take(now) {
                 Ok(begin) => begin,
-                Err(due) => return Ok(Next::At(due)),
+                Err(next) => return Ok(next),
             },
             None if partition.unread.len() >= UNREAD_MAX => return Ok(Next::Idle),
             None => now,
@@ -217,5 +216,12 @@ impl Traffic for Tail {
 
     fn unblocked(&mut self) -> Option<usize> {
         self.unblocked.pop()
+    }
+
+    fn is_done(&self) -> bool {
+        let has_read_all = |partition: &Partition| {
+            partition.schedule.is_some_and(|schedule| schedule.has_ended()) && partition.unread.is_empty()
+        };
+        self.partitions.iter().all(has_read_all)
     }
 }
