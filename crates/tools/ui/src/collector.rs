@@ -164,7 +164,7 @@ impl Collector {
         let steps: [fn(&Self, usize, &mut Instant); 2] = [
             |this, index, _| this.watches[index].poll.watch(|| this.source.poll(index)),
             |this, index, news_due| {
-                if this.watches[index].place.renewal.take_has_written() {
+                if this.watches[index].place.renewal.take_are_findings_outdated() {
                     this.watches[index].checks.outdate();
                 }
                 this.check_news(index, news_due);

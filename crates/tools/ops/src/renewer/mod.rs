@@ -37,7 +37,7 @@ use topic_ids::TopicIds;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// A KIP-848 group can lose old commits at the cluster's first check after its stop, so steps follow each other closely.
 const STEP_INTERVAL: Duration = Duration::from_secs(2);
-/// After a step, the next one waits this many times as long as the listing took, up to [`REST_MAX`], so that a large cluster is not kept busy.
+/// After a step, the next one waits this many times as long as its reads took, up to [`REST_MAX`], so that a large cluster is not kept busy.
 const REST_FACTOR: u32 = 5;
 const REST_MAX: Duration = Duration::from_secs(60);
 /// This part (one nth) of the retention is a short time, but no more than [`SHORT_MS_MAX`]. A group counts as committing for that
@@ -77,10 +77,10 @@ struct Connected {
 pub struct Renewer {
     session: Session,
     status: RenewalStatus,
-    /// Whether the present step has written offsets.
-    has_written: bool,
-    /// How long the last step took to list the groups and fetch their offsets.
-    listing_time: Duration,
+    /// Whether the present step may end findings: it restores offsets, or it is the first one, whose renewals may be late.
+    ends_findings: bool,
+    /// How long the present step has spent on restores and renewals.
+    writing_time: Duration,
     groups: BTreeMap<String, Seen>,
     /// The groups whose last write has yet to be checked in the log, and when it began.
     unverified: BTreeMap<String, Timestamp>,
@@ -93,8 +93,8 @@ impl Renewer {
         Self {
             session: Session { timeout, ..session },
             status,
-            has_written: false,
-            listing_time: Duration::ZERO,
+            ends_findings: true,
+            writing_time: Duration::ZERO,
             groups: BTreeMap::new(),
             unverified: BTreeMap::new(),
         }
@@ -104,6 +104,7 @@ impl Renewer {
     pub fn run(mut self, stop: &Stop) {
         let mut connected = None;
         loop {
+            let begun = Instant::now();
             let problem = match self.step(&mut connected, stop) {
                 Ok(()) => self.problem_of_groups(),
                 Err(error) => {
@@ -114,12 +115,13 @@ impl Renewer {
             if self.status.set_problem(problem.clone()) {
                 self.session.note(problem.as_deref().unwrap_or("milepost keeps the offsets again"));
             }
-            if std::mem::take(&mut self.has_written) {
-                self.status.note_written();
+            if std::mem::take(&mut self.ends_findings) {
+                self.status.outdate_findings();
             }
 
             // Writes earn no rest, because more offsets have come due meanwhile.
-            let rest = (self.listing_time * REST_FACTOR).clamp(STEP_INTERVAL, REST_MAX);
+            let reading_time = begun.elapsed().saturating_sub(std::mem::take(&mut self.writing_time));
+            let rest = (reading_time * REST_FACTOR).clamp(STEP_INTERVAL, REST_MAX);
             if !clock::pause_until(Instant::now() + rest, stop) {
                 return;
             }
@@ -159,7 +161,6 @@ impl Renewer {
             unfinished::check(&self.session.with_notes().0, &mut connected.cluster, &self.unverified)?;
             self.unverified.clear();
         }
-        let begun = Instant::now();
         let listed = groups::list(&mut connected.cluster, &ListFilter::default())?;
 
         // A group whose offsets have all expired is no longer listed.
@@ -175,7 +176,6 @@ impl Renewer {
         self.groups.retain(|name, _| running.contains_key(name));
 
         let wanted = self.find_wanted(connected, &running)?;
-        self.listing_time = begun.elapsed();
         let saved = connected.topic_ids.save();
         for part in wanted.chunks(GROUPS_AT_ONCE) {
             self.look(connected, part, stop)?;
@@ -254,7 +254,10 @@ impl Renewer {
             let kept = if is_committing {
                 Ok(now.plus_ms(short_ms))
             } else {
-                self.keep(connected, name, &checkup, &history, cluster_ms)
+                let begun = Instant::now();
+                let kept = self.keep(connected, name, &checkup, &history, cluster_ms);
+                self.writing_time += begun.elapsed();
+                kept
             };
 
             let seen = self.groups.entry(name.clone()).or_default();
@@ -342,6 +345,7 @@ impl Renewer {
         let done = format!("restored {}, which had expired", counted(topics.len(), "offset"));
         let options = Options { topics, ..Options::default() };
         self.write(&mut connected.cluster, name, Request::RestoreExpired(name.to_owned()), options, &done)?;
+        self.ends_findings = true;
         Ok(true)
     }
 
@@ -366,10 +370,7 @@ impl Renewer {
         });
 
         match written {
-            Ok(()) => {
-                self.has_written = true;
-                self.session.note(&format!("{}: {done}", shown_name(name)));
-            }
+            Ok(()) => self.session.note(&format!("{}: {done}", shown_name(name))),
             // A consumer that has started meanwhile keeps the offsets itself.
             Err(_)
                 if gather::group(cluster, name)?.known().is_some_and(|group| !group.members.is_empty()) => {}

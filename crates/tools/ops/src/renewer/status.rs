@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 #[derive(Clone, Debug, Default)]
 pub struct RenewalStatus {
     problem: Arc<Mutex<Option<String>>>,
-    has_written: Arc<AtomicBool>,
+    are_findings_outdated: Arc<AtomicBool>,
 }
 
 impl RenewalStatus {
@@ -24,12 +24,12 @@ impl RenewalStatus {
         has_changed
     }
 
-    /// Whether the renewer has written offsets since the last call. Findings about their expiry are then outdated.
-    pub fn take_has_written(&self) -> bool {
-        self.has_written.swap(false, Ordering::Relaxed)
+    /// Whether the renewer may have ended findings since the last call. A webhook must not announce a loss that is already repaired.
+    pub fn take_are_findings_outdated(&self) -> bool {
+        self.are_findings_outdated.swap(false, Ordering::Relaxed)
     }
 
-    pub(super) fn note_written(&self) {
-        self.has_written.store(true, Ordering::Relaxed);
+    pub(super) fn outdate_findings(&self) {
+        self.are_findings_outdated.store(true, Ordering::Relaxed);
     }
 }
