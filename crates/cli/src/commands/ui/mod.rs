@@ -138,13 +138,9 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     if let Some(webhooks) = webhooks.as_ref().filter(|_| ui.notify_test) {
         return send_tests(webhooks, &ui.url(address));
     }
+    let has_own_work = ui.metrics.is_some() || ui.record || webhooks.is_some() || !ui.keep_offsets.is_empty();
     // With --login alone, the login of the profile is never used.
-    if !ui.people.uses_own_logins()
-        || ui.metrics.is_some()
-        || ui.record
-        || webhooks.is_some()
-        || !ui.keep_offsets.is_empty()
-    {
+    if has_own_work || !ui.people.uses_own_logins() {
         setup.check()?;
     }
     if ui.metrics.is_some() {

@@ -27,7 +27,7 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    facts.removed.iter().filter_map(|(group, removed)| hit(group, removed)).collect()
+    facts.removed.iter().filter_map(|(group, removed)| hit(facts, group, removed)).collect()
 }
 
 /// Whether somebody must restore this offset.
@@ -36,7 +36,7 @@ pub(super) fn is_needed(removed: &RemovedFacts) -> bool {
     removed.waiting_records > 0 && (removed.has_reader || may_return)
 }
 
-fn hit(group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
+fn hit(facts: &Facts, group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
     let needed: Vec<&RemovedFacts> = removed.iter().filter(|removed| is_needed(removed)).collect();
     let first = *needed.iter().min_by_key(|removed| removed.time)?;
     let waiting: i64 = needed.iter().map(|removed| removed.waiting_records).sum();
@@ -61,7 +61,11 @@ fn hit(group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
     } else {
         Command::new("group undelete", &[group])
     };
-    if removed.iter().any(|removed| removed.has_reader) {
+    let is_running = facts
+        .groups
+        .iter()
+        .any(|other| other.group == group && other.members.is_some_and(|members| members > 0));
+    if is_running || removed.iter().any(|removed| removed.has_reader) {
         fix = fix.flag("--live");
     }
     let is_certain = is_back || needed.iter().any(|removed| !removed.is_in_doubt);
@@ -121,11 +125,17 @@ mod tests {
     }
 
     #[test]
+    fn the_fix_is_live_while_members_read_other_topics() {
+        let fix = found("g", vec![removed(0)]).unwrap().fix;
+        assert_eq!(fix, Command::new("group undo", &["g"]).with("--event", "1").flag("--live").into());
+    }
+
+    #[test]
     fn one_command_restores_the_offsets_of_several_expiries() {
         let later = RemovedFacts { event: "2".to_owned(), ..removed(1) };
         assert_eq!(
-            found("g", vec![removed(0), later]).unwrap().fix,
-            Command::new("group undelete", &["g"]).into()
+            found("gone", vec![removed(0), later]).unwrap().fix,
+            Command::new("group undelete", &["gone"]).into()
         );
     }
 }

@@ -233,7 +233,7 @@ impl Renewer {
         let ids = topic_ids::present_ids(&mut connected.cluster, &Vec::from_iter(names))?;
         for (group, topics) in &topics {
             for (topic, id) in topics.iter().filter_map(|topic| ids.get_key_value(&**topic)) {
-                connected.topic_ids.note(group, topic, id);
+                connected.topic_ids.note(group, topic, id, now);
             }
         }
         Ok(wanted)

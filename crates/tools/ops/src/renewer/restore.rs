@@ -46,7 +46,7 @@ pub(super) fn restorable(
             || causes.of(removed.event).is_some();
         if expired.get(&partition) == Some(&removed.position.offset)
             && !is_intended
-            && topic_ids.is_same(group, &partition.topic, &present_ids)
+            && topic_ids.is_same(group, &partition.topic, removed.event.time, &present_ids)
         {
             restorable.push(TopicFilter {
                 topic: partition.topic.to_string(),

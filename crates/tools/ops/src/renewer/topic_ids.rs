@@ -4,17 +4,34 @@
 use std::collections::BTreeMap;
 
 use milepost_client::{ClientError, Cluster};
+use milepost_model::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use crate::state::{Files, Unread, stable_hash};
 use crate::{Error, Session};
 
 const EXTENSION: &str = "kept";
 
+/// A topic in which a group has had offsets.
+#[derive(Debug, Serialize, Deserialize)]
+struct SeenTopic {
+    id: String,
+    /// When the group was first seen with an offset in the topic of this id.
+    since_ms: i64,
+}
+
+impl SeenTopic {
+    /// An offset that was removed before the id was seen may be one of an earlier topic with the same name.
+    fn had_offset(&self, removed: Timestamp, present_id: &str) -> bool {
+        self.id == present_id && self.since_ms <= removed.0
+    }
+}
+
 /// The ids by group and topic, and their file.
 pub(super) struct TopicIds {
     files: Files,
     name: String,
-    ids: BTreeMap<String, BTreeMap<String, String>>,
+    ids: BTreeMap<String, BTreeMap<String, SeenTopic>>,
     is_saved: bool,
 }
 
@@ -44,16 +61,26 @@ impl TopicIds {
         self.ids.get(group).into_iter().flat_map(BTreeMap::keys).map(String::as_str)
     }
 
-    /// Whether a topic has the id that it had while the group had offsets in it.
-    pub(super) fn is_same(&self, group: &str, topic: &str, present_ids: &BTreeMap<String, String>) -> bool {
-        let earlier = self.ids.get(group).and_then(|ids| ids.get(topic));
-        earlier.is_some() && earlier == present_ids.get(topic)
+    /// Whether an offset that was removed at this time belonged to the topic that has the name now.
+    pub(super) fn is_same(
+        &self,
+        group: &str,
+        topic: &str,
+        removed: Timestamp,
+        present_ids: &BTreeMap<String, String>,
+    ) -> bool {
+        let Some(seen) = self.ids.get(group).and_then(|topics| topics.get(topic)) else { return false };
+        present_ids.get(topic).is_some_and(|present_id| seen.had_offset(removed, present_id))
     }
 
     /// The group has offsets in a topic with this id.
-    pub(super) fn note(&mut self, group: &str, topic: &str, id: &str) {
-        let earlier = self.ids.entry(group.to_owned()).or_default().insert(topic.to_owned(), id.to_owned());
-        self.is_saved &= earlier.as_deref() == Some(id);
+    pub(super) fn note(&mut self, group: &str, topic: &str, id: &str, now: Timestamp) {
+        let topics = self.ids.entry(group.to_owned()).or_default();
+        if topics.get(topic).is_some_and(|seen| seen.id == id) {
+            return;
+        }
+        topics.insert(topic.to_owned(), SeenTopic { id: id.to_owned(), since_ms: now.0 });
+        self.is_saved = false;
     }
 
     pub(super) fn forget(&mut self, group: &str) {
@@ -82,4 +109,17 @@ pub(super) fn present_ids(
         .iter()
         .filter_map(|topic| Some(((*topic).to_owned(), metadata.topic(topic)?.id?.to_string())))
         .collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_offset_that_expired_before_the_topic_was_seen_is_not_of_that_topic() {
+        let seen = SeenTopic { id: "new".to_owned(), since_ms: 100 };
+        assert!(seen.had_offset(Timestamp(160), "new"));
+        assert!(!seen.had_offset(Timestamp(60), "new"));
+        assert!(!seen.had_offset(Timestamp(160), "newer"));
+    }
 }
