@@ -176,12 +176,12 @@ def one_too_high(test: Test) -> None:
             commit(consumer, order.partition(), order.offset() + 2)
 
 
-def buffered(test: Test, on_revoke: Callable[[Consumer, list[Message]], None], pause_seconds: float = 0) -> None:
+def buffered(test: Test, on_revoke: Callable[[Consumer, list[Message], set[int]], None], pause_seconds: float = 0) -> None:
     """Bills one order after each poll. With a pause, it first gathers orders for that long."""
     buffer: list[Message] = []
     due = 0.0
     with subscribed(test) as consumer:
-        consumer.subscribe(["orders"], on_revoke=lambda *_: on_revoke(consumer, buffer))
+        consumer.subscribe(["orders"], on_revoke=lambda _, partitions: on_revoke(consumer, buffer, {one.partition for one in partitions}))
         for batch in polls(test, consumer, count=100):
             if not buffer:
                 due = time.monotonic() + pause_seconds
@@ -192,14 +192,14 @@ def buffered(test: Test, on_revoke: Callable[[Consumer, list[Message]], None], p
                 commit(consumer, order.partition(), order.offset() + 1)
 
 
-def commit_and_drop(consumer: Consumer, buffer: list[Message]) -> None:
+def commit_and_drop(consumer: Consumer, buffer: list[Message], revoked: set[int]) -> None:
     with suppress(KafkaException):
         consumer.commit(asynchronous=False)
-    buffer.clear()
+    drop(consumer, buffer, revoked)
 
 
-def drop(_: Consumer, buffer: list[Message]) -> None:
-    buffer.clear()
+def drop(_: Consumer, buffer: list[Message], revoked: set[int]) -> None:
+    buffer[:] = [order for order in buffer if order.partition() not in revoked]
 
 
 def commit_at_shutdown(test: Test) -> None:
