@@ -42,8 +42,10 @@ class Stuck:
         def read_on():
             self.let_expire()
             self.check.wrote(self.consumer.publish(1))
-            while self.consumer.info()["ack_floor"]["stream_seq"] < self.check.written[-1]:
-                self.check.processed(self.consumer.consume(1))
+            while (floor := self.consumer.info()["ack_floor"]["stream_seq"]) < self.check.written[-1]:
+                # A new message can overtake a redelivery. Its cumulative acknowledgement would finish the open ones too.
+                too_early = range(floor + 2, self.check.written[-1] + 1) if self.ack_policy == "all" else ()
+                self.check.processed(set(self.consumer.consume(1, too_early)) - set(too_early))
 
         self.check.judge(read_on, **claims)
 
