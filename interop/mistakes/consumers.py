@@ -8,12 +8,15 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import closing, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 Work = deque[tuple[Message, Future[None]]]
+
+COOPERATIVE = {"partition.assignment.strategy": "cooperative-sticky"}
+CONSUMER_PROTOCOL = {"group.protocol": "consumer", "session.timeout.ms": None, "heartbeat.interval.ms": None}
 
 
 @dataclass
@@ -27,6 +30,9 @@ class Test:
 
     def bill(self, order: Message) -> None:
         self.work(order.partition(), order.offset())
+
+    def using(self, settings: dict[str, Any]) -> "Test":
+        return replace(self, settings={**self.settings, **settings})
 
 
 @contextmanager
@@ -87,7 +93,14 @@ def commit_before_work(test: Test) -> None:
 def in_parallel(test: Test, position_of: Callable[[Work], int | None]) -> None:
     work: dict[int, Work] = defaultdict(deque)
     committed: dict[int, int] = defaultdict(int)
-    with ThreadPoolExecutor(4) as workers, subscribed(test, forget=work) as consumer:
+
+    def on_revoke(_: Consumer, partitions: list[TopicPartition]) -> None:
+        for revoked in partitions:
+            for _order, result in work.pop(revoked.partition, ()):
+                result.cancel()
+
+    with ThreadPoolExecutor(4) as workers, subscribed(test) as consumer:
+        consumer.subscribe(["orders"], on_revoke=on_revoke)
         for batch in polls(test, consumer, count=100):
             for order in batch:
                 if not work[order.partition()]:
@@ -112,6 +125,23 @@ def at_first_unfinished(waiting: Work) -> int | None:
         result.result()
         position = order.offset() + 1
     return position
+
+
+def over_consecutive_offsets(test: Test) -> None:
+    """Keeps the finished offsets of each partition, and commits as far as they have no hole."""
+    finished: dict[int, set[int]] = defaultdict(set)
+    positions: dict[int, int] = {}
+    with subscribed(test, forget=positions) as consumer:
+        for order in orders(test, consumer):
+            partition = order.partition()
+            position = positions.setdefault(partition, order.offset())
+            test.bill(order)
+            finished[partition].add(order.offset())
+            while position in finished[partition]:
+                finished[partition].remove(position)
+                position += 1
+            positions[partition] = position
+            commit(consumer, partition, position)
 
 
 def with_retries(test: Test, may_retry: Callable[[TopicPartition, dict[int, int]], bool]) -> None:
@@ -202,6 +232,10 @@ def drop(_: Consumer, buffer: list[Message], revoked: set[int]) -> None:
     buffer[:] = [order for order in buffer if order.partition() not in revoked]
 
 
+def drop_all(_consumer: Consumer, buffer: list[Message], _revoked: set[int]) -> None:
+    buffer.clear()
+
+
 def commit_at_shutdown(test: Test) -> None:
     with subscribed(test) as consumer:
         for order in orders(test, consumer, count=5):
@@ -224,6 +258,45 @@ def seeking(test: Test, start_of: Callable[[int], int]) -> None:
         for order in orders(test, consumer):
             test.bill(order)
             commit(consumer, order.partition(), order.offset() + 1)
+
+
+def remembering(test: Test) -> None:
+    """Goes on where this process has stopped, whatever another member has done since."""
+    positions: dict[int, int] = {}
+
+    def on_assign(consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        for assigned in partitions:
+            assigned.offset = positions.get(assigned.partition, assigned.offset)
+        consumer.assign(partitions)
+
+    with subscribed(test) as consumer:
+        consumer.subscribe(["orders"], on_assign=on_assign)
+        for order in orders(test, consumer):
+            test.bill(order)
+            positions[order.partition()] = order.offset() + 1
+            commit(consumer, order.partition(), order.offset() + 1)
+
+
+def seeking_back(test: Test, count: int, to_seek: Callable[[list[Message]], list[Message]]) -> None:
+    """Leaves its poll at a failure. `to_seek` chooses from the failed order and those after it."""
+    with subscribed(test) as consumer:
+        for batch in polls(test, consumer, count):
+            for index, order in enumerate(batch):
+                try:
+                    test.bill(order)
+                except AssertionError:
+                    for first in to_seek(batch[index:]):
+                        consumer.seek(TopicPartition("orders", first.partition(), first.offset()))
+                    break
+                commit(consumer, order.partition(), order.offset() + 1)
+
+
+def only_failed(left: list[Message]) -> list[Message]:
+    return left[:1]
+
+
+def first_of_each_partition(left: list[Message]) -> list[Message]:
+    return list({order.partition(): order for order in reversed(left)}.values())
 
 
 def commit_after_failure(test: Test) -> None:
@@ -266,6 +339,30 @@ def stored_offsets(test: Test) -> None:
                 consumer.store_offsets(order)
 
 
+def storing_threads(test: Test) -> None:
+    """Each worker stores the offset of its own order."""
+
+    def bill_and_store(order: Message) -> None:
+        test.bill(order)
+        with suppress(KafkaException):
+            consumer.store_offsets(order)
+
+    own = {"enable.auto.commit": True, "enable.auto.offset.store": False, "auto.commit.interval.ms": 100}
+    with subscribed(test, own) as consumer, ThreadPoolExecutor(4) as workers:
+        while not test.should_stop():
+            # A poll that waits would keep the workers from calling the client.
+            time.sleep(0.02)
+            for order in consumer.consume(100, 0):
+                workers.submit(bill_and_store, order)
+
+
+def committing_on_a_timer(test: Test) -> None:
+    """With the defaults of librdkafka, which stores an offset when the poll returns its order."""
+    with subscribed(test, {"enable.auto.commit": True, "auto.commit.interval.ms": 100}) as consumer:
+        for order in orders(test, consumer):
+            test.bill(order)
+
+
 def automatic(test: Test) -> None:
     """With kafka-python, which commits only within a poll. librdkafka would commit during the work: mistake 2."""
     from kafka.consumer.group import KafkaConsumer
@@ -303,6 +400,17 @@ CONSUMERS: dict[str, Callable[[Test], None]] = {
     "faulty-11": lambda test: seeking(test, lambda committed: committed + 1),
     "repaired-11": lambda test: seeking(test, lambda committed: committed),
     "faulty-12": commit_after_failure,
+    "faulty-13": lambda test: buffered(test.using(COOPERATIVE), drop_all),
+    "repaired-13": lambda test: buffered(test.using(COOPERATIVE), drop),
+    "faulty-13-consumer-protocol": lambda test: buffered(test.using(CONSUMER_PROTOCOL), drop_all),
+    "repaired-13-consumer-protocol": lambda test: buffered(test.using(CONSUMER_PROTOCOL), drop),
+    "faulty-14": over_consecutive_offsets,
+    "remembering": remembering,
+    "seeking-back-one": lambda test: seeking_back(test, 5, only_failed),
+    "seeking-back-one-of-15": lambda test: seeking_back(test, 15, only_failed),
+    "seeking-back-all": lambda test: seeking_back(test, 5, first_of_each_partition),
+    "storing-threads": storing_threads,
+    "timer": committing_on_a_timer,
     "gathering": lambda test: buffered(test, commit_and_drop, pause_seconds=5),
     "replaying": lambda test: seeking(test, lambda _: OFFSET_BEGINNING),
     "impatient": impatient,
@@ -311,8 +419,6 @@ CONSUMERS: dict[str, Callable[[Test], None]] = {
     "asynchronous": asynchronous,
     "automatic": automatic,
     "stored-offsets": stored_offsets,
-    "cooperative": lambda test: synchronous(test, {"partition.assignment.strategy": "cooperative-sticky"}),
-    "consumer-protocol": lambda test: synchronous(
-        test, {"group.protocol": "consumer", "session.timeout.ms": None, "heartbeat.interval.ms": None}
-    ),
+    "cooperative": lambda test: synchronous(test, COOPERATIVE),
+    "consumer-protocol": lambda test: synchronous(test, CONSUMER_PROTOCOL),
 }

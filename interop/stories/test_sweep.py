@@ -111,7 +111,8 @@ def test_a_consumer_of_its_own_is_killed_and_the_printed_command_repeats_a_failu
 
     ran = alone("faulty-2", "--scenario=kill,expired-offsets", "--jobs=2")
     repeated = finished("sh", "-c", re.findall(r"repeat: (.*)", ran.stdout)[-1])
-    assert (repeated.returncode, numbers(repeated, "FOUND")) == (5, {2}) and "scenarios: kill\n" in repeated.stdout
+    assert (repeated.returncode, numbers(repeated, "FOUND")) == (5, {2}) and "scenarios: expired-offsets\n" in repeated.stdout
+    assert ran.stdout.count("FAIL committed_early") == 1 and "the same in kill" in ran.stdout
 
 
 @pytest.mark.parametrize(
@@ -133,13 +134,45 @@ def test_one_scenario_shows_the_mistake(name: str, scenario: str, mistake: int, 
 
 
 @pytest.mark.parametrize(
+    "name, scenario, mistake, evidence",
+    [
+        ("faulty-13", "second-member", 13, "committed but never processed"),
+        ("remembering", "second-member", 11, "FAIL replayed"),
+        pytest.param("faulty-13", "rebalance", 13, "has not consumed", marks=FULL),
+        pytest.param("faulty-13-consumer-protocol", "rebalance", 13, "has not consumed", marks=FULL),
+        ("faulty-14", "gaps", 14, "its commits stop at offset 3"),
+        pytest.param("seeking-back-one-of-15", "failed-record", 12, "a record of another partition failed", marks=FULL),
+    ],
+)
+def test_a_mistake_that_needs_several_partitions(name: str, scenario: str, mistake: int, evidence: str, alone: Sweep) -> None:
+    ran = alone(name, f"--scenario={scenario}", "--set=num.partitions=3")
+    assert (ran.returncode, numbers(ran, "FOUND")) == (5, {mistake}) and evidence in ran.stdout
+
+
+def test_a_second_copy_that_cannot_run_is_not_judged(command: Sweep) -> None:
+    consumer = '[ "$MILEPOST_CONSUMER_COPY" = 1 ] && exec ' + shlex.join([*BILLING, "synchronous", "--alone"])
+    ran = command("--scenario=second-member", "--set=num.partitions=3", "--consumer", consumer, "--", *BILLING, "produce")
+    assert ran.returncode == 0 and "not judged: the second copy ended by itself with exit status: 1" in ran.stdout
+
+
+def test_a_sweep_without_reports_says_so_and_fails_on_request(command: Sweep, pytestconfig: pytest.Config) -> None:
+    consumer = shlex.join([pytestconfig.getoption("--cli"), "consume", "orders", "--group", "billing"])
+    test = ["--consumer", consumer, "--", *BILLING, "produce"]
+    ran = command("--scenario=no-fault,slow-record", *test)
+    assert ran.returncode == 0 and ran.stdout.startswith("sweep: passed, 2 of 14 mistakes judged\nThe consumer reported no record")
+    ran = command("--forbid=no_reports", *test)
+    assert ran.returncode == 5 and "scenarios: no-fault\n" in ran.stdout and "FAIL no_reports" in ran.stdout
+
+
+@pytest.mark.parametrize(
     "name", [STYLES[0], *(pytest.param(name, marks=FULL) for name in [*STYLES[1:], "repaired-3", "repaired-9", "repaired-11"])]
 )
 def test_a_correct_process_passes_all_scenarios(name: str, alone: Sweep) -> None:
     # After an exception, kafka-python commits the whole poll when it closes.
-    also = [] if name == "automatic" else ["--also=failed-record"]
-    ran = alone(name, "--jobs=6", "--set=num.partitions=3", *also)
-    assert ran.returncode == 0 and numbers(ran, "not found") >= {1, 2, 3, 5, 7, 8, 9, 10, 11, *([12] if also else [])}
+    also = "second-member,gaps" if name == "automatic" else "second-member,gaps,failed-record"
+    ran = alone(name, "--jobs=6", "--set=num.partitions=3", f"--also={also}")
+    assert ran.returncode == 0 and numbers(ran, "not found") >= {1, 2, 3, 5, 7, 8, 9, 10, 11, 13, 14}
+    assert name == "automatic" or 12 in numbers(ran, "not found")
 
 
 def test_a_consumer_within_the_test_may_stop_at_a_failed_record(command: Sweep) -> None:
@@ -153,7 +186,7 @@ def test_the_table_says_what_the_test_lacks(command: Sweep, pytestconfig: pytest
     consumer = shlex.join([*BILLING, "repaired-6", "--alone"])
     ran = command("--scenario=no-fault,slow-record", "--consumer", consumer, "--", "sh", "-c", without_keys)
     assert ran.returncode == 0
-    for lack in ("several keys in a partition", "only one partition", "it needs --also failed-record"):
+    for lack in ("several keys in a partition", "only one partition", "it needs --also failed-record", "it needs --also second-member"):
         assert lack in ran.stdout
 
 
@@ -164,3 +197,19 @@ def test_the_report_has_the_output_of_a_consumer_that_hangs(command: Sweep) -> N
     assert ran.returncode == 5 and "| waiting for a lock" in ran.stdout
     ran = command("--consumer", "echo compiling; sleep 1000", "--", *BILLING, "produce")
     assert "did not reach a group" in ran.stdout and "| compiling" in ran.stdout and "group id" not in ran.stdout
+
+
+def test_a_server_for_tests_takes_the_topics_of_a_suite_for_three_brokers(pytestconfig: pytest.Config) -> None:
+    script = """
+import os
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
+address = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+admin = AdminClient(address)
+admin.create_topics([NewTopic("orders", 2, 3, config={"min.insync.replicas": "2"})])["orders"].result()
+producer, errors = Producer({**address, "acks": "all"}), []
+producer.produce("orders", "an order", on_delivery=lambda error, _: errors.append(error))
+assert producer.flush(180) == 0 and errors == [None], errors
+"""
+    ran = finished(pytestconfig.getoption("--cli"), "test", "--set=default.replication.factor=3", "--", sys.executable, "-c", script)
+    assert ran.returncode == 0

@@ -1,27 +1,17 @@
-"""The recipes for frameworks pass the sweep as the page has them, and their known bugs and traps get the right names.
+"""The recipes for frameworks pass the sweep as the page has them, and their known bugs and traps get the right names."""
 
-A block whose first line is a comment with a file name is that file. The `sh` block of a section installs its framework and sweeps.
-"""
-
-import os
-import pathlib
 import re
-import shutil
 import subprocess
 from collections.abc import Callable
 
 import pytest
 
-from harness.page import BLOCK, DOCS
+from harness import recipes
 
 # A sweep starts its JVM about twenty times, which takes long on a busy machine.
 pytestmark = [pytest.mark.own_binary, pytest.mark.slow, pytest.mark.timeout(3600)]
 
 FULL = pytest.mark.full_tier_only
-FILE_NAME = re.compile(r"(?:#|//|<!--) ([\w/.]+)(?: -->)?\n")
-SHARED, *RECIPES = (DOCS / "testing/frameworks.md").read_text().split("\n## ")
-_, *OTHERS = (DOCS.parent / "interop/mistakes/frameworks.md").read_text().split("\n## ")
-SECTIONS = dict(section.split("\n", 1) for section in RECIPES + OTHERS)
 
 Sweep = Callable[..., subprocess.CompletedProcess[str]]
 
@@ -29,28 +19,7 @@ Sweep = Callable[..., subprocess.CompletedProcess[str]]
 @pytest.fixture
 def sweep(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> Sweep:
     def run(title: str, scenarios: str = "", *changes: tuple[str, str]) -> subprocess.CompletedProcess[str]:
-        text, folder = SHARED + SECTIONS[title], tmp_path_factory.mktemp("recipe")
-        for old, new in changes:
-            assert old in text
-            text = text.replace(old, new)
-        *files, (_, script) = BLOCK.findall(text)
-        if not shutil.which(tool := script.split()[0]):
-            pytest.skip(f"no {tool} on this machine")
-        for _, block in files:
-            path = folder / FILE_NAME.findall(block)[0]
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(block)
-        environment = {
-            **os.environ,
-            "PATH": f"{pathlib.Path(pytestconfig.getoption('--cli')).resolve().parent}:{os.environ['PATH']}",
-            "PIP_CONSTRAINT": str(pytestconfig.rootpath / "requirements.txt"),
-            "GOTOOLCHAIN": "local",
-            "JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",
-            "MILEPOST_SCENARIO": scenarios,
-        }
-        ran = subprocess.run(["bash", "-ec", script], cwd=folder, env=environment, stdout=subprocess.PIPE, text=True, check=False)
-        print(ran.stdout)
-        return ran
+        return recipes.install(pytestconfig, tmp_path_factory.mktemp("recipe"), title, *changes).sweep(scenarios)
 
     return run
 
@@ -60,11 +29,11 @@ def rows(ran: subprocess.CompletedProcess[str], status: str) -> set[int]:
 
 
 @FULL
-@pytest.mark.parametrize("title", [recipe.split("\n")[0] for recipe in RECIPES])
+@pytest.mark.parametrize("title", recipes.TITLES)
 def test_a_recipe_passes(title: str, sweep: Sweep) -> None:
     ran = sweep(title)
     # The occasions for the others depend on the assignor, or on the speed of the machine.
-    assert ran.returncode == 0 and rows(ran, "not found") >= {1, 2, 3, 7, 8, 10, 11, 12}
+    assert ran.returncode == 0 and rows(ran, "not found") >= {1, 2, 3, 7, 8, 10, 11, 12, 13, 14}
     assert ("note unreported_topic" in ran.stdout) == (title == "Kafka Streams")
 
 
@@ -81,6 +50,7 @@ def test_faust_gets_no_assignment_that_its_leader_has_not_made(sweep: Sweep) -> 
         pytest.param("Parallel consumer", "restart", 11, "core:0.3.0.1", "core:0.3.0.0", marks=FULL),
         pytest.param("FastStream", "failed-record", 12, "NACK_ON_ERROR", "ACK", marks=FULL),
         pytest.param("FastStream", "slow-record", 2, "ack_policy=AckPolicy.NACK_ON_ERROR,", "", marks=FULL),
+        pytest.param("kafka-python", "restart", 11, "2.2.9", "2.2.7", marks=FULL),
         pytest.param("Platformatic", "no-fault", 1, "1.27.0", "1.22.0", marks=FULL),
     ],
 )

@@ -79,7 +79,7 @@ export interface SweepOptions extends Options {
   consumer?: string
   /** Run only these scenarios, such as `slow-record`. */
   scenario?: string[]
-  /** Run these scenarios too: `failed-record`. */
+  /** Run these scenarios too: `failed-record`, `second-member`, `gaps`. */
   also?: string[]
   /** Disturb and judge only this group. */
   group?: string

@@ -23,10 +23,13 @@ pub(crate) const CONTROL_VARIABLE: &str = "MILEPOST_CONTROL";
 /// The scenarios of a sweep, and the addresses of its server, which the sweep sets.
 const SCENARIO_VARIABLE: &str = "MILEPOST_SCENARIO";
 pub(crate) const SWEEP_SERVER_VARIABLE: &str = "MILEPOST_SWEEP_SERVER";
+/// Which copy of the consumer a process of a sweep is.
+const COPY_VARIABLE: &str = "MILEPOST_CONSUMER_COPY";
 /// The environment variables of the client commands. `serve` must not take them for settings.
-pub(crate) const CLIENT_VARIABLES: [&str; 7] = [
+pub(crate) const CLIENT_VARIABLES: [&str; 8] = [
     BOOTSTRAP_VARIABLE,
     CONTROL_VARIABLE,
+    COPY_VARIABLE,
     PROFILE_VARIABLE,
     RECORDED_VARIABLE,
     SCENARIO_VARIABLE,

@@ -37,7 +37,7 @@ pub(crate) enum Command {
     Processed(Vec<Processed>),
     Verdict(Question),
     Reset,
-    /// These five come only from a sweep.
+    /// These six come only from a sweep.
     Play {
         scenario: Scenario,
         question: Question,
@@ -46,6 +46,7 @@ pub(crate) enum Command {
     Progress,
     ConsumerSignalled,
     ConsumerEnded,
+    SecondCopyEnded,
     Outcome,
 }
 

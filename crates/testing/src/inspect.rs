@@ -1,11 +1,12 @@
 //! What test mode asks the node, with the requests of an administrator.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use milepost_batch::{BatchView, aborted_batches};
-use milepost_model::{Offset, ProducerId, TopicId, TopicPartition};
+use milepost_model::{Offset, PartitionIndex, ProducerId, TopicId, TopicPartition};
 use milepost_wire::messages::consumer_group_describe::{
-    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedAssignment,
 };
 use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use milepost_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
@@ -18,6 +19,12 @@ use milepost_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataResponse};
+use milepost_wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
+};
+use milepost_wire::messages::write_txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
 use milepost_wire::{ErrorCode, Request, Response, decode_response, encode_request};
 
 use crate::Error;
@@ -32,6 +39,11 @@ const EARLIEST: i64 = -2;
 pub(crate) const LATEST: i64 = -1;
 /// The `member_type` of a member with the classic protocol.
 const CLASSIC_MEMBER: i8 = 0;
+
+/// The producer of the markers that test mode writes. No client gets an id as high.
+const MARKER_PRODUCER_ID: i64 = 1 << 62;
+/// How long the node may take to store a batch of test mode.
+const PRODUCE_TIMEOUT_MS: i32 = 30_000;
 
 /// A response without its length.
 pub(crate) struct Answer {
@@ -62,6 +74,7 @@ pub(crate) enum Isolation {
     Committed = 1,
 }
 
+#[derive(Clone)]
 pub(crate) struct Topic {
     pub(crate) id: TopicId,
     pub(crate) name: String,
@@ -97,12 +110,24 @@ pub(crate) struct Member {
     pub(crate) client_id: String,
     /// `None` with the classic protocol.
     pub(crate) subscription: Option<Subscription>,
+    /// Empty in a classic group.
+    pub(crate) assigned: BTreeSet<TopicPartition>,
 }
 
 #[derive(Default)]
 pub(crate) struct Group {
     pub(crate) is_stable: bool,
     pub(crate) members: Vec<Member>,
+}
+
+fn partitions_in(assignment: &DescribedAssignment<'_>) -> BTreeSet<TopicPartition> {
+    let mut partitions = BTreeSet::new();
+    for topic in &assignment.topic_partitions {
+        for index in &topic.partitions {
+            partitions.insert(TopicPartition { topic: topic.topic_id, partition: PartitionIndex(*index) });
+        }
+    }
+    partitions
 }
 
 /// The whole batches of a fetched partition.
@@ -177,6 +202,22 @@ impl Broker {
         self.ask(&FetchRequest { topics, isolation_level, max_bytes: READ_BYTES, ..Default::default() }, 12)
     }
 
+    pub(crate) fn produce(&mut self, name: &str, index: i32, batch: &[u8]) -> Result<(), Error> {
+        let partition_data = vec![PartitionProduceData { index, records: Some(batch) }];
+        let topic_data = vec![TopicProduceData { name, partition_data, ..Default::default() }];
+        let request =
+            ProduceRequest { transactional_id: None, acks: -1, timeout_ms: PRODUCE_TIMEOUT_MS, topic_data };
+        self.ask(&request, 9)?.accepted::<ProduceResponse<'_>>().map(drop)
+    }
+
+    /// Writes the marker of a transaction that was aborted before its first record.
+    pub(crate) fn write_marker(&mut self, name: &str, index: i32) -> Result<(), Error> {
+        let topics = vec![WritableTxnMarkerTopic { name, partition_indexes: vec![index] }];
+        let markers =
+            vec![WritableTxnMarker { producer_id: MARKER_PRODUCER_ID, topics, ..Default::default() }];
+        self.ask(&WriteTxnMarkersRequest { markers }, 1)?.accepted::<WriteTxnMarkersResponse<'_>>().map(drop)
+    }
+
     fn offset_at(&mut self, name: &str, partition_index: i32, timestamp: i64) -> Result<i64, Error> {
         let partitions = vec![ListOffsetsPartition { partition_index, timestamp, ..Default::default() }];
         let topics = vec![ListOffsetsTopic { name, partitions }];
@@ -241,6 +282,7 @@ impl Broker {
                         topics: member.subscribed_topic_names.iter().copied().map(str::to_owned).collect(),
                         regex: member.subscribed_topic_regex.unwrap_or_default().to_owned(),
                     }),
+                    assigned: partitions_in(&member.assignment),
                 });
                 return Ok(Group { is_stable: group.group_state == "Stable", members: members.collect() });
             }
@@ -252,6 +294,7 @@ impl Broker {
             instance_id: member.group_instance_id.map(str::to_owned),
             client_id: member.client_id.to_owned(),
             subscription: None,
+            assigned: BTreeSet::new(),
         });
         Ok(Group { is_stable: group.group_state == "Stable", members: members.collect() })
     }

@@ -50,11 +50,13 @@ impl Options {
         }
         let others = self.value_of("super.users").map(|users| format!(";{users}")).unwrap_or_default();
         let own = [format!("listeners=127.0.0.1:{port}"), format!("super.users=User:{INSPECTOR}{others}")];
-        let mut loader = Loader::default();
+        // Many suites were written for three brokers.
+        let mut loader = Loader::for_cluster();
         for pair in DEFAULTS.into_iter().chain(self.settings.iter().chain(&own).map(String::as_str)) {
             loader.flag(pair).map_err(Error::invalid)?;
         }
         let mut settings = loader.finish().map_err(Error::invalid)?;
+        settings.accepts_any_replication_factor = true;
         let listener = settings.listeners[0].clone();
         let unserved = [
             (listener.security.tls.is_some(), "TLS"),

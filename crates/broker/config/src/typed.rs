@@ -30,6 +30,8 @@ pub struct BrokerSettings {
     pub authorizer: Option<Authorizer>,
     /// Whether Metadata may create topics.
     pub auto_create_topics: bool,
+    /// Whether a single server creates topics with any replication factor, as a cluster does. Only a server for tests sets it.
+    pub accepts_any_replication_factor: bool,
     /// Whether DeleteTopics may delete.
     pub delete_topics: bool,
     /// Maximum bytes of records in a Fetch response.
@@ -150,8 +152,13 @@ impl BrokerSettings {
     pub fn with_values(&self, values: Values) -> Result<Self, ConfigError> {
         check(&values)?;
         let listeners = Listeners { all: self.listeners.clone(), notices: self.notices.clone() };
-        let (first_users, turns, planted) = (self.first_users.clone(), self.turns, self.planted);
-        Ok(Self { first_users, turns, planted, ..Self::with_listeners(values, listeners)? })
+        Ok(Self {
+            first_users: self.first_users.clone(),
+            turns: self.turns,
+            planted: self.planted,
+            accepts_any_replication_factor: self.accepts_any_replication_factor,
+            ..Self::with_listeners(values, listeners)?
+        })
     }
 
     fn with_listeners(values: Values, listeners: Listeners) -> Result<Self, ConfigError> {
@@ -165,6 +172,7 @@ impl BrokerSettings {
             listeners: listeners.all,
             authorizer: authorizer(text)?,
             auto_create_topics: text("auto.create.topics.enable") == "true",
+            accepts_any_replication_factor: false,
             delete_topics: text("delete.topic.enable") == "true",
             fetch_max_bytes: size("fetch.max.bytes"),
             fetch_sessions_max: size("max.incremental.fetch.session.cache.slots"),

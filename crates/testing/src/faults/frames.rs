@@ -1,7 +1,13 @@
 //! Frames that test mode writes instead of the node or a client. No frame here has a length.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use milepost_batch::{BatchBuilder, BatchOptions, BatchView, stamp};
+use milepost_model::{Offset, PartitionIndex, TopicPartition};
 use milepost_wire::messages::consumer_group_heartbeat::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
+    ConsumerGroupHeartbeatAssignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
+    ConsumerGroupHeartbeatTopicPartitions,
 };
 use milepost_wire::messages::end_txn::EndTxnResponse;
 use milepost_wire::messages::find_coordinator::FindCoordinatorResponse;
@@ -55,6 +61,35 @@ pub(crate) fn with_subscription(
         ..heartbeat.clone()
     };
     request(header, &changed)
+}
+
+/// The partitions in a heartbeat of KIP-848, or in its answer.
+pub(crate) fn partitions_in(topics: &[ConsumerGroupHeartbeatTopicPartitions]) -> BTreeSet<TopicPartition> {
+    let mut partitions = BTreeSet::new();
+    for topic in topics {
+        for index in &topic.partitions {
+            partitions.insert(TopicPartition { topic: topic.topic_id, partition: PartitionIndex(*index) });
+        }
+    }
+    partitions
+}
+
+/// The answer to a heartbeat of KIP-848 with another assignment.
+pub(crate) fn with_assignment(
+    header: &RequestHeader<'_>,
+    response: &ConsumerGroupHeartbeatResponse<'_>,
+    partitions: &BTreeSet<TopicPartition>,
+) -> Result<Vec<u8>, Error> {
+    let mut by_topic: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for at in partitions {
+        by_topic.entry(at.topic).or_default().push(at.partition.0);
+    }
+    let topic_partitions = by_topic
+        .into_iter()
+        .map(|(topic_id, partitions)| ConsumerGroupHeartbeatTopicPartitions { topic_id, partitions })
+        .collect();
+    let assignment = Some(ConsumerGroupHeartbeatAssignment { topic_partitions });
+    encode(header, &ConsumerGroupHeartbeatResponse { assignment, ..*response })
 }
 
 /// Refuses a request that a consumer sends to its coordinator. `None` for other requests.
@@ -193,4 +228,27 @@ pub(crate) fn is_stored(api: ApiKey, answer: &Answer) -> bool {
         ApiKey::EndTxn => answer.accepted::<EndTxnResponse>().is_ok(),
         _ => false,
     }
+}
+
+/// A batch with only the records at these offsets. The given batch must have no gaps.
+pub(crate) fn part_of_batch(batch: &BatchView<'_>, offsets: Range<i64>) -> Result<Vec<u8>, Error> {
+    let skipped = i32::try_from(offsets.start - batch.base_offset().0).map_err(Error::failed)?;
+    let mut builder = BatchBuilder::new(BatchOptions {
+        timestamp_type: batch.timestamp_type(),
+        producer: batch.producer(),
+        // Sequence numbers begin again at 0 after the highest one.
+        base_sequence: batch.base_sequence().map(|base| base.wrapping_add(skipped) & i32::MAX),
+        transactional: batch.is_transactional(),
+        ..BatchOptions::default()
+    });
+    for record in &batch.records().map_err(Error::failed)? {
+        let record = record.map_err(Error::failed)?;
+        if offsets.contains(&record.offset.0) {
+            let headers: Vec<_> = record.headers.collect();
+            builder.append(record.timestamp, record.key, record.value, &headers).map_err(Error::failed)?;
+        }
+    }
+    let mut bytes = builder.build(Offset(offsets.start));
+    stamp(&mut bytes, Offset(offsets.start), batch.leader_epoch());
+    Ok(bytes)
 }

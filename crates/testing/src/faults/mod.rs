@@ -2,6 +2,7 @@
 
 pub(crate) mod armed;
 pub(crate) mod frames;
+pub(crate) mod gaps;
 pub(crate) mod horizon;
 pub(crate) mod rebalance;
 pub(crate) mod withhold;

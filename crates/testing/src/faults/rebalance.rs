@@ -1,11 +1,15 @@
-//! Makes each member of a group give up all its partitions and get a new assignment.
+//! Makes each member of a group give up its partitions and get a new assignment.
 //!
 //! An ordinary rebalance would not test much: with incremental protocols, a member that is alone keeps everything. So a classic member
 //! is told to join again, and a cooperative one gets an empty assignment first. For a member of KIP-848, the coordinator sees an empty
 //! subscription until the member owns nothing. The coordinator does the rest by its usual rules.
+//!
+//! A sweep may let one partition stay with its owner, as incremental protocols do. That owner first gets an assignment with only this
+//! partition, and then its whole one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_model::TopicPartition;
 use milepost_records::consumer_protocol::Assignment;
 use milepost_wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
@@ -26,10 +30,17 @@ enum Step {
     Due,
     /// A cooperative member has joined again, and still has its partitions.
     Joined,
-    /// The member has got an empty assignment.
+    /// The member has got an assignment without the partitions that it must give up.
     Revoking,
-    /// The member owns nothing, and its next assignment is real.
+    /// The member has given them up, and its next assignment is real.
     Revoked,
+}
+
+/// The partition that stays with its owner, if the protocol allows that.
+#[derive(Clone)]
+pub(crate) struct Kept {
+    pub(crate) at: TopicPartition,
+    pub(crate) topic_name: String,
 }
 
 #[derive(Default)]
@@ -37,7 +48,29 @@ struct Progress {
     step: Step,
     /// The real one, for a member of KIP-848.
     subscription: Option<Subscription>,
+    /// The real assignment, for a member of KIP-848.
+    assigned: BTreeSet<TopicPartition>,
+    kept: Option<Kept>,
     faults: Vec<FaultId>,
+}
+
+impl Progress {
+    /// The partition that this member of KIP-848 keeps.
+    fn kept_partition(&self) -> Option<TopicPartition> {
+        let at = self.kept.as_ref()?.at;
+        self.assigned.contains(&at).then_some(at)
+    }
+
+    /// The first assignment of a cooperative member: its real one, without the partitions that it must give up.
+    fn reduce(&self, real: &[u8]) -> Result<Vec<u8>, Error> {
+        let Some(kept) = &self.kept else { return Assignment::default().encode().map_err(Error::failed) };
+        let mut assignment = Assignment::decode(real).unwrap_or_default();
+        for topic in &mut assignment.partitions {
+            topic.partitions.retain(|index| topic.topic == kept.topic_name && *index == kept.at.partition);
+        }
+        assignment.partitions.retain(|topic| !topic.partitions.is_empty());
+        assignment.encode().map_err(Error::failed)
+    }
 }
 
 /// The members that are not done yet, by group.
@@ -46,13 +79,23 @@ pub(crate) struct Rebalances(BTreeMap<String, BTreeMap<String, Progress>>);
 
 impl Rebalances {
     /// A member that is still in an earlier rebalance completes both at once. That of a scenario has no id.
-    pub(crate) fn begin(&mut self, id: Option<FaultId>, group: String, members: Vec<Member>) {
+    pub(crate) fn begin(
+        &mut self,
+        id: Option<FaultId>,
+        group: String,
+        members: Vec<Member>,
+        kept: Option<&Kept>,
+    ) {
         let waiting = self.0.entry(group).or_default();
         waiting.retain(|id, _| members.iter().any(|member| member.id == *id));
         for member in members {
             let progress = waiting.entry(member.id).or_default();
             progress.subscription = progress.subscription.take().or(member.subscription);
             progress.faults.extend(id);
+            if progress.step == Step::Due {
+                progress.assigned = member.assigned;
+                progress.kept = kept.cloned();
+            }
         }
     }
 
@@ -81,9 +124,11 @@ impl Rebalances {
         if request.member_epoch < 0 {
             waiting.remove(request.member_id);
         }
-        let Some(Progress { step, subscription: Some(real), .. }) = waiting.get_mut(request.member_id) else {
+        let Some(progress) = waiting.get_mut(request.member_id) else { return Ok(None) };
+        if progress.kept_partition().is_some() {
             return Ok(None);
-        };
+        }
+        let Progress { step, subscription: Some(real), .. } = progress else { return Ok(None) };
         real.update(request);
         let owned = request.topic_partitions.as_ref();
         if owned.is_some_and(|owned| owned.iter().all(|topic| topic.partitions.is_empty())) {
@@ -112,7 +157,42 @@ impl Rebalances {
         Vec::new()
     }
 
-    /// Changes the answer to a classic member. Returns the faults that the member has completed. Refusals stay as they are: the member
+    /// Changes the answer to a member of KIP-848 that keeps a partition. Returns the faults that the member has completed.
+    fn change_assignment(
+        &mut self,
+        header: &RequestHeader<'_>,
+        request: &ConsumerGroupHeartbeatRequest<'_>,
+        answer: &mut Answer,
+    ) -> Result<Vec<FaultId>, Error> {
+        let Some(progress) = self.progress(request.group_id, request.member_id) else {
+            return Ok(Vec::new());
+        };
+        let Some(kept) = progress.kept_partition() else { return Ok(Vec::new()) };
+        let Ok(response) = answer.accepted::<ConsumerGroupHeartbeatResponse<'_>>() else {
+            return Ok(Vec::new());
+        };
+
+        // The coordinator has its own news for the member, such as a real rebalance. That ends this one.
+        if response.assignment.is_some() {
+            return Ok(self.complete(request.group_id, request.member_id));
+        }
+
+        let reduced = BTreeSet::from([kept]);
+        if progress.step == Step::Due {
+            progress.step = Step::Revoking;
+            answer.frame = frames::with_assignment(header, &response, &reduced)?;
+            return Ok(Vec::new());
+        }
+
+        let owned = request.topic_partitions.as_deref().map(frames::partitions_in);
+        if owned.is_some_and(|owned| owned.is_subset(&reduced)) {
+            answer.frame = frames::with_assignment(header, &response, &progress.assigned)?;
+            return Ok(self.complete(request.group_id, request.member_id));
+        }
+        Ok(Vec::new())
+    }
+
+    /// Changes the answer to a request that the node has got unchanged. Returns the faults that the member has completed. Refusals stay as they are: the member
     /// tries again, or is gone.
     pub(crate) fn change_answer(
         &mut self,
@@ -124,6 +204,9 @@ impl Rebalances {
             RequestBody::Heartbeat(request) => (request.group_id, request.member_id),
             RequestBody::JoinGroup(request) => (request.group_id, request.member_id),
             RequestBody::SyncGroup(request) => (request.group_id, request.member_id),
+            RequestBody::ConsumerGroupHeartbeat(request) => {
+                return self.change_assignment(header, request, answer);
+            }
             _ => return Ok(Vec::new()),
         };
         let Some(progress) = self.progress(group, member) else { return Ok(Vec::new()) };
@@ -146,8 +229,8 @@ impl Rebalances {
             }
             (RequestBody::JoinGroup(_), Step::Revoking) => progress.step = Step::Revoked,
             (RequestBody::SyncGroup(_), Step::Joined) => {
-                if let Ok(response) = answer.accepted() {
-                    let assignment = &Assignment::default().encode().map_err(Error::failed)?;
+                if let Ok(response) = answer.accepted::<SyncGroupResponse<'_>>() {
+                    let assignment = &progress.reduce(response.assignment)?;
                     answer.frame = frames::encode(header, &SyncGroupResponse { assignment, ..response })?;
                     progress.step = Step::Revoking;
                 }

@@ -128,6 +128,12 @@ impl Connection<'_> {
                 stage.borrow_mut().pass(&route, visit, &request);
                 self.ask_node(frame).await
             }
+            Route::Hold => {
+                while stage.borrow().holds_second_member() {
+                    self.shared.stepped.notified().await;
+                }
+                self.ask_node(frame).await
+            }
             // Records for a client that has gone are not delivered.
             Route::Pass if matches!(request, RequestBody::Fetch(_)) => tokio::select! {
                 biased;

@@ -147,6 +147,9 @@ impl Shared {
                 Ok(Reply::Done)
             }
             Command::ConsumerEnded => self.stage.borrow_mut().note_consumer_ended().map(|()| Reply::Done),
+            Command::SecondCopyEnded => {
+                self.stage.borrow_mut().note_second_copy_ended().map(|()| Reply::Done)
+            }
             Command::Outcome => self.stage.borrow_mut().outcome().map(Reply::Outcome),
             Command::Reset => self.stage.borrow_mut().reset().map(|()| Reply::Done),
             Command::Verdict(question) => self.verdict(&question).await.map(Reply::Verdict),

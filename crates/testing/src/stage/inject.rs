@@ -6,6 +6,7 @@ use super::{Port, Stage};
 use crate::command::{DelayReports, duration};
 use crate::faults::FaultId;
 use crate::faults::armed::{Action, Moment, Trap, error_named};
+use crate::faults::rebalance::Kept;
 use crate::inspect::Member;
 use crate::{Error, Fault, Injected, Mistake, Write};
 
@@ -83,7 +84,7 @@ impl Stage {
             }
             Fault::Rebalance { group } => {
                 let members = self.members(&group, None)?;
-                self.rebalance(Some(id), group, members);
+                self.rebalance(Some(id), group, members, None);
                 Ok(0)
             }
             Fault::RemoveMember { group, member } => {
@@ -99,10 +100,16 @@ impl Stage {
         }
     }
 
-    pub(super) fn rebalance(&mut self, id: Option<FaultId>, group: String, members: Vec<Member>) {
+    pub(super) fn rebalance(
+        &mut self,
+        id: Option<FaultId>,
+        group: String,
+        members: Vec<Member>,
+        kept: Option<&Kept>,
+    ) {
         self.test.watch.catch_up(&mut self.broker);
         self.test.watch.ledger().note_hand_over(&group, Mistake::CommitAtRebalance);
-        self.test.rebalances.begin(id, group, members);
+        self.test.rebalances.begin(id, group, members, kept);
     }
 
     pub(super) fn move_coordinator(&mut self) {

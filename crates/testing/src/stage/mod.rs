@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use crate::broker::Broker;
 use crate::faults::armed::Armed;
+use crate::faults::gaps::Gaps;
 use crate::faults::rebalance::Rebalances;
 use crate::faults::withhold::Withheld;
 use crate::verdict::judge::{Circumstances, Time};
@@ -43,6 +44,7 @@ struct Test {
     armed: Armed,
     rebalances: Rebalances,
     withheld: Option<Withheld>,
+    gaps: Gaps,
     held: Vec<Held>,
     act: Act,
     /// `None` until the coordinator has moved. Clients know only the first port then.

@@ -6,11 +6,11 @@ use milepost_wire::messages::api_versions::ApiVersionsRequest;
 use milepost_wire::{ErrorCode, RequestBody, RequestHeader};
 
 use super::{Port, Stage};
-use crate::Error;
 use crate::faults::armed::{Action, Moment, write_of};
 use crate::faults::{FaultId, frames};
 use crate::inspect::Answer;
 use crate::verdict::members::Visit;
+use crate::{Error, Scenario};
 
 /// The `key_type` of FindCoordinator for groups.
 const GROUP_KEY: i8 = 0;
@@ -21,6 +21,8 @@ pub(crate) enum Route {
     Pass,
     /// The node gets it after this time.
     Delay(Duration),
+    /// The node gets it when the stage no longer [holds the second member back](Stage::holds_second_member).
+    Hold,
     /// The node gets this frame instead.
     Replace(Vec<u8>),
     /// The client gets this frame, and the node nothing.
@@ -51,6 +53,9 @@ impl Stage {
             (header.client_id.unwrap_or_default(), visit),
             request,
         );
+        if let Some(route) = self.cue_join(visit, header, request) {
+            return Ok(route);
+        }
         if let Some(route) = self.follow_request(visit, request) {
             return Ok(route);
         }
@@ -79,7 +84,7 @@ impl Stage {
             return Ok(route);
         }
         Ok(match self.spring(Moment::Before(write), group)? {
-            None => Route::Pass,
+            None => self.leave_gaps(visit, header, request)?,
             Some(Action::Refuse(code)) => {
                 self.remove_if_told(request, code)?;
                 frames::refusal(header, request, code)?.map_or(Route::Pass, Route::Answer)
@@ -90,6 +95,21 @@ impl Stage {
             }
             Some(Action::Disconnect | Action::Crash { .. }) => Route::Disconnect,
         })
+    }
+
+    /// The way of a write that no fault hits.
+    fn leave_gaps(
+        &mut self,
+        visit: Visit,
+        header: &RequestHeader<'_>,
+        request: &RequestBody<'_>,
+    ) -> Result<Route, Error> {
+        let RequestBody::Produce(produce) = request else { return Ok(Route::Pass) };
+        if !self.plays(Scenario::Gaps) {
+            return Ok(Route::Pass);
+        }
+        let changed = self.test.gaps.change_request(&mut self.broker, visit.connection, header, produce)?;
+        Ok(changed.map_or(Route::Pass, Route::Replace))
     }
 
     /// A client that gets one of these errors gives up its member id. The group would wait for that member until its session ends.
@@ -122,6 +142,9 @@ impl Stage {
         frame: Vec<u8>,
     ) -> Result<Option<Vec<u8>>, Error> {
         let mut answer = Answer { frame, version: header.api_version };
+        if let (RequestBody::Produce(_), Route::Replace(_)) = (request, route) {
+            self.test.gaps.follow_answer(&mut self.broker, visit.connection, &answer)?;
+        }
         if let Some((write, group)) = write_of(request)
             && frames::is_stored(header.api_key, &answer)
             && self.spring(Moment::After(write), group)?.is_some()

@@ -1,6 +1,7 @@
 //! Runs a test once under each scenario. The server plays a scenario (`stage/play`); this module starts the servers, the test and the
 //! consumer, and `table` judges each mistake.
 
+mod causes;
 mod process;
 mod report;
 mod scenario;
@@ -22,7 +23,7 @@ pub(crate) use process::STOP_TIME;
 pub use report::{Judgement, Report, Run, Status};
 pub use scenario::Scenario;
 pub(crate) use scenario::{Ending, Facts, Outcome, Progress, interval_obstacle};
-pub(crate) use supervise::START_TIME;
+pub(crate) use supervise::{COPY_VARIABLE, START_TIME};
 use supervise::{Consumed, Failure, Supervisor};
 use table::{FAILS_ANYWAY, Results};
 
@@ -75,7 +76,7 @@ impl fmt::Debug for Sweep {
 }
 
 impl Sweep {
-    /// All scenarios but [`Scenario::FailedRecord`], one after the other, with default servers.
+    /// All scenarios but those [on request](Sweep::also), one after the other, with default servers.
     pub fn new() -> Self {
         Self::default()
     }
@@ -96,7 +97,8 @@ impl Sweep {
         Self { scenarios: scenarios.into_iter().collect(), ..self }
     }
 
-    /// Runs these scenarios too, unless `MILEPOST_SCENARIO` is set.
+    /// Runs these scenarios too, unless `MILEPOST_SCENARIO` is set. [`Scenario::FailedRecord`], [`Scenario::SecondMember`] and
+    /// [`Scenario::Gaps`] run only on request.
     pub fn also(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
         Self { also: scenarios.into_iter().collect(), ..self }
     }
@@ -158,7 +160,7 @@ impl Sweep {
             _ if self.scenarios.is_empty() => {
                 let usual = Scenario::ALL
                     .into_iter()
-                    .filter(|one| *one != Scenario::FailedRecord && is_possible(one));
+                    .filter(|scenario| !scenario.is_on_request() && is_possible(scenario));
                 usual.chain(self.also.iter().copied()).collect()
             }
             _ => self.scenarios.iter().chain(&self.also).copied().collect(),
@@ -196,13 +198,15 @@ impl Sweep {
         let mut results = Results { has_process: self.consumer.is_some(), ..Results::default() };
         if scenarios.first() == Some(&Scenario::NoFault) {
             let (first, facts) = run(scenarios.remove(0), None)?;
-            // The other runs would wait as long, and show nothing more.
-            let is_useless = !first.is_complete();
-            scenarios.retain(|&scenario| {
-                let why = is_useless.then(|| FAILS_ANYWAY.to_owned());
-                let why = why.or_else(|| facts.obstacle(scenario));
-                why.map(|why| results.skipped.push((scenario, why))).is_none()
-            });
+            let ends_sweep = first.ends_sweep(facts);
+            for scenario in std::mem::take(&mut scenarios) {
+                let obstacle =
+                    if ends_sweep { Some(FAILS_ANYWAY.to_owned()) } else { facts.obstacle(scenario) };
+                match obstacle {
+                    Some(why) => results.skipped.push((scenario, why)),
+                    None => scenarios.push(scenario),
+                }
+            }
             results.runs.push((first, facts));
         }
         let first = results.runs.first().map(|(_, facts)| *facts);
@@ -242,7 +246,7 @@ impl Sweep {
         server.call(command::Command::Play { scenario, question: self.question.clone(), first })?;
         let supervisor = Supervisor { server: &server, output, stop: &self.stop };
         let has_passed = OnceLock::new();
-        let (error, stuck) = thread::scope(|scope| {
+        let consumed = thread::scope(|scope| {
             let (supervisor, has_passed) = (&supervisor, &has_passed);
             let consumer = self.consumer.as_ref().map(|command| {
                 scope.spawn(move || supervisor.run_consumer(command, &|| has_passed.get().copied()))
@@ -251,17 +255,21 @@ impl Sweep {
             has_passed.get_or_init(|| tested == Ok(None));
             let consumed =
                 consumer.map(|thread| thread.join().map_err(|panic| Error::failed(message_of(&*panic)))?);
-            let Consumed { failure, stuck } = consumed.transpose()?.unwrap_or_default();
-            Ok::<_, Error>(match failure {
-                Some(failure) => (Some(failure), None),
-                None => (tested?, stuck),
-            })
+            let mut consumed = consumed.transpose()?.unwrap_or_default();
+            if consumed.failure.is_some() {
+                consumed.stuck = None;
+            } else {
+                consumed.failure = tested?;
+            }
+            Ok::<_, Error>(consumed)
         })?;
+        let Consumed { failure: error, stuck, obstacle } = consumed;
         go_on()?;
         let Reply::Outcome(mut outcome) = server.call(command::Command::Outcome)? else {
             unreachable!("the server answers with the outcome")
         };
         outcome.is_asked |= self.consumer.is_some();
+        outcome.obstacle = obstacle.or(outcome.obstacle);
         let Outcome { facts, has_begun, .. } = outcome;
         // Only the run without a fault can tell a consumer that has lost all records from a test that reports none.
         let needs_first = facts.pace.reports == 0 && first.is_some_and(|first| first.reports_all);

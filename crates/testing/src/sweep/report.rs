@@ -1,15 +1,11 @@
-//! The result of a sweep: its types, and the failures of each run. It does no I/O.
+//! The result of a sweep: its types, and whether each run has failed. It does no I/O.
 
 use std::fmt;
 
 use serde::Serialize;
 
-use super::scenario::{Outcome, Scenario};
-use crate::verdict::words::line_of;
+use super::scenario::{Facts, Outcome, Scenario};
 use crate::{Finding, Kind, Mistake, Verdict};
-
-/// How many findings of a run the text shows.
-const SHOWN_MAX: usize = 5;
 
 /// The result of a [`Sweep`](crate::Sweep).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -140,43 +136,24 @@ impl Run {
         !self.verdict.findings.iter().any(is_cut_short)
     }
 
+    /// For the run without a fault: whether the other runs would wait as long, and show nothing more.
+    pub(super) fn ends_sweep(&self, facts: Facts) -> bool {
+        if self.failures().any(|finding| finding.kind == Kind::NoReports) {
+            return true;
+        }
+        // Workers that commit their own records can leave the last one uncommitted. Only a slow record names that mistake.
+        let has_committed = facts.pace.reports_at_commit > 0;
+        let lacks_last_commit = |finding: &Finding| {
+            has_committed && finding.kind == Kind::Uncommitted && finding.mistake.is_none()
+        };
+        self.verdict.findings.iter().any(|finding| is_cut_short(finding) && !lacks_last_commit(finding))
+    }
+
     pub(super) fn failures(&self) -> impl Iterator<Item = &Finding> {
         self.verdict.findings.iter().filter(|finding| finding.fails && !self.passed)
     }
 
     pub(super) fn shows(&self, mistake: Mistake) -> bool {
         self.failures().any(|finding| finding.mistake == Some(mistake))
-    }
-
-    /// `earlier` are the runs that the text has shown before.
-    pub(super) fn lines(&self, earlier: &[Self]) -> Vec<String> {
-        let repeat = format!("repeat: {}", self.repeat);
-        let is_same =
-            |other: &&Self| self.failures().all(|one| one.mistake.is_some_and(|it| other.shows(it)));
-        if let Some(other) = earlier.iter().find(is_same).filter(|_| self.failures().next().is_some()) {
-            return vec![format!("the same mistake as in {}", other.scenario), repeat];
-        }
-        // The advice to check the group would mislead if the consumer has not even started.
-        let is_absent = self.verdict.groups.is_empty() && self.error.is_some();
-        let mut failures: Vec<_> =
-            self.failures().filter(|one| !(is_absent && one.kind == Kind::NothingConsumed)).collect();
-        failures.sort_by_key(|finding| finding.mistake.is_none());
-        let mut lines: Vec<_> = failures.iter().copied().take(SHOWN_MAX).map(line_of).collect();
-        let omitted = failures.len() - lines.len();
-        lines.extend((omitted > 0).then(|| format!("and {omitted} more")));
-        // These notes explain why a consumer has stopped.
-        let notes = self.verdict.findings.iter().filter(|one| !one.fails && one.kind == Kind::LeftGroup);
-        lines.extend(notes.map(line_of));
-        // A test that asserts the verdict would only repeat the lines above.
-        let is_named = self.failures().any(|finding| finding.mistake.is_some());
-        lines.extend(
-            self.error
-                .iter()
-                .chain(&self.consumer_output)
-                .filter(|_| !is_named)
-                .flat_map(|error| error.lines().map(str::to_owned)),
-        );
-        lines.push(repeat);
-        lines
     }
 }

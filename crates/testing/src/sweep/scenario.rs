@@ -32,20 +32,28 @@ pub enum Scenario {
     ExpiredOffsets,
     /// After its first commit, the [process of the consumer](crate::Sweep::consumer) is killed and started again.
     Kill,
-    /// While records wait, the members give up their partitions with time to commit, and get them back.
+    /// While records wait, the members give up partitions with time to commit, and get them back. One partition stays, if the protocol
+    /// allows that.
     Rebalance,
     /// While records wait, the coordinator moves to another broker.
     MovedCoordinator,
     /// While records wait, the [process of the consumer](crate::Sweep::consumer) gets SIGTERM and is started again.
     Shutdown,
-    /// The [process of the consumer](crate::Sweep::consumer) catches up and gets SIGTERM. New records are there when it starts again.
+    /// The [process of the consumer](crate::Sweep::consumer) catches up and gets SIGTERM. When it starts again, new records are there,
+    /// and the coordinator is slow to answer about offsets.
     Restart,
-    /// One [report](crate::Server::processed) gets an error, with which the handler must fail. It runs only [on request](crate::Sweep::also).
+    /// Up to five [reports](crate::Server::processed) get an error, with which the handler must fail. It runs only
+    /// [on request](crate::Sweep::also).
     FailedRecord,
+    /// A second copy of the [process of the consumer](crate::Sweep::consumer) takes some partitions while records wait, works, and
+    /// gets SIGTERM. It runs only [on request](crate::Sweep::also).
+    SecondMember,
+    /// Markers of transactions leave gaps between the offsets of the records. It runs only [on request](crate::Sweep::also).
+    Gaps,
 }
 
 impl Scenario {
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 14] = [
         Self::NoFault,
         Self::SlowRecord,
         Self::RefusedCommit,
@@ -58,10 +66,17 @@ impl Scenario {
         Self::Shutdown,
         Self::Restart,
         Self::FailedRecord,
+        Self::SecondMember,
+        Self::Gaps,
     ];
 
+    /// Whether a test has to be written with the scenario in mind.
+    pub(super) fn is_on_request(self) -> bool {
+        matches!(self, Self::FailedRecord | Self::SecondMember | Self::Gaps)
+    }
+
     pub(super) fn needs_process(self) -> bool {
-        matches!(self, Self::Kill | Self::Shutdown | Self::Restart)
+        matches!(self, Self::Kill | Self::Shutdown | Self::Restart | Self::SecondMember)
     }
 
     fn name(self) -> &'static str {
@@ -78,6 +93,8 @@ impl Scenario {
             Self::Shutdown => "shutdown",
             Self::Restart => "restart",
             Self::FailedRecord => "failed-record",
+            Self::SecondMember => "second-member",
+            Self::Gaps => "gaps",
         }
     }
 }
@@ -142,10 +159,16 @@ impl Facts {
             | Scenario::RefusedCommit
             | Scenario::LostPartition
             | Scenario::ExpiredOffsets
-            | Scenario::Kill => return None,
+            | Scenario::Kill
+            | Scenario::Gaps => return None,
             _ if self.pace.reports == 0 => "the test reports no processed records",
             Scenario::Stall => return interval_obstacle(self.terms),
-            Scenario::Rebalance | Scenario::Restart if self.terms.is_none() => NO_MEMBER,
+            Scenario::Rebalance | Scenario::Restart | Scenario::SecondMember if self.terms.is_none() => {
+                NO_MEMBER
+            }
+            Scenario::SecondMember if self.partitions < 2 => {
+                "two members cannot share one partition; write to several"
+            }
             _ => return None,
         };
         Some(why.to_owned())
@@ -163,7 +186,11 @@ pub(crate) enum Ending {
 pub(crate) struct Progress {
     pub(crate) has_topic: bool,
     pub(crate) has_consumer: bool,
+    /// The signal is for the second copy of the consumer, if that runs.
     pub(crate) due: Option<Ending>,
+    pub(crate) needs_second_copy: bool,
+    /// How many reports the scenario has let fail. Each may end the consumer.
+    pub(crate) failed_reports: usize,
     pub(crate) is_finished: bool,
     /// The server has given up waiting.
     pub(crate) is_hopeless: bool,

@@ -23,6 +23,9 @@ const HOPE_INTERVAL: Duration = Duration::from_secs(5);
 /// How often it is asked while a process of the consumer runs.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(150);
 
+/// Tells a process of the consumer whether it is copy 1 or 2, so that two can choose different ports, files and instance ids.
+pub(crate) const COPY_VARIABLE: &str = "MILEPOST_CONSUMER_COPY";
+
 /// Why the test has failed, in words.
 pub(super) type Failure = Option<String>;
 
@@ -32,6 +35,8 @@ pub(super) struct Consumed {
     pub(super) failure: Failure,
     /// Its last output, if it was stopped before the verdict was finished. Only the verdict can say whether that is a failure.
     pub(super) stuck: Option<String>,
+    /// Why the scenario has not shown what it should.
+    pub(super) obstacle: Option<String>,
 }
 
 pub(super) struct Supervisor<'a> {
@@ -88,11 +93,15 @@ impl Supervisor<'_> {
     ) -> Result<Consumed, Error> {
         // Some clients look for a missing topic again only after minutes.
         while !self.progress()?.has_topic && test_result().is_none() {}
-        let mut consumer = Process::start(command(), self.server, self.output)?;
-        let (mut restarts, mut testing) = (0, Instant::now());
+        let mut consumer = self.start_copy(command(), 1)?;
+        let mut second_copy = None;
+        let mut consumed = Consumed::default();
+        let mut restarts = 0;
+        let mut testing = Instant::now();
         loop {
             // Only a verdict after the end of the test has all records.
-            let (result, progress) = (test_result(), self.progress()?);
+            let result = test_result();
+            let progress = self.progress()?;
             if result.is_none() {
                 testing = Instant::now();
             }
@@ -104,28 +113,75 @@ impl Supervisor<'_> {
                     "the consumer did not reach a group within {} s; build it before the sweep, and let it use KAFKA_BOOTSTRAP_SERVERS",
                     START_TIME.as_secs()
                 );
-                let failure = is_absent.then(|| consumer.explain(&absent));
-                let stuck =
+                consumed.failure = is_absent.then(|| consumer.explain(&absent));
+                consumed.stuck =
                     (!progress.is_finished).then(|| consumer.explain("the consumer had not finished"));
-                return consumer.stop().map(|()| Consumed { failure, stuck });
+                return consumer.stop().map(|()| consumed);
             }
+
             if let Some(status) = consumer.status()? {
                 restarts += 1;
-                if restarts > RESTARTS_MAX {
+                if restarts > RESTARTS_MAX + progress.failed_reports {
                     let what =
                         format!("the consumer ended {restarts} times by itself, the last time with {status}");
-                    return Ok(Consumed { failure: Some(consumer.explain(&what)), stuck: None });
+                    consumed.failure = Some(consumer.explain(&what));
+                    return Ok(consumed);
                 }
-            } else if progress.due == Some(Ending::Term) {
-                consumer.signal(Signal::TERM);
-                self.server.call(command::Command::ConsumerSignalled)?;
-                consumer.wait()?;
-            } else if progress.due.is_none() {
+                second_copy = None;
+            } else if progress.needs_second_copy || second_copy.is_some() {
+                if let Some(obstacle) = self.supervise_second_copy(&mut second_copy, command, &progress)? {
+                    consumed.obstacle = Some(obstacle);
+                }
+                continue;
+            } else if let Some(ending) = progress.due {
+                self.end(&mut consumer, ending)?;
+            } else {
                 continue;
             }
             drop(consumer);
             self.server.call(command::Command::ConsumerEnded)?;
-            consumer = Process::start(command(), self.server, self.output)?;
+            consumer = self.start_copy(command(), 1)?;
         }
+    }
+
+    fn start_copy(&self, mut command: Command, number: u8) -> Result<Process, Error> {
+        command.env(COPY_VARIABLE, number.to_string());
+        Process::start(command, self.server, self.output)
+    }
+
+    /// Gives a process its time after SIGTERM, if that is the signal. Dropping the process then kills what is left of it.
+    fn end(&self, process: &mut Process, ending: Ending) -> Result<(), Error> {
+        if ending == Ending::Term {
+            process.signal(Signal::TERM);
+            self.server.call(command::Command::ConsumerSignalled)?;
+            process.wait()?;
+        }
+        Ok(())
+    }
+
+    /// Starts or ends the second copy, as the server asks. Returns the obstacle if the copy has ended by itself.
+    fn supervise_second_copy(
+        &self,
+        second_copy: &mut Option<Process>,
+        command: &dyn Fn() -> Command,
+        progress: &Progress,
+    ) -> Result<Option<String>, Error> {
+        let Some(process) = second_copy else {
+            *second_copy = Some(self.start_copy(command(), 2)?);
+            return Ok(None);
+        };
+        let mut obstacle = None;
+        if let Some(status) = process.status()? {
+            obstacle = Some(format!(
+                "the second copy ended by itself with {status}; if it needs its own port or file, choose that by ${COPY_VARIABLE}"
+            ));
+        } else if let Some(ending) = progress.due {
+            self.end(process, ending)?;
+        } else if progress.needs_second_copy {
+            return Ok(None);
+        }
+        *second_copy = None;
+        self.server.call(command::Command::SecondCopyEnded)?;
+        Ok(obstacle)
     }
 }

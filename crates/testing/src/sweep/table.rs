@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::causes;
 use super::report::{Judgement, Report, Run, Status};
 use super::scenario::{Facts, Scenario};
 use crate::verdict::words::line_of;
@@ -10,6 +11,7 @@ use crate::{Finding, Kind, Mistake};
 const VERSION: u32 = 1;
 const DEFAULT_COMMIT_INTERVAL_MS: u64 = 5000;
 pub(super) const FAILS_ANYWAY: &str = "the test fails without a fault";
+const NO_REPORTS: &str = "The consumer reported no record, so it may lose some unnoticed. Report each one, and add --forbid no_reports.";
 
 /// The scenario that gives the occasion for a mistake.
 fn occasion(mistake: Mistake) -> Scenario {
@@ -24,6 +26,8 @@ fn occasion(mistake: Mistake) -> Scenario {
         Mistake::CommitAtShutdown => Scenario::Shutdown,
         Mistake::WrongResume => Scenario::Restart,
         Mistake::CommitAfterFailure => Scenario::FailedRecord,
+        Mistake::DropsKeptRecords => Scenario::SecondMember,
+        Mistake::ExpectsNoGaps => Scenario::Gaps,
     }
 }
 
@@ -53,38 +57,35 @@ fn obstacle(mistake: Mistake, run: &Run, facts: Facts) -> Option<String> {
     })
 }
 
-/// The forms of a mistake that the run could not have shown.
-fn limits(mistake: Mistake, findings: &[Finding], facts: Facts) -> Vec<String> {
-    let interval_ms = facts.terms.map_or(u64::MAX, |terms| terms.poll_interval_ms);
-    let (slow_ms, batch) = (interval_ms / 2, facts.pace.batch_max);
-    let automatic = (slow_ms < DEFAULT_COMMIT_INTERVAL_MS).then(|| {
-        format!("automatic commits, if any, show only if auto.commit.interval.ms is below {slow_ms}")
-    });
-    let later = match facts.later_delay {
-        Some(delay) => format!("later slow records took only {} ms", delay.as_millis()),
-        None => "only the first record was slow, for lack of later batches".to_owned(),
-    };
-    let limits = match mistake {
-        Mistake::CommitBeforeWork => vec![automatic, Some(later)],
-        Mistake::HighestFinished => vec![
-            automatic,
-            (!facts.has_keys).then(|| "workers that are chosen by key show only with several keys in a partition".to_owned()),
-            (facts.partitions < 2).then(|| "the test has only one partition".to_owned()),
-        ],
-        Mistake::SlowPoll => vec![
-            findings.iter().find(|one| one.kind == Kind::LeftGroup).map(|one| one.text.clone()),
-            (batch > 1).then(|| {
-                let margin_ms = interval_ms / batch + 1;
-                format!("one commit covered {batch} records: a poll of that size fails from {margin_ms} ms a record")
-            }),
-        ],
-        Mistake::CommitAtRebalance | Mistake::CommitAtShutdown => {
-            vec![Some("a buffer, if any, may have been empty unless it waits a second for more records".to_owned()), (mistake == Mistake::CommitAtShutdown).then(|| "no signal was timed for a poll that returns records".to_owned())]
+/// What the user can change in the test, so that the run would show more forms of a mistake.
+fn advice(mistake: Mistake, findings: &[Finding], facts: Facts) -> Vec<String> {
+    let mut advice = Vec::new();
+    match mistake {
+        Mistake::CommitBeforeWork => {
+            let slow_ms = facts.terms.map_or(u64::MAX, |terms| terms.poll_interval_ms) / 2;
+            if slow_ms < DEFAULT_COMMIT_INTERVAL_MS {
+                advice.push(format!("with automatic commits, keep auto.commit.interval.ms below {slow_ms}"));
+            }
+            if facts.later_delay.is_none() {
+                advice
+                    .push("only the first record was slow, so let the consumer commit more often".to_owned());
+            }
         }
-        Mistake::CommitAfterFailure => vec![Some("the record failed only once".to_owned())],
-        _ => Vec::new(),
-    };
-    limits.into_iter().flatten().map(|limit| format!("that {limit}")).collect()
+        Mistake::HighestFinished => {
+            if !facts.has_keys {
+                advice.push("if you choose workers by key, write several keys in a partition".to_owned());
+            }
+            if facts.partitions < 2 {
+                advice.push("the test has only one partition".to_owned());
+            }
+        }
+        Mistake::SlowPoll => {
+            let timeouts = findings.iter().find(|finding| finding.kind == Kind::LeftGroup);
+            advice.extend(timeouts.map(|finding| finding.text.clone()));
+        }
+        _ => {}
+    }
+    advice
 }
 
 /// The runs of a sweep, and why the others were left out.
@@ -100,12 +101,19 @@ impl Results {
     fn why_left_out(&self, scenario: Scenario) -> String {
         match self.skipped.iter().find(|(skipped, _)| *skipped == scenario) {
             Some((_, why)) => why.clone(),
-            None if scenario == Scenario::FailedRecord => format!("it needs --also {scenario}"),
+            None if scenario == Scenario::SecondMember && !self.has_process => {
+                format!("it needs --consumer and --also {scenario}")
+            }
+            None if scenario.is_on_request() => format!("it needs --also {scenario}"),
             None if scenario.needs_process() && !self.has_process => {
                 "it needs the command of the consumer (--consumer)".to_owned()
             }
             None => format!("{scenario} was not selected"),
         }
+    }
+
+    fn has_had_second_member(&self) -> bool {
+        self.runs.iter().any(|(run, _)| run.scenario == Scenario::SecondMember && run.obstacle.is_none())
     }
 
     fn judge(&self, mistake: Mistake) -> Judgement {
@@ -116,7 +124,11 @@ impl Results {
             None => (Status::NotJudged, self.why_left_out(occasion(mistake))),
             Some((run, facts)) => match obstacle(mistake, run, *facts) {
                 Some(why) => (Status::NotJudged, why),
-                None => (Status::NotFound, limits(mistake, &run.verdict.findings, *facts).join(", and ")),
+                None if mistake == Mistake::WrongResume && !self.has_had_second_member() => {
+                    let note = "only --also second-member shows whether it follows another member's commits";
+                    (Status::NotFound, note.to_owned())
+                }
+                None => (Status::NotFound, advice(mistake, &run.verdict.findings, *facts).join("; ")),
             },
         };
         Judgement { mistake, status, detail }
@@ -125,17 +137,23 @@ impl Results {
     pub(super) fn report(mut self) -> Report {
         self.runs.sort_by_key(|(run, _)| run.scenario);
         let mistakes = Mistake::ALL.map(|mistake| self.judge(mistake)).to_vec();
+        let has_reports = self.runs.iter().any(|(_, facts)| facts.pace.reports > 0);
         let runs: Vec<_> = self.runs.into_iter().map(|(run, _)| run).collect();
         let passed = runs.iter().all(|run| run.passed);
         let names: Vec<_> = runs.iter().map(|run| run.scenario.to_string()).collect();
         let result = if passed { "passed" } else { "FAILED" };
-        let mut lines = vec![format!("sweep: {result}"), format!("scenarios: {}", names.join(", "))];
+        let judged = mistakes.iter().filter(|row| row.status != Status::NotJudged).count();
+        let mut lines = vec![format!("sweep: {result}, {judged} of {} mistakes judged", mistakes.len())];
+        if passed && !has_reports {
+            lines.push(NO_REPORTS.to_owned());
+        }
+        lines.push(format!("scenarios: {}", names.join(", ")));
         let width = Mistake::ALL.iter().map(|mistake| mistake.title().len()).max().unwrap_or(0);
         for Judgement { mistake, status, detail } in &mistakes {
             let status = match status {
                 Status::Found => format!("FOUND {detail}"),
                 Status::NotFound if detail.is_empty() => "not found".to_owned(),
-                Status::NotFound => format!("not found, but note {detail}"),
+                Status::NotFound => format!("not found; {detail}"),
                 Status::NotJudged => format!("not judged: {detail}"),
             };
             lines.push(format!("{:<2} {:width$}  {status}", mistake.number(), mistake.title()));
@@ -148,10 +166,7 @@ impl Results {
         lines.extend(BTreeSet::from_iter(
             findings.filter(|one| one.kind == Kind::UnreportedTopic && !one.fails).map(line_of),
         ));
-        for (index, run) in runs.iter().enumerate().filter(|(_, run)| !run.passed) {
-            lines.push(format!("\n{} failed:", run.scenario));
-            lines.extend(run.lines(&runs[..index]).iter().map(|line| format!("  {line}")));
-        }
+        lines.extend(causes::lines(&runs));
         Report { version: VERSION, passed, text: lines.join("\n"), mistakes, runs }
     }
 }
@@ -164,18 +179,22 @@ mod tests {
     use crate::verdict::members::{Protocol, Terms};
 
     #[test]
-    fn a_row_says_what_its_run_lacked() {
-        let terms = Some(Terms { protocol: Protocol::Classic, poll_interval_ms: 2000, timeout_ms: 2000 });
-        let facts = Facts { terms, later_delay: Some(Duration::from_secs(1)), ..Facts::default() };
-        for (mistake, note) in [
-            (Mistake::CommitBeforeWork, "took only 1000 ms"),
-            (Mistake::HighestFinished, "auto.commit.interval.ms is below 1000"),
-            (Mistake::CommitAtRebalance, "may have been empty"),
-            (Mistake::CommitAtShutdown, "may have been empty"),
-            (Mistake::CommitAtShutdown, "a poll that returns records"),
-            (Mistake::CommitAfterFailure, "only once"),
+    fn a_row_has_a_note_only_if_the_test_can_do_better() {
+        let terms = |poll_interval_ms| {
+            Some(Terms { protocol: Protocol::Classic, poll_interval_ms, timeout_ms: 2000 })
+        };
+        let notes = |facts| Mistake::ALL.map(|mistake| advice(mistake, &[], facts)).concat();
+        let later_delay = Some(Duration::from_secs(1));
+        let good =
+            Facts { terms: terms(10_000), later_delay, has_keys: true, partitions: 3, ..Facts::default() };
+        assert_eq!(notes(good), [""; 0]);
+        for (facts, note) in [
+            (Facts { terms: terms(2000), ..good }, "auto.commit.interval.ms below 1000"),
+            (Facts { later_delay: None, ..good }, "commit more often"),
+            (Facts { has_keys: false, ..good }, "several keys"),
+            (Facts { partitions: 1, ..good }, "only one partition"),
         ] {
-            assert!(limits(mistake, &[], facts).concat().contains(note), "{note}");
+            assert!(matches!(&notes(facts)[..], [only] if only.contains(note)), "{note}");
         }
     }
 }

@@ -46,6 +46,8 @@ pub(super) struct Blamed {
     pub(super) has_more_commits: bool,
     /// How the first case came about, in words.
     pub(super) evidence: String,
+    /// What to do, if the usual advice would mislead.
+    pub(super) advice: Option<&'static str>,
 }
 
 /// What a commit means if it turns out to be lower than the one before.
@@ -103,6 +105,10 @@ pub(super) struct Account {
     pub(super) twice: Ranges,
     /// Offsets that were in danger, by the mistake that is to blame if they are never processed.
     pub(super) at_risk: BTreeMap<Mistake, Ranges>,
+    /// Records that waited in the consumer while something happened to another partition, by the mistake of dropping them then.
+    pub(super) buffered: BTreeMap<Mistake, Ranges>,
+    /// Whether a commit has ever been the offset after the highest reported record. No commit that is one too low is.
+    pub(super) has_committed_next_offset: bool,
     /// The committed offset when the partition was last assigned.
     assigned_at: i64,
     /// A second report below this offset is a replay, and not the end of a former owner's work.
@@ -172,6 +178,9 @@ impl Account {
             self.commits.retain(|earlier| earlier.commit.offset <= commit.offset);
         }
         widen(&mut self.bounds, commit.offset);
+        if commit.way == Way::Plain && self.processed.end() == Some(commit.offset) {
+            self.has_committed_next_offset = true;
+        }
         self.credit.take_if(|credit| *credit <= commit.offset);
         if self.committed() != Some(commit.offset) {
             if self.commits.len() == RECENT_COMMITS_MAX {
@@ -229,8 +238,21 @@ impl Account {
         self.at_risk.entry(mistake).or_default().insert(offsets);
     }
 
+    /// The mistake by which the consumer may have dropped some of these records from its buffer.
+    pub(super) fn cause_of_drop(&self, offsets: &Ranges) -> Option<Mistake> {
+        let mut causes = self.buffered.iter();
+        causes.find(|(_, buffered)| buffered.and(offsets).count() > 0).map(|(mistake, _)| *mistake)
+    }
+
+    /// A member gets the partition, and must read it from the committed offset.
     pub(super) fn note_assigned(&mut self) {
         self.assigned_at = self.committed().unwrap_or(0);
+
+        // The member reads the uncommitted records again, so an earlier drop can no longer lose them.
+        for offsets in self.buffered.values_mut() {
+            *offsets = offsets.below(self.assigned_at);
+        }
+
         if let Some(next) = self.committed().or(self.processed.end()) {
             self.risk(Mistake::WrongResume, only(next));
         }
@@ -246,6 +268,11 @@ impl Account {
     /// No old work goes on, and the reports of the last transaction may have been cut off.
     pub(super) fn note_consumer_ended(&mut self) {
         self.replay_below = self.committed().unwrap_or(0);
+        self.excuse_last_transaction();
+    }
+
+    /// The process that owned the partition has ended, perhaps between its last transaction and the reports.
+    pub(super) fn excuse_last_transaction(&mut self) {
         let mut newest = self.commits.iter().rev().map(|stored| stored.commit);
         if let Some(Commit { offset, way: Way::InTransaction }) = newest.next() {
             self.excused.insert(newest.next().map_or(0, |before| before.offset)..offset);
@@ -264,6 +291,7 @@ impl Account {
         let refused = self.refused.values().map(|(offsets, _)| offsets);
         let blamed = self.blames.values().map(|blamed| &blamed.offsets).chain(self.at_risk.values());
         let ranges = [&self.processed, &self.excused, &self.twice].into_iter().chain(refused).chain(blamed);
+        let ranges = ranges.chain(self.buffered.values());
         (ranges.map(Ranges::range_count).sum(), self.blames.values().map(|one| one.evidence.len()).sum())
     }
 }

@@ -31,6 +31,16 @@ impl Found {
         Self::new(kind, Blamed { offsets, ..Blamed::default() })
     }
 
+    /// Blames a consumer that has dropped these records from its buffer.
+    pub(super) fn blame_drop(&mut self, mistake: Mistake) {
+        self.mistake = Some(mistake);
+        if mistake == Mistake::CommitAfterFailure {
+            "it dropped them when a record of another partition failed".clone_into(&mut self.blamed.evidence);
+            self.blamed.advice =
+                Some("after a failure, seek back in each partition of the poll, or stop without a commit");
+        }
+    }
+
     /// One that is not about offsets.
     pub(super) fn general(kind: Kind, detail: &str) -> Self {
         Self::new(kind, Blamed { evidence: detail.to_owned(), ..Blamed::default() })
@@ -47,6 +57,8 @@ pub(super) struct Case<'a> {
     pub(super) is_shared: bool,
     /// The group has had its time to commit.
     pub(super) is_commit_due: bool,
+    /// In some partition, the group has shown that it knows which offset to commit.
+    pub(super) has_committed_next_offset: bool,
 }
 
 impl Case<'_> {
@@ -76,8 +88,8 @@ impl Case<'_> {
 
         let uncommitted = self.uncommitted(open.and(consumed), &unfinished);
         let mut all = vec![
-            self.with_restart(self.lost(Kind::NeverDelivered, never_delivered)),
-            self.with_restart(self.lost(Kind::NeverProcessed, never_processed)),
+            self.with_restart(self.lost(Kind::NeverDelivered, &never_delivered)),
+            self.with_restart(self.lost(Kind::NeverProcessed, &never_processed)),
             self.with_restart(Found::of(Kind::Unfinished, unfinished)),
             Found::of(Kind::DeliveredAgain, if is_shared { Ranges::default() } else { reads.again.clone() }),
             Found::of(Kind::ProcessedTwice, account.twice.clone()),
@@ -108,15 +120,24 @@ impl Case<'_> {
         all
     }
 
-    fn lost(&self, kind: Kind, offsets: Ranges) -> Found {
+    fn lost(&self, kind: Kind, offsets: &Ranges) -> Found {
         use Mistake::{CommitAfterFailure, CommitAtRebalance, CommitAtShutdown, WrongResume};
         let is_cause = |mistake: &Mistake| {
-            self.account.at_risk.get(mistake).is_some_and(|risked| risked.and(&offsets).count() > 0)
+            self.account.at_risk.get(mistake).is_some_and(|risked| risked.and(offsets).count() > 0)
         };
+        let mut found = Found::of(kind, offsets.clone());
+
         // The strongest evidence comes first.
-        let mistake =
-            [CommitAfterFailure, CommitAtShutdown, CommitAtRebalance, WrongResume].into_iter().find(is_cause);
-        Found { mistake, ..Found::of(kind, offsets) }
+        if let Some(mistake) =
+            [CommitAfterFailure, CommitAtShutdown, CommitAtRebalance].into_iter().find(is_cause)
+        {
+            found.mistake = Some(mistake);
+        } else if let Some(mistake) = self.account.cause_of_drop(offsets) {
+            found.blame_drop(mistake);
+        } else if is_cause(&WrongResume) {
+            found.mistake = Some(WrongResume);
+        }
+        found
     }
 
     /// Blames a start at the end of the log for the records just before it.
@@ -142,6 +163,7 @@ impl Case<'_> {
         let last = account.commits.back().filter(|last| {
             let offset = last.commit.offset;
             unfinished.count() == 0
+                && !self.has_committed_next_offset
                 && offsets == Ranges::of(offset..offset.saturating_add(1))
                 && (account.processed.end().is_none()
                     || last.reported_end > offset
@@ -155,10 +177,27 @@ impl Case<'_> {
                 (Some(Mistake::OneTooLow), text)
             }
             _ if account.bounds.is_none() => (None, "it has never committed".to_owned()),
-            _ => (None, String::new()),
+            _ => match self.effect_of_gaps() {
+                Some(text) => (Some(Mistake::ExpectsNoGaps), text),
+                None => (None, String::new()),
+            },
         };
         let blamed = Blamed { offsets, evidence, ..Blamed::default() };
         Found { kind: Kind::Uncommitted, mistake, is_failure, is_pending: !self.is_commit_due, blamed }
+    }
+
+    /// Describes how the gaps among the consumed records explain a commit that is too low, if they do.
+    fn effect_of_gaps(&self) -> Option<String> {
+        let committed = self.account.committed()?;
+        let end = self.consumed.end()?;
+        let gaps = self.reads.covered.without(&self.reads.delivered).below(end);
+        if gaps.first()? == committed {
+            return Some(format!("its commits stop at offset {committed}, which no record has"));
+        }
+        if end.abs_diff(committed) == gaps.count() {
+            return Some(format!("its last commit, {committed}, counts the records and leaves out the gaps"));
+        }
+        None
     }
 
     /// The records below this offset must have been reported. The reports of the last transaction may still be on their way.

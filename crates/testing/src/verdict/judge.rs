@@ -109,6 +109,22 @@ pub(crate) fn judge(
     Ok(verdict)
 }
 
+/// Names the cause of records that a resting consumer has left unfinished, if it has finished all others.
+///
+/// A consumer that drops the last records of a log from its buffer never commits past them, so they only look unfinished. The next
+/// record would make them lost. A consumer that has merely stopped leaves other records too.
+fn blame_drops(group: &Group, findings: &mut [(TopicPartition, Found)]) {
+    let mut dropped = Vec::new();
+    for (at, found) in findings.iter_mut().filter(|(_, found)| found.kind == Kind::Unfinished) {
+        let cause = group.accounts.get(at).and_then(|account| account.cause_of_drop(&found.blamed.offsets));
+        let Some(mistake) = cause else { return };
+        dropped.push((found, mistake));
+    }
+    for (found, mistake) in dropped {
+        found.blame_drop(mistake);
+    }
+}
+
 /// What a finding is about.
 #[derive(Clone, Copy, Default)]
 struct Place<'a> {
@@ -189,6 +205,9 @@ impl<'a> Judge<'a> {
         let (untouched, mut shared_id) = (Account::default(), None);
         // A framework may read topics of its own, whose records the application never sees.
         let (reported_topics, mut unreported) = (group.reported_topics(), BTreeSet::new());
+        let has_committed_next_offset =
+            group.accounts.values().any(|account| account.has_committed_next_offset);
+        let mut findings = Vec::new();
         for at in partitions {
             let account = group.accounts.get(&at).unwrap_or(&untouched);
             let (reads, shared) = self.reads_of(name, group, at);
@@ -208,11 +227,23 @@ impl<'a> Judge<'a> {
                 began_at_end: group.members.claims.get(&at).and_then(|claim| claim.began_at_end),
                 is_shared: shared.is_some(),
                 is_commit_due: self.is_commit_due || group.members.have_gone(),
+                has_committed_next_offset,
             };
-            let partition = logs.topic(at.topic).map(|(topic, _)| (topic, at.partition.0));
-            for found in case.findings(log) {
-                self.add(Place { group: Some(name), partition }, found);
+            findings.extend(case.findings(log).into_iter().map(|found| (at, found)));
+        }
+        if self.ledger.idle_ms() >= COMMIT_DUE_MS {
+            blame_drops(group, &mut findings);
+        }
+        for (at, mut found) in findings {
+            if found.kind == Kind::Uncommitted
+                && let Some(reader) = self.unreported_reader(group, at)
+            {
+                found.blamed.evidence =
+                    format!("no consumer is in this group, but the group {reader:?} reads these records");
+                found.blamed.advice = Some("use the consumer's group id in the reports");
             }
+            let partition = logs.topic(at.topic).map(|(topic, _)| (topic, at.partition.0));
+            self.add(Place { group: Some(name), partition }, found);
         }
         let place = Place { group: Some(name), partition: None };
         if let Some(client_id) = shared_id {
@@ -249,6 +280,16 @@ impl<'a> Judge<'a> {
         let has_credit = |at| group.accounts.get(&at).is_some_and(|account| account.credit.is_some());
         self.is_finished &= !(is_pending && members.are_returning(self.ledger.now.ms, &has_credit));
         Ok(())
+    }
+
+    /// For a group that exists only in reports, the group that reads the partition and reports nothing. NestJS, for one, appends
+    /// `-server` to the group id that it is given.
+    fn unreported_reader(&self, group: &Group, at: TopicPartition) -> Option<&'a str> {
+        if !group.client_ids.is_empty() {
+            return None;
+        }
+        let is_reader = |other: &Group| other.topics.contains(&at.topic) && other.pace.reports == 0;
+        self.ledger.groups.iter().find(|(_, other)| is_reader(other)).map(|(name, _)| name.as_str())
     }
 
     /// The fetches of a group, and a client id among them that another group uses for this partition too.

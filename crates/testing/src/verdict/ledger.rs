@@ -8,10 +8,10 @@ use std::ops::Range;
 use milepost_model::{TopicId, TopicPartition};
 use milepost_wire::ErrorCode;
 
-use super::Kind;
 use super::account::{Account, Commit, widen};
 use super::members::{BeganAtEnd, Claim, Members, Moment, Start, Terms, Visit};
 use super::work::Pace;
+use super::{Kind, Mistake};
 use crate::ranges::Ranges;
 
 /// About the most memory of a ledger. A full one takes nothing more, and its verdict fails.
@@ -212,20 +212,43 @@ impl Ledger {
         }
     }
 
-    /// A member gets a partition after the request with the number `since` has arrived.
-    pub(crate) fn note_assigned(&mut self, group: &str, at: TopicPartition, member: &str, since: u64) {
-        if self.is_open() {
-            let group = named(&mut self.groups, group, &mut self.bytes);
+    /// A member gets its whole assignment, after the request with the number `since` has arrived.
+    pub(crate) fn note_assignment(
+        &mut self,
+        name: &str,
+        member: &str,
+        assigned: &BTreeSet<TopicPartition>,
+        since: u64,
+    ) {
+        if !self.is_open() {
+            return;
+        }
+        let group = named(&mut self.groups, name, &mut self.bytes);
+        let before = group.members.in_use_by(member);
+        for at in before.difference(assigned) {
+            group.members.claims.entry(*at).and_modify(|claim| claim.is_in_use = false);
+        }
+
+        for at in assigned {
             group.topics.insert(at.topic);
-            if !group.members.claims.contains_key(&at) {
+            if !group.members.claims.contains_key(at) {
                 self.bytes += CLAIM_BYTES;
             }
-            group.members.assign(at, member, since);
-            if let Some(account) = group.accounts.get_mut(&at) {
+            group.members.assign(*at, member, since);
+            if !before.contains(at)
+                && let Some(account) = group.accounts.get_mut(at)
+            {
                 self.bytes -= bytes_of(account);
                 account.note_assigned();
                 self.bytes += bytes_of(account);
             }
+        }
+
+        let is_revoking = !before.is_subset(assigned);
+        if is_revoking {
+            self.note_buffered(name, Mistake::DropsKeptRecords, &|at| {
+                before.contains(&at) && assigned.contains(&at)
+            });
         }
     }
 

@@ -71,6 +71,8 @@ struct Seat {
 #[derive(Default)]
 pub(super) struct Claim {
     pub(super) owner: Option<String>,
+    /// The owner has not given the partition up since. It keeps its position and its buffered records through a rebalance.
+    pub(super) is_in_use: bool,
     /// The number of the last request before the assignment, or before its owner left.
     pub(super) since: u64,
     pub(super) start: Start,
@@ -202,6 +204,7 @@ impl Members {
         let claim = self.claims.entry(at).or_default();
         *claim = Claim {
             owner: Some(name_of(member)),
+            is_in_use: true,
             since,
             began_at_end: claim.began_at_end,
             giving_up: claim.giving_up.take(),
@@ -209,10 +212,20 @@ impl Members {
         };
     }
 
+    /// The partitions that a member has got and has not given up.
+    pub(super) fn in_use_by(&self, member: &str) -> BTreeSet<TopicPartition> {
+        let member = Some(name_of(member));
+        let in_use = self.claims.iter().filter(|(_, claim)| claim.is_in_use && claim.owner == member);
+        in_use.map(|(at, _)| *at).collect()
+    }
+
     /// A member joins, and says which partitions it still has.
     pub(super) fn note_owned(&mut self, member: &str, owned: &BTreeSet<TopicPartition>) {
         let member = Some(name_of(member));
         for (at, claim) in &mut self.claims {
+            if claim.owner == member && !owned.contains(at) {
+                claim.is_in_use = false;
+            }
             if owned.contains(at) && claim.owner != member {
                 claim.giving_up.clone_from(&member);
             } else if claim.giving_up == member {

@@ -31,10 +31,14 @@ pub enum Mistake {
     WrongResume,
     /// It commits a record whose handler has failed.
     CommitAfterFailure,
+    /// When it gives up some partitions, it also drops the waiting records of those that it keeps.
+    DropsKeptRecords,
+    /// It waits for offsets that no record has, or counts records to find its offset.
+    ExpectsNoGaps,
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::OneTooLow,
         Self::CommitBeforeWork,
         Self::HighestFinished,
@@ -47,6 +51,8 @@ impl Mistake {
         Self::CommitAtShutdown,
         Self::WrongResume,
         Self::CommitAfterFailure,
+        Self::DropsKeptRecords,
+        Self::ExpectsNoGaps,
     ];
 
     /// Its number in the documentation, from 1.
@@ -71,6 +77,8 @@ impl Mistake {
             Self::CommitAtShutdown => "commits unfinished work at a shutdown",
             Self::WrongResume => "resumes at the wrong offset",
             Self::CommitAfterFailure => "commits a failed record",
+            Self::DropsKeptRecords => "drops records of a partition it keeps",
+            Self::ExpectsNoGaps => "expects offsets without gaps",
         }
     }
 
@@ -97,6 +105,10 @@ impl Mistake {
             Self::WrongResume => "go on with the record at the committed offset, and check each seek",
             Self::CommitAfterFailure => {
                 "try the record again or stop; if it goes to a retry or dead-letter topic, report its original topic, partition and offset"
+            }
+            Self::DropsKeptRecords => "at a rebalance, drop only the records of the revoked partitions",
+            Self::ExpectsNoGaps => {
+                "commit up to the first unfinished record that you have got; do not count records, or wait for a missing offset"
             }
         }
     }

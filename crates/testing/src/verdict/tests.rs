@@ -137,7 +137,8 @@ impl Story {
     }
 
     fn assign(&mut self, member: &str, from: i64) {
-        self.ledger.note_assigned("g", AT, member, self.requests);
+        self.ledger.note_owned("g", member, &[].into());
+        self.ledger.note_assignment("g", member, &[AT].into(), self.requests);
         let visit = self.visit(member);
         self.ledger.note_position("c", AT, from, visit);
         self.ledger.note_fetch("c", AT, from..10, Ranges::of(from..10));
@@ -342,7 +343,8 @@ fn a_start_at_the_end_is_a_mistake_only_if_the_client_asked_for_nothing_else() {
         story.process(0..4);
         story.commit(4);
         story.expire();
-        story.ledger.note_assigned("g", AT, "a", story.requests);
+        story.ledger.note_owned("g", "a", &[].into());
+        story.ledger.note_assignment("g", "a", &[AT].into(), story.requests);
         asked.into_iter().for_each(|end| story.ledger.note_listed("c", AT, end));
         let visit = story.visit("a");
         story.ledger.note_position("c", AT, 10, visit);
@@ -406,7 +408,7 @@ fn a_lost_record_is_blamed_on_its_failure_or_else_on_the_start_at_it() {
         story.process(0..3);
         story.commit(3);
         if mistake == Mistake::CommitAfterFailure {
-            story.ledger.note_failed("g", AT, 3);
+            story.ledger.note_failed("g", &[(AT, 3)]);
         }
         story.assign("a", 3);
         story.process(4..10);
@@ -469,4 +471,52 @@ fn a_fenced_static_member_is_told_to_start_again() {
     let mut story = Story::new();
     story.send("a", 10, ErrorCode::FencedInstanceId);
     assert!(story.says("fatal for a static member"));
+}
+
+#[test]
+fn a_last_commit_is_not_one_too_low_if_an_earlier_one_was_right() {
+    let mut story = Story::new();
+    story.process(0..4);
+    story.commit(4);
+    story.process(4..10);
+    story.commit(9);
+    assert_eq!(story.failures(), [(Kind::Uncommitted, None)]);
+}
+
+#[test]
+fn records_that_wait_in_a_kept_partition_are_dropped_only_if_the_consumer_rests_or_goes_past_them() {
+    let revoked = TopicPartition { partition: PartitionIndex(1), ..AT };
+    let partial_rebalance = || {
+        let mut story = Story::new();
+        story.ledger.note_assignment("g", "a", &[AT, revoked].into(), story.requests);
+        story.process(0..2);
+        story.commit(2);
+        story.ledger.note_assignment("g", "a", &[AT].into(), story.requests);
+        story
+    };
+    let mut story = partial_rebalance();
+    assert_eq!(story.failures(), [(Kind::Unfinished, None)]);
+    story.ledger.set_time(7000);
+    assert_eq!(story.failures(), [(Kind::Unfinished, Some(Mistake::DropsKeptRecords))]);
+
+    let mut story = partial_rebalance();
+    story.process(9..10);
+    story.commit(10);
+    assert_eq!(story.failures(), [(Kind::NeverProcessed, Some(Mistake::DropsKeptRecords))]);
+
+    let mut story = partial_rebalance();
+    story.assign("a", 2);
+    story.ledger.set_time(7000);
+    assert_eq!(story.failures(), [(Kind::Unfinished, None)], "it has got the records again");
+}
+
+#[test]
+fn reports_under_another_group_id_name_the_group_that_reads() {
+    let mut story = Story::new();
+    story.commit(10);
+    for offset in 0..10 {
+        story.ledger.note_processed("typo", AT, offset);
+    }
+    assert!(story.says("no consumer is in this group, but the group \"g\" reads these records"));
+    assert!(!story.says("commit after the work"));
 }

@@ -100,7 +100,7 @@ fn sentence(finding: &Finding, blamed: &Blamed) -> (String, &'static str) {
         Kind::SharedClientId => "give each group its own client.id",
         _ => "",
     };
-    (text, advice)
+    (text, blamed.advice.unwrap_or(advice))
 }
 
 /// Such as `mistake 1, commits one too low`.
@@ -111,7 +111,7 @@ pub(crate) fn of_mistake(mistake: Mistake) -> String {
 pub(super) fn of_finding(finding: &Finding, blamed: &Blamed) -> String {
     let sentence = match (sentence(finding, blamed), finding.mistake) {
         ((text, _), Some(mistake)) => {
-            format!("{text}. That is {}; {}", of_mistake(mistake), mistake.remedy())
+            format!("{text}. That is {}; {}", of_mistake(mistake), blamed.advice.unwrap_or(mistake.remedy()))
         }
         ((text, ""), None) => text,
         ((text, advice), None) => format!("{text}; {advice}"),

@@ -7,6 +7,7 @@ use milepost_model::{TopicId, TopicPartition};
 use super::Mistake;
 use super::account::{Account, only};
 use super::ledger::{Group, Ledger};
+use super::members::{Claim, name_of};
 use crate::ranges::Ranges;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,23 +87,43 @@ impl Ledger {
 
     /// The number of records that are delivered, and neither reported nor committed.
     pub(crate) fn waiting(&self, group: &str) -> u64 {
-        let Some(group) = self.groups.get(group) else { return 0 };
-        let (topics, untouched) = (group.reported_topics(), Account::default());
+        self.waiting_by_partition(group).values().map(Ranges::count).sum()
+    }
+
+    /// The records that are delivered, and neither reported nor committed. It leaves out partitions without such records.
+    pub(crate) fn waiting_by_partition(&self, group: &str) -> BTreeMap<TopicPartition, Ranges> {
+        let mut waiting = BTreeMap::new();
+        let Some(group) = self.groups.get(group) else { return waiting };
+        let topics = group.reported_topics();
+        let untouched = Account::default();
         let partitions: BTreeSet<_> = group.members.claims.keys().chain(group.accounts.keys()).collect();
-        let count = |at| {
+        for at in partitions.into_iter().filter(|at| topics.is_empty() || topics.contains(&at.topic)) {
             let account = group.accounts.get(at).unwrap_or(&untouched);
             let mut delivered = Ranges::default();
-            self.reads
-                .get(at)
-                .into_iter()
-                .flat_map(BTreeMap::values)
-                .for_each(|reads| delivered.add(&reads.delivered));
-            delivered
-                .without(&Ranges::of(0..account.committed().unwrap_or(0)))
-                .without(&account.processed)
-                .count()
-        };
-        partitions.into_iter().filter(|at| topics.is_empty() || topics.contains(&at.topic)).map(count).sum()
+            for reads in self.reads.get(at).into_iter().flat_map(BTreeMap::values) {
+                delivered.add(&reads.delivered);
+            }
+            let committed = Ranges::of(0..account.committed().unwrap_or(0));
+            let offsets = delivered.without(&committed).without(&account.processed);
+            if offsets.count() > 0 {
+                waiting.insert(*at, offsets);
+            }
+        }
+        waiting
+    }
+
+    /// Whether a client has fetched past an offset that no record has.
+    pub(crate) fn has_seen_gap(&self) -> bool {
+        let mut all = self.reads.values().flat_map(BTreeMap::values);
+        all.any(|reads| reads.covered.without(&reads.delivered).count() > 0)
+    }
+
+    /// The partitions of a group that none of these members owns, and another one does.
+    pub(crate) fn owned_by_others(&self, group: &str, members: &[String]) -> BTreeSet<TopicPartition> {
+        let members: Vec<_> = members.iter().map(|member| name_of(member)).collect();
+        let claims = self.groups.get(group).into_iter().flat_map(|group| &group.members.claims);
+        let is_of_other = |claim: &Claim| claim.owner.as_ref().is_some_and(|owner| !members.contains(owner));
+        claims.filter(|(_, claim)| is_of_other(claim)).map(|(at, _)| *at).collect()
     }
 
     /// Whether records lack their reports, and pass only because the process ended after their transaction.
@@ -129,9 +150,46 @@ impl Ledger {
         claims.for_each(|claim| claim.handing_over = Some(mistake));
     }
 
-    /// Test mode has refused the report of a record.
-    pub(crate) fn note_failed(&mut self, group: &str, at: TopicPartition, offset: i64) {
-        self.change(group, at, &|account, _| account.risk(Mistake::CommitAfterFailure, only(offset)));
+    /// The process that owns these partitions is about to get SIGTERM. The other members may have to give up theirs too.
+    pub(crate) fn note_scale_in(&mut self, group: &str, partitions: &BTreeSet<TopicPartition>) {
+        let Some(group) = self.groups.get_mut(group) else { return };
+        for (at, claim) in &mut group.members.claims {
+            let mistake =
+                if partitions.contains(at) { Mistake::CommitAtShutdown } else { Mistake::CommitAtRebalance };
+            claim.handing_over = Some(mistake);
+        }
+    }
+
+    /// The process that owned these partitions has ended, while another one goes on.
+    pub(crate) fn note_owner_ended(&mut self, group: &str, partitions: &BTreeSet<TopicPartition>) {
+        for at in partitions {
+            self.change(group, *at, &|account, _| account.excuse_last_transaction());
+        }
+    }
+
+    /// Test mode has refused the report of these records.
+    pub(crate) fn note_failed(&mut self, group: &str, failed: &[(TopicPartition, i64)]) {
+        for (at, offset) in failed {
+            self.change(group, *at, &|account, _| account.risk(Mistake::CommitAfterFailure, only(*offset)));
+        }
+        let is_other_partition = |at| failed.iter().all(|(failed_at, _)| *failed_at != at);
+        self.note_buffered(group, Mistake::CommitAfterFailure, &is_other_partition);
+    }
+
+    /// The consumer has an occasion to drop the waiting records of the selected partitions by this mistake.
+    pub(super) fn note_buffered(
+        &mut self,
+        group: &str,
+        mistake: Mistake,
+        is_selected: &dyn Fn(TopicPartition) -> bool,
+    ) {
+        for (at, offsets) in self.waiting_by_partition(group) {
+            if is_selected(at) {
+                self.change(group, at, &|account, _| {
+                    account.buffered.entry(mistake).or_default().add(&offsets);
+                });
+            }
+        }
     }
 }
 

@@ -18,6 +18,7 @@ use milepost_wire::{ErrorCode, RequestBody};
 use super::Watch;
 use crate::Error;
 use crate::broker::Broker;
+use crate::faults::frames;
 use crate::inspect::{Answer, LATEST};
 use crate::verdict::account::Way;
 use crate::verdict::attempts::Attempt;
@@ -144,13 +145,14 @@ impl Watch {
                 };
                 let member = response.member_id.unwrap_or(request.member_id);
                 self.ledger.note_member(request.group_id, visit, member);
-                for assigned in response.assignment.unwrap_or_default().topic_partitions {
+                // A member that joins again has lost all its partitions.
+                if request.member_epoch == 0 {
+                    self.ledger.note_owned(request.group_id, member, &BTreeSet::new());
+                }
+                if let Some(assignment) = response.assignment {
                     self.catch_up(broker);
-                    for index in assigned.partitions {
-                        let at =
-                            TopicPartition { topic: assigned.topic_id, partition: PartitionIndex(index) };
-                        self.ledger.note_assigned(request.group_id, at, member, self.requests);
-                    }
+                    let assigned = frames::partitions_in(&assignment.topic_partitions);
+                    self.ledger.note_assignment(request.group_id, member, &assigned, self.requests);
                 }
             }
             RequestBody::OffsetCommit(commit) if commit.member_id.is_empty() => {
@@ -204,13 +206,13 @@ impl Watch {
         // The ledger must know where the new owner should go on.
         self.catch_up(broker);
         // Old versions do not name their protocol, and other protocols have other assignments.
-        for assigned in Assignment::decode(response.assignment).unwrap_or_default().partitions {
-            let Some(topic) = self.topics.id(broker, assigned.topic)? else { continue };
-            for partition in assigned.partitions {
-                let at = TopicPartition { topic, partition };
-                self.ledger.note_assigned(request.group_id, at, request.member_id, self.requests);
-            }
+        let mut assigned = BTreeSet::new();
+        for entry in Assignment::decode(response.assignment).unwrap_or_default().partitions {
+            let Some(topic) = self.topics.id(broker, entry.topic)? else { continue };
+            assigned
+                .extend(entry.partitions.into_iter().map(|partition| TopicPartition { topic, partition }));
         }
+        self.ledger.note_assignment(request.group_id, request.member_id, &assigned, self.requests);
         Ok(())
     }
 

@@ -153,7 +153,7 @@ fn partition_count(node: &Node, topic: &CreatableTopic<'_>) -> Result<i32, Refus
     match topic.replication_factor {
         -1 | 1 => {}
         // The store keeps the copies of a cluster, however many servers run.
-        2.. if node.placement().me().is_some() => {}
+        2.. if node.placement().me().is_some() || node.settings().accepts_any_replication_factor => {}
         factor if factor < 1 => {
             return Err(Refusal::with_message(
                 ErrorCode::InvalidReplicationFactor,

@@ -43,9 +43,10 @@ pub(super) struct Flags {
         hide_short_help = true
     )]
     scenario: Vec<Scenario>,
-    /// Run these scenarios too: failed-record
+    /// Run these scenarios too: failed-record, second-member, gaps
     ///
-    /// In failed-record, one report gets an error, with which the handler of that record must fail.
+    /// In failed-record, some reports get an error, with which the handlers of those records must fail. In second-member, a second
+    /// copy of `--consumer` joins the group and leaves it. In gaps, the offsets of the records are not consecutive.
     #[arg(
         long,
         value_name = "NAMES",
@@ -69,7 +70,9 @@ pub(super) struct Flags {
     /// Pass despite these findings, such as began_at_end
     #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = kind, requires = "each_fault", hide_short_help = true)]
     allow: Vec<Kind>,
-    /// Fail for these findings too, such as processed_twice
+    /// Fail for these findings too, such as no_reports or processed_twice
+    ///
+    /// With no_reports, a sweep fails if the consumer reports no record.
     #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = kind, requires = "each_fault", hide_short_help = true)]
     forbid: Vec<Kind>,
     /// Output format [default: text]

@@ -5,8 +5,11 @@ use std::time::Duration;
 use milepost_wire::messages::fetch::FetchRequest;
 use milepost_wire::{ErrorCode, RequestBody, RequestHeader};
 
+use super::second_member::SecondMember;
 use super::{NOTICE, OVERLAP, QUIET_MS, RUN_MAX, Step};
 use crate::faults::frames;
+use crate::faults::horizon::Horizon;
+use crate::faults::rebalance::Kept;
 use crate::faults::withhold::Withheld;
 use crate::inspect::Answer;
 use crate::stage::Stage;
@@ -26,6 +29,8 @@ const RIVAL: &str = "milepost-rival";
 pub(super) const BUSY_RECORD: u64 = 3;
 /// How long a fetch waits while records are hidden. The node has them, so it would answer at once.
 const FETCH_PAUSE: Duration = Duration::from_millis(50);
+/// How long a restarted consumer waits for its committed offsets: longer than most consumers wait in one poll.
+const OFFSETS_DELAY: Duration = Duration::from_millis(1500);
 
 impl Stage {
     /// The scenario, if this group may give its cue or has given it.
@@ -67,17 +72,11 @@ impl Stage {
                 act.obstacle = interval_obstacle(terms);
                 return Ok(act.obstacle.is_none().then(|| interval + STALL_EXCESS));
             }
-            // A report after its transaction can no longer undo the work.
-            (Scenario::FailedRecord, Step::Waiting)
-                if is_busy
-                    && !reports.iter().any(|(one, at)| ledger.is_committed(group, *at, one.offset)) =>
-            {
-                act.begin(group, Step::Over);
-                reports.iter().for_each(|(one, at)| ledger.note_failed(group, *at, one.offset));
-                return Err(Error::failed(
-                    "the scenario failed-record lets this record fail; let the handler fail too",
-                ));
-            }
+            (Scenario::FailedRecord, _) => return self.cue_failure(group, reports).map(|()| None),
+            (_, Step::ScalingOut) => match self.cue_shared_report(group, reports) {
+                Some(RUN_MAX) => return Ok(Some(RUN_MAX)),
+                time => time,
+            },
             (
                 Scenario::Rebalance | Scenario::MovedCoordinator | Scenario::Shutdown,
                 Step::Waiting | Step::Over,
@@ -94,6 +93,24 @@ impl Stage {
             _ => None,
         };
         Ok(time.map(|time| time.min(interval / 2)))
+    }
+
+    /// Returns the error that the report gets, if its records are to fail.
+    fn cue_failure(&mut self, group: &str, reports: &Checked) -> Result<(), Error> {
+        let ledger = self.test.watch.ledger();
+        let records: Vec<_> = reports.iter().map(|(report, at)| (*at, report.offset)).collect();
+
+        // A report after its transaction can no longer undo the work.
+        if records.iter().any(|(at, offset)| ledger.is_committed(group, *at, *offset)) {
+            return Ok(());
+        }
+        let waiting = ledger.waiting_by_partition(group);
+        if !self.test.act.failures.choose(&records, ledger.pace(group).reports, &waiting) {
+            return Ok(());
+        }
+        self.test.act.begin(group, Step::Over);
+        ledger.note_failed(group, &records);
+        Err(Error::failed("the scenario failed-record lets this record fail; let the handler fail too"))
     }
 
     /// A consumer that gathers records has an empty buffer after each report. It is interrupted while it is quiet, too.
@@ -119,7 +136,13 @@ impl Stage {
         let step = match scenario {
             Scenario::Rebalance => {
                 let members = self.broker.group(group)?.members;
-                self.rebalance(None, group.to_owned(), members);
+                // A second rebalance must keep the same partition, or the consumer would read again what it has dropped in the first.
+                let kept = match self.test.act.kept.take() {
+                    Some(kept) => Some(kept),
+                    None => self.partition_to_keep(group)?,
+                };
+                self.rebalance(None, group.to_owned(), members, kept.as_ref());
+                self.test.act.kept = kept;
                 Step::Rebalancing
             }
             Scenario::Shutdown => Step::Holding(Ending::Term),
@@ -130,6 +153,36 @@ impl Stage {
         };
         self.test.act.begin(group, step);
         Ok(())
+    }
+
+    /// A partition with waiting records, if another one has some too. A rebalance can then show what happens to both kinds.
+    fn partition_to_keep(&mut self, group: &str) -> Result<Option<Kept>, Error> {
+        let waiting = self.test.watch.ledger().waiting_by_partition(group);
+        if waiting.len() < 2 {
+            return Ok(None);
+        }
+        let Some((&at, _)) = waiting.iter().max_by_key(|(_, offsets)| offsets.count()) else {
+            return Ok(None);
+        };
+        let topic = self.broker.topics()?.into_iter().find(|topic| topic.id == at.topic);
+        Ok(topic.map(|topic| Kept { at, topic_name: topic.name }))
+    }
+
+    /// Lets the restarted consumer wait for its committed offsets, as a busy coordinator does.
+    fn cue_offset_fetch(&mut self, visit: Visit) -> Option<Route> {
+        let act = &self.test.act;
+        let (_, last_connection) = act.starting?;
+        if !self.plays(Scenario::Restart) || act.has_delayed_offsets || visit.connection <= last_connection {
+            return None;
+        }
+        let (group, _) = act.cue.as_ref()?;
+        let ledger = self.test.watch.ledger();
+
+        // Heartbeats wait behind the answer, and the member's session must outlast that.
+        let timeout = Duration::from_millis(ledger.terms(group)?.timeout_ms);
+        ledger.excuse_members();
+        self.test.act.has_delayed_offsets = true;
+        Some(Route::Delay(OFFSETS_DELAY.min(timeout / 2)))
     }
 
     /// Notes what a request says about the scenario. Returns its way if the scenario changes that.
@@ -147,16 +200,18 @@ impl Stage {
                 }
                 return (act.is_running() && act.horizon.is_some()).then_some(Route::Delay(FETCH_PAUSE));
             }
+            RequestBody::OffsetFetch(_) => return self.cue_offset_fetch(visit),
             RequestBody::Heartbeat(request) => request.group_id,
             RequestBody::ConsumerGroupHeartbeat(request) => request.group_id,
             _ => return None,
         };
-        act.was_told_in_time |=
-            act.step == Step::Rebalancing && act.is_about(group) && ledger.waiting(group) > 0;
+        let is_rebalancing = act.step == Step::Rebalancing
+            || act.second_member.as_ref().is_some_and(SecondMember::is_rebalancing);
+        act.was_told_in_time |= is_rebalancing && act.is_about(group) && ledger.waiting(group) > 0;
         None
     }
 
-    /// Hides the later records until the restart.
+    /// Hides the later records until the restart, or until the second member is ready for them.
     pub(in crate::stage) fn cue_fetch(
         &mut self,
         header: &RequestHeader<'_>,
@@ -164,12 +219,13 @@ impl Stage {
         answer: &mut Answer,
     ) -> Result<(), Error> {
         let (watch, act) = (&mut self.test.watch, &mut self.test.act);
-        let Some(play) =
-            self.play.as_ref().filter(|play| play.scenario == Scenario::Restart && act.step != Step::Over)
-        else {
-            return Ok(());
+        let Some(play) = &self.play else { return Ok(()) };
+        let mut horizon = match (act.horizon.take(), play.scenario, act.step) {
+            (Some(horizon), ..) => horizon,
+            (None, Scenario::Restart, Step::Waiting) => Horizon::new(2),
+            (None, Scenario::SecondMember, Step::Waiting) => Horizon::new(1),
+            _ => return Ok(()),
         };
-        let mut horizon = act.horizon.take().unwrap_or_default();
         let changed = horizon.change_answer(header, request, answer, |named| {
             let Some(at) = watch.partition(&mut self.broker, named)? else { return Ok(None) };
             let (ledger, client_id) = (watch.ledger(), header.client_id.unwrap_or_default());
@@ -178,8 +234,13 @@ impl Stage {
                     && act.is_about(group)
                     && ledger.is_assigned(group, client_id, at)
             });
-            if let Some(group) = group.filter(|_| act.step == Step::Waiting) {
-                act.begin(group, Step::CatchingUp);
+            match (group, play.scenario, act.step) {
+                (Some(group), Scenario::Restart, Step::Waiting) => act.begin(group, Step::CatchingUp),
+                (Some(group), Scenario::SecondMember, Step::Waiting) => {
+                    act.begin(group, Step::ScalingOut);
+                    act.second_member = Some(SecondMember::new());
+                }
+                _ => {}
             }
             Ok(group.map(|_| at))
         });

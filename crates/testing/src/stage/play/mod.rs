@@ -1,7 +1,9 @@
 //! Plays the scenario of a sweep. The consumer's own reports, commits and fetches are the cues, so the test needs to know nothing of it.
 
 mod cues;
+mod failures;
 mod outcome;
+mod second_member;
 mod slow;
 
 use std::time::{Duration, Instant};
@@ -10,9 +12,12 @@ use milepost_model::TopicPartition;
 
 use super::{Stage, TICK};
 use crate::faults::horizon::Horizon;
+use crate::faults::rebalance::Kept;
 use crate::sweep::{Ending, Facts, Outcome, STOP_TIME};
 use crate::verdict::judge::Time;
 use crate::{Error, Kind, Mistake, Question, Scenario};
+use failures::Failures;
+use second_member::SecondMember;
 use slow::Slow;
 
 /// The longest that a refusal waits for the next commit, and a report for the return of a removed member.
@@ -58,7 +63,11 @@ pub(super) struct Act {
     obstacle: Option<String>,
     /// The refused commit, until a newer one follows.
     refused: Vec<(TopicPartition, i64)>,
+    /// The partition that stays with its owner in the rebalances.
+    kept: Option<Kept>,
     slow: Slow,
+    failures: Failures,
+    second_member: Option<SecondMember>,
     /// The consumer was interrupted during a record, and while it was quiet.
     was_busy: bool,
     was_quiet: bool,
@@ -69,6 +78,8 @@ pub(super) struct Act {
     horizon: Option<Horizon>,
     /// Until a new process of the consumer fetches: when the old one ended, and the last connection before that.
     starting: Option<(Instant, u64)>,
+    /// The new process of the consumer has had to wait for its offsets.
+    has_delayed_offsets: bool,
     /// The number of reports when the scenario ended the process.
     reports_at_end: u64,
 }
@@ -87,6 +98,8 @@ enum Step {
     Rebalancing,
     /// The consumer sees only a part of the records.
     CatchingUp,
+    /// A second copy of the consumer joins and shares the work. The next steps then end that copy.
+    ScalingOut,
     /// All reports wait, before the process gets its signal.
     Holding(Ending),
     Due(Ending),
@@ -125,6 +138,10 @@ impl Stage {
         self.play = Some(Play { scenario, question, reports_all, is_asked: false, earlier: None });
     }
 
+    pub(super) fn plays(&self, scenario: Scenario) -> bool {
+        self.play.as_ref().is_some_and(|play| play.scenario == scenario)
+    }
+
     /// Does what is due. A scenario that the server cannot play ends with the reason.
     pub(super) fn act(&mut self, now: Instant) {
         let Some((group, begun)) = self.test.act.cue.clone().filter(|_| self.test.act.is_running()) else {
@@ -134,7 +151,7 @@ impl Stage {
             return;
         };
         // A question to the node causes another step, so asking in each would never rest.
-        if matches!(self.test.act.step, Step::Rebalancing | Step::Withholding) {
+        if matches!(self.test.act.step, Step::Rebalancing | Step::Withholding | Step::ScalingOut) {
             if self.test.act.asked.is_some_and(|then| now < then + TICK) {
                 return;
             }
@@ -154,10 +171,14 @@ impl Stage {
             Step::Rebalancing => {
                 self.broker.group(&group).map(|it| self.test.rebalances.end_if_over(&group, &it))
             }
+            Step::ScalingOut => self.scale_out(&group).map(|()| false),
             _ => return self.approach_end(&group),
         };
         if result != Ok(false) {
-            (self.test.act.step, self.test.withheld) = (Step::Over, None);
+            self.test.act.step = Step::Over;
+            self.test.act.second_member = None;
+            self.test.act.horizon = None;
+            self.test.withheld = None;
             self.test.act.obstacle = result.err().map(|error| error.to_string());
             self.test.watch.ledger().note_progress();
         }
@@ -178,7 +199,11 @@ impl Stage {
                 act.step = Step::Due(ending);
                 if ending == Ending::Term {
                     self.test.watch.catch_up(&mut self.broker);
-                    self.test.watch.ledger().note_hand_over(group, Mistake::CommitAtShutdown);
+                    let ledger = self.test.watch.ledger();
+                    match &self.test.act.second_member {
+                        Some(second) => ledger.note_scale_in(group, &second.partitions),
+                        None => ledger.note_hand_over(group, Mistake::CommitAtShutdown),
+                    }
                 }
             }
             Step::Holding(_) | Step::Due(_) | Step::Stopping(_) => ledger.note_progress(),
@@ -212,6 +237,11 @@ impl Stage {
         let (ledger, act) = (self.test.watch.ledger(), &mut self.test.act);
         ledger.note_consumer_ended();
         act.starting = Some((Instant::now(), self.ids));
+        if act.second_member.take().is_some() {
+            act.step = Step::Over;
+            act.horizon = None;
+            act.obstacle = Some("the consumer ended by itself during the scenario".to_owned());
+        }
         if let (Step::CatchingUp | Step::Holding(_) | Step::Due(_) | Step::Stopping(_), Some((group, _))) =
             (act.step, &act.cue)
         {

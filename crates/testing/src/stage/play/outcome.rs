@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use super::second_member::SecondMember;
 use super::{IDLE_MS, RUN_MAX, Step};
 use crate::stage::Stage;
 use crate::sweep::{Facts, Outcome, Progress, START_TIME};
@@ -37,7 +38,12 @@ impl Stage {
             matches!(finding.mistake, Some(Mistake::OneTooLow | Mistake::StartAtLatest))
                 || (finding.kind == Kind::Uncommitted && has_reports && !has(Kind::Unfinished))
         };
-        let limit_ms = if failing().any(is_explained) { IDLE_MS } else { STUCK_MS };
+        let has_work_left = verdict
+            .findings
+            .iter()
+            .any(|finding| matches!(finding.kind, Kind::Unfinished | Kind::Uncommitted));
+        let lacks_only_reports = has(Kind::NoReports) && !has_work_left;
+        let limit_ms = if failing().any(is_explained) || lacks_only_reports { IDLE_MS } else { STUCK_MS };
         has(Kind::LeftGroup)
             || has(Kind::BeganAtEnd)
             || self.test.watch.ledger().idle_ms() >= limit_ms
@@ -54,6 +60,8 @@ impl Stage {
                 Step::Due(ending) => Some(ending),
                 _ => None,
             },
+            needs_second_copy: self.test.act.second_member.as_ref().is_some_and(SecondMember::needs_process),
+            failed_reports: self.test.act.failures.count,
             is_finished: verdict.finished,
             is_hopeless: self.is_hopeless(&verdict),
         })
@@ -94,6 +102,8 @@ impl Stage {
         let Some((group, _)) = &act.cue else {
             return match scenario {
                 Scenario::NoFault => None,
+                Scenario::Gaps if self.test.watch.ledger().has_seen_gap() => None,
+                Scenario::Gaps => Some("the consumer read no log with a gap; write some dozens of records"),
                 Scenario::RefusedCommit => Some("no member of a group committed outside a transaction"),
                 Scenario::Rebalance | Scenario::MovedCoordinator | Scenario::Shutdown => {
                     Some("no records waited in the consumer; write some dozens at once")
@@ -109,7 +119,7 @@ impl Stage {
             Scenario::Rebalance if facts.terms?.protocol == Protocol::OwnAssignor => {
                 Some("the consumer joined again, but its assignor may have left it all partitions")
             }
-            Scenario::Rebalance if !act.was_told_in_time => {
+            Scenario::Rebalance | Scenario::SecondMember if !act.was_told_in_time => {
                 Some("the work was done before the next heartbeat; set heartbeat.interval.ms=100")
             }
             Scenario::Shutdown if self.test.watch.ledger().has_excused_records(group) => Some(

@@ -1,0 +1,84 @@
+//! Chooses the records whose handlers fail: the third, and the last ones that the consumer has got of a partition.
+//!
+//! The third record is at the start of a poll with one partition. A poll that has the end of one partition usually goes on with another,
+//! and a consumer that leaves it after a failure must seek back in both.
+
+use std::collections::BTreeMap;
+
+use milepost_model::TopicPartition;
+
+use super::cues::BUSY_RECORD;
+use crate::ranges::Ranges;
+
+/// The most failures in a run. Each may cost a start of the consumer.
+const FAILURES_MAX: usize = 5;
+/// How many records at the end of a partition fail. If the last one ends its poll, the failure before it shifts the polls.
+const LAST_RECORDS: u64 = 2;
+
+#[derive(Default)]
+pub(super) struct Failures {
+    pub(super) count: usize,
+    /// The records of the failed reports. None fails twice.
+    failed: BTreeMap<TopicPartition, Ranges>,
+}
+
+impl Failures {
+    /// Decides whether the report of these records fails. `reported` records came before them, and `waiting` includes them.
+    pub(super) fn choose(
+        &mut self,
+        records: &[(TopicPartition, i64)],
+        reported: u64,
+        waiting: &BTreeMap<TopicPartition, Ranges>,
+    ) -> bool {
+        let has_failed = |(at, offset): &(TopicPartition, i64)| {
+            self.failed.get(at).is_some_and(|failed| failed.contains(*offset))
+        };
+        if self.count == FAILURES_MAX || records.iter().any(has_failed) {
+            return false;
+        }
+
+        let ends_partition = |(at, offset): &(TopicPartition, i64)| {
+            waiting
+                .get(at)
+                .is_some_and(|offsets| offsets.count() <= LAST_RECORDS && offsets.contains(*offset))
+        };
+        let is_due = match self.count {
+            0 => reported + records.len() as u64 >= BUSY_RECORD,
+            _ => waiting.len() > 1 && records.iter().any(ends_partition),
+        };
+        if !is_due {
+            return false;
+        }
+
+        self.count += 1;
+        for (at, offset) in records {
+            self.failed.entry(*at).or_default().insert(*offset..offset + 1);
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_model::{PartitionIndex, TopicId};
+
+    use super::*;
+
+    #[test]
+    fn the_third_record_fails_and_the_last_two_of_each_partition_before_another() {
+        let partition = |index| TopicPartition { topic: TopicId([1; 16]), partition: PartitionIndex(index) };
+        let mut waiting = BTreeMap::from([0, 1, 2].map(|index| (partition(index), Ranges::of(0..10))));
+        let mut failures = Failures::default();
+        let mut failed = Vec::new();
+        for (reported, number) in (0..).zip(0..30) {
+            let at = partition(number / 10);
+            let offset = i64::from(number % 10);
+            while failures.choose(&[(at, offset)], reported, &waiting) {
+                failed.push(number);
+            }
+            waiting.insert(at, Ranges::of(offset + 1..10));
+            waiting.retain(|_, offsets| offsets.count() > 0);
+        }
+        assert_eq!(failed, [2, 8, 9, 18, 19]);
+    }
+}

@@ -1,0 +1,239 @@
+//! The scenario `second-member`: a second copy of the consumer joins, works, and leaves.
+//!
+//! The test has written all its records long before the copy has started. So the consumers get each log in quarters:
+//!
+//! 1. The first copy works off a quarter alone, and so has a position in each partition. Then the second copy starts.
+//! 2. The second quarter appears when that copy asks to join. Its request waits until the first copy is at work on these records.
+//! 3. The third quarter appears when the second copy has partitions. Both copies commit past any record that was dropped before.
+//! 4. The rest appears when both have caught up. The second copy gets SIGTERM while it works on it.
+//!
+//! No assignment is forged, so this works with every assignor and protocol.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use milepost_model::TopicPartition;
+use milepost_wire::{RequestBody, RequestHeader};
+
+use super::{IDLE_MS, NOTICE, QUIET_MS, RUN_MAX, Step};
+use crate::faults::horizon::Horizon;
+use crate::stage::Stage;
+use crate::stage::traffic::Route;
+use crate::sweep::{COPY_VARIABLE, Ending, START_TIME};
+use crate::verdict::members::Visit;
+use crate::watch::Checked;
+use crate::{Error, Mistake};
+
+/// How long a step waits for a consumer to be at work, or to finish work that is not needed.
+const WORK_TIMEOUT_MS: u64 = 2000;
+/// How long the second copy may take from its request to its first partition.
+const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(20);
+/// From this version of JoinGroup on, a client without an instance id first asks only for its member id.
+const MEMBER_ID_REQUIRED_FROM: i16 = 4;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The first copy works alone.
+    Alone,
+    /// The process of the second copy starts.
+    Starting,
+    /// Its request to join waits.
+    Joining,
+    Rebalancing,
+    /// Both copies have partitions.
+    Sharing,
+    /// The second copy gets its signal at its next record.
+    Leaving,
+}
+
+pub(super) struct SecondMember {
+    phase: Phase,
+    phase_began: Instant,
+    /// The last connection before the start of the second copy.
+    last_connection: u64,
+    /// The member ids and instance ids of the first copy.
+    first_members: Vec<String>,
+    first_instances: Vec<String>,
+    /// The partitions of the second copy.
+    pub(super) partitions: BTreeSet<TopicPartition>,
+}
+
+impl SecondMember {
+    pub(super) fn new() -> Self {
+        Self {
+            phase: Phase::Alone,
+            phase_began: Instant::now(),
+            last_connection: u64::MAX,
+            first_members: Vec::new(),
+            first_instances: Vec::new(),
+            partitions: BTreeSet::new(),
+        }
+    }
+
+    /// Whether the process of the second copy should run.
+    pub(super) fn needs_process(&self) -> bool {
+        self.phase != Phase::Alone
+    }
+
+    pub(super) fn is_rebalancing(&self) -> bool {
+        self.phase == Phase::Rebalancing
+    }
+
+    fn enter(&mut self, phase: Phase) {
+        self.phase = phase;
+        self.phase_began = Instant::now();
+    }
+}
+
+impl Stage {
+    /// Enters the next phase if it is due.
+    pub(super) fn scale_out(&mut self, group: &str) -> Result<(), Error> {
+        let act = &mut self.test.act;
+        let Some(second) = &mut act.second_member else { return Ok(()) };
+        let ledger = self.test.watch.ledger();
+        let elapsed = second.phase_began.elapsed();
+        let idle_ms = ledger.idle_ms();
+        let is_quiet = idle_ms >= QUIET_MS && act.horizon.as_ref().is_none_or(Horizon::is_fetched);
+        let has_work = ledger.waiting(group) > 0;
+
+        // A consumer that gathers records sends no report that could be the cue.
+        let is_cue_overdue = (is_quiet && has_work) || elapsed >= Duration::from_millis(WORK_TIMEOUT_MS);
+        match second.phase {
+            Phase::Alone if (is_quiet && !has_work) || idle_ms >= WORK_TIMEOUT_MS => {
+                let members = self.broker.group(group)?.members;
+                second.first_members = members.iter().map(|member| member.id.clone()).collect();
+                second.first_instances =
+                    members.into_iter().filter_map(|member| member.instance_id).collect();
+                second.last_connection = self.ids;
+                second.enter(Phase::Starting);
+            }
+            Phase::Starting if elapsed >= START_TIME => {
+                let why = format!("the second copy did not join within {} s", START_TIME.as_secs());
+                self.give_up_second_member(group, why);
+            }
+            Phase::Starting => ledger.note_progress(),
+            Phase::Joining if is_cue_overdue => self.let_second_member_join(group),
+            Phase::Rebalancing => {
+                second.partitions = ledger.owned_by_others(group, &second.first_members);
+                if !second.partitions.is_empty() && self.broker.group(group)?.is_stable {
+                    self.show_next_quarter(Phase::Sharing);
+                } else if elapsed >= ASSIGNMENT_TIMEOUT {
+                    let why =
+                        format!("the second copy got no partition within {} s", ASSIGNMENT_TIMEOUT.as_secs());
+                    self.give_up_second_member(group, why);
+                }
+            }
+            // Some consumers commit their last records only when they stop.
+            Phase::Sharing if (is_quiet && ledger.has_caught_up(group)) || idle_ms >= IDLE_MS => {
+                second.partitions = ledger.owned_by_others(group, &second.first_members);
+                second.enter(Phase::Leaving);
+                act.horizon = None;
+                ledger.note_progress();
+            }
+            Phase::Leaving if is_cue_overdue => act.begin(group, Step::Holding(Ending::Term)),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn show_next_quarter(&mut self, phase: Phase) {
+        let act = &mut self.test.act;
+        if let (Some(second), Some(horizon)) = (&mut act.second_member, &mut act.horizon) {
+            second.enter(phase);
+            horizon.advance();
+        }
+        self.test.watch.ledger().note_progress();
+    }
+
+    fn let_second_member_join(&mut self, group: &str) {
+        let Some(second) = &mut self.test.act.second_member else { return };
+        second.enter(Phase::Rebalancing);
+        self.test.watch.catch_up(&mut self.broker);
+        let ledger = self.test.watch.ledger();
+        ledger.note_hand_over(group, Mistake::CommitAtRebalance);
+        ledger.excuse_members();
+    }
+
+    /// Lets the sweep kill the second copy, and the first finish alone.
+    fn give_up_second_member(&mut self, group: &str, why: String) {
+        let act = &mut self.test.act;
+        act.obstacle = Some(why);
+        act.horizon = None;
+        act.begin(group, Step::Due(Ending::Kill));
+    }
+
+    /// The way of a request with which the second copy joins, if the scenario changes it.
+    pub(in crate::stage) fn cue_join(
+        &mut self,
+        visit: Visit,
+        header: &RequestHeader<'_>,
+        request: &RequestBody<'_>,
+    ) -> Option<Route> {
+        let second = self.test.act.second_member.as_ref()?;
+        let (group, instance) = match request {
+            RequestBody::JoinGroup(join) => {
+                let asks_only_for_id = header.api_version >= MEMBER_ID_REQUIRED_FROM
+                    && join.member_id.is_empty()
+                    && join.group_instance_id.is_none();
+                if asks_only_for_id || second.first_members.iter().any(|member| member == join.member_id) {
+                    return None;
+                }
+                (join.group_id, join.group_instance_id)
+            }
+            RequestBody::ConsumerGroupHeartbeat(join) if join.member_epoch == 0 => {
+                (join.group_id, join.instance_id)
+            }
+            _ => return None,
+        };
+        if visit.connection <= second.last_connection || !self.test.act.is_about(group) {
+            return None;
+        }
+
+        // The second copy would fence the first.
+        if second.first_instances.iter().any(|first| Some(first.as_str()) == instance) {
+            let why = format!("both copies have the same group.instance.id; add ${COPY_VARIABLE} to it");
+            self.give_up_second_member(group, why);
+            return Some(Route::Disconnect);
+        }
+        if second.phase == Phase::Starting {
+            self.show_next_quarter(Phase::Joining);
+        }
+        self.holds_second_member().then_some(Route::Hold)
+    }
+
+    pub(crate) fn holds_second_member(&self) -> bool {
+        self.test.act.second_member.as_ref().is_some_and(|second| second.phase == Phase::Joining)
+    }
+
+    /// How long the scenario delays a report, which shows that a copy is at work.
+    pub(super) fn cue_shared_report(&mut self, group: &str, reports: &Checked) -> Option<Duration> {
+        let second = self.test.act.second_member.as_ref()?;
+        match second.phase {
+            Phase::Joining => {
+                self.let_second_member_join(group);
+                Some(NOTICE)
+            }
+            Phase::Leaving if reports.iter().any(|(_, at)| second.partitions.contains(at)) => {
+                self.test.act.begin(group, Step::Holding(Ending::Term));
+                Some(RUN_MAX)
+            }
+            _ => None,
+        }
+    }
+
+    /// The process of the second copy has ended. The first need not wait for the end of its sessions.
+    pub(crate) fn note_second_copy_ended(&mut self) -> Result<(), Error> {
+        let Some(second) = self.test.act.second_member.take() else { return Ok(()) };
+        let Some((group, _)) = self.test.act.cue.clone() else { return Ok(()) };
+        self.test.act.step = Step::Over;
+        self.test.act.horizon = None;
+
+        self.release_reports(Instant::now() + RUN_MAX);
+        self.test.watch.catch_up(&mut self.broker);
+        self.test.watch.ledger().note_owner_ended(&group, &second.partitions);
+
+        let mut members = self.broker.group(&group)?.members;
+        members.retain(|member| !second.first_members.contains(&member.id));
+        self.remove_members(&group, &members)
+    }
+}

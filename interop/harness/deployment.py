@@ -1,0 +1,244 @@
+"""Takes a consumer's program through the life of a service on a real Kafka, and notes the records that it gets.
+
+The program reads the topic `orders` in the group `billing`, and reports each record as it would to a sweep. Here the reports go to the
+record check, and nothing of milepost runs.
+"""
+
+import contextlib
+import http.server
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import threading
+import time
+from collections.abc import Iterator
+
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+from harness import wire
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.record_check import RecordCheck
+from harness.server import Server
+
+PARTITIONS = range(3)
+# Short timeouts, as the programs ask for them in a sweep.
+SETTINGS = {
+    "group.initial.rebalance.delay.ms": "0",
+    "group.min.session.timeout.ms": "1000",
+    "group.consumer.min.session.timeout.ms": "1000",
+    "group.consumer.session.timeout.ms": "4000",
+    "group.consumer.min.heartbeat.interval.ms": "100",
+    "group.consumer.heartbeat.interval.ms": "100",
+    "offsets.topic.num.partitions": "1",
+    "transaction.state.log.num.partitions": "1",
+}
+# Each burst is a transaction with this many records in each partition. Its marker leaves a gap.
+BURST_RECORDS = 7
+# The producer writes more while fewer records wait, so that the consumers always have work.
+BACKLOG_RECORDS = 30
+# Longer than the programs' intervals of automatic commits, and shorter than their max.poll.interval.ms.
+COMMIT_SECONDS = 1.2
+
+
+def number(partition: int, offset: int) -> int:
+    return offset * len(PARTITIONS) + partition
+
+
+class Copy:
+    """One process of the program, with a port of its own for its reports. It starts again if it ends by itself."""
+
+    def __init__(self, deployment: "Deployment") -> None:
+        self.deployment = deployment
+        self.reports = 0
+        # While it is set, the next report gets no answer, and does not count: its record is in work until the process is killed.
+        self.hangs = False
+        self.has_hung = threading.Event()
+        self.has_ended = threading.Event()
+        copy = self
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_POST(self) -> None:
+                body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+                status = copy.take(body if isinstance(body, list) else [body])
+                # The process may have ended meanwhile.
+                with contextlib.suppress(ConnectionError):
+                    self.send_response(status)
+                    self.send_header("Content-Length", "2")
+                    self.end_headers()
+                    self.wfile.write(b"{}")
+
+            def log_message(self, *_: object) -> None:
+                pass
+
+        self.control = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        threading.Thread(target=self.control.serve_forever, daemon=True).start()
+        self.process = self.spawn()
+
+    def spawn(self) -> subprocess.Popen[bytes]:
+        environment = {
+            **self.deployment.environment,
+            "KAFKA_BOOTSTRAP_SERVERS": self.deployment.kafka.bootstrap,
+            "MILEPOST_CONTROL": f"http://127.0.0.1:{self.control.server_port}",
+        }
+        command = ["sh", "-c", f"exec {self.deployment.command}"]
+        return subprocess.Popen(command, cwd=self.deployment.folder, env=environment, stdout=subprocess.DEVNULL)
+
+    def take(self, reports: list[dict[str, int]]) -> int:
+        """Returns the HTTP status of the answer."""
+        with self.deployment.lock:
+            is_hanging, self.hangs = self.hangs, False
+        if is_hanging:
+            self.has_hung.set()
+            self.has_ended.wait(PATIENCE_SECONDS)
+            return 500
+        if not self.deployment.note([(report["partition"], report["offset"]) for report in reports]):
+            return 500
+        self.reports += len(reports)
+        return 200
+
+    def end(self, how: signal.Signals) -> None:
+        self.deployment.copies.remove(self)
+        self.process.send_signal(how)
+        self.process.wait(PATIENCE_SECONDS)
+        self.has_ended.set()
+        self.control.shutdown()
+        self.control.server_close()
+
+
+class Deployment:
+    def __init__(self, kafka: Server, command: str, folder: pathlib.Path, environment: dict[str, str] | None = None) -> None:
+        self.kafka = kafka
+        self.command = command
+        self.folder = folder
+        self.environment = environment or dict(os.environ)
+        self.lock = threading.Lock()
+        self.check = RecordCheck()
+        self.copies: list[Copy] = []
+        # The records that came again although the group had committed past them, or had had the time to.
+        self.needless: list[int] = []
+        # For each partition, the offset below which no record may come again.
+        self.settled = dict.fromkeys(PARTITIONS, 0)
+        self.written: dict[int, list[int]] = {partition: [] for partition in PARTITIONS}
+        self.highest = dict.fromkeys(PARTITIONS, -1)
+        self.to_fail: set[int] = set()
+
+        with kafka.connect() as connection:
+            wire.create_topic(connection, "orders", len(PARTITIONS))
+        self.producer = Producer({"bootstrap.servers": kafka.bootstrap, "transactional.id": "orders", "linger.ms": 20})
+        self.producer.init_transactions(PATIENCE_SECONDS)
+        self.observer = Consumer({"bootstrap.servers": kafka.bootstrap, "group.id": "billing"})
+
+    def note(self, records: list[tuple[int, int]]) -> bool:
+        """Returns whether the work on these records succeeds."""
+        with self.lock:
+            if failing := self.to_fail & {number(*record) for record in records}:
+                self.to_fail -= failing
+                return False
+            for partition, offset in records:
+                if self.check.deliveries[number(partition, offset)] and offset < self.settled[partition]:
+                    self.needless.append(number(partition, offset))
+                self.check.processed([number(partition, offset)])
+                self.highest[partition] = max(self.highest[partition], offset)
+        return True
+
+    def write(self) -> None:
+        stored: list[tuple[int, int]] = []
+        self.producer.begin_transaction()
+        for partition in PARTITIONS:
+            for index in range(BURST_RECORDS):
+                order = f"order {len(self.check.written)} {partition} {index}"
+                self.producer.produce(
+                    "orders", order, order, partition, on_delivery=lambda _, sent: stored.append((sent.partition(), sent.offset()))
+                )
+        self.producer.commit_transaction(PATIENCE_SECONDS)
+        assert len(stored) == len(PARTITIONS) * BURST_RECORDS
+        for partition, offset in stored:
+            self.written[partition].append(offset)
+            self.check.wrote([number(partition, offset)])
+
+    def backlog(self) -> int:
+        return sum(offset > self.highest[partition] for partition in PARTITIONS for offset in self.written[partition])
+
+    def look_after(self) -> None:
+        for copy in self.copies:
+            if copy.process.poll() is not None:
+                copy.process = copy.spawn()
+        for stored in self.observer.committed([TopicPartition("orders", partition) for partition in PARTITIONS], PATIENCE_SECONDS):
+            self.settled[stored.partition] = max(self.settled[stored.partition], stored.offset)
+
+    def work_until(self, copy: Copy, reports: int) -> None:
+        """Keeps records flowing until the copy has processed this many more."""
+        goal = copy.reports + reports
+
+        def is_reached() -> bool:
+            self.look_after()
+            if self.backlog() < BACKLOG_RECORDS:
+                self.write()
+            return copy.reports >= goal
+
+        wait_until(is_reached, "the consumer did not go on")
+
+    def catch_up(self) -> None:
+        """Waits until the consumers have processed the last record of each partition. One that drops records gets further ones."""
+        last_progress = time.monotonic()
+        deliveries = self.check.deliveries.total()
+
+        def has_caught_up() -> bool:
+            nonlocal last_progress, deliveries
+            self.look_after()
+            if self.check.deliveries.total() > deliveries:
+                last_progress = time.monotonic()
+                deliveries = self.check.deliveries.total()
+            if self.backlog() > 0 and time.monotonic() > last_progress + 10:
+                self.write()
+                last_progress = time.monotonic()
+            return self.backlog() == 0 and time.monotonic() > last_progress + COMMIT_SECONDS
+
+        wait_until(has_caught_up, "the consumer did not catch up")
+
+    def start(self) -> Copy:
+        self.copies.append(Copy(self))
+        return self.copies[-1]
+
+    def run(self) -> None:
+        """A scale-out, a scale-in, a kill, some failures of the handler, and a restart."""
+        first = self.start()
+        self.work_until(first, 30)
+
+        second = self.start()
+        self.work_until(second, 20)
+        second.end(signal.SIGTERM)
+        self.catch_up()
+
+        self.work_until(first, 10)
+        first.hangs = True
+        wait_until(first.has_hung.is_set)
+        time.sleep(COMMIT_SECONDS)
+        first.end(signal.SIGKILL)
+        third = self.start()
+        self.catch_up()
+
+        # A poll that has the last of these records of one partition goes on with another.
+        with self.lock:
+            self.write()
+            self.to_fail = {number(partition, offset) for partition in PARTITIONS for offset in self.written[partition][-2:]}
+        self.catch_up()
+
+        third.end(signal.SIGTERM)
+        self.settled = {partition: self.highest[partition] + 1 for partition in PARTITIONS}
+        self.start()
+        self.write()
+        self.catch_up()
+
+
+@contextlib.contextmanager
+def deployed(kafka: Server, command: str, folder: pathlib.Path, environment: dict[str, str] | None = None) -> Iterator[Deployment]:
+    deployment = Deployment(kafka, command, folder, environment)
+    try:
+        yield deployment
+    finally:
+        for copy in list(deployment.copies):
+            copy.end(signal.SIGKILL)
+        deployment.observer.close()
