@@ -1,5 +1,7 @@
 """The examples of the crate `milepost-consumer`: under each scenario of the sweep, and killed and frozen on PostgreSQL."""
 
+import http.server
+import json
 import os
 import pathlib
 import random
@@ -9,19 +11,23 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Iterator
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 from harness import database, wire
 from harness.cli import Cli
+from harness.page import BLOCK, DOCS
 from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.record_check import RecordCheck
 from harness.server import Server
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PARTITIONS = 4
+BAD_OFFSET = 50
 RECORDS_FOR_EACH_FAULT = 1000
 SESSION_SECONDS = 2
 SETTINGS = ("heartbeat.interval.ms=100", f"session.timeout.ms={SESSION_SECONDS * 1000}", "max.poll.interval.ms=3000")
@@ -274,3 +280,63 @@ def test_a_fresh_project_uses_a_crate_from_a_git_url(crate: str, tmp_path: pathl
     run("cargo", "add", crate, "--git", ROOT.as_uri(), "--rev", run("git", "-C", str(ROOT), "rev-parse", "HEAD").strip())
     (tmp_path / "src/main.rs").write_text(USES.replace("BODY", BODIES[crate]))
     run("cargo", "run", "--quiet")
+
+
+def test_an_outage_makes_no_dead_letter_and_the_letter_of_a_bad_record_can_be_sent_back(
+    examples: pathlib.Path, new_server, pytestconfig: pytest.Config, tmp_path: pathlib.Path, full_tier: bool
+) -> None:
+    """The example with the manual's settings. Its reports stand for writes to a database, which is down for a while."""
+    server = new_server().start()
+    cli = Cli(pytestconfig.getoption("--cli"), server)
+    for topic in ("orders", "orders.dead"):
+        cli.run("topic", "create", topic).ok()
+    outage_ends = time.monotonic() + (40 if full_tier else 2)
+    check = RecordCheck()
+
+    class Database(http.server.BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            reports = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            is_up = time.monotonic() > outage_ends
+            check.processed(report["offset"] for report in reports if is_up)
+            self.send_response(200 if is_up else 503)
+            self.end_headers()
+
+        def log_message(self, *_: object) -> None:
+            pass
+
+    class Listener(http.server.HTTPServer):
+        request_queue_size = 512
+
+    producer = Producer({"bootstrap.servers": server.bootstrap})
+    with Listener(("127.0.0.1", 0), Database) as store, open(tmp_path / "log", "w+") as log:
+        threading.Thread(target=store.serve_forever, daemon=True).start()
+        addresses = {"KAFKA_BOOTSTRAP_SERVERS": server.bootstrap, "MILEPOST_CONTROL": f"http://127.0.0.1:{store.server_port}"}
+        worker = subprocess.Popen([examples / "consumer_tasks"], env={**os.environ, **addresses}, stderr=log)
+        try:
+            while time.monotonic() < outage_ends + 1 or len(check.written) <= BAD_OFFSET:
+                producer.produce("orders", b"\xff" if len(check.written) == BAD_OFFSET else b"an order", key=b"a customer")
+                check.wrote([len(check.written)])
+                time.sleep(0.01)
+            assert producer.flush(PATIENCE_SECONDS) == 0
+            wait_until(lambda: check.skipped() == [BAD_OFFSET] or worker.poll() is not None)
+        finally:
+            worker.terminate()
+            assert worker.wait() == 0
+            store.shutdown()
+        log.seek(0)
+        lines = log.readlines()
+    print(f"{len(check.written)} records, and {len(lines)} lines in the log:", *lines)
+    assert check.skipped() == [BAD_OFFSET] and not check.replayed() and len(lines) < 30
+
+    (script,) = [block for _, block in BLOCK.findall((DOCS / "consumer-library.md").read_text()) if "orders.resend" in block]
+    program = pathlib.Path(pytestconfig.getoption("--cli")).resolve()
+    environment = {**os.environ, "MILEPOST_BOOTSTRAP": server.bootstrap, "PATH": f"{program.parent}:{os.environ['PATH']}"}
+    for _ in range(2):
+        subprocess.run(["bash", "-c", script], cwd=tmp_path, env=environment, check=True)
+    reader = Consumer({"bootstrap.servers": server.bootstrap, "group.id": "reader"})
+    assert reader.get_watermark_offsets(TopicPartition("orders", 0), PATIENCE_SECONDS)[1] == len(check.written) + 1
+    reader.assign([TopicPartition("orders", 0, len(check.written))])
+    letter = reader.poll(PATIENCE_SECONDS)
+    reader.close()
+    assert (letter.key(), letter.value(), dict(letter.headers())["milepost.attempts"]) == (b"a customer", b"\xff", b"1")
+    cli.end()

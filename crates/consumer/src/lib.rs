@@ -37,7 +37,9 @@ mod window;
 
 pub use commit::{Commit, Position};
 #[cfg(feature = "rdkafka")]
-pub use kafka::{Cause, Consumer, Error, OnFailure, Options, Order, Problem, Record, Start, Status, Undone};
+pub use kafka::{
+    Cause, Consumer, Error, Failure, OnFailure, Options, Order, Problem, Record, Start, Status, Undone,
+};
 pub use partition::Partition;
 #[cfg(feature = "rdkafka")]
 pub use sql::SqlConsumer;

@@ -8,6 +8,7 @@ mod api_of_0_1_3;
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_66985419;
 mod consumer;
+mod failures;
 mod model;
 mod rebalances;
 mod released;

@@ -18,6 +18,7 @@ use super::dispatch::{Entry, Lease};
 use super::error::{Error, is_fatal};
 use super::lists::entries;
 use super::lookup;
+use super::problem_log::Subject;
 use super::settings::{Home, Settings};
 use super::shared::Shared;
 
@@ -133,8 +134,10 @@ impl<C: ClientContext + 'static> Committer<C> {
                 leases.iter().for_each(|lease| dispatch.offset_deleted(lease, Instant::now()));
             }),
             Some(Err(error)) => {
-                self.shared
-                    .warn(format!("the consumer commits without a check of the group's offsets: {error}"));
+                self.shared.warn(
+                    Subject::Group,
+                    format!("the consumer commits without a check of the group's offsets: {error}"),
+                );
             }
         }
         if self.is_fenced() { Ok(()) } else { self.commit() }
@@ -218,7 +221,7 @@ impl<C: ClientContext + 'static> Committer<C> {
         });
         let next =
             if is_fenced { "the group has removed this member" } else { "the consumer will commit again" };
-        self.shared.warn(format!("a commit failed: {error}; {next}"));
+        self.shared.warn(Subject::Group, format!("a commit failed: {error}; {next}"));
         Ok(())
     }
 

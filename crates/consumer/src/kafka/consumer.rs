@@ -1,17 +1,19 @@
 //! The consumer whose positions are the offsets of its group.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use rdkafka::client::DefaultClientContext;
 use rdkafka::{ClientConfig, ClientContext};
 
+use super::context::Quiet;
 use super::dispatch::{Delivered, Lease};
 use super::error::{Cause, Error};
+use super::failure;
 use super::options::Options;
 use super::record::Record;
 use super::running::Running;
@@ -35,7 +37,7 @@ impl Consumer {
     /// # Errors
     /// If a setting is invalid, or lets the client commit or choose a start by itself.
     pub fn start(config: &ClientConfig, topics: &[&str], options: Options) -> Result<Self, Error> {
-        Self::start_with_context(config, DefaultClientContext, topics, options)
+        Self::start_with_context(config, Quiet, topics, options)
     }
 
     /// As [`Self::start`], with callbacks for OAuth tokens, statistics and the client's log.
@@ -51,7 +53,7 @@ impl Consumer {
         Ok(Self { running: Running::start(config, context, topics, options, Home::Group)? })
     }
 
-    /// Writes each record whose last attempt fails to this topic of the same cluster, instead of stopping. The record is
+    /// Writes each record whose last attempt fails, or whose [failure is permanent](crate::Failure::permanent), to this topic of the same cluster, instead of stopping. The record is
     /// finished when the broker has acknowledged that.
     ///
     /// # Errors
@@ -79,7 +81,7 @@ impl Consumer {
     /// The error that stopped the consumer.
     ///
     /// # Panics
-    /// After the consumer has stopped, if `work` panicked.
+    /// After the consumer has stopped, if `work` panicked without [`Options::catch_panics`].
     pub fn process(
         &self,
         threads: usize,
@@ -87,7 +89,7 @@ impl Consumer {
     ) -> Result<(), Error> {
         self.on_threads(threads, || {
             while let Ok(Some(record)) = self.recv() {
-                record.settle(work(&record));
+                record.settle(self.guarded(|| work(&record)).and_then(|result| result));
             }
         })
     }
@@ -98,7 +100,7 @@ impl Consumer {
     /// The error that stopped the consumer.
     ///
     /// # Panics
-    /// After the consumer has stopped, if `work` panicked.
+    /// After the consumer has stopped, if `work` panicked without [`Options::catch_panics`].
     pub fn process_batches(
         &self,
         threads: usize,
@@ -106,7 +108,7 @@ impl Consumer {
     ) -> Result<(), Error> {
         self.on_threads(threads, || {
             while let Ok(Some(records)) = self.recv_batch() {
-                let result = work(&records);
+                let result = self.guarded(|| work(&records)).and_then(|result| result);
                 Record::settle_all(records, result);
             }
         })
@@ -119,7 +121,7 @@ impl Consumer {
     /// The error that stopped the consumer.
     ///
     /// # Panics
-    /// After the consumer has stopped, if `work` panicked.
+    /// After the consumer has stopped, if `work` panicked without [`Options::catch_panics`].
     pub async fn process_async<F: Future<Output = Result<(), Cause>>>(
         &self,
         concurrency: usize,
@@ -137,8 +139,8 @@ impl Consumer {
             {
                 let Some(next) = next? else { return Poll::Ready(Ok(())) };
                 let record = Arc::new(Record::new(shared, next));
-                let future = work(Arc::clone(&record));
-                in_work.push(async move { record.settle(future.await) });
+                let future = self.guarded(|| work(Arc::clone(&record)));
+                in_work.push(async move { record.settle(self.await_guarded(future).await) });
             }
             let before = in_work.len();
             while in_work.poll_next_unpin(context) == Poll::Ready(Some(())) {}
@@ -159,6 +161,23 @@ impl Consumer {
         })
         .await;
         panic.map_or(result, |payload| resume_unwind(payload))
+    }
+
+    /// Runs the caller's code, and turns its panic into an error if the options ask for that.
+    fn guarded<T>(&self, work: impl FnOnce() -> T) -> Result<T, Cause> {
+        if !self.running.settings.options.catches_panics {
+            return Ok(work());
+        }
+        catch_unwind(AssertUnwindSafe(work)).map_err(|payload| failure::from_panic(&*payload))
+    }
+
+    /// As [`Self::guarded`], for each poll of the caller's future.
+    async fn await_guarded(
+        &self,
+        future: Result<impl Future<Output = Result<(), Cause>>, Cause>,
+    ) -> Result<(), Cause> {
+        let mut future = pin!(future?);
+        std::future::poll_fn(|context| self.guarded(|| future.as_mut().poll(context))?).await
     }
 
     fn on_threads(&self, threads: usize, worker: impl Fn() + Copy + Send) -> Result<(), Error> {

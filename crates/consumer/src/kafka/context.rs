@@ -12,6 +12,15 @@ use rdkafka::{ClientContext, TopicPartitionList};
 
 pub(super) type Client<C> = BaseConsumer<Context<C>>;
 
+/// The context of a caller who has none. rdkafka's default would log each error, although the consumer sums them up.
+pub(crate) struct Quiet;
+
+impl ClientContext for Quiet {
+    fn error(&self, error: KafkaError, reason: &str) {
+        log::debug!("librdkafka: {error}: {reason}");
+    }
+}
+
 /// The group waits until it is applied.
 pub(super) enum Rebalance {
     Assign(TopicPartitionList),

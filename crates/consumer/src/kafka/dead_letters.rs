@@ -34,6 +34,10 @@ impl<C: ClientContext + 'static> DeadLetters<C> {
         for (name, value) in PRODUCER {
             config.set(name, value);
         }
+        // A record that came compressed may fit into a topic only that way. Every build of the client has this codec.
+        if config.get("compression.type").or(config.get("compression.codec")).is_none() {
+            config.set("compression.type", "lz4");
+        }
         config
             .remove("request.required.acks")
             .remove("transactional.id")

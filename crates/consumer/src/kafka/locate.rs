@@ -12,6 +12,7 @@ use super::dispatch::Located;
 use super::error::{Error, is_fatal};
 use super::lists::{entries, list_of};
 use super::lookup::{self, Offsets};
+use super::problem_log::Subject;
 use super::settings::{CALL_TIMEOUT, Settings};
 use super::shared::Shared;
 
@@ -88,7 +89,10 @@ impl<C: ClientContext + 'static> Locator<C> {
         };
         match result {
             Err(Error::Kafka(error)) if !is_fatal(&error) => {
-                self.shared.warn(format!("the consumer will ask again where its partitions start: {error}"));
+                self.shared.warn(
+                    Subject::Group,
+                    format!("the consumer will ask again where its partitions start: {error}"),
+                );
                 self.due = Instant::now() + BACKOFF;
                 Ok(Vec::new())
             }

@@ -6,6 +6,9 @@ use std::time::Duration;
 pub(super) const MAX_DELAY: Duration = Duration::from_secs(365 * 24 * 3600);
 /// See [`Options::max_bytes`].
 pub(super) const DEFAULT_MAX_BYTES: usize = 64 << 20;
+/// The delays after temporary failures, if the options retry nothing else.
+const TEMPORARY_BACKOFF: OnFailure =
+    OnFailure::Backoff { first: Duration::from_secs(1), max: Duration::from_secs(30) };
 
 /// Where a partition starts if it has no position: because the group is new, or because its offsets have expired.
 /// Kafka does not say which.
@@ -38,13 +41,16 @@ pub enum Order {
 }
 
 /// What happens to a record that fails, or that is dropped unfinished. To skip a record, finish it.
+///
+/// A [`crate::Failure`] overrides this for one error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnFailure {
     /// The consumer commits what precedes the record, and stops with an error. With a dead-letter topic, the record goes
     /// there instead.
     Stop,
-    /// The consumer hands the record out again after this delay, up to [`Options::max_attempts`]. A panic still stops the consumer.
+    /// The consumer hands the record out again after this delay, up to [`Options::max_attempts`]. A panic still stops the consumer,
+    /// unless you set [`Options::catch_panics`].
     RetryAfter(Duration),
     /// As `RetryAfter`, with a delay that doubles after each attempt.
     Backoff {
@@ -67,6 +73,7 @@ pub struct Options {
     pub(crate) drain_timeout: Duration,
     pub(crate) stuck_after: Duration,
     pub(crate) max_attempts: Option<u32>,
+    pub(crate) catches_panics: bool,
     pub(crate) max_in_work: usize,
     pub(crate) max_bytes: Option<usize>,
     batch_records: Option<usize>,
@@ -85,6 +92,7 @@ impl Options {
             drain_timeout: Duration::from_secs(10),
             stuck_after: Duration::from_secs(60),
             max_attempts: None,
+            catches_panics: false,
             max_in_work: usize::MAX,
             max_bytes: None,
             batch_records: None,
@@ -130,6 +138,13 @@ impl Options {
         Self { max_attempts: Some(attempts), ..self }
     }
 
+    /// Lets a panic of the work count as a failed attempt. By default, a panic stops the consumer.
+    ///
+    /// Your other work goes on, so it must bear the state that the panic has left, such as a poisoned lock.
+    pub fn catch_panics(self) -> Self {
+        Self { catches_panics: true, ..self }
+    }
+
     /// How many records of all partitions may be handed out and not back. The default is no limit beside the windows.
     pub fn max_in_work(self, records: usize) -> Self {
         Self { max_in_work: records, ..self }
@@ -159,13 +174,26 @@ impl Options {
         if self.on_failure == OnFailure::Stop { Some(1) } else { self.max_attempts }
     }
 
-    pub(crate) fn delay_after(&self, attempt: u32) -> Duration {
-        MAX_DELAY.min(match self.on_failure {
-            OnFailure::Stop => Duration::ZERO,
-            OnFailure::RetryAfter(delay) => delay,
-            OnFailure::Backoff { first, max } => {
-                first.saturating_mul(2u32.saturating_pow(attempt - 1)).min(max)
-            }
+    /// The delay after a record has failed this many times, from 1.
+    pub(crate) fn delay_after(&self, failures: u32) -> Duration {
+        self.on_failure.delay_after(failures)
+    }
+
+    /// The same, if the last failure is temporary. Without any delay, an outage would keep the workers spinning.
+    pub(crate) fn delay_after_temporary(&self, failures: u32) -> Duration {
+        match self.delay_after(failures) {
+            Duration::ZERO => TEMPORARY_BACKOFF.delay_after(failures),
+            delay => delay,
+        }
+    }
+}
+
+impl OnFailure {
+    fn delay_after(self, failures: u32) -> Duration {
+        MAX_DELAY.min(match self {
+            Self::Stop => Duration::ZERO,
+            Self::RetryAfter(delay) => delay,
+            Self::Backoff { first, max } => first.saturating_mul(2u32.saturating_pow(failures - 1)).min(max),
         })
     }
 }

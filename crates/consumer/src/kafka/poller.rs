@@ -16,6 +16,7 @@ use super::dead_letters::DeadLetters;
 use super::error::{Error, is_fatal};
 use super::lists::entries;
 use super::locate::Locator;
+use super::problem_log::Subject;
 use super::reader::Reader;
 use super::settings::{CALL_TIMEOUT, Deadlines, Home, Settings};
 use super::shared::Shared;
@@ -159,7 +160,7 @@ impl<C: ClientContext + 'static> Poller<C> {
                     let brokers = self.settings.config.get("bootstrap.servers").unwrap_or_default();
                     reason += &format!("; check bootstrap.servers ({brokers}) and the security settings");
                 }
-                self.shared.warn(format!("the consumer continues after an error: {reason}"));
+                self.shared.warn(Subject::Client, format!("the consumer continues after an error: {reason}"));
             }
             Some(Ok(message)) => {
                 let partition = Partition::new(message.topic(), message.partition());
@@ -188,7 +189,10 @@ impl<C: ClientContext + 'static> Poller<C> {
         if self.committer.revoking_since.is_some_and(|since| since.elapsed() >= STAND_IN_DELAY)
             && let Err(error) = self.reader.run_stand_in(&self.settings)
         {
-            self.shared.warn(format!("the other partitions may have to wait for a hand-over: {error}"));
+            self.shared.warn(
+                Subject::Client,
+                format!("the other partitions may have to wait for a hand-over: {error}"),
+            );
         }
         Ok(())
     }
@@ -282,6 +286,7 @@ impl<C: ClientContext + 'static> Poller<C> {
         if self.alarm_due <= now {
             self.alarm_due = now + ALARM_INTERVAL;
             self.shared.with(|dispatch| dispatch.find_stuck(now));
+            self.shared.with(|dispatch| dispatch.totals.log_due_summaries(now));
         }
         if self.unassigned_due.take_if(|due| *due <= now).is_some() {
             let text = format!(

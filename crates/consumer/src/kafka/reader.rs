@@ -21,6 +21,7 @@ use super::context::{Client, Context};
 use super::dispatch::{Located, Room, size_bytes};
 use super::error::{Error, is_fatal};
 use super::lists::list_of;
+use super::problem_log::Subject;
 use super::settings::Settings;
 use super::shared::Shared;
 use crate::Partition;
@@ -159,7 +160,10 @@ fn check_fetch_error(shared: &Shared, partition: &Partition, error: KafkaError) 
             Code::BadMessage | Code::BadCompression | Code::NotImplemented | Code::CriticalSystemResource,
         ) => Err(Error::Unreadable { partition: partition.clone(), source: error }),
         _ => {
-            shared.warn(format!("the consumer continues after an error of {partition}: {error}"));
+            shared.warn(
+                Subject::Client,
+                format!("the consumer continues after an error of {partition}: {error}"),
+            );
             Ok(())
         }
     }

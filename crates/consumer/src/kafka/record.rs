@@ -44,7 +44,7 @@ impl Record {
         self.give_back(End::Finished);
     }
 
-    /// Reports that the work failed. [`crate::OnFailure`] decides what follows.
+    /// Reports that the work failed. [`crate::OnFailure`] decides what follows, unless the cause is a [`crate::Failure`].
     pub fn fail(self, cause: impl Into<Cause>) {
         self.give_back(End::Failed(cause.into()));
     }
@@ -58,7 +58,7 @@ impl Record {
         is_ending
     }
 
-    /// Which attempt this is, from 1. The count begins again when the partition is assigned again.
+    /// Which attempt this is, from 1. Temporary failures do not count. The count begins again when the partition is assigned again.
     pub fn attempt(&self) -> u32 {
         self.attempt
     }
@@ -83,7 +83,7 @@ impl Record {
         let Some(record) = self.work.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
         let (lease, is_excused) = (self.lease.clone(), self.is_excused.load(Ordering::Relaxed));
         self.shared.report(|dispatch| match end {
-            End::Panicked => dispatch.record_fatal(lease, &record, "its thread panicked".into()),
+            End::Panicked => dispatch.record_panicked(lease, record, Instant::now()),
             _ if is_excused => dispatch.record_left(&lease),
             End::Finished => dispatch.record_finished(&lease, record),
             End::Failed(cause) => dispatch.record_failed(lease, record, cause, Instant::now()),

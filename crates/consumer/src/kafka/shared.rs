@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use super::dispatch::Dispatch;
 use super::error::Error;
+use super::problem_log::Subject;
 
 /// Work, or how the consumer has ended.
 type Next<T> = Result<Option<T>, Error>;
@@ -78,8 +79,8 @@ impl Shared {
         }
     }
 
-    pub(super) fn warn(&self, text: String) {
-        self.with(|dispatch| dispatch.totals.warn(text, Instant::now()));
+    pub(super) fn warn(&self, subject: Subject, text: String) {
+        self.with(|dispatch| dispatch.totals.warn(subject, text, Instant::now()));
     }
 
     /// Lets the workers that wait for a batch look again. The polling thread is their timer, so tasks need none of a runtime.
@@ -93,6 +94,7 @@ impl Shared {
     pub(super) fn end(&self, outcome: Result<(), Error>) {
         let mut state = self.lock();
         state.dispatch.stop(outcome);
+        state.dispatch.totals.log_last_summaries(Instant::now());
         state.ended = true;
         self.wake(state, usize::MAX);
     }

@@ -4,10 +4,8 @@ use std::fmt;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
+use super::problem_log::{ProblemLog, Subject};
 use crate::{Counts, Partition, PartitionStatus};
-
-/// The least time between two lines on standard error about problems that may repeat.
-const PRINT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The progress of a consumer, and its totals since the start.
 #[derive(Clone, Debug, Default)]
@@ -46,25 +44,45 @@ pub struct Status {
     pub last_problem: Option<Problem>,
     /// What the stop has left undone, if it is over and has left anything.
     pub undone: Option<Undone>,
-    pub(super) printed_at: Option<Instant>,
+    pub(super) problem_log: ProblemLog,
 }
 
 impl Status {
-    /// Notes and logs a problem. Without a logger it goes to standard error, or the program would fail in silence.
-    pub(crate) fn warn(&mut self, text: String, at: Instant) {
-        log::warn!("{text}");
-        if log::max_level() == log::LevelFilter::Off
-            && self.printed_at.is_none_or(|it| it + PRINT_INTERVAL <= at)
-        {
-            self.printed_at = writeln!(io::stderr(), "milepost-consumer: {text}").is_ok().then_some(at);
+    /// Notes a problem that may repeat, and logs it now or in a summary.
+    pub(crate) fn warn(&mut self, subject: Subject, text: String, at: Instant) {
+        if self.problem_log.note(subject, &text, at) {
+            write_warning(&text);
+        } else {
+            log::debug!("{text}");
         }
         self.last_problem = Some(Problem { text, at });
     }
 
-    /// As `warn`, for a problem that is reported only once.
+    /// Notes and logs a problem that is reported only once.
     pub(crate) fn alarm(&mut self, text: String, at: Instant) {
-        self.printed_at = None;
-        self.warn(text, at);
+        write_warning(&text);
+        self.last_problem = Some(Problem { text, at });
+    }
+
+    pub(super) fn log_due_summaries(&mut self, now: Instant) {
+        for line in self.problem_log.take_due(now) {
+            write_warning(&line);
+        }
+    }
+
+    pub(super) fn log_last_summaries(&mut self, now: Instant) {
+        for line in self.problem_log.take_all(now) {
+            write_warning(&line);
+        }
+    }
+}
+
+/// Without a logger the line goes to standard error, or the program would fail in silence.
+fn write_warning(text: &str) {
+    log::warn!("{text}");
+    if log::max_level() == log::LevelFilter::Off {
+        // An error means that nobody reads standard error.
+        let _ = writeln!(io::stderr(), "milepost-consumer: {text}");
     }
 }
 

@@ -8,6 +8,7 @@ use rdkafka::message::OwnedMessage;
 
 use super::statement::Statement;
 use crate::Partition;
+use crate::kafka::Subject;
 use crate::kafka::dispatch::{Chunk, Row};
 use crate::kafka::shared::Shared;
 
@@ -73,7 +74,11 @@ impl Drop for Batch {
                     "it was not finished"
                 }
             };
-            dispatch.totals.warn(format!("the consumer drops a batch of {}: {why}", lease.partition), now);
+            dispatch.totals.warn(
+                Subject::Retry,
+                format!("the consumer drops a batch of {}: {why}", lease.partition),
+                now,
+            );
             dispatch.chunk_failed(lease, records.len(), now);
         });
     }

@@ -11,12 +11,12 @@ mod statement;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rdkafka::client::DefaultClientContext;
 use rdkafka::{ClientConfig, ClientContext};
 
 pub use batch::{Batch, Saved};
 pub use statement::{CREATE_TABLE, Parameter, Statement};
 
+use crate::kafka::Quiet;
 use crate::kafka::dispatch::{Chunk, Dispatch};
 use crate::kafka::running::Running;
 use crate::kafka::{Error, Home, Options, Order, Status};
@@ -40,7 +40,7 @@ impl SqlConsumer {
     /// # Errors
     /// If a setting is invalid, or lets the client commit or choose a start by itself.
     pub fn start(config: &ClientConfig, topics: &[&str], options: Options) -> Result<Self, Error> {
-        Self::start_with_context(config, DefaultClientContext, topics, options)
+        Self::start_with_context(config, Quiet, topics, options)
     }
 
     /// As [`Self::start`], with callbacks for OAuth tokens, statistics and the client's log.

@@ -48,6 +48,8 @@ pub(crate) struct Delivered {
     pub(crate) message: Arc<OwnedMessage>,
     pub(super) token: Token,
     pub(crate) attempt: u32,
+    /// How often it has failed since its last attempt that counted.
+    pub(super) temporary_failures: u32,
     /// Whether it is in a batch with others, so that a failure may be theirs.
     pub(super) has_company: bool,
 }
@@ -65,7 +67,12 @@ impl Job {
         self.record.as_ref().map(|record| record.message.offset())
     }
 
-    /// Whether it may share a batch. A retry goes alone, so that a bad record fails no good one twice.
+    /// Whether it has to wait until it is due.
+    pub(super) fn has_failed(&self) -> bool {
+        self.record.as_ref().is_some_and(|record| record.attempt > 1 || record.temporary_failures > 0)
+    }
+
+    /// Whether it may share a batch. A later attempt goes alone, so that a bad record fails no good one twice.
     pub(super) fn is_first_attempt(&self) -> bool {
         self.record.as_ref().is_some_and(|record| record.attempt == 1)
     }

@@ -186,7 +186,13 @@ impl Dispatch {
             Order::Partition => WHOLE_PARTITION,
         };
         let lease = Lease { key, ..lane.lease.clone() };
-        let record = Delivered { message: Arc::new(message), token, attempt: 1, has_company: false };
+        let record = Delivered {
+            message: Arc::new(message),
+            token,
+            attempt: 1,
+            temporary_failures: 0,
+            has_company: false,
+        };
         self.enqueue(Job { lease, record: Some(record), due: now });
     }
 

@@ -9,6 +9,8 @@ use rdkafka::error::KafkaResult;
 use super::Dispatch;
 use super::lane::{Delivered, Job, Lane, Lease, Phase, Row, size_bytes};
 use crate::kafka::error::{Cause, Error};
+use crate::kafka::failure::FailureKind;
+use crate::kafka::problem_log::Subject;
 
 /// The pause before a partition is claimed again after a failed batch. A zombie learns of its loss meanwhile, or soon after.
 const RECLAIM_DELAY: Duration = Duration::from_millis(500);
@@ -43,7 +45,7 @@ impl Dispatch {
             return;
         }
         match line.waiting.pop_front() {
-            Some(next) if next.is_first_attempt() => self.ready.push_back(next),
+            Some(next) if next.is_first_attempt() && !next.has_failed() => self.ready.push_back(next),
             Some(retry) => self.delay(retry),
             None => drop(lane.lines.remove(&key)),
         }
@@ -78,14 +80,36 @@ impl Dispatch {
         self.stop(Err(Error::Failed { partition, offset, cause: cause.into() }));
     }
 
+    pub(crate) fn record_panicked(&mut self, lease: Lease, record: Delivered, now: Instant) {
+        let cause = "its thread panicked".into();
+        if self.options.catches_panics {
+            self.record_failed(lease, record, cause, now);
+        } else {
+            self.record_fatal(lease, &record, cause);
+        }
+    }
+
     pub(crate) fn record_failed(&mut self, lease: Lease, mut record: Delivered, cause: Cause, now: Instant) {
-        let (offset, attempt) = (record.message.offset(), record.attempt);
-        let failed = format!(
-            "the record at offset {offset} of {} failed in attempt {attempt}: {cause}",
-            lease.partition
-        );
-        let is_last =
-            self.lane(&lease).is_some() && self.options.attempts().is_some_and(|max| attempt >= max);
+        let kind = FailureKind::find(&cause);
+        let name = format!("the record at offset {} of {}", record.message.offset(), lease.partition);
+        if kind == FailureKind::Temporary {
+            self.totals.failed_work += 1;
+            self.totals.warn(
+                Subject::Retry,
+                format!("{name} failed temporarily: {cause}; it will come again"),
+                now,
+            );
+            record.temporary_failures = record.temporary_failures.saturating_add(1);
+            let delay = self.options.delay_after_temporary(record.temporary_failures);
+            return self.retry(lease, record, now + delay);
+        }
+
+        let attempt = record.attempt;
+        let failed = format!("{name} failed in attempt {attempt}: {cause}");
+        let has_no_attempt_left = self.options.attempts().is_some_and(|max| attempt >= max);
+        // The error of a batch may be that of another record, so each is first tried alone.
+        let is_hopeless = kind == FailureKind::Permanent && !record.has_company;
+        let is_last = self.lane(&lease).is_some() && (has_no_attempt_left || is_hopeless);
         match self.dead_letter_topic.clone() {
             None if is_last => return self.record_fatal(lease, &record, cause),
             Some(topic) if is_last && !record.has_company => {
@@ -95,13 +119,18 @@ impl Dispatch {
                         "the consumer reads its own dead letters; choose a pattern that does not match";
                     return self.record_fatal(lease, &record, format!("{cause}; {advice} {topic}").into());
                 }
-                self.totals.warn(format!("{failed}; it goes to {topic}"), now);
+                self.totals.warn(Subject::DeadLetter, format!("{failed}; it goes to {topic}"), now);
                 self.letters.push(Letter { lease, record, topic, cause: cause.to_string() });
             }
             _ => {
-                self.totals.warn(format!("{failed}; it will come again"), now);
+                self.totals.warn(Subject::Retry, format!("{failed}; it will come again"), now);
                 record.attempt = attempt.saturating_add(1);
-                self.retry(lease, record, now + self.options.delay_after(attempt));
+                record.temporary_failures = 0;
+                let delay = match kind {
+                    FailureKind::Permanent => Duration::ZERO,
+                    _ => self.options.delay_after(attempt),
+                };
+                self.retry(lease, record, now + delay);
             }
         }
         self.totals.failed_work += 1;

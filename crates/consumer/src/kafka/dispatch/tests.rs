@@ -8,9 +8,12 @@ use proptest::sample::{Index, select};
 use rdkafka::Timestamp;
 
 use super::*;
-use crate::{OnFailure, Start};
+use crate::kafka::failure::FailureKind;
+use crate::{Failure, OnFailure, Start};
 
 const DELAY: Duration = Duration::from_secs(1);
+const KINDS: [FailureKind; 4] =
+    [FailureKind::Unknown, FailureKind::Unknown, FailureKind::Temporary, FailureKind::Permanent];
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -18,7 +21,7 @@ enum Step {
     Take,
     TakeBatch,
     Finish(Index),
-    Fail(Index),
+    Fail(Index, FailureKind),
     WriteLetters,
     Wait,
     /// With whether the answer arrives.
@@ -37,7 +40,7 @@ fn step() -> impl Strategy<Value = Step> {
         25 => Just(Step::Take),
         8 => Just(Step::TakeBatch),
         30 => any::<Index>().prop_map(Step::Finish),
-        8 => any::<Index>().prop_map(Step::Fail),
+        8 => (any::<Index>(), select(&KINDS[..])).prop_map(|(which, kind)| Step::Fail(which, kind)),
         3 => Just(Step::WriteLetters),
         8 => Just(Step::Wait),
         5 => any::<bool>().prop_map(Step::Commit),
@@ -148,11 +151,16 @@ impl Play {
             Step::TakeBatch => {
                 self.dispatch.take_batch(self.now).into_iter().for_each(|batch| self.begin(batch));
             }
-            Step::Finish(_) | Step::Fail(_) if self.in_work.is_empty() => {}
+            Step::Finish(_) | Step::Fail(..) if self.in_work.is_empty() => {}
             Step::Finish(which) => self.finish(which.index(self.in_work.len())),
-            Step::Fail(which) => {
+            Step::Fail(which, kind) => {
                 let (lease, record) = self.in_work.remove(which.index(self.in_work.len()));
-                self.dispatch.record_failed(lease, record, "no money".into(), self.now);
+                let cause = match kind {
+                    FailureKind::Permanent => Failure::permanent("malformed").into(),
+                    FailureKind::Temporary => Failure::temporary("no database").into(),
+                    FailureKind::Unknown => "no money".into(),
+                };
+                self.dispatch.record_failed(lease, record, cause, self.now);
             }
             Step::WriteLetters => {
                 for letter in std::mem::take(&mut self.dispatch.letters) {
