@@ -4,6 +4,7 @@
 mod client;
 mod login;
 mod near_misses;
+mod pipes;
 mod profile;
 mod profile_text;
 mod properties;
@@ -70,8 +71,7 @@ fn read(path: &std::path::Path) -> Result<Vec<u8>, Error> {
 
 fn read_small(path: &std::path::Path) -> Result<Vec<u8>, String> {
     const FILE_BYTES_MAX: u64 = 1 << 20;
-    milepost_properties::input::read(path, FILE_BYTES_MAX)
-        .map_err(|error| format!("{}: {error}", path.display()))
+    pipes::read(path, FILE_BYTES_MAX).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Reads a TOML file that the user named.
