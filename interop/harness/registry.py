@@ -23,6 +23,18 @@ from harness.secured import FIXTURES
 Json = dict[str, Any]
 
 
+def split(subject: str) -> tuple[str, str]:
+    """The context and the rest of a subject such as `:.eu:orders-value`."""
+    if not subject.startswith(":."):
+        return ".", subject
+    _, context, rest = subject.split(":", 2)
+    return context, rest
+
+
+def qualified(context: str, subject: str) -> str:
+    return subject if context == "." or subject.startswith(":.") else f":{context}:{subject}"
+
+
 class Registry(http.server.ThreadingHTTPServer):
     """Its schemas, and the requests that it got."""
 
@@ -33,12 +45,15 @@ class Registry(http.server.ThreadingHTTPServer):
             context.load_cert_chain(FIXTURES / "server.pem", FIXTURES / "server-key.pem")
             self.socket = context.wrap_socket(self.socket, server_side=True)
         self.url = f"https://localhost:{self.server_port}" if is_encrypted else f"http://127.0.0.1:{self.server_port}"
-        self.schemas: list[Json] = []
+        # Each context counts its own ids.
+        self.schemas: dict[str, list[Json]] = {".": []}
         self.subjects: dict[str, list[int]] = {}
         # The path and the header `Authorization` of each request.
         self.requests: list[tuple[str, str | None]] = []
         self.required_login: str | None = None
         self.redirect: str | None = None
+        # Unlike Confluent's, a strict registry refuses an id that the subject in the request lacks.
+        self.is_strict = False
         # Confluent's registry returns a registered descriptor as text. These texts, by file name, stand in for its conversion.
         self.texts: dict[str, str] = {}
 
@@ -48,9 +63,10 @@ class Registry(http.server.ThreadingHTTPServer):
             del schema["schemaType"]
         if schema.get("schemaType") == "PROTOBUF" and self.texts:
             schema["schema"] = self.texts[descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(schema["schema"])).name]
-        if schema not in self.schemas:
-            self.schemas.append(schema)
-        number = self.schemas.index(schema) + 1
+        schemas = self.schemas.setdefault(split(subject)[0], [])
+        if schema not in schemas:
+            schemas.append(schema)
+        number = schemas.index(schema) + 1
         versions = self.subjects.setdefault(subject, [])
         if number not in versions:
             versions.append(number)
@@ -58,16 +74,35 @@ class Registry(http.server.ThreadingHTTPServer):
 
     def version(self, subject: str, version: int) -> Json:
         number = self.subjects[subject][version - 1]
-        return {"subject": subject, "version": version, "id": number, **self.schemas[number - 1]}
+        return {"subject": subject, "version": version, "id": number, **self.schemas[split(subject)[0]][number - 1]}
 
-    def answer(self, path: list[str], body: Json | None) -> Json:
+    def context_of(self, number: int, subject: str) -> str:
+        """Confluent's search: the context that the subject names, or the first in which it has the id, or the default one."""
+        context, rest = split(subject)
+        if not rest:
+            return context
+        for candidate in self.schemas if context == "." else [context]:
+            if number in self.subjects.get(qualified(candidate, rest), []):
+                return candidate
+        if context != "." or self.is_strict:
+            raise LookupError(subject)
+        return "."
+
+    def answer(self, path: list[str], body: Json | None, asked_subject: str, context: str = ".") -> Json | list[str]:
         match path:
+            case ["contexts"]:
+                return list(self.schemas)
+            case ["contexts", name, *rest]:
+                return self.answer(rest, body, qualified(name.strip(":"), asked_subject), name.strip(":"))
             case ["subjects", subject] | ["subjects", subject, "versions"] if body:
-                return self.register(subject, body)
+                return self.register(qualified(context, subject), body)
             case ["subjects", subject, "versions", version]:
-                return self.version(subject, int(version))
+                return self.version(qualified(context, subject), int(version))
             case ["schemas", "ids", number]:
-                return self.schemas[int(number) - 1]
+                return self.schemas[self.context_of(int(number), asked_subject)][int(number) - 1]
+            case ["schemas", "ids", number, "subjects"]:
+                found = self.context_of(int(number), asked_subject)
+                return [subject for subject, numbers in self.subjects.items() if split(subject)[0] == found and int(number) in numbers]
         raise LookupError(path)
 
 
@@ -83,14 +118,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def respond(self, body: Json | None) -> None:
         path, login = urllib.parse.urlsplit(self.path).path, self.headers["Authorization"]
         self.server.requests.append((path, login))
-        answer: Json
+        subject = urllib.parse.parse_qs(urllib.parse.urlsplit(self.path).query).get("subject", [""])[0]
+        answer: Json | list[str]
         if self.server.redirect:
             status, answer = 307, {}
         elif self.server.required_login not in (None, login):
             status, answer = 401, {"error_code": 401, "message": f"refused {login}"}
         else:
             try:
-                status, answer = 200, self.server.answer([urllib.parse.unquote(part) for part in path.split("/")[1:]], body)
+                status, answer = 200, self.server.answer([urllib.parse.unquote(part) for part in path.split("/")[1:]], body, subject)
             except LookupError:
                 status, answer = 404, {"error_code": 40403, "message": "not found"}
         text = json.dumps(answer).encode()

@@ -11,7 +11,7 @@ import uuid
 import pytest
 from confluent_kafka import Producer
 from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient
-from confluent_kafka.schema_registry.avro import AvroSerializer
+from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
@@ -67,8 +67,8 @@ def write(server, name):
     return records
 
 
-def serialized(serializer, value, field=MessageField.VALUE):
-    return serializer(value, SerializationContext("orders", field))
+def serialized(serializer, value, field=MessageField.VALUE, topic="orders"):
+    return serializer(value, SerializationContext(topic, field))
 
 
 def record(name, **fields):
@@ -89,6 +89,12 @@ def profile(cli, server, settings):
 
 def consume(cli, topic, *flags):
     return cli.run("consume", topic, "--until-end", "--decode", *flags)
+
+
+def plain_values(cli, topic, registry):
+    """The values as the field `json` of the documents has them."""
+    documents = consume(cli, topic, "--schema-registry", registry.url, "--format", "json").json_lines()
+    return [json.loads(document["value_decoded"]["json"]) for document in documents]
 
 
 def test_avro_with_references_is_read_by_each_command(cli, registry, write, name):
@@ -124,10 +130,10 @@ def test_avro_with_references_is_read_by_each_command(cli, registry, write, name
         ("7", "[trace=0x0001]", expected),
         ('"0x0102"', "[]", expected),
     ]
-    assert len(registry.requests) == 5, "three schemas and two references, each once"
+    assert len(registry.requests) == 6, "three schemas, two references and the list of contexts, each once"
     text = lines[0][2]
     first = cli.run("group", "peek", name, *flag, "--format", "json").json()["partitions"][0]["records"][0]
-    assert first["value_decoded"] == {"schema_id": 3, "format": "avro", "json": text, "error": None}
+    assert first["value_decoded"] == {"schema_id": 3, "format": "avro", "json": text, "type_name": "orders.Order", "error": None}
     assert base64.b64decode(first["value_base64"]) == value and first["headers"] == [{"key": "trace", "value": "\0\1"}]
     assert f"{text}  trace=0x0001" in cli.run("group", "peek", name, *flag).ok()
     skip = cli.run("group", "skip", name, "-t", f"{name}:0", "--offset", "0", "--yes", *flag, "--format", "json")
@@ -153,11 +159,15 @@ def test_protobuf_with_references(cli, registry, write, name, tmp_path, texts):
     one.extra.update(extra)
     client = SchemaRegistryClient({"url": registry.url})
     write(*[(None, serialized(ProtobufSerializer(type(message), client), message)) for message in (key(shard=3), one, line(count=0))])
-    assert consume(cli, name, "--schema-registry", registry.url).json_lines() == [
+    expected = [
         {"shard": 3},
         {**same, "total": "-12.30", "at": "2026-01-31T12:00:00.5Z", "extra": extra, "paid": False, "token": "0x00ff"},
         {"count": 0},
     ]
+    assert plain_values(cli, name, registry) == expected
+    names = ["shop.orders.Key", "shop.orders.Order", "shop.orders.Order.Line"]
+    labelled = [{"@type": label, **message} for label, message in zip(names, expected, strict=True)]
+    assert consume(cli, name, "--schema-registry", registry.url).json_lines() == labelled
 
 
 def test_json_schema_with_a_reference(cli, registry, write, name):
@@ -167,6 +177,100 @@ def test_json_schema_with_a_reference(cli, registry, write, name):
     serializer = JSONSerializer(Schema(schema, "JSON", [SchemaReference("id.json", "id", 1)]), client, json_encode=json.dumps)
     write((None, serialized(serializer, {"id": 10**30 + 1})))
     assert consume(cli, name, "--schema-registry", registry.url).json_lines() == [{"id": 10**30 + 1}]
+
+
+def test_odd_names_and_values_that_do_not_fit_their_type(cli, registry, write, name):
+    client = SchemaRegistryClient({"url": registry.url})
+    money = json.loads(record("Money", cents="long"))
+    for subject in ("Price", "Tax"):
+        client.register_schema(subject, Schema(record(subject, amount=money), "AVRO"))
+    fields = {"dirección": "string", "__$op": "string", "trace": {"type": "string", "logicalType": "uuid"}}
+    failure = {"type": "error", "name": "Failure", "fields": [{"name": "code", "type": "int"}]}
+    schema = record("shop-db.public.orders.Value", **fields, failure=failure)
+    serializer = AvroSerializer(client, schema)
+    row = {"dirección": "Cádiz", "__$op": "c", "failure": {"code": 7}}
+    rows = [{**row, "trace": trace} for trace in ("n/a", "ABCDEF00000000000000000000000001")]
+    values = [serialized(serializer, one) for one in rows]
+    values.append(values[0].replace("á".encode(), b"\xe1d"))
+    # Python's serializer refuses two references that define one type, so it gets a schema with the same encoding.
+    links = [SchemaReference(subject, subject, 1) for subject in ("Price", "Tax")]
+    bill_id = client.register_schema("bill", Schema(record("Bill", price="Price", tax="Tax"), "AVRO", links))
+    flat = serialized(AvroSerializer(client, record("Bill", price="long", tax="long")), {"price": 5, "tax": 1})
+    values.append(framed(bill_id, flat[5:]))
+    bill = {"price": {"amount": {"cents": 5}}, "tax": {"amount": {"cents": 1}}}
+    write(*[(None, value) for value in values])
+    expected = [*rows, {**rows[0], "dirección": "C\ufffdddiz"}, bill]
+    assert consume(cli, name, "--schema-registry", registry.url).json_lines() == expected
+
+
+def test_people_see_the_branch_of_a_union_and_debeziums_types(cli, registry, write, name):
+    def time(kind, primitive):
+        return {"type": primitive, "connect.version": 1, "connect.name": f"io.debezium.time.{kind}"}
+
+    events = [json.loads(record(f"shop.{event}", id="long")) for event in ("Created", "Cancelled")]
+    total = json.loads(record("io.debezium.data.VariableScaleDecimal", scale="int", value="bytes"))
+    times = {"day": ["null", time("Date", "int")], "until": time("Date", "int"), "at": time("MicroTimestamp", "long")}
+    schema = record("Row", event=events, total=["null", total], opens=time("NanoTime", "long"), **times)
+    serializer = AvroSerializer(SchemaRegistryClient({"url": registry.url}), schema)
+    numbers = {"day": 20484, "until": 2**31 - 1, "at": int(NOON.timestamp() * 10**6), "opens": 9 * 3600 * 10**9 + 1}
+    row = {**numbers, "total": {"scale": 3, "value": b"\x01\xe2\x40"}}
+    write(*[(None, serialized(serializer, {**row, "event": (event["name"], {"id": 7})})) for event in events])
+
+    flag = ("--schema-registry", registry.url)
+    shown = {**numbers, "total": "123.456", "day": "2026-01-31", "at": "2026-01-31T12:00:00.5", "opens": "09:00:00.000000001"}
+    assert consume(cli, name, *flag).json_lines() == [{**shown, "event": {"@type": event["name"], "id": 7}} for event in events]
+    assert plain_values(cli, name, registry) == [{**numbers, "total": {"scale": 3, "value": "0x01e240"}, "event": {"id": 7}}] * 2
+    assert '{"event":{"@type":"shop.Cancelled"' in cli.run("group", "peek", name, *flag).ok()
+
+
+def test_the_subject_tells_the_contexts_apart(cli, registry, write, name):
+    def in_context(context, subject, *fields):
+        """Writes the same ids in each context: 1 for a reference, and 2 for the schema."""
+        client = SchemaRegistryClient({"url": f"{registry.url}/contexts/{context}"})
+        client.register_schema("detail", Schema(record("Detail", **{fields[1]: "long"}), "AVRO"))
+        schema = Schema(record("Event", **{fields[0]: "Detail"}), "AVRO", [SchemaReference("Detail", "detail", 1)])
+        field = MessageField.KEY if subject.endswith("-key") else MessageField.VALUE
+        return serialized(AvroSerializer(client, schema), {fields[0]: {fields[1]: 42}}, field, subject.rsplit("-", 1)[0])
+
+    key = in_context(":.:", f"{name}-key", "login", "attempts")
+    value = in_context(".eu", f"{name}-value", "payment", "cents")
+    assert key == value
+    write((key, value))
+
+    def shown(path=""):
+        return consume(cli, name, "--schema-registry", registry.url + path, "--format", "%k %v")
+
+    both = ['{"login":{"attempts":42}} {"payment":{"cents":42}}']
+    assert shown().lines() == both
+    assert "payment" in serialized(AvroDeserializer(SchemaRegistryClient({"url": registry.url})), value, topic=name)
+
+    in_context(".copy", f"{name}-value", "payment", "cents")
+    assert shown().lines() == both, "an equal schema in another context is no reason for doubt"
+
+    in_context(".us", f"{name}-value", "payment", "dollars")
+    ran = shown()
+    assert ran.lines() == [f'{{"login":{{"attempts":42}}}} 0x{value.hex()}'], ran
+    assert 'differs between the contexts ".eu" and ".us"; add /contexts/NAME' in ran.err
+    assert shown("/contexts/.us").lines()[0].endswith(' {"payment":{"dollars":42}}')
+
+
+@pytest.mark.parametrize("is_strict", [False, True], ids=["lenient", "strict"])
+def test_an_id_of_another_subject_counts_only_if_no_other_context_has_it(cli, registry, write, name, is_strict):
+    registry.is_strict = is_strict
+    value = serialized(AvroSerializer(SchemaRegistryClient({"url": registry.url}), record("Login", attempts="long")), {"attempts": 42})
+    write((None, value))
+    assert consume(cli, name, "--schema-registry", registry.url).json_lines() == [{"attempts": 42}]
+
+    registry.register(":.eu:shop.Payment", {"schema": record("Payment", cents="long")})
+    ran = consume(cli, name, "--schema-registry", registry.url)
+    assert ran.lines() == [f"0x{value.hex()}"] and "schema 1 is in doubt" in ran.err, ran
+    assert consume(cli, name, "--schema-registry", f"{registry.url}/contexts/:.:").json_lines() == [{"attempts": 42}]
+
+
+def test_settings_in_a_pipe_name_the_registry(cli, server, registry, write, name):
+    write((None, serialized(AvroSerializer(SchemaRegistryClient({"url": registry.url}), '"long"'), 7)))
+    settings = f"bootstrap.servers={server.bootstrap}\nschema.registry.url={registry.url}\n"
+    assert cli.run("consume", name, "--until-end", "--decode", "--client-config", "/dev/stdin", stdin=settings).lines() == ["7"]
 
 
 def test_binary_data_is_hex_and_different_keys_look_different(cli, write, name):
@@ -193,8 +297,8 @@ def test_bad_records_and_schemas_cost_only_their_decoding(cli, registry, write, 
         framed(1, b"\0"): "more than 100 references",
         framed(register("orphan", '"long"', "gone"), b"\0"): 'has no version 1 of the subject "gone"',
         framed(register("huge", '"long"' + " " * 1_500_000), b"\0"): "more than 1048576 bytes",
-        framed(register("nulls", '{"type": "array", "items": "null"}'), b"\x80\xa8\xd6\xb9\x07"): "Unable to allocate",
-        framed(register("endless", record("R", r="R")), b""): "recursion depth",
+        framed(register("nulls", '{"type": "array", "items": "null"}'), b"\x80\xa8\xd6\xb9\x07"): "its JSON would have more than",
+        framed(register("endless", record("R", r="R")), b""): "more than 100 levels",
         framed(9999, b""): "has no schema 9999",
     }
     write(*[(None, value) for value in bad], (None, framed(register("good", '"long"'), b"\x0e")))
@@ -216,7 +320,7 @@ def test_a_dead_registry_costs_one_timeout_and_the_next_address_helps(cli, regis
             silent.accept()
     registry.register("one", {"schema": '"long"'})
     assert consume(cli, name, "--schema-registry", f"{dead},{registry.url}").lines()[:2] == ["1", "0x000000000202"]
-    assert len(registry.requests) <= 251, "unknown ids are not looked up without end"
+    assert len(registry.requests) <= 2 + 2 * 250, "unknown ids are not looked up without end, with and without the subject"
 
 
 def test_the_login_goes_only_to_the_registry_of_the_profile(cli, server, registry, write, name):
@@ -248,7 +352,7 @@ def test_the_login_goes_only_to_the_registry_of_the_profile(cli, server, registr
         assert "is invalid" in reason({"schema.registry.url": "ops:hidden@localhost"})
         own.redirect = registry.url
         assert "status 307" in reason(trusted | wrong)
-    assert registry.requests == [("/schemas/ids/1", None)] * 3
+    assert registry.requests == [("/schemas/ids/1", None), ("/contexts", None)] * 3
 
 
 @pytest.mark.skipif(not CHROMIUM, reason="no Chromium on this machine")
@@ -260,9 +364,10 @@ def test_the_page_shows_decoded_records_hex_and_headers(cli, server, registry, w
     with chromium() as browser, tab(browser) as page:
         page.goto(f"{ready.split('ui=')[1]}/reader?name={name}")
         rows = page.locator("#records tbody tr")
-        expect(rows.nth(0)).to_contain_text(f'0x0000000000000001avro, schema 1 {{"text":"{markup}"}}{markup}=0x0001')
+        expect(rows.nth(0)).to_contain_text(f'0x0000000000000001avro, schema 1 Note {{"text":"{markup}"}}{markup}=0x0001')
         expect(rows.nth(1)).to_contain_text("plainschema 7 0x000000000761")
         expect(page.locator("#records")).to_contain_text("has no schema 7")
         assert page.locator("main img").count() == 0
         assert page.request.get(f"{ready.split('ui=')[1]}/api/peek?name={name}").ok
-    assert [path for path, _ in registry.requests if "/ids/" in path] == ["/schemas/ids/1", "/schemas/ids/7"], "one cache serves all views"
+    asked = [path.removeprefix("/schemas/ids/") for path, _ in registry.requests if "/ids/" in path]
+    assert asked == ["1", "7", "7"], "one cache serves all views, and an unknown id is asked for with and without the subject"

@@ -22,6 +22,24 @@ fn registry(session: &Session) -> Result<Arc<Registry>, String> {
     session.registries.get(&settings, session.schema_registry.as_deref(), session.timeout.unwrap_or(TIMEOUT))
 }
 
+/// The part of a record. Confluent's serializers have a subject for each.
+#[derive(Clone, Copy, Debug)]
+pub enum Side {
+    /// The key.
+    Key,
+    /// The value.
+    Value,
+}
+
+impl Side {
+    fn subject(self, topic: &str) -> String {
+        match self {
+            Self::Key => format!("{topic}-key"),
+            Self::Value => format!("{topic}-value"),
+        }
+    }
+}
+
 /// Decodes the records of one operation, and notes each problem once.
 pub struct Decoder {
     session: Session,
@@ -42,31 +60,46 @@ impl Decoder {
         Self { session: session.clone(), registry: None, left_bytes: bytes, noted: BTreeSet::new() }
     }
 
-    /// Decodes a key or value. The result is absent unless it begins with a schema id.
-    pub fn decode(&mut self, bytes: Option<&[u8]>) -> Optional<Decoded> {
-        Optional(bytes.and_then(|bytes| {
-            let schema_id = schema_id(bytes)?;
-            Some(match self.json(schema_id, bytes) {
-                Ok((format, json)) => {
-                    Decoded { schema_id, format: Some(format), json: Some(json), error: None }
-                }
-                Err(error) => {
-                    if self.noted.len() < NOTES_MAX && self.noted.insert(error.clone()) {
-                        self.session.note(&format!("not decoded: {error}"));
-                    }
-                    Decoded { schema_id, format: None, json: None, error: Some(error) }
-                }
-            })
-        }))
+    /// Decodes a key or value of a topic. The result is absent unless it begins with a schema id.
+    pub fn decode(&mut self, topic: &str, side: Side, bytes: Option<&[u8]>) -> Optional<Decoded> {
+        let Some(bytes) = bytes else { return Optional(None) };
+        let Some(schema_id) = schema_id(bytes) else { return Optional(None) };
+
+        let result = self.with_schema(&side.subject(topic), schema_id, bytes);
+        Optional(Some(result.unwrap_or_else(|error| self.not_decoded(schema_id, error))))
     }
 
-    fn json(&mut self, id: u32, bytes: &[u8]) -> Result<(&'static str, String), String> {
+    fn with_schema(&mut self, subject: &str, schema_id: u32, bytes: &[u8]) -> Result<Decoded, String> {
         if self.left_bytes == 0 {
             return Err("there are too many records; select fewer partitions".to_owned());
         }
-        let schema = self.registry.get_or_insert_with(|| registry(&self.session)).clone()?.schema(id)?;
-        let json = schema.decode(bytes).map_err(|why| format!("with schema {id}, {why}"))?;
-        self.left_bytes = self.left_bytes.saturating_sub(json.len());
-        Ok((schema.format().name(), json))
+        let registry = self.registry.get_or_insert_with(|| registry(&self.session)).clone()?;
+        let schema = registry.schema(subject, schema_id)?;
+        let content = schema.decode(bytes).map_err(|why| format!("with schema {schema_id}, {why}"))?;
+
+        let decoded = Decoded {
+            schema_id,
+            format: Some(schema.format().name()),
+            json: Some(content.json),
+            annotated_json: Optional(content.annotated_json),
+            type_name: Optional(content.type_name),
+            error: None,
+        };
+        self.left_bytes = self.left_bytes.saturating_sub(decoded.size_bytes());
+        Ok(decoded)
+    }
+
+    fn not_decoded(&mut self, schema_id: u32, error: String) -> Decoded {
+        if self.noted.len() < NOTES_MAX && self.noted.insert(error.clone()) {
+            self.session.note(&format!("not decoded: {error}"));
+        }
+        Decoded {
+            schema_id,
+            format: None,
+            json: None,
+            annotated_json: Optional(None),
+            type_name: Optional(None),
+            error: Some(error),
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Writes JSON within limits. Every value adds text, so the limit of the text also limits the time.
 
 use std::fmt::Write as _;
+use std::ops::Range;
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -17,16 +18,60 @@ const DECIMAL_BYTES_MAX: usize = 128;
 /// A larger scale is written as an exponent.
 const SCALE_MAX: usize = 300;
 
+/// The steps that add no text, such as comparing the branches of a union.
+const STEPS_MAX: usize = 20_000_000;
+/// The key for the name of a type, as in Protobuf's own JSON. No valid name of a field begins so.
+pub(crate) const TYPE_KEY: &str = "@type";
+
+/// An entry of an object, and where the text has it.
+pub(crate) struct Entry<'a> {
+    key: &'a [u8],
+    place: Range<usize>,
+}
+
 pub(crate) struct Writer {
     text: String,
     bytes_max: usize,
     depth: usize,
+    steps: usize,
+    is_annotated: bool,
+    has_left_out_annotations: bool,
 }
 
 impl Writer {
     pub(crate) fn for_input_of(bytes: usize) -> Self {
         let bytes_max = TEXT_BYTES_MAX.min(TEXT_BYTES_FIXED + TEXT_BYTES_PER_BYTE * bytes);
-        Self { text: String::new(), bytes_max, depth: 0 }
+        Self {
+            text: String::new(),
+            bytes_max,
+            depth: 0,
+            steps: 0,
+            is_annotated: false,
+            has_left_out_annotations: false,
+        }
+    }
+
+    pub(crate) fn with_annotations(self) -> Self {
+        Self { is_annotated: true, ..self }
+    }
+
+    /// Whether to write the annotated form of a value that has one. A plain writer remembers the question.
+    pub(crate) fn asks_for_annotation(&mut self) -> bool {
+        self.has_left_out_annotations = !self.is_annotated;
+        self.is_annotated
+    }
+
+    pub(crate) fn has_left_out_annotations(&self) -> bool {
+        self.has_left_out_annotations
+    }
+
+    /// Counts work that adds no text.
+    pub(crate) fn spend(&mut self, steps: usize) -> Result<(), String> {
+        self.steps += steps;
+        if self.steps > STEPS_MAX {
+            return Err(format!("the data takes more than {STEPS_MAX} steps"));
+        }
+        Ok(())
     }
 
     pub(crate) fn finish(self) -> String {
@@ -76,6 +121,48 @@ impl Writer {
 
     pub(crate) fn key(&mut self, name: &str) -> Result<(), String> {
         self.value(name).map(|()| self.text.push(':'))
+    }
+
+    /// Writes an entry that [`Writer::sort`] can move.
+    pub(crate) fn entry<'a>(
+        &mut self,
+        key: &'a [u8],
+        value: impl FnOnce(&mut Self) -> Result<(), String>,
+    ) -> Result<Entry<'a>, String> {
+        // A comma comes before each entry but the first.
+        let start = if self.text.ends_with('{') { self.text.len() } else { self.text.len() + 1 };
+        self.key(&String::from_utf8_lossy(key))?;
+        value(self)?;
+        Ok(Entry { key, place: start..self.text.len() })
+    }
+
+    /// Sorts all entries of the open object by key. Of two entries with the same key, the later one counts.
+    pub(crate) fn sort(&mut self, mut entries: Vec<Entry<'_>>) {
+        let Some(start) = entries.first().map(|entry| entry.place.start) else { return };
+        entries.reverse();
+        entries.sort_by_key(|entry| entry.key);
+        entries.dedup_by_key(|entry| entry.key);
+
+        let texts: Vec<&str> = entries.into_iter().map(|entry| &self.text[entry.place]).collect();
+        let sorted = texts.join(",");
+        // Dropped text has taken time, so it still counts.
+        let dropped_bytes = self.text.len() - start - sorted.len();
+        self.bytes_max = self.bytes_max.saturating_sub(dropped_bytes);
+        self.text.replace_range(start.., &sorted);
+    }
+
+    /// Invalid UTF-8 becomes U+FFFD, as in Java.
+    pub(crate) fn string(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.value(String::from_utf8_lossy(bytes))
+    }
+
+    /// Checks JSON without recursion, and keeps its numbers as they are written.
+    pub(crate) fn json(&mut self, data: &[u8]) -> Result<(), String> {
+        let text = std::str::from_utf8(data).map_err(|_| "a string is not UTF-8")?;
+        serde_json::from_str::<IgnoredAny>(text).map_err(|_| "the data is not JSON")?;
+        // No string of valid JSON has a line break.
+        self.text.extend(text.split(['\n', '\r']).map(|line| line.trim_matches([' ', '\t'])));
+        Ok(())
     }
 
     pub(crate) fn value(&mut self, value: impl Serialize) -> Result<(), String> {
@@ -136,6 +223,11 @@ impl Writer {
     }
 }
 
+/// Whether [`Writer::decimal`] takes this unscaled value. Other bytes do not fit the type, and stay bytes.
+pub(crate) fn is_decimal(unscaled: &[u8]) -> bool {
+    (1..=DECIMAL_BYTES_MAX).contains(&unscaled.len())
+}
+
 /// Bytes as `0x` and two digits for each.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold("0x".to_owned(), |mut text, byte| {
@@ -150,16 +242,4 @@ pub(crate) fn time(nanoseconds: i128) -> Option<String> {
     let seconds = i64::try_from(nanoseconds.div_euclid(BILLION)).ok()?;
     let time = Timestamp::new(seconds, i32::try_from(nanoseconds.rem_euclid(BILLION)).ok()?).ok()?;
     Some(time.to_string())
-}
-
-pub(crate) fn utf8(bytes: &[u8]) -> Result<&str, String> {
-    std::str::from_utf8(bytes).map_err(|_| "a string is not UTF-8".to_owned())
-}
-
-/// Checks JSON without recursion, and keeps its numbers as they are written.
-pub(crate) fn on_one_line(data: &[u8]) -> Result<String, String> {
-    let text = utf8(data)?;
-    serde_json::from_str::<IgnoredAny>(text).map_err(|_| "the data is not JSON".to_owned())?;
-    // No string of valid JSON has a line break.
-    Ok(text.split(['\n', '\r']).map(|line| line.trim_matches([' ', '\t'])).collect())
 }

@@ -7,6 +7,7 @@ mod avro;
 mod json;
 mod protobuf;
 mod registry;
+mod time;
 
 pub use json::hex;
 pub use registry::{Endpoint, Registry};
@@ -47,12 +48,23 @@ impl Format {
 }
 
 /// The text of a schema that another one refers to.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reference {
     /// The name under which it is imported.
     pub name: String,
     /// Its text.
     pub text: String,
+}
+
+/// A decoded key or value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decoded {
+    /// Its JSON on one line.
+    pub json: String,
+    /// The same with the names of types that look alike, and with Debezium's decimals and times as text. `None` if it has none of these.
+    pub annotated_json: Option<String>,
+    /// The full name of its Avro record or Protobuf message.
+    pub type_name: Option<String>,
 }
 
 /// A parsed schema.
@@ -90,19 +102,30 @@ impl Schema {
     ///
     /// # Errors
     /// If it does not match the schema or exceeds a limit.
-    pub fn decode(&self, bytes: &[u8]) -> Result<String, String> {
+    pub fn decode(&self, bytes: &[u8]) -> Result<Decoded, String> {
         if bytes.len() > RECORD_BYTES_MAX {
             return Err(format!("the data has more than {RECORD_BYTES_MAX} bytes"));
         }
         let mut data = bytes;
         take(&mut data, PREFIX_BYTES)?;
-        let mut out = json::Writer::for_input_of(data.len());
-        match &self.0 {
-            Parsed::Avro(schema) => schema.write(data, &mut out)?,
-            Parsed::Protobuf(schema) => schema.write(data, &mut out)?,
-            Parsed::Json => return json::on_one_line(data),
+
+        let write = |out: &mut json::Writer| match &self.0 {
+            Parsed::Avro(schema) => schema.write(data, out),
+            Parsed::Protobuf(schema) => schema.write(data, out).map(Some),
+            Parsed::Json => out.json(data).map(|()| None),
+        };
+        let mut plain = json::Writer::for_input_of(data.len());
+        let type_name = write(&mut plain)?;
+
+        let mut annotated_json = None;
+        if plain.has_left_out_annotations() {
+            let mut annotated = json::Writer::for_input_of(data.len()).with_annotations();
+            // The annotations may exceed a limit that the plain text keeps.
+            if write(&mut annotated).is_ok() {
+                annotated_json = Some(annotated.finish());
+            }
         }
-        Ok(out.finish())
+        Ok(Decoded { json: plain.finish(), annotated_json, type_name })
     }
 }
 

@@ -5,6 +5,10 @@ use prost_reflect::prost::encoding::encode_varint;
 use super::*;
 
 fn decoded(format: Format, schema: &str, data: &[u8]) -> Result<String, String> {
+    Ok(whole(format, schema, data)?.json)
+}
+
+fn whole(format: Format, schema: &str, data: &[u8]) -> Result<Decoded, String> {
     Schema::parse(format, schema, &[])?.decode(&[&[0, 0, 0, 0, 1][..], data].concat())
 }
 
@@ -59,7 +63,7 @@ fn decimals_are_exact() {
     assert_eq!(decimal(&[0xfb], 3).unwrap(), r#""-0.005""#);
     assert_eq!(decimal(&[4, 0xce], 2).unwrap(), r#""12.30""#);
     assert_eq!(decimal(&[5], i64::MAX).unwrap(), r#""5e-9223372036854775807""#);
-    assert_refused(decimal(&[1; 1000], 0), "a decimal has more than");
+    assert_eq!(decimal(&[1; 1000], 0), Ok(format!("\"{}\"", hex(&[1; 1000]))));
     assert_eq!(
         avro(r#"{"type": "bytes", "logicalType": "big-decimal"}"#, &[6, 2, 15, 2]).unwrap(),
         r#""1.5""#
@@ -90,7 +94,7 @@ fn avro_arrays_may_come_in_blocks_with_sizes() {
 #[test]
 fn avro_data_cannot_exceed_the_limits() {
     let nulls = r#"{"type": "array", "items": "null"}"#;
-    assert_refused(avro(nulls, &long(1_000_000_000)), "allocate");
+    assert_refused(avro(nulls, &long(1_000_000_000)), "its JSON would have more than");
     assert_refused(avro(nulls, &[long(100_000), long(0)].concat()), "its JSON would have more than");
     let huge = r#"{"type": "fixed", "name": "F", "size": 99999999999}"#;
     let optional =
@@ -110,10 +114,10 @@ fn avro_data_cannot_exceed_the_limits() {
     assert_refused(avro(r#""int""#, &[2, 2]), "goes on");
     assert_refused(avro(r#""bytes""#, &vec![0; RECORD_BYTES_MAX]), "the data has more than");
     let endless = r#"{"type": "record", "name": "R", "fields": [{"name": "r", "type": "R"}]}"#;
-    assert_refused(avro(endless, &[]), "recursion");
+    assert_refused(avro(endless, &[]), "levels");
     let list = r#"{"type": "record", "name": "R", "fields": [{"name": "r", "type": ["null", "R"]}]}"#;
     assert_eq!(avro(list, &[2, 0]).unwrap(), r#"{"r":{"r":null}}"#);
-    assert_refused(avro(list, &vec![2; 100_000]), "recursion");
+    assert_refused(avro(list, &vec![2; 100_000]), "levels");
 }
 
 #[test]
@@ -125,7 +129,10 @@ fn avro_schemas_cannot_exceed_the_limits() {
         )
     };
     let doubling: Vec<_> = (1..30).map(|level| record(level, &format!("R{}", level - 1))).collect();
-    assert_refused(avro(&format!("[{},{}]", record(0, "null"), doubling.join(",")), &long(29)), "allocate");
+    assert_refused(
+        avro(&format!("[{},{}]", record(0, "null"), doubling.join(",")), &long(29)),
+        "its JSON would have more than",
+    );
     let arrays = |levels| {
         (0..levels)
             .fold(r#""int""#.to_owned(), |inner, _| format!(r#"{{"type": "array", "items": {inner}}}"#))
@@ -151,6 +158,62 @@ fn avro_needs_no_valid_defaults_and_finds_names_in_namespaces() {
         {"name": "o", "type": {"type": "map", "values": "a.b.M"}}]}"#;
     let data = [15, 2, 0xff, 4, 2, b'z', 1, 2, b'y', 2, 0];
     assert_eq!(avro(schema, &data).unwrap(), r#"{"m":"1.5","n":"-0.1","o":{"y":"0.2","z":"0.1"}}"#);
+}
+
+#[test]
+fn a_value_that_does_not_fit_its_logical_type_appears_as_its_plain_type() {
+    for (plain, logical, data, expected) in [
+        ("string", r#""uuid""#, &b"\x06n/a"[..], r#""n/a""#),
+        ("string", "7", b"\x04a\xff", "\"a\u{fffd}\""),
+        ("bytes", r#""uuid""#, &[2, 7], r#""0x07""#),
+        ("bytes", r#""big-decimal""#, &[2, 7], r#""0x07""#),
+        ("bytes", r#""decimal", "precision": 1"#, &[0], r#""0x""#),
+    ] {
+        let schema = format!(r#"{{"type": "{plain}", "logicalType": {logical}}}"#);
+        assert_eq!(avro(&schema, data).unwrap(), expected);
+    }
+    assert_eq!(protobuf("message M { string s = 1; }", &sized(1, b"\xff")).unwrap(), "{\"s\":\"\u{fffd}\"}");
+}
+
+#[test]
+fn the_last_entry_of_an_avro_map_counts() {
+    let maps = r#"{"type": "map", "values": {"type": "map", "values": "int"}}"#;
+    let data = b"\x04\x02b\x06\x02y\x02\x02\xff\x04\x02y\x06\x00\x02a\x00\x00";
+    assert_eq!(avro(maps, data).unwrap(), "{\"a\":{},\"b\":{\"y\":3,\"\u{fffd}\":2}}");
+}
+
+#[test]
+fn an_avro_type_may_be_defined_twice_in_the_same_way() {
+    let outer = |field_type: &str| {
+        let inner = format!(
+            r#"{{"type": "record", "name": "I", "fields": [{{"name": "i", "type": {field_type}}}]}}"#
+        );
+        format!(
+            r#"{{"type": "error", "name": "O", "namespace": "", "fields": [{{"name": "o", "type": {inner}}}]}}"#
+        )
+    };
+    let schema = |second: &str| {
+        format!(
+            r#"{{"type": "record", "name": "a-b.R", "fields": [
+                {{"name": "a", "type": {}}}, {{"name": "b", "type": {}}}, {{"name": "c", "type": "I"}}]}}"#,
+            outer(r#""int""#),
+            outer(second)
+        )
+    };
+    let expected = r#"{"a":{"o":{"i":1}},"b":{"o":{"i":2}},"c":{"i":3}}"#;
+    assert_eq!(avro(&schema(r#"{"type": "int"}"#), &[2, 4, 6]).unwrap(), expected);
+    assert_refused(avro(&schema(r#""string""#), &[2, 0, 6]), r#""I" has two definitions that differ"#);
+}
+
+#[test]
+fn only_a_branch_that_looks_like_another_is_named() {
+    let schema = r#"["null", {"type": "record", "name": "R", "fields": []},
+        {"type": "enum", "name": "a.E", "symbols": ["ON"]}, {"type": "enum", "name": "a.F", "symbols": ["ON"]}]"#;
+    let record = whole(Format::Avro, schema, &[2]).unwrap();
+    assert_eq!(record, Decoded { json: "{}".into(), annotated_json: None, type_name: Some("R".into()) });
+    let symbol = whole(Format::Avro, schema, &[6, 0]).unwrap();
+    assert_eq!(symbol.json, r#""ON""#);
+    assert_eq!(symbol.annotated_json.unwrap(), r#"{"@type":"a.F","value":"ON"}"#);
 }
 
 #[test]

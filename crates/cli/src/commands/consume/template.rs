@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use milepost_client::Record;
-use milepost_ops::decoding::Decoder;
+use milepost_ops::decoding::{Decoder, Side};
 use milepost_ops::documents::content::Content;
 
 use crate::documents::records;
@@ -104,8 +104,9 @@ impl Template {
             Self::Json => {
                 let mut document = records::Record::from(record);
                 if let Some(decoder) = decoder {
-                    document.key_decoded = decoder.decode(record.key);
-                    document.value_decoded = decoder.decode(record.value);
+                    let topic = &record.partition.topic;
+                    document.key_decoded = decoder.decode(topic, Side::Key, record.key);
+                    document.value_decoded = decoder.decode(topic, Side::Value, record.value);
                 }
                 output::write_line(&document, out)
             }
@@ -134,8 +135,10 @@ impl Part {
             // Kafka's value for a record without a timestamp.
             Self::Timestamp => write!(out, "{}", record.timestamp.map_or(-1, |timestamp| timestamp.0)),
             Self::Key | Self::Value => {
-                let bytes = if *self == Self::Key { record.key } else { record.value }.unwrap_or_default();
-                match decoder.map(|decoder| decoder.decode(Some(bytes))) {
+                let (side, bytes) =
+                    if *self == Self::Key { (Side::Key, record.key) } else { (Side::Value, record.value) };
+                let bytes = bytes.unwrap_or_default();
+                match decoder.map(|decoder| decoder.decode(&record.partition.topic, side, Some(bytes))) {
                     Some(decoded) => out.write_all(Content::new(bytes).with(&decoded).whole().as_bytes()),
                     None => out.write_all(bytes),
                 }

@@ -18,8 +18,21 @@ pub struct Decoded {
     pub format: Option<&'static str>,
     /// Its content as the text of a JSON value, in which all numbers are exact; null if it was not decoded.
     pub json: Option<String>,
+    /// `json` as people see it: with `@type` where types look alike, and Debezium's decimals and times as text. Only if it has any of these.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub annotated_json: Optional<String>,
+    /// The full name of its Avro record or Protobuf message; only if it was decoded as one.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub type_name: Optional<String>,
     /// Why it was not decoded; null if it was.
     pub error: Option<String>,
+}
+
+impl Decoded {
+    /// The size of its texts.
+    pub(crate) fn size_bytes(&self) -> usize {
+        [&self.json, &self.annotated_json.0, &self.type_name.0].into_iter().flatten().map(String::len).sum()
+    }
 }
 
 /// A key, a value, or a part of a header.
@@ -56,9 +69,10 @@ impl<'a> Content<'a> {
         std::str::from_utf8(&self.bytes).ok().filter(|text| !text.contains(is_binary))
     }
 
-    /// Its JSON, if it was decoded.
+    /// Its JSON for people, if it was decoded.
     pub fn json(&self) -> Option<&str> {
-        self.decoded?.json.as_deref()
+        let decoded = self.decoded?;
+        decoded.annotated_json.0.as_deref().or(decoded.json.as_deref())
     }
 
     /// All of it.

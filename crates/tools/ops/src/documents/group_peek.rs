@@ -123,9 +123,9 @@ impl Record {
     fn size_bytes(&self) -> usize {
         let texts =
             [&self.key_base64.0, &self.value_base64.0].into_iter().chain(&self.key.0).chain(&self.value.0);
-        let decoded = self.key_decoded.0.iter().chain(&self.value_decoded.0).map(|one| &one.json);
+        let decoded = self.key_decoded.0.iter().chain(&self.value_decoded.0).map(Decoded::size_bytes);
         let headers = self.headers.iter().map(Header::size_bytes);
-        texts.chain(decoded).flatten().map(String::len).chain(headers).sum()
+        texts.flatten().map(String::len).chain(decoded).chain(headers).sum()
     }
 }
 

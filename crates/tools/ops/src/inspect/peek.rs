@@ -9,7 +9,7 @@ use milepost_kafka_admin::peek::{Window, window};
 use milepost_kafka_admin::{GroupFacts, LogFacts, PositionStatus, Reason, TopicFilter, gather, shown_name};
 use milepost_model::{Offset, Timestamp};
 
-use crate::decoding::Decoder;
+use crate::decoding::{Decoder, Side};
 use crate::documents::group_peek::{GroupPeek, Hidden, Partition, Place, Record};
 use crate::documents::record::Header;
 use crate::documents::text_or_base64;
@@ -219,10 +219,10 @@ fn partition(one: &TopicPartition, excerpt: Excerpt, decoder: &mut Decoder) -> P
             timestamp: seen.timestamp.map(|time| time.0),
             key,
             key_base64,
-            key_decoded: decoder.decode(seen.key.as_deref()),
+            key_decoded: decoder.decode(&one.topic, Side::Key, seen.key.as_deref()),
             value,
             value_base64,
-            value_decoded: decoder.decode(seen.value.as_deref()),
+            value_decoded: decoder.decode(&one.topic, Side::Value, seen.value.as_deref()),
             headers: seen.headers,
             transaction: seen.hidden,
         }

@@ -3,7 +3,7 @@
 use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
 
 use super::Schema;
-use crate::json::{self, Writer};
+use crate::json::{self, TYPE_KEY, Writer};
 use crate::{take, take_array, varint, zigzag};
 
 /// The values of one message that are held at once. A packed list counts as one.
@@ -23,8 +23,9 @@ enum Raw<'a> {
 type Field<'a> = (u64, Raw<'a>);
 
 impl Schema {
-    /// The data begins with the path to its message in the file: a count, and an index for each level.
-    pub(crate) fn write(&self, mut data: &[u8], out: &mut Writer) -> Result<(), String> {
+    /// The data begins with the path to its message in the file: a count, and an index for each level. Returns the full name of
+    /// that message.
+    pub(crate) fn write(&self, mut data: &[u8], out: &mut Writer) -> Result<String, String> {
         let count = zigzag(varint(&mut data)?);
         let mut index = || Ok::<_, String>(usize::try_from(zigzag(varint(&mut data)?)).unwrap_or(usize::MAX));
         let first = match count {
@@ -49,7 +50,12 @@ impl Schema {
             }
             (one, other) => one.or(other).ok_or("the data names a message that the schema does not have")?,
         };
-        message(&found, &[(0, Raw::Sized(data))], out)
+
+        // A topic with several kinds of events often has one file with a message for each.
+        let is_one_of_several = self.0.messages().len() > 1 || found.parent_message().is_some();
+        let is_labelled = is_one_of_several && out.asks_for_annotation();
+        message(&found, is_labelled.then(|| found.full_name()), &[(0, Raw::Sized(data))], out)?;
+        Ok(found.full_name().to_owned())
     }
 }
 
@@ -99,12 +105,21 @@ fn described(descriptor: &MessageDescriptor, number: u64) -> Option<FieldDescrip
     descriptor.get_field(u32::try_from(number).ok()?)
 }
 
-fn message(descriptor: &MessageDescriptor, parts: &[Field<'_>], out: &mut Writer) -> Result<(), String> {
+fn message(
+    descriptor: &MessageDescriptor,
+    label: Option<&str>,
+    parts: &[Field<'_>],
+    out: &mut Writer,
+) -> Result<(), String> {
     let fields = fields(parts)?;
     if let Some(written) = well_known(descriptor, &fields, out) {
         return written;
     }
     out.object(|out| {
+        if let Some(name) = label {
+            out.key(TYPE_KEY)?;
+            out.value(name)?;
+        }
         for values in fields.chunk_by(|one, next| one.0 == next.0) {
             let number = values[0].0;
             if let Some(known) = described(descriptor, number) {
@@ -133,6 +148,10 @@ fn well_known(
     };
     if descriptor.full_name() == "confluent.type.Decimal" {
         let Raw::Sized(unscaled) = last(1).unwrap_or(Raw::Sized(&[])) else { return None };
+        // Protobuf leaves out the bytes of a zero.
+        if !unscaled.is_empty() && !json::is_decimal(unscaled) {
+            return None;
+        }
         return Some(out.decimal(unscaled, integer(3)?));
     }
     let number = match descriptor.full_name().strip_prefix("google.protobuf.")? {
@@ -174,7 +193,7 @@ fn map_entry(entry: &MessageDescriptor, value: Field<'_>, out: &mut Writer) -> R
     let fields = fields(&[value])?;
     let (key, value) = entry.get_field(1).zip(entry.get_field(2)).ok_or(MISMATCH)?;
     match (key.kind(), last_or_zero(&key.kind(), numbered(&fields, 1))?) {
-        (Kind::String, Raw::Sized(name)) => out.key(json::utf8(name)?)?,
+        (Kind::String, Raw::Sized(name)) => out.key(&String::from_utf8_lossy(name))?,
         (kind, other) => {
             let mut name = Writer::for_input_of(0);
             scalar(&kind, other, &mut name)?;
@@ -187,7 +206,7 @@ fn map_entry(entry: &MessageDescriptor, value: Field<'_>, out: &mut Writer) -> R
 /// The last value counts, but the parts of a message are merged.
 fn single(kind: &Kind, values: &[Field<'_>], out: &mut Writer) -> Result<(), String> {
     match kind {
-        Kind::Message(descriptor) => message(descriptor, values, out),
+        Kind::Message(descriptor) => message(descriptor, None, values, out),
         _ => scalar(kind, last_or_zero(kind, values)?, out),
     }
 }
@@ -219,7 +238,7 @@ fn scalar(kind: &Kind, value: Raw<'_>, out: &mut Writer) -> Result<(), String> {
         (Kind::Fixed64, Raw::Fixed64(bytes)) => out.value(u64::from_le_bytes(bytes)),
         (Kind::Sfixed64, Raw::Fixed64(bytes)) => out.value(i64::from_le_bytes(bytes)),
         (Kind::Double, Raw::Fixed64(bytes)) => out.float(f64::from_le_bytes(bytes)),
-        (Kind::String, Raw::Sized(bytes)) => out.value(json::utf8(bytes)?),
+        (Kind::String, Raw::Sized(bytes)) => out.string(bytes),
         (Kind::Bytes, Raw::Sized(bytes)) => out.bytes(bytes),
         _ => Err(MISMATCH.to_owned()),
     }

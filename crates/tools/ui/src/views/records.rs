@@ -68,6 +68,7 @@ fn content(content: Option<Content<'_>>) -> Markup {
     html! {
         @if let Some(decoded) = content.decoded {
             span.tag { @if let Some(format) = decoded.format { (format) ", " } "schema " (decoded.schema_id) } " "
+            @if let Some(name) = &decoded.type_name.0 { code.soft { (name) } " " }
         }
         code { (content.excerpt(chars_max)) }
     }

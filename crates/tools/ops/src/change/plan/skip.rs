@@ -18,7 +18,7 @@ use crate::change::groups::GroupChange;
 use crate::change::passed::Passed;
 use crate::change::prepared::Prepared;
 use crate::change::request::Options;
-use crate::decoding::Decoder;
+use crate::decoding::{Decoder, Side};
 use crate::documents;
 use crate::documents::content::Content;
 use crate::documents::record::Header;
@@ -213,8 +213,8 @@ fn parse_offset(text: &str) -> Result<Offset, Error> {
 fn describe(session: &Session, record: &Record<'_>) -> String {
     let time = record.timestamp.map(|time| format!(" of {}", write_time(time))).unwrap_or_default();
     let mut decoder = Decoder::new(session);
-    let [key, value] = [record.key, record.value].map(|bytes| {
-        let decoded = decoder.decode(bytes);
+    let [key, value] = [(Side::Key, record.key), (Side::Value, record.value)].map(|(side, bytes)| {
+        let decoded = decoder.decode(&record.partition.topic, side, bytes);
         bytes.map_or_else(|| "null".to_owned(), |bytes| Content::new(bytes).with(&decoded).line(SHOWN_CHARS))
     });
     let headers = record

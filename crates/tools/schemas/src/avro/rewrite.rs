@@ -1,0 +1,146 @@
+//! Rewrites a schema that Confluent's clients accept into one that `apache-avro` accepts, with the same binary encoding.
+
+use std::collections::BTreeMap;
+
+use apache_avro::schema::Name;
+use serde_json::{Map, Value as Json};
+
+use super::debezium;
+use crate::check_name;
+
+const PRIMITIVES: [&str; 8] = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
+/// Every name gets this beginning, because the library would move a type without a namespace into the namespace around it.
+const PREFIX: &str = "schema.";
+
+/// The full name of a type, as its schema has it.
+pub(super) fn original_name(name: &Name) -> String {
+    let full_name = name.fullname(None);
+    full_name.strip_prefix(PREFIX).unwrap_or(&full_name).to_owned()
+}
+
+/// Rewrites the references of a schema, and then the schema itself.
+#[derive(Default)]
+pub(super) struct Rewriter {
+    /// The outline of each named type so far, by its rewritten name. It is `None` until the end of the first definition.
+    outlines: BTreeMap<String, Option<Json>>,
+}
+
+impl Rewriter {
+    pub(super) fn rewrite(&mut self, schema: &mut Json, namespace: &str) -> Result<(), String> {
+        match schema {
+            Json::String(name) => *name = self.resolve(name, namespace)?,
+            Json::Array(branches) => {
+                for branch in branches {
+                    self.rewrite(branch, namespace)?;
+                }
+            }
+            Json::Object(object) => *schema = self.rewrite_object(std::mem::take(object), namespace)?,
+            // The library says what is wrong with anything else.
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn resolve(&self, name: &str, namespace: &str) -> Result<String, String> {
+        if PRIMITIVES.contains(&name) {
+            return Ok(name.to_owned());
+        }
+
+        // Java's parser also looks among the types without a namespace.
+        for namespace in [namespace, ""] {
+            let rewritten = format!("{PREFIX}{}", full_name(name, namespace));
+            if self.outlines.contains_key(&rewritten) {
+                return Ok(rewritten);
+            }
+        }
+        Err(format!("the type {name:?} is not defined"))
+    }
+
+    fn rewrite_object(&mut self, mut object: Map<String, Json>, namespace: &str) -> Result<Json, String> {
+        // Java's parser ignores a logical type that is no string.
+        object.retain(|key, value| key != "logicalType" || value.is_string());
+
+        if let Some(time) = debezium::Time::of_schema(&object) {
+            return self.define_once(time.record_name(), time.record());
+        }
+        object.remove(debezium::NAME_ATTRIBUTE);
+
+        let inner_key = match object.get("type").and_then(Json::as_str) {
+            Some("record" | "error" | "enum" | "fixed") => return self.rewrite_definition(object, namespace),
+            Some("array") => "items",
+            Some("map") => "values",
+            _ => "type",
+        };
+        if let Some(inner) = object.get_mut(inner_key) {
+            self.rewrite(inner, namespace)?;
+        }
+        Ok(Json::Object(object))
+    }
+
+    fn rewrite_definition(&mut self, mut object: Map<String, Json>, enclosing: &str) -> Result<Json, String> {
+        let own_namespace = object.remove("namespace");
+        let namespace = own_namespace.as_ref().and_then(Json::as_str).unwrap_or(enclosing);
+        let name = object.get("name").and_then(Json::as_str).ok_or("a record, enum or fixed has no name")?;
+        let name = full_name(name, namespace);
+        check_name(name.len())?;
+
+        let rewritten = format!("{PREFIX}{name}");
+        object.insert("name".to_owned(), rewritten.as_str().into());
+        // An error of Avro's protocols is encoded as a record.
+        if object["type"] == "error" {
+            object.insert("type".to_owned(), "record".into());
+        }
+
+        // A field may have the type of its own record.
+        self.outlines.entry(rewritten.clone()).or_default();
+        let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
+        for field in object.get_mut("fields").and_then(Json::as_array_mut).into_iter().flatten() {
+            if let Some(field_type) = field.get_mut("type") {
+                self.rewrite(field_type, namespace)?;
+            }
+        }
+        self.define_once(rewritten, Json::Object(object))
+    }
+
+    /// Returns the first definition of a type, and only the name for a later one. Two references may both define a type.
+    fn define_once(&mut self, name: String, definition: Json) -> Result<Json, String> {
+        let outline = outline(&definition, &name);
+        match self.outlines.get(&name) {
+            Some(Some(first)) if *first == outline => Ok(Json::String(name)),
+            Some(Some(_)) => {
+                let name = name.trim_start_matches(PREFIX);
+                Err(format!("the type {name:?} has two definitions that differ"))
+            }
+            _ => {
+                self.outlines.insert(name, Some(outline));
+                Ok(definition)
+            }
+        }
+    }
+}
+
+fn full_name(name: &str, namespace: &str) -> String {
+    if name.contains('.') || namespace.is_empty() {
+        return name.strip_prefix('.').unwrap_or(name).to_owned();
+    }
+    format!("{namespace}.{name}")
+}
+
+/// A part of the type `own_name`, with only the name of each type that it defines in turn. Equal types have equal outlines.
+fn outline(part: &Json, own_name: &str) -> Json {
+    match part {
+        Json::Array(items) => items.iter().map(|item| outline(item, own_name)).collect(),
+        Json::Object(object) => {
+            let is_definition = matches!(part["type"].as_str(), Some("record" | "enum" | "fixed"));
+            if is_definition && part["name"] != own_name {
+                return part["name"].clone();
+            }
+            // `{"type": "string"}` is another spelling of `"string"`.
+            if object.len() == 1 && object.contains_key("type") {
+                return outline(&part["type"], own_name);
+            }
+            object.iter().map(|(key, value)| (key.clone(), outline(value, own_name))).collect()
+        }
+        _ => part.clone(),
+    }
+}
