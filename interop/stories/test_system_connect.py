@@ -67,6 +67,57 @@ def orphans(cli: Cli, worker: Worker, rig: FileRig) -> None:
     assert "offset.storage.topic" in repr(cli.run("doctor", worker.address + options + "-absent"))
 
 
+def starting_over_and_renaming(cli: Cli, worker: Worker) -> None:
+    """Each step is judged by the lines that a connector writes next."""
+    rig = FileRig(worker, "old")
+    rig.produce(3)
+    assert rig.consume(3) == [1, 2, 3]
+    with rig.reading():
+        ran = cli.run("group", "delete-offsets", rig.address, "--yes")
+        assert ran.code == 1 and "/stop" in ran.err, ran
+    cli.run("group", "delete-offsets", rig.address, "--yes").ok()
+    cli.run("group", "undo", rig.address, "--yes").ok()
+    rig.produce(1)
+    assert rig.consume(1) == [4]
+    cli.run("group", "delete-offsets", rig.address, "--yes").ok()
+    assert rig.consume(4) == [1, 2, 3, 4]
+
+    ran = cli.run("group", "copy", rig.address, f"{worker.address}/new", "--yes")
+    assert ran.code == 1 and "does not exist" in ran.err, ran
+    new = Connector(worker, "new", "new", {"connector.class": "FileStreamSource", "file": str(rig.path), "topic": "new"})
+    cli.run("group", "copy", rig.address, new.address, "--lane", json.dumps(rig.partition, separators=(",", ":")), "--yes").ok()
+    cli.run("group", "undo", new.address, "--yes").ok()
+    assert new.offsets() == []
+
+    # The offsets of a deleted connector can be copied too.
+    worker.call("DELETE", rig.connector.path)
+    cli.run("group", "copy", f"{rig.address}?bootstrap={worker.bootstrap}", new.address, "--yes").ok()
+    rig.connector = new
+    rig.produce(2)
+    assert rig.consume(2) == [5, 6]
+
+
+def debezium_starts_over_under_a_new_name(cli: Cli, old: Debezium) -> None:
+    old.resume()
+    assert old.rows(1) == [1]
+    old.insert(2)
+    assert old.rows(1) == [2]
+    old.stop()
+    old.insert(3)
+    other_prefix = Connector(old.worker, "other-prefix", "unused", old.config | {"topic.prefix": "other"})
+    assert "topic.prefix" in cli.run("group", "copy", old.address, other_prefix.address, "--yes").err
+
+    new = Connector(old.worker, "successor", old.topic, old.config)
+    cli.run("group", "copy", old.address, f"{new.address}?postgres=milepost@127.0.0.1:{old.database.port}", "--yes").ok()
+    old.path = new.path
+    old.resume()
+    assert old.rows(1) == [3]
+    old.stop()
+    cli.run("group", "delete-offsets", new.address, "--yes").ok()
+    old.resume()
+    assert old.rows(3) == [1, 2, 3]
+
+
 def whole_profile(cli: Cli, debezium: Debezium, old: dict[str, Any]) -> None:
     """A plan sees the other system of its profile. The offset `old` is behind the slot, and `orphans` has left an orphan."""
     worker, before = debezium.worker, debezium.offsets()
@@ -221,3 +272,11 @@ def test_connect_and_debezium(cli: Cli, own_server: Milepost, tmp_path: pathlib.
         other_connectors(cli, debezium)
     stored = [file.read_bytes() for file in pathlib.Path(cli.folder.name).rglob("*") if file.is_file()]
     assert stored and not [one for one in stored if PASSWORD.encode() in one or DATABASE_PASSWORD.encode() in one]
+
+
+@pytest.mark.full_tier_only
+def test_connectors_start_over_and_change_their_names(cli: Cli, own_server: Milepost, tmp_path: pathlib.Path) -> None:
+    cli.environment.update(CONNECT_USER=USER, CONNECT_PASSWORD=PASSWORD, MILEPOST_BOOTSTRAP=own_server.bootstrap)
+    with postgres() as database, Worker(tmp_path, own_server.bootstrap).running() as worker:
+        starting_over_and_renaming(cli, worker)
+        debezium_starts_over_under_a_new_name(cli, Debezium(worker, database.start(), "shop"))

@@ -1,7 +1,7 @@
 //! Tells addresses from names and from lists of brokers.
 
 use milepost_positions::Address;
-use milepost_systems::{System, kafka};
+use milepost_systems::{Moves, System, kafka};
 
 use crate::Error;
 
@@ -18,6 +18,11 @@ pub fn is_other_system(bootstrap: &str) -> bool {
 /// Whether it names a Kafka cluster, or a group in one.
 pub fn is_kafka(address: &Address) -> bool {
     kafka::SYSTEM.schemes.contains(&address.scheme.as_str())
+}
+
+/// Whether its readers have offsets that can be deleted and copied, as a group has.
+pub(crate) fn has_stored_offsets(address: &Address) -> bool {
+    System::of(address).is_ok_and(|system| matches!(system.moves, Moves::Stored(_)))
 }
 
 /// Parses the address of a known system.

@@ -60,6 +60,22 @@ pub trait Adapter: Send {
         ))
     }
 
+    /// Plans the deletion of the reader's positions, after which it begins as a new one does.
+    ///
+    /// # Errors
+    /// If a reader of this system always has positions.
+    fn plan_deletion(&mut self, _reader: &Reader) -> Result<Plan, Problem> {
+        Err(Problem::invalid("milepost cannot delete these positions; use `milepost group reset`"))
+    }
+
+    /// Plans to give the reader the positions of `source`, which is a reader of the same system. Its other lanes stay.
+    ///
+    /// # Errors
+    /// If the reader cannot use them.
+    fn plan_copy(&mut self, _reader: &Reader, _source: &Reader) -> Result<Plan, Problem> {
+        Err(Problem::invalid("milepost cannot copy positions to this reader; use `milepost group reset`"))
+    }
+
     /// Creates a reader with this name beside the given one, so that the system keeps the data. It is called if the
     /// plan has a [`Plan::keeper`].
     ///

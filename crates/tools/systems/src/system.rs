@@ -13,6 +13,8 @@ pub type Opened = Result<Box<dyn Adapter>, Problem>;
 pub enum Moves {
     /// By `group reset`. The words name its targets for people, each between backticks.
     Reset(&'static str),
+    /// As `Reset`. The system only stores the positions for their reader, so `group delete-offsets` and `group copy` work too.
+    Stored(&'static str),
     /// The positions are offsets of a Kafka cluster. milepost only reads them, and `group copy` writes them into a group.
     Copy,
 }

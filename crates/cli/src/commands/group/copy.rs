@@ -25,6 +25,8 @@ pub(crate) struct Copy {
     /// Group to copy to; created if it does not exist
     ///
     /// To copy between two clusters, write both groups as kafka://HOST/GROUP, or use --from-profile.
+    ///
+    /// It can also be the address of a stopped source connector of Kafka Connect, if the other argument names a connector too.
     to: String,
     /// Profile of the cluster to copy from
     ///
@@ -40,6 +42,8 @@ pub(crate) struct Copy {
     places: PlaceFlags,
     #[command(flatten)]
     change: LiveFlags,
+    #[command(flatten)]
+    moves: MoveFlags,
 }
 
 /// Where copied offsets go.
@@ -107,5 +111,5 @@ pub(super) fn run(copy: &Copy) -> Result<(), Failure> {
         to: copy.to.clone(),
         mapping: copy.places.mapping(),
     };
-    copy.change.run(request, &copy.topics, &MoveFlags::default())
+    copy.change.run(request, &copy.topics, &copy.moves)
 }

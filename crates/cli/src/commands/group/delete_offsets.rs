@@ -17,6 +17,9 @@ pub(crate) struct DeleteOffsets {
     /// Group to change
     ///
     /// The group may have members, as long as none of them subscribes to the topics.
+    ///
+    /// It can also be the address of a stopped source connector of Kafka Connect. The command then deletes all of its offsets, or those
+    /// that --lane chooses, and the connector starts over.
     group: String,
     /// Delete offsets of this topic, or its partitions: orders:0,1
     ///
@@ -38,6 +41,8 @@ pub(crate) struct DeleteOffsets {
     rebuild: bool,
     #[command(flatten)]
     change: ChangeFlags,
+    #[command(flatten)]
+    moves: MoveFlags,
 }
 
 pub(super) fn run(delete: &DeleteOffsets) -> Result<(), Failure> {
@@ -48,5 +53,5 @@ pub(super) fn run(delete: &DeleteOffsets) -> Result<(), Failure> {
         gone: delete.gone,
         deletion,
     };
-    delete.change.run(request, &delete.topics, &MoveFlags::default())
+    delete.change.run(request, &delete.topics, &delete.moves)
 }

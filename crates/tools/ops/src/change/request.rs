@@ -26,13 +26,13 @@ pub enum Request {
         /// As in [`Reset::target`].
         target: String,
     },
-    /// Copy offsets into a group.
+    /// Copy offsets into a group, or from one connector to another.
     Copy {
-        /// A group, or a reader that keeps offsets of Kafka.
+        /// A group, a reader that keeps offsets of Kafka, or a connector.
         from: String,
         /// The profile of its cluster, if that is another one.
         from_profile: Option<String>,
-        /// A group.
+        /// A group or a connector.
         to: String,
         /// Where they go.
         mapping: Mapping,
@@ -62,9 +62,9 @@ pub enum Request {
         /// The group.
         group: String,
     },
-    /// Delete offsets of a group: those of the chosen topics, and these.
+    /// Delete offsets of a group: those of the chosen topics, and these. Of a connector: those of the chosen lanes, or all.
     DeleteOffsets {
-        /// The group.
+        /// The group or the connector.
         group: String,
         /// Those of topics that no member subscribes to.
         unsubscribed: bool,

@@ -6,7 +6,7 @@ use milepost_positions::{Activity, Address, Lane, Native, Place, Position, Reade
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::debezium::{Config, Debezium};
+use super::debezium::{Config, Debezium, Source};
 use super::topic::TopicFacts;
 
 /// The longest name of an exception that is shown.
@@ -89,6 +89,11 @@ pub(super) struct Facts {
 }
 
 impl Facts {
+    /// The replication slot, if the connector is Debezium for PostgreSQL.
+    pub(super) fn slot(&self) -> Option<&Source> {
+        self.debezium.as_ref()?.postgres.as_ref()
+    }
+
     pub(super) fn has_only_failed_tasks(&self) -> bool {
         self.tasks > 0 && self.failures.iter().filter(|one| one.task.is_some()).count() == self.tasks
     }

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 use milepost_positions::{Adapter, Address, Cause, Effort, Listing, Native, Plan, Problem, Reader, Target};
 
-use connectors::{ClusterFacts, Connector, Offsets};
+use connectors::{ClusterFacts, Connector, Facts, Offsets};
 use requests::Worker;
 use topic::Topic;
 
@@ -35,7 +35,7 @@ pub(crate) const SYSTEM: System = System {
     settings: rest::SETTINGS,
     rules: rules::ALL,
     trouble: connectors::trouble,
-    moves: Moves::Reset("`snapshot:NAME`, or `position@-1h` for where it was an hour ago"),
+    moves: Moves::Stored("`snapshot:NAME`, or `position@-1h` for where it was an hour ago"),
     open,
 };
 
@@ -55,6 +55,18 @@ struct Connect {
 impl Connect {
     fn reader(&self, name: &str, connector: &Connector) -> Result<Reader, Problem> {
         Ok(connectors::reader(&self.address, name, connector, &self.worker.offsets(name)?))
+    }
+
+    /// Refuses a plan for Debezium that its slot cannot serve.
+    fn limit_to_slot(&self, plan: &mut Plan, facts: &Facts, is_saved: bool) -> Result<(), Problem> {
+        let Some(source) = facts.slot() else { return Ok(()) };
+        if plan.is_noop() {
+            return Ok(());
+        }
+        match debezium::look_at_slot(&self.address, &self.context, source)? {
+            Some(slot) => debezium::limit(plan, Some(&slot), is_saved),
+            None => related::limit(plan, &self.context, &self.address, source, is_saved),
+        }
     }
 
     fn read_one(&mut self, name: &str) -> Result<Listing, Problem> {
@@ -158,15 +170,24 @@ impl Adapter for Connect {
         // The reader has only the chosen lanes.
         let stored: Offsets = self.worker.offsets(reader.address.name())?;
         let mut plan = plan::plan(reader, &facts, &stored, target)?;
-        if let Some(source) =
-            facts.debezium.and_then(|debezium| debezium.postgres).filter(|_| !plan.is_noop())
-        {
-            let is_saved = matches!(target, Target::Saved(_));
-            match debezium::look_at_slot(&self.address, &self.context, &source)? {
-                Some(slot) => debezium::limit(&mut plan, Some(&slot), is_saved)?,
-                None => related::limit(&mut plan, &self.context, &self.address, &source, is_saved)?,
-            }
+        self.limit_to_slot(&mut plan, &facts, matches!(target, Target::Saved(_)))?;
+        Ok(plan)
+    }
+
+    fn plan_deletion(&mut self, reader: &Reader) -> Result<Plan, Problem> {
+        let facts = plan::movable(reader)?;
+        let mut plan = plan::deletion(reader, &facts);
+        // Deleting the offset is the remedy for a lost slot, so it must not need one.
+        if facts.slot().is_some() {
+            debezium::limit(&mut plan, None, false)?;
         }
+        Ok(plan)
+    }
+
+    fn plan_copy(&mut self, reader: &Reader, source: &Reader) -> Result<Plan, Problem> {
+        let facts = plan::movable(reader)?;
+        let mut plan = plan::copy(reader, &facts, source)?;
+        self.limit_to_slot(&mut plan, &facts, false)?;
         Ok(plan)
     }
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use milepost_positions::{Cause, Place, Plan, Position, Problem, Reader, Saved, Step, Target, Undo};
+use milepost_positions::{Cause, Lane, Place, Plan, Position, Problem, Reader, Saved, Step, Target, Undo};
 use serde_json::{Map, Value, json};
 
 use super::connectors::{self, Entry, Facts, OffsetList, Offsets};
+use super::debezium::Source;
 
 const UNDO: &str =
     "the offsets come back, but only the connector knows whether its source still has the records";
@@ -42,7 +43,8 @@ pub(super) fn plan(
         Target::File(text) => of_file(text, facts, stored, &mut plan.notes)?,
         _ => {
             return Err(Problem::invalid(format!(
-                "only the connector knows what its offsets mean; use file:PATH with {FORM}, snapshot:NAME or position@TIME"
+                "only the connector knows what its offsets mean; use file:PATH with {FORM}, snapshot:NAME or position@TIME, \
+                 or let it start over with `milepost group delete-offsets`"
             )));
         }
     };
@@ -58,6 +60,80 @@ pub(super) fn plan(
         plan.steps.push(Step::new(&partition, from, to, None));
     }
     Ok(plan)
+}
+
+/// Deletes the offsets of the reader's lanes.
+pub(super) fn deletion(reader: &Reader, facts: &Facts) -> Plan {
+    let steps = reader.lanes.iter().map(|lane| Step::new(&lane.name, &lane.position, Position::Never, None));
+    let mut plan = Plan::new(steps.collect(), Undo::Partial(UNDO.to_owned()));
+    let note = if plan.is_noop() {
+        "the connector has no offsets"
+    } else if facts.debezium.is_some() {
+        "without an offset, Debezium reads all rows of its tables again, unless its snapshot.mode says otherwise"
+    } else {
+        "without an offset, the connector begins where a new one does; its settings decide whether that repeats or skips records"
+    };
+    plan.notes.push(note.to_owned());
+    plan
+}
+
+/// Writes the offsets of `source`, with the checks of a file. The reader has all of its lanes.
+pub(super) fn copy(reader: &Reader, facts: &Facts, source: &Reader) -> Result<Plan, Problem> {
+    let mut plan = Plan::new(Vec::new(), Undo::Partial(UNDO.to_owned()));
+    let offset_of = |lane: &Lane| Some((lane.name.clone(), lane.position.place()?.text.clone()));
+    let stored: Offsets = reader.lanes.iter().filter_map(offset_of).collect();
+
+    for lane in &source.lanes {
+        let entry = entry(&lane.name, &lane.position)?;
+        let refuse = |why: String| Problem::other(format!("cannot copy the offset of {}: {why}", lane.name));
+        if let Some(prefix) =
+            facts.debezium.as_ref().and_then(|debezium| debezium.other_prefix(&entry.partition))
+        {
+            return Err(refuse(format!(
+                "Debezium finds its offset by topic.prefix; set that to {prefix}, or choose other partitions with --lane"
+            )));
+        }
+        // Its notes are about slips of the hand, and a connector has written this offset.
+        check(&entry, facts, &stored).map_err(refuse)?;
+
+        let from = reader.lane(&lane.name).map_or(&Position::Never, |lane| &lane.position);
+        plan.steps.push(Step::new(&lane.name, from, lane.position.clone(), None));
+    }
+    plan.notes = copy_notes(facts, &source.native.get().unwrap_or_default());
+    Ok(plan)
+}
+
+/// Why the connector may not go on where the source has stopped.
+fn copy_notes(facts: &Facts, source: &Facts) -> Vec<String> {
+    let mut notes = Vec::new();
+    if let (Some(class), Some(source_class)) = (&facts.class, &source.class)
+        && short_class(class) != short_class(source_class)
+    {
+        notes.push(format!("the offsets are those of {source_class}, and {class} may ignore them or fail"));
+    }
+
+    let note = match (facts.slot(), source.slot()) {
+        (None, _) => "the connector uses an offset only if its settings lead to exactly that partition",
+        (Some(slot), Some(source_slot)) if is_same_slot(slot, source_slot) => {
+            "both connectors name the same slot, so only one of them can run"
+        }
+        (Some(_), _) => {
+            "changes are LOST unless the connector's slot is that of the old connector, or a copy of that slot; check its slot.name"
+        }
+    };
+    notes.push(note.to_owned());
+    notes
+}
+
+/// Connect also accepts a class without its package, and without the last word.
+fn short_class(class: &str) -> &str {
+    class.rsplit('.').next().unwrap_or(class).trim_end_matches("Connector")
+}
+
+/// `false` if a config provider hides a part.
+fn is_same_slot(first: &Source, second: &Source) -> bool {
+    let is_known = first.host.is_some() && first.port.is_some() && first.slot.is_some();
+    is_known && first.host == second.host && first.port == second.port && first.slot == second.slot
 }
 
 /// Connect merges, so a partition that is younger than the snapshot must be deleted.
@@ -176,13 +252,12 @@ fn kind(value: &Value) -> &'static str {
 
 /// The body of the one request that writes all steps.
 pub(super) fn request(plan: &Plan) -> Result<Value, Problem> {
-    let entry = |step: &Step| {
-        let offset = step.to.place().map_or(Some(Value::Null), |place| connectors::json(&place.text));
-        let entry =
-            connectors::json(&step.lane).zip(offset).map(|(partition, offset)| Entry { partition, offset });
-        entry.ok_or_else(|| {
-            Problem::other(format!("the saved position in {} is not an offset of Connect", step.lane))
-        })
-    };
-    Ok(json!(OffsetList { offsets: plan.changes().map(entry).collect::<Result<_, _>>()? }))
+    let offsets = plan.changes().map(|step| entry(&step.lane, &step.to)).collect::<Result<_, _>>()?;
+    Ok(json!(OffsetList { offsets }))
+}
+
+fn entry(lane: &str, position: &Position) -> Result<Entry, Problem> {
+    let offset = position.place().map_or(Some(Value::Null), |place| connectors::json(&place.text));
+    let entry = connectors::json(lane).zip(offset).map(|(partition, offset)| Entry { partition, offset });
+    entry.ok_or_else(|| Problem::other(format!("the saved position in {lane} is not an offset of Connect")))
 }

@@ -11,6 +11,7 @@ pub(super) const ALL: &[Rule] = &[
     super::slots::SLOT_MISSING,
     super::slots::BEYOND_LOG_END,
     super::slots::SLOT_SHARED,
+    super::slots::TABLE_UNPUBLISHED,
     TASK_FAILED,
     ORPHANED_OFFSETS,
     PARTITION_RENAMED,
@@ -63,16 +64,13 @@ const ORPHANED_OFFSETS: Rule = Rule {
         needs: None,
         finds: "a deleted connector has left offsets, which a new one of that name inherits",
         why: "a new connector with this name inherits the offsets, and skips everything before them",
-        fix: "to remove them, create the connector with `\"initial_state\": \"STOPPED\"`, then send `DELETE /connectors/NAME/offsets`",
+        fix: "to remove them, create the connector with `\"initial_state\": \"STOPPED\"`, then run `milepost group delete-offsets`",
     },
     is_loss: false,
     check: |listing, _| {
         each_reader(listing, |reader| {
             reader.native.get::<Facts>().filter(|facts| facts.is_orphan)?;
-            let fix = format!(
-                r#"to remove them, create the connector with "initial_state": "STOPPED", then DELETE {}/offsets"#,
-                url(&reader.address)
-            );
+            let fix = r#"to remove them, create the connector with "initial_state": "STOPPED", then run `milepost group delete-offsets` with this address"#;
             Some(Alarm::by_hand(
                 Severity::Notice,
                 "the connector is deleted, but its offsets are still stored",

@@ -383,3 +383,36 @@ fn two_connectors_must_not_run_with_one_slot() {
     assert_eq!(beside("STOPPED", json!({})), [("slot-shared", Severity::Notice); 2]);
     assert_eq!(beside("RUNNING", json!({"database.hostname": "other"})), []);
 }
+
+#[test]
+fn a_deletion_writes_null_for_each_partition() {
+    let reader = connector("STOPPED", &json!({}), &at(&offset(SLOT)));
+    let plan = plan::deletion(&reader, &plan::movable(&reader).unwrap());
+    assert_eq!(
+        plan::request(&plan).unwrap()["offsets"],
+        json!([{"partition": {"server": "shop"}, "offset": null}])
+    );
+    assert!(plan.notes[0].contains("snapshot.mode"));
+}
+
+#[test]
+fn a_copy_names_what_keeps_the_new_connector_from_going_on() {
+    let source = connector("STOPPED", &json!({}), &at(&offset(SLOT)));
+    let copied = |config, stored: &Offsets| {
+        let reader = connector("STOPPED", &config, stored);
+        plan::copy(&reader, &plan::movable(&reader).unwrap(), &source)
+    };
+    for (config, words) in [
+        (json!({"connector.class": "Postgres"}), "both connectors name the same slot"),
+        (json!({"slot.name": "new"}), "changes are LOST"),
+        (json!({"connector.class": "Other"}), "the offsets are those of io.debezium"),
+    ] {
+        let plan = copied(config, &Offsets::new()).unwrap();
+        assert_eq!(plan::request(&plan).unwrap()["offsets"][0]["offset"], offset(SLOT));
+        assert!(plan.notes[0].starts_with(words), "{:?}", plan.notes);
+    }
+    let renamed = copied(json!({"topic.prefix": "store"}), &Offsets::new()).unwrap_err();
+    assert!(renamed.message.contains("set that to shop"), "{renamed}");
+    let unlike = copied(json!({"connector.class": "Other"}), &at(&json!({"position": 1}))).unwrap_err();
+    assert!(unlike.message.contains("none of the fields"), "{unlike}");
+}

@@ -64,7 +64,7 @@ pub enum Recorded {
 
 fn place(address: String, system: &System) -> Place {
     let targets = match system.moves {
-        Moves::Reset(targets) => Some(targets),
+        Moves::Reset(targets) | Moves::Stored(targets) => Some(targets),
         Moves::Copy => None,
     };
     Place {

@@ -10,8 +10,8 @@ use milepost_kafka_admin::{GroupFacts, NameMap, Reason, TopicFilter, counted, sh
 use milepost_positions::{Activity, Effort, Known};
 use milepost_systems::kafka::logs;
 
-use super::{by_record, check_new_name};
-use crate::addresses::{check_one, is_address, is_kafka};
+use super::{by_record, check_new_name, copy_reader};
+use crate::addresses::{check_one, has_stored_offsets, is_address, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::{Mapping, Options, Prepared};
 use crate::log::Kind;
@@ -28,6 +28,13 @@ pub(super) fn plan(
     mapping: &Mapping,
     options: &Options,
 ) -> Result<Prepared, Error> {
+    if let Some(to) = Pipeline::of(session, &names[1..])?
+        && has_stored_offsets(&to.addresses[0])
+    {
+        return copy_reader::plan(session, &names[0], from_profile, &to, mapping, options);
+    }
+
+    options.check_for_groups()?;
     let pipeline = Pipeline::of(session, &names)?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
     // The name would mean a group in the cluster of the address.
     if matches!(mapping.places, Places::ByRecord(_))

@@ -6,14 +6,15 @@ use milepost_kafka_admin::plan::delete_offsets::{self, Choice};
 use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, gather, shown_name};
 
 use super::filtered;
-use crate::addresses::is_kafka;
+use crate::addresses::{has_stored_offsets, is_kafka};
 use crate::change::deletion::GroupDeletion;
 use crate::change::groups::GroupChange;
 use crate::change::keepers::KeeperRelease;
+use crate::change::readers::ReaderChange;
 use crate::change::{Options, Prepared};
 use crate::log::Kind;
-use crate::pipeline::resolve_group;
-use crate::select::{Lanes, Selection};
+use crate::pipeline::{Pipeline, resolve_group};
+use crate::select::{self, Lanes, Selection};
 use crate::{Error, Session};
 
 pub(super) fn plan(session: &Session, selection: &Selection, options: &Options) -> Result<Prepared, Error> {
@@ -22,6 +23,11 @@ pub(super) fn plan(session: &Session, selection: &Selection, options: &Options) 
     {
         if selection.has_filters() {
             pipeline.addresses = filtered::readers(&pipeline, selection, Lanes::default(), true)?;
+        }
+        if let Some(address) = pipeline.addresses.iter().find(|address| has_stored_offsets(address)) {
+            return Err(Error::Usage(format!(
+                "{address} is not a keeper, and by address milepost deletes only those; `milepost group delete-offsets` lets it start over"
+            )));
         }
         return Ok(Prepared::new(session, options, Kind::Delete, KeeperRelease::plan(pipeline)?));
     }
@@ -36,6 +42,20 @@ pub(super) fn plan_offsets(
     deletion: Deletion,
     options: &Options,
 ) -> Result<Prepared, Error> {
+    if let Some(pipeline) = Pipeline::of(session, &[name.to_owned()])?
+        && has_stored_offsets(&pipeline.addresses[0])
+    {
+        select::refuse(&[
+            ("--unsubscribed", choice.unsubscribed.is_some()),
+            ("--gone", choice.gone.is_some()),
+            ("--rebuild", deletion == Deletion::WithGroup),
+        ])?;
+        let change =
+            ReaderChange::plan_with(&pipeline, options, |adapter, reader| adapter.plan_deletion(reader))?;
+        return Ok(Prepared::new(session, options, Kind::DeleteOffsets, change));
+    }
+
+    options.check_for_groups()?;
     let (session, name) = &resolve_group(session, name)?;
     if choice.named.is_empty() && choice.unsubscribed.is_none() && choice.gone.is_none() {
         return Err(Error::Usage(

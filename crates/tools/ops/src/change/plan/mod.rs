@@ -2,6 +2,7 @@
 
 mod by_record;
 mod copy;
+mod copy_reader;
 mod delete;
 mod filtered;
 mod flink_copy;

@@ -103,6 +103,29 @@ impl ReaderChange {
         Ok(change)
     }
 
+    /// Plans a change of the pipeline's reader that no target describes.
+    pub(in crate::change) fn plan_with(
+        pipeline: &Pipeline,
+        options: &Options,
+        plan_lanes: impl Fn(&mut dyn Adapter, &Reader) -> Result<Plan, Problem> + Send + 'static,
+    ) -> Result<Self, Error> {
+        let address = &pipeline.addresses[0];
+        check_movable(address)?;
+        let mut change = Self::plan(pipeline, options, Vec::new(), Choice::Named)?;
+        // As with a file, only the steps say where each lane goes.
+        let target = Target::File(String::new());
+        let mut planned = change
+            .plan_reader(address, target, Choice::Named, move |adapter, reader, _| {
+                plan_lanes(adapter, reader)
+            })?
+            .map_err(|problem| problem.about(address))?;
+        if options.no_snapshot {
+            planned.plan = planned.plan.without_snapshot();
+        }
+        change.moves.push(planned);
+        Ok(change)
+    }
+
     fn plan_reader(
         &self,
         address: &Address,
