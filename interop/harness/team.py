@@ -98,6 +98,8 @@ class Receiver(http.server.ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.messages: list[Message] = []
         self.status = 200
+        self.headers: dict[str, str] = {}
+        self.refusals_ms: list[int] = []
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def server_close(self) -> None:
@@ -118,7 +120,11 @@ class Receiving(http.server.BaseHTTPRequestHandler):
         body, status = json.loads(self.rfile.read(int(self.headers["Content-Length"]))), self.server.status
         if status == 200:
             self.server.messages.append(Message(self.path, body, int(time.time() * 1000)))
+        else:
+            self.server.refusals_ms.append(int(time.time() * 1000))
         self.send_response(status)
+        for name, value in self.server.headers.items():
+            self.send_header(name, value)
         self.send_header("Content-Length", "0")
         self.end_headers()
 

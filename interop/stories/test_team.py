@@ -155,11 +155,24 @@ def test_it_outlasts_a_cluster_and_records_and_exports_both(cli, own_server, new
 
 def test_one_flag_sends_a_test_message(cli, receiver):
     routes = f'[webhooks.json]\nurl = "{receiver.url}/json"\n[webhooks.slack]\nformat = "slack"\nurl = "{receiver.url}/slack"\n'
-    assert len(cli.run("ui", notify(cli, routes), "--notify-test").lines()) == 2
+    accepted = cli.run("ui", notify(cli, routes), "--notify-test")
+    assert len(accepted.lines()) == 2 and "knows only the status" in accepted.err
     assert receiver.bodies("/json")[0]["is_test"] and "test message" in receiver.bodies("/slack")[0]["text"]
     receiver.status = 404
     refused = cli.run("ui", notify(cli, routes), "--notify-test")
     assert refused.code == 1 and "status 404" in refused.err and receiver.url not in refused.err
+
+
+def test_a_receiver_gets_the_pause_for_which_it_asks(cli, own_server, receiver):
+    receiver.status, receiver.headers = 429, {"Retry-After": "3"}
+    with own_server.connect() as connection:
+        team.fill(connection, "orders", 1, 100, age_ms=2_700_000, retention_ms=3_600_000)
+        team.commit(connection, "billing", {("orders", 0): 10})
+    Ui(cli, *FAST, notify(cli, f'[webhooks.all]\nurl = "{receiver.url}/all"'))
+    wait_until(lambda: receiver.refusals_ms)
+    receiver.status = 200
+    wait_until(lambda: receiver.messages)
+    assert receiver.messages[0].time_ms - receiver.refusals_ms[-1] >= 3_000
 
 
 def test_two_processes_do_not_send_the_same(cli, receiver):

@@ -25,6 +25,7 @@ mod meant;
 mod odd_text;
 mod offsets_dumped;
 mod offsets_kept;
+mod other_brokers;
 mod other_tools;
 mod paged;
 mod peeked;

@@ -79,6 +79,17 @@ fn the_fields_of_json_records_are_read_back_unchanged() {
 }
 
 #[test]
+fn blank_lines_between_json_are_ignored_but_counted() {
+    let server = Server::start();
+    server.run(&["topic", "create", "t"]).ok();
+    let input = "\n{\"value\": \"a\"}\r\n\r\n \t\n{\"value\": \"b\"}\n\n";
+    server.run_with(&["produce", "t", "--format", "json"], input).ok();
+    assert_eq!(column(&records(&server, "t"), "value"), [&json!("a"), &json!("b")]);
+    let ran = server.run_with(&["produce", "t", "--format", "json"], "\n\nno JSON\n");
+    assert!(ran.code == 1 && ran.stderr.contains("line 3"), "{ran:?}");
+}
+
+#[test]
 fn records_that_the_topic_refuses_are_counted_and_the_rest_is_written() {
     let server = Server::start();
     server.run(&["topic", "create", "t", "--config", "max.message.bytes=1000"]).ok();

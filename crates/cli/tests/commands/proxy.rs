@@ -1,4 +1,4 @@
-//! A proxy for a server that loses chosen requests or answers.
+//! A proxy for a server that loses or changes chosen requests or answers.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -12,7 +12,9 @@ use crate::commands::support::Server;
 /// The API keys of some requests.
 pub(crate) const OFFSET_COMMIT: i16 = 8;
 pub(crate) const OFFSET_FETCH: i16 = 9;
+pub(crate) const LEAVE_GROUP: i16 = 13;
 pub(crate) const LIST_GROUPS: i16 = 16;
+pub(crate) const API_VERSIONS: i16 = 18;
 pub(crate) const CREATE_PARTITIONS: i16 = 37;
 pub(crate) const DELETE_GROUPS: i16 = 42;
 pub(crate) const OFFSET_DELETE: i16 = 47;
@@ -24,11 +26,19 @@ pub(crate) enum Loss {
     Answer,
 }
 
+/// Bytes of a request that the server gets in another form, and that the client gets back in its own.
+#[derive(Debug)]
+struct Disguise {
+    of_client: Vec<u8>,
+    of_server: Vec<u8>,
+}
+
 /// The parts to lose by API key, and the number of lost frames.
 #[derive(Clone, Debug, Default)]
 struct Losses {
     by_api: Arc<Mutex<BTreeMap<i16, Loss>>>,
     count: Arc<AtomicUsize>,
+    disguises: Arc<Mutex<BTreeMap<i16, Disguise>>>,
 }
 
 impl Losses {
@@ -69,6 +79,12 @@ impl Proxied {
         self.losses.by_api.lock().unwrap().insert(api, loss);
     }
 
+    /// Exchanges these bytes, which have the same length, in all requests and answers of an API from now on.
+    pub(crate) fn disguise(&self, api: i16, of_client: &[u8], of_server: &[u8]) {
+        let disguise = Disguise { of_client: of_client.to_vec(), of_server: of_server.to_vec() };
+        self.losses.disguises.lock().unwrap().insert(api, disguise);
+    }
+
     /// The number of lost frames.
     pub(crate) fn lost(&self) -> usize {
         self.losses.count.load(Ordering::SeqCst)
@@ -85,9 +101,12 @@ fn join(client: TcpStream, server: TcpStream, losses: &Losses) {
     let (mut from_client, mut to_server) = (client.try_clone().unwrap(), server.try_clone().unwrap());
     let (losses, losses_too, asked_too) = (losses.clone(), losses.clone(), Arc::clone(&asked));
     thread::spawn(move || {
-        while let Ok(frame) = frame(&mut from_client) {
+        while let Ok(mut frame) = frame(&mut from_client) {
             let api = i16::from_be_bytes(frame[4..6].try_into().unwrap());
             asked.lock().unwrap().insert(number(&frame[8..12]), api);
+            if let Some(disguise) = losses.disguises.lock().unwrap().get(&api) {
+                replace(&mut frame, &disguise.of_client, &disguise.of_server);
+            }
             if !losses.take(api, Loss::Request) && to_server.write_all(&frame).is_err() {
                 break;
             }
@@ -96,14 +115,23 @@ fn join(client: TcpStream, server: TcpStream, losses: &Losses) {
     });
     let (mut from_server, mut to_client) = (server, client);
     thread::spawn(move || {
-        while let Ok(frame) = frame(&mut from_server) {
+        while let Ok(mut frame) = frame(&mut from_server) {
             let api = asked_too.lock().unwrap().remove(&number(&frame[4..8])).unwrap();
+            if let Some(disguise) = losses_too.disguises.lock().unwrap().get(&api) {
+                replace(&mut frame, &disguise.of_server, &disguise.of_client);
+            }
             if !losses_too.take(api, Loss::Answer) && to_client.write_all(&frame).is_err() {
                 break;
             }
         }
         let _ = to_client.shutdown(std::net::Shutdown::Both);
     });
+}
+
+fn replace(frame: &mut [u8], old: &[u8], new: &[u8]) {
+    if let Some(start) = frame.windows(old.len()).position(|window| window == old) {
+        frame[start..start + old.len()].copy_from_slice(new);
+    }
 }
 
 /// Reads a frame with its length.

@@ -5,6 +5,8 @@ use std::io::ErrorKind;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use jiff::Timestamp;
+use jiff::fmt::rfc2822::DateTimeParser;
 use milepost_keys::{Verification, certified_key, system_authorities};
 use milepost_login::pem::{self, PemError};
 use rustls::crypto::ring::default_provider;
@@ -65,6 +67,21 @@ impl Response {
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
+    }
+
+    /// The pause for which the header `Retry-After` asks, in seconds or with a date. The caller must bound it.
+    #[must_use]
+    pub fn retry_after(&self) -> Option<Duration> {
+        let value = self.header("retry-after")?.trim();
+        if let Ok(seconds) = value.parse() {
+            return Some(Duration::from_secs(seconds));
+        }
+
+        let parse_date = |text: &str| DateTimeParser::new().parse_timestamp(text).ok();
+        let until = parse_date(value)?;
+        // The service's clock may differ from ours.
+        let now = self.header("date").and_then(parse_date).unwrap_or_else(Timestamp::now);
+        until.duration_since(now).try_into().ok()
     }
 }
 
@@ -212,5 +229,26 @@ impl Tls {
             .client_cert(identity)
             .unversioned_rustls_crypto_provider(Arc::new(default_provider()))
             .build())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retry_after_has_seconds_or_a_date() {
+        for (value, seconds) in [
+            ("60", Some(60)),
+            ("Wed, 21 Oct 2015 07:30:00 GMT", Some(120)),
+            ("Wed, 21 Oct 2015 07:00:00 GMT", None),
+            ("-1", None),
+            ("soon", None),
+        ] {
+            let headers = [("date", "Wed, 21 Oct 2015 07:28:00 GMT"), ("retry-after", value)];
+            let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+            let response = Response { status: 429, headers, body: Vec::new() };
+            assert_eq!(response.retry_after(), seconds.map(Duration::from_secs), "{value}");
+        }
     }
 }

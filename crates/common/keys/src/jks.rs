@@ -18,8 +18,12 @@ const DAMAGED: KeyError = KeyError::Damaged("JKS");
 
 /// Without a password the hash is not checked, as in Java. Only keys are encrypted.
 pub(crate) fn open(bytes: &[u8], password: &str) -> Result<Store, KeyError> {
-    let (body, hash) = bytes.split_last_chunk::<HASH_BYTES>().ok_or(DAMAGED)?;
-    let store = Reader(body).store().ok_or(DAMAGED)?;
+    let mut reader = Reader(bytes);
+    let store = reader.store().ok_or(DAMAGED)?;
+    let body = &bytes[..bytes.len() - reader.0.len()];
+    // Java ignores what follows the hash, such as a line end.
+    let hash: [u8; HASH_BYTES] = reader.array().ok_or(DAMAGED)?;
+
     let expected = Sha1::new().chain_update(utf16(password)).chain_update(HASHED_WORDS).chain_update(body);
     if !password.is_empty() && expected.finalize().as_slice() != hash {
         return Err(KeyError::StorePassword);
@@ -30,7 +34,7 @@ pub(crate) fn open(bytes: &[u8], password: &str) -> Result<Store, KeyError> {
 struct Reader<'a>(&'a [u8]);
 
 impl Reader<'_> {
-    fn store(mut self) -> Option<Store> {
+    fn store(&mut self) -> Option<Store> {
         let (_magic, version, count) = (self.number()?, self.number()?, self.number()?);
         let mut store = Store::default();
         for _ in 0..count {

@@ -11,7 +11,7 @@ use crate::element::{SEQUENCE, exactly};
 use crate::error::KeyError;
 use crate::identity::certified_key;
 use crate::store::{Entry, Store};
-use crate::{encrypted_pem, jks, pkcs12};
+use crate::{ber, encrypted_pem, jks, pkcs12};
 
 const JCEKS_MAGIC: [u8; 4] = [0xce; 4];
 
@@ -54,11 +54,21 @@ fn open(bytes: &[u8], password: &str) -> Result<Content, KeyError> {
     }
 }
 
+/// Removes a line end that an editor or a store of secrets has added to a file in DER. Other files stay as they are.
+fn without_line_end(bytes: &[u8]) -> &[u8] {
+    let Some((SEQUENCE, Some(length), content)) = ber::header(bytes) else { return bytes };
+    match content.get(length..) {
+        Some(rest) if rest.trim_ascii().is_empty() => &bytes[..bytes.len() - rest.len()],
+        _ => bytes,
+    }
+}
+
 fn certificates(
     bytes: &[u8],
     password: &str,
     of_store: fn(Store) -> Result<Vec<Vec<u8>>, KeyError>,
 ) -> Result<Vec<CertificateDer<'static>>, KeyError> {
+    let bytes = without_line_end(bytes);
     match open(bytes, password)? {
         Content::Store(store) => Ok(of_store(store)?.into_iter().map(Into::into).collect()),
         Content::Der if certificate_subject(bytes).is_some() => Ok(vec![bytes.to_vec().into()]),
@@ -88,6 +98,7 @@ pub fn chain(bytes: &[u8], password: &str) -> Result<Vec<CertificateDer<'static>
 /// # Errors
 /// [`KeyError`].
 pub fn private_key(bytes: &[u8], passwords: Passwords<'_>) -> Result<PrivateKeyDer<'static>, KeyError> {
+    let bytes = without_line_end(bytes);
     let password = passwords.of_key();
     let key = match open(bytes, passwords.store)? {
         Content::Store(store) => return key_of(&store.identity()?, passwords),
@@ -121,7 +132,7 @@ fn parse_key(key: Vec<u8>) -> Result<PrivateKeyDer<'static>, KeyError> {
 /// # Errors
 /// Why the first key cannot be used, if none can.
 pub fn identities(bytes: &[u8], passwords: Passwords<'_>) -> Result<Vec<Identity>, KeyError> {
-    let Content::Store(store) = open(bytes, passwords.store)? else {
+    let Content::Store(store) = open(without_line_end(bytes), passwords.store)? else {
         return Ok(vec![(chain(bytes, passwords.store)?, private_key(bytes, passwords)?)]);
     };
     let read = |entry: &Entry| {

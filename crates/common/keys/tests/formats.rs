@@ -55,6 +55,21 @@ fn bytes_after_a_store_of_pkcs12_are_ignored() {
 }
 
 #[test]
+fn a_line_end_after_a_store_of_jks_or_a_file_in_der_is_ignored() {
+    for line_end in [&b"\n"[..], b"\r\n"] {
+        let store = [&file("keytool.jks"), line_end].concat();
+        assert_eq!(identity(&store, STORE, KEY).map(|chain| chain.len()), Ok(2));
+        assert_eq!(identity(&store, "wrong", KEY), Err(KeyError::StorePassword));
+
+        for trusted in [&file("keytool-trust.jks")[..], &certificate("ca.pem")] {
+            assert_eq!(authorities(&[trusted, line_end].concat(), STORE), Ok(vec![certificate("ca.pem")]));
+        }
+        let key = [&file("key-aes.der"), line_end].concat();
+        assert!(private_key(&key, Passwords { store: "", key: KEY }).is_ok());
+    }
+}
+
+#[test]
 fn of_two_keys_a_client_shows_the_one_from_the_authority_of_the_server() {
     let mut roots = RootCertStore::empty();
     roots.add(certificate("ca.pem")).expect("an authority");

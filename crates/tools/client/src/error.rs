@@ -165,6 +165,15 @@ pub enum ClientError {
         /// The limit.
         max: usize,
     },
+    /// The coordinator describes a member, but does not know it when asked to remove it.
+    #[error(
+        "the cluster cannot remove the member {member_id}: it lists the member, but answers UNKNOWN_MEMBER_ID; \
+         stop that consumer, and wait until its session has ended"
+    )]
+    NotRemoved {
+        /// The id of the member.
+        member_id: String,
+    },
     /// A guest did not get the partitions of a group, or has lost them.
     #[error("{0}")]
     Guest(String),

@@ -150,7 +150,11 @@ impl Rest {
                 Ok(Response { status, .. }) => is_read && UNAVAILABLE.contains(status),
                 Err(failure) => is_read && failure.is_transient,
             };
-            Attempt::again_if(may_repeat, answer.map_err(|failure| failure.problem))
+            let answer = answer.map_err(|failure| failure.problem);
+            match answer.as_ref().ok().and_then(Response::retry_after) {
+                Some(pause) if may_repeat => Attempt::After(answer, pause),
+                _ => Attempt::again_if(may_repeat, answer),
+            }
         })
     }
 

@@ -22,6 +22,9 @@ pub(crate) enum Attempt<T> {
     Done(T),
     /// It is the result only if no time is left for another attempt.
     Again(T),
+    /// As `Again`, but the server has asked for at least this pause.
+    #[cfg(any(feature = "connect", feature = "pulsar"))]
+    After(T, Duration),
 }
 
 impl<T> Attempt<T> {
@@ -49,14 +52,16 @@ impl Retries {
         let (begun, mut pause) = (Instant::now(), PAUSE_MIN);
         let is_hopeless = self.has_given_up.load(Ordering::Relaxed);
         loop {
-            let outcome = match attempt() {
-                Attempt::Again(outcome) => outcome,
+            let (outcome, wait) = match attempt() {
+                Attempt::Again(outcome) => (outcome, pause),
+                #[cfg(any(feature = "connect", feature = "pulsar"))]
+                Attempt::After(outcome, asked) => (outcome, pause.max(asked)),
                 Attempt::Done(outcome) => {
                     self.has_given_up.store(false, Ordering::Relaxed);
                     return outcome;
                 }
             };
-            if is_hopeless || begun.elapsed() + pause >= self.timeout || !self.wait(pause) {
+            if is_hopeless || begun.elapsed().saturating_add(wait) >= self.timeout || !self.wait(wait) {
                 self.has_given_up.store(true, Ordering::Relaxed);
                 return outcome;
             }
@@ -103,6 +108,21 @@ pub(crate) mod tests {
         assert_eq!(attempts(&within(Duration::MAX), 2), 3);
         assert!(attempts(&within(PAUSE_MIN * 2), u32::MAX) <= 2);
         assert_eq!(attempts(&Retries::new(&without_retries()), u32::MAX), 1);
+    }
+
+    #[test]
+    #[cfg(any(feature = "connect", feature = "pulsar"))]
+    fn no_attempt_comes_before_the_time_that_the_server_names() {
+        let retries = Retries::new(&Context::default());
+        for (asked, expected_count) in [(PAUSE_MIN * 2, 2), (Duration::MAX, 1)] {
+            let mut times = Vec::new();
+            retries.run(|| {
+                times.push(Instant::now());
+                if times.len() == 1 { Attempt::After((), asked) } else { Attempt::Done(()) }
+            });
+            assert_eq!(times.len(), expected_count);
+            assert!(times.windows(2).all(|pair| pair[1] - pair[0] >= asked));
+        }
     }
 
     #[test]

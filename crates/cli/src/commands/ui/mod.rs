@@ -25,7 +25,7 @@ use super::recorder::Recorder;
 use crate::cluster_flags::{
     ClusterFlags, LagLimitFlags, RecordedFlags, RegistryFlags, StoreFlags, parse_seconds,
 };
-use crate::failure::Failure;
+use crate::failure::{Failure, say};
 use crate::help_topics::ADDRESS_POINTER;
 use crate::{output, visible};
 use people::PeopleFlags;
@@ -209,14 +209,22 @@ fn start_renewers(setup: &Setup, stop: &Stop) -> Result<Vec<JoinHandle<()>>, Fai
 }
 
 fn send_tests(webhooks: &Webhooks, page: &str) -> Result<(), Failure> {
+    let results = webhooks.test(page);
+    let is_any_accepted = results.iter().any(|(_, result)| result.is_ok());
     let mut failed = Vec::new();
-    for (name, result) in webhooks.test(page) {
+    for (name, result) in results {
         match result {
             Ok(()) => output::print(&format!("{name}: the test message was accepted\n"))?,
             Err(why) => {
                 failed.push(format!("the webhook {name} did not get the test message: {why}; check its url"));
             }
         }
+    }
+    if is_any_accepted {
+        say(
+            "milepost knows only the status of each answer; check that the message appears, because some services accept a format \
+             that they do not show",
+        );
     }
     Failure::of_all(failed.into_iter().map(milepost_ops::Error::Failed).collect())
 }

@@ -10,8 +10,7 @@ use milepost_wire::messages::offset_commit::{
 use milepost_wire::{ApiKey, ErrorCode};
 
 use super::commits::Committed;
-use super::describe::MemberDescription;
-use super::remove::call_after;
+use super::remove::{Removal, call_after};
 use crate::cluster::{Cluster, Target};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
@@ -31,8 +30,8 @@ const RETENTION_VERSION_MAX: i16 = 4;
 /// Who commits.
 #[derive(Clone, Copy)]
 pub(crate) enum Sender<'a> {
-    /// Somebody outside, who removes these members first.
-    Outside(&'a [MemberDescription]),
+    /// Somebody outside, who may remove members first.
+    Outside(Option<&'a Removal<'a>>),
     /// Somebody outside, who asks the cluster to keep the offsets for this many milliseconds.
     Retaining(i64),
     /// The member with this id, and this generation or epoch.
@@ -49,7 +48,7 @@ pub fn alter(
     group: &str,
     offsets: &BTreeMap<TopicPartition, Committed>,
 ) -> Result<PerPartition<()>, ClientError> {
-    alter_as(cluster, group, Sender::Outside(&[]), offsets)
+    alter_as(cluster, group, Sender::Outside(None), offsets)
 }
 
 /// Checks that the coordinator of a group takes a commit with a retention time.
@@ -146,19 +145,19 @@ fn commit(
         });
     }
     let mut request = OffsetCommitRequest { group_id: group, topics, ..OffsetCommitRequest::default() };
-    let removed = match sender {
-        Sender::Outside(members) => members,
+    let removal = match sender {
+        Sender::Outside(removal) => removal,
         Sender::Retaining(retention_ms) => {
             request.retention_time_ms = retention_ms;
-            &[]
+            None
         }
         Sender::Member(id, generation) => {
             (request.member_id, request.generation_id_or_member_epoch) = (id, generation);
-            &[]
+            None
         }
     };
     let answer: OffsetCommitResponse<'_> =
-        call_after(connection, (group, removed), &request, version, deadline)?.decode()?;
+        call_after(connection, (group, removal), &request, version, deadline)?.decode()?;
     let mut transient = None;
     for topic in &answer.topics {
         for one in &topic.partitions {

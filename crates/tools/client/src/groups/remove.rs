@@ -1,11 +1,12 @@
 //! Removes members from a classic group or a consumer group. One that still runs joins again.
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 use milepost_wire::{ApiKey, ErrorCode, Request};
 
-use super::describe::MemberDescription;
+use super::{MemberDescription, describe_one};
 use crate::cluster::{Cluster, Target};
 use crate::connection::{Answer, Connection};
 use crate::deadline::Deadline;
@@ -13,6 +14,60 @@ use crate::error::ClientError;
 
 /// The first version with several members in one request.
 const MEMBERS_FROM: i16 = 3;
+
+/// The removal of some members, with the coordinator's last answer.
+#[derive(Debug)]
+pub(crate) struct Removal<'a> {
+    members: &'a [MemberDescription],
+    /// The error codes by member id.
+    refusals: RefCell<BTreeMap<String, ErrorCode>>,
+}
+
+impl<'a> Removal<'a> {
+    pub(crate) fn of(members: &'a [MemberDescription]) -> Self {
+        Self { members, refusals: RefCell::default() }
+    }
+
+    /// The errors of the members that were not removed, by member id.
+    fn errors(
+        &self,
+        cluster: &mut Cluster,
+        group: &str,
+    ) -> Result<BTreeMap<String, ClientError>, ClientError> {
+        let mut errors = BTreeMap::new();
+        let mut unknown = BTreeSet::new();
+        for (member_id, code) in self.refusals.take() {
+            if code == ErrorCode::UnknownMemberId {
+                unknown.insert(member_id);
+            } else {
+                errors.insert(member_id.clone(), ClientError::refused(member_id, code, None));
+            }
+        }
+        if unknown.is_empty() {
+            return Ok(errors);
+        }
+
+        // An unknown member has usually left by itself. But some coordinators answer this for each member of a consumer group.
+        for MemberDescription { member_id, .. } in describe_one(cluster, group)?.members {
+            if unknown.contains(&member_id) {
+                errors.insert(member_id.clone(), ClientError::NotRemoved { member_id });
+            }
+        }
+        Ok(errors)
+    }
+
+    /// The error of a member that another attempt would not remove either.
+    pub(crate) fn lasting_error(
+        &self,
+        cluster: &mut Cluster,
+        group: &str,
+    ) -> Result<Option<ClientError>, ClientError> {
+        // A static member that has restarted has a new id, which the next attempt names.
+        let is_lasting =
+            |error: &ClientError| !error.is_transient() && error.code() != Some(ErrorCode::FencedInstanceId);
+        Ok(self.errors(cluster, group)?.into_values().find(is_lasting))
+    }
+}
 
 /// Removes these members, and returns the errors of those that stay, by member id. Without members, it only checks the right.
 ///
@@ -23,28 +78,30 @@ pub fn remove_members(
     group: &str,
     members: &[MemberDescription],
 ) -> Result<BTreeMap<String, ClientError>, ClientError> {
+    let removal = Removal::of(members);
     let deadline = cluster.deadline();
     cluster.with(Target::Coordinator(group), deadline, |connection| {
         send(connection, group, members, deadline)?;
-        receive(connection, group, deadline)
-    })
+        receive(connection, group, &removal, deadline)
+    })?;
+    removal.errors(cluster, group)
 }
 
 /// Sends a request right behind the removal, so that it arrives before the members are back.
 pub(crate) fn call_after<'c, 'r>(
     connection: &'c mut Connection,
-    (group, members): (&str, &[MemberDescription]),
+    (group, removal): (&str, Option<&Removal<'_>>),
     request: &impl Request<'r>,
     version: i16,
     deadline: Deadline,
 ) -> Result<Answer<'c>, ClientError> {
-    if members.is_empty() {
+    let Some(removal) = removal.filter(|removal| !removal.members.is_empty()) else {
         return connection.call(request, version, deadline);
-    }
-    send(connection, group, members, deadline)?;
+    };
+    send(connection, group, removal.members, deadline)?;
     connection.send(request, version, deadline)?;
-    // The second answer shows whether a member has stayed.
-    receive(connection, group, deadline)?;
+    // The second answer shows whether a member has stayed, and the first one why.
+    receive(connection, group, removal, deadline)?;
     connection.receive(deadline)
 }
 
@@ -74,17 +131,16 @@ fn send(
 fn receive(
     connection: &mut Connection,
     group: &str,
+    removal: &Removal<'_>,
     deadline: Deadline,
-) -> Result<BTreeMap<String, ClientError>, ClientError> {
+) -> Result<(), ClientError> {
     let answer: LeaveGroupResponse<'_> = connection.receive(deadline)?.decode()?;
     ClientError::of_code(what(group), answer.error_code, None)?;
-    let staying = answer
-        .members
-        .iter()
-        .filter(|one| !matches!(one.error_code, ErrorCode::None | ErrorCode::UnknownMemberId));
-    Ok(staying
-        .map(|one| (one.member_id.to_owned(), ClientError::refused(one.member_id, one.error_code, None)))
-        .collect())
+    let refused = answer.members.iter().filter(|member| member.error_code != ErrorCode::None);
+    removal
+        .refusals
+        .replace(refused.map(|member| (member.member_id.to_owned(), member.error_code)).collect());
+    Ok(())
 }
 
 fn what(group: &str) -> String {

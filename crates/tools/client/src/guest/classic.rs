@@ -14,8 +14,7 @@ use crate::cluster::{Cluster, Target};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
-use crate::groups::MemberDescription;
-use crate::groups::remove::call_after;
+use crate::groups::remove::{Removal, call_after};
 
 /// The last version in which a new member joins with its first request.
 pub(super) const JOIN_VERSION: i16 = 3;
@@ -58,7 +57,7 @@ impl<'a> Leader<'a> {
     fn rebalance(
         &mut self,
         connection: &mut Connection,
-        mut removed: &[MemberDescription],
+        mut removal: Option<&Removal<'_>>,
         deadline: Deadline,
     ) -> Result<Option<Membership>, ClientError> {
         let subscription = encode_subscription(self.topics.iter().map(String::as_str))
@@ -66,9 +65,9 @@ impl<'a> Leader<'a> {
         loop {
             let mut request = join_request(self.group, &self.membership.member_id, self.assignor);
             request.protocols[0].metadata = &subscription;
-            let removal = (self.group, std::mem::take(&mut removed));
             let joined: JoinGroupResponse<'_> =
-                call_after(connection, removal, &request, JOIN_VERSION, deadline)?.decode()?;
+                call_after(connection, (self.group, removal.take()), &request, JOIN_VERSION, deadline)?
+                    .decode()?;
             ClientError::of_code("JoinGroup", joined.error_code, None)?;
             if joined.leader != joined.member_id {
                 return Ok(None);
@@ -102,11 +101,15 @@ impl Member for Leader<'_> {
     fn join(
         &mut self,
         cluster: &mut Cluster,
-        members: &[MemberDescription],
+        removal: &Removal<'_>,
     ) -> Result<Option<Membership>, ClientError> {
         let deadline = cluster.deadline();
         self.membership = Membership::default();
-        self.rebalance(cluster.connection(Target::Coordinator(self.group), deadline)?, members, deadline)
+        self.rebalance(
+            cluster.connection(Target::Coordinator(self.group), deadline)?,
+            Some(removal),
+            deadline,
+        )
     }
 
     fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<Option<Membership>, ClientError> {
@@ -123,7 +126,7 @@ impl Member for Leader<'_> {
             match connection.call(&request, version, deadline)?.decode::<HeartbeatResponse>()?.error_code {
                 ErrorCode::None => Ok(Some(self.membership.clone())),
                 ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration => {
-                    self.rebalance(connection, &[], Deadline::after(REBALANCE_TIMEOUT))
+                    self.rebalance(connection, None, Deadline::after(REBALANCE_TIMEOUT))
                 }
                 code => Err(ClientError::refused("Heartbeat", code, None)),
             }

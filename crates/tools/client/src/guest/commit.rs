@@ -8,6 +8,7 @@ use super::{ATTEMPTS, Guest, HEARTBEAT_INTERVAL, Membership};
 use crate::cluster::Cluster;
 use crate::error::ClientError;
 use crate::groups::alter::{Sender, alter_as};
+use crate::groups::remove::Removal;
 use crate::groups::{Committed, alter, describe_one};
 use crate::leaders::PerPartition;
 use crate::topic_partition::TopicPartition;
@@ -46,7 +47,7 @@ impl Committer<'_> {
                 Self::Evicting => {
                     let members = describe_one(cluster, group)?.members;
                     evictions += 1;
-                    alter_as(cluster, group, Sender::Outside(&members), offsets)?
+                    evict_and_commit(cluster, group, &Removal::of(&members), offsets)?
                 }
                 Self::Guest(guest) => {
                     let Membership { member_id, generation } = guest.membership(cluster)?;
@@ -62,6 +63,26 @@ impl Committer<'_> {
             cluster.pause(HEARTBEAT_INTERVAL)?;
         }
     }
+}
+
+/// Where a member that cannot be removed has fenced the commit, the result is the error of that member.
+fn evict_and_commit(
+    cluster: &mut Cluster,
+    group: &str,
+    removal: &Removal<'_>,
+    offsets: &BTreeMap<TopicPartition, Committed>,
+) -> Result<PerPartition<()>, ClientError> {
+    let mut results = alter_as(cluster, group, Sender::Outside(Some(removal)), offsets)?;
+    let fenced: Vec<_> =
+        results.values_mut().filter(|result| result.as_ref().is_err_and(is_fenced)).collect();
+    if !fenced.is_empty()
+        && let Some(error) = removal.lasting_error(cluster, group)?
+    {
+        for result in fenced {
+            *result = Err(error.clone());
+        }
+    }
+    Ok(results)
 }
 
 /// Whether the members have changed since the request was made.

@@ -15,8 +15,7 @@ use crate::cluster::{Cluster, Target};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
-use crate::groups::MemberDescription;
-use crate::groups::remove::call_after;
+use crate::groups::remove::{Removal, call_after};
 
 /// The coordinator may compute the assignment after it has answered the join.
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -44,7 +43,7 @@ impl<'a> Owner<'a> {
     fn send(
         &mut self,
         connection: &mut Connection,
-        removed: &[MemberDescription],
+        removal: Option<&Removal<'_>>,
         deadline: Deadline,
     ) -> Result<(), ClientError> {
         let owned = self.owned.iter().map(|(topic_id, partitions)| ConsumerGroupHeartbeatTopicPartitions {
@@ -62,7 +61,7 @@ impl<'a> Owner<'a> {
         };
         let version = connection.version(ApiKey::ConsumerGroupHeartbeat)?;
         let answer: ConsumerGroupHeartbeatResponse<'_> =
-            call_after(connection, (self.group, removed), &request, version, deadline)?.decode()?;
+            call_after(connection, (self.group, removal), &request, version, deadline)?.decode()?;
         ClientError::of_code("ConsumerGroupHeartbeat", answer.error_code, answer.error_message)?;
         self.membership.generation = answer.member_epoch;
         for topic in answer.assignment.into_iter().flat_map(|assignment| assignment.topic_partitions) {
@@ -76,14 +75,14 @@ impl Member for Owner<'_> {
     fn join(
         &mut self,
         cluster: &mut Cluster,
-        members: &[MemberDescription],
+        removal: &Removal<'_>,
     ) -> Result<Option<Membership>, ClientError> {
         let partitions: usize =
             cluster.metadata(Some(&self.topics))?.topics.iter().map(|topic| topic.partitions.len()).sum();
         self.membership = Membership { member_id: cluster.options().client_id.clone(), generation: 0 };
         self.owned.clear();
         let deadline = cluster.deadline();
-        self.send(cluster.connection(Target::Coordinator(self.group), deadline)?, members, deadline)?;
+        self.send(cluster.connection(Target::Coordinator(self.group), deadline)?, Some(removal), deadline)?;
         let assigned_by = deadline.or_after(ASSIGNMENT_TIMEOUT);
         while self.owned.values().map(BTreeSet::len).sum::<usize>() < partitions {
             // A part means that another member has the rest.
@@ -99,7 +98,7 @@ impl Member for Owner<'_> {
     fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<Option<Membership>, ClientError> {
         let deadline = cluster.deadline();
         cluster.with(Target::Coordinator(self.group), deadline, |connection| {
-            self.send(connection, &[], deadline)
+            self.send(connection, None, deadline)
         })?;
         Ok(Some(self.membership.clone()))
     }

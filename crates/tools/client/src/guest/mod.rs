@@ -17,7 +17,8 @@ use milepost_records::consumer_protocol::{GUEST_PREFIX, PAUSING_GUEST_PREFIX, is
 
 use crate::cluster::{Cluster, Target};
 use crate::error::ClientError;
-use crate::groups::{MemberDescription, describe_one, remove_members};
+use crate::groups::remove::Removal;
+use crate::groups::{describe_one, remove_members};
 use crate::options::Options;
 use crate::stop::Stop;
 
@@ -63,11 +64,11 @@ struct Membership {
 
 /// The side of a guest that depends on the protocol. Each call returns `None` if other members may have partitions.
 trait Member {
-    /// Removes these members, and joins.
+    /// Removes the members, and joins.
     fn join(
         &mut self,
         cluster: &mut Cluster,
-        members: &[MemberDescription],
+        removal: &Removal<'_>,
     ) -> Result<Option<Membership>, ClientError>;
     fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<Option<Membership>, ClientError>;
 }
@@ -189,9 +190,14 @@ fn enter(cluster: &mut Cluster, group: &str, member: &mut dyn Member) -> Result<
         {
             return Err(ClientError::Guest("another command pauses the group".to_owned()));
         }
-        match member.join(cluster, &members) {
+        let removal = Removal::of(&members);
+        match member.join(cluster, &removal) {
             Ok(Some(membership)) => return Ok(membership),
-            Ok(None) => {}
+            Ok(None) => {
+                if let Some(error) = removal.lasting_error(cluster, group)? {
+                    return Err(error);
+                }
+            }
             Err(error) if error.is_transient() || commit::is_fenced(&error) => {
                 cluster.forget(Target::Coordinator(group));
                 last = error;

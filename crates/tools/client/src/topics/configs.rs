@@ -103,6 +103,8 @@ pub(crate) fn set_on(
 }
 
 /// Requests the settings of resources of one type. The results have the order of `names`.
+///
+/// A broker without DescribeConfigs is like one that refuses each resource, so callers go on with unknown settings.
 pub(crate) fn ask<T>(
     connection: &mut Connection,
     kind: i8,
@@ -110,7 +112,10 @@ pub(crate) fn ask<T>(
     deadline: Deadline,
     read: impl Fn(&DescribeConfigsResult<'_>) -> T,
 ) -> Result<Vec<Result<T, ClientError>>, ClientError> {
-    let version = connection.version(ApiKey::DescribeConfigs)?;
+    let version = match connection.version(ApiKey::DescribeConfigs) {
+        Ok(version) => version,
+        Err(error) => return Ok(names.iter().map(|_| Err(error.clone())).collect()),
+    };
     let resource =
         |name| DescribeConfigsResource { resource_type: kind, resource_name: name, configuration_keys: None };
     let request = DescribeConfigsRequest {

@@ -17,6 +17,11 @@ pub(super) const TOKEN_COMMAND: &str = "sasl.oauthbearer.token.command";
 const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 /// With this class, Java's clients use tokens of AWS. The brokers of AWS accept both mechanisms.
 const AWS_TOKENS: &str = "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler";
+/// With this class, Java's clients use tokens of Google, whose brokers refuse a bare access token.
+const GOOGLE_TOKENS: &str = "com.google.cloud.hosted.kafka.auth.GcpLoginCallbackHandler";
+const HANDLER_CLASS: &str = "sasl.login.callback.handler.class";
+/// The end of the class with which Java's clients log in to Kerberos.
+const KERBEROS_MODULE: &str = "Krb5LoginModule";
 /// What the names of further fields begin with in `sasl.jaas.config`.
 const FIELD_PREFIX: &str = "extension_";
 
@@ -28,7 +33,14 @@ struct Settings<'a> {
 
 pub(super) fn login(all: &Properties) -> Result<Login, String> {
     let name = all.get("sasl.mechanism").or_else(|| all.get("sasl.mechanisms"));
-    let name = name.ok_or_else(|| format!("sasl.mechanism is not set; {MECHANISMS}"))?;
+    if let Some(sign) = sign_of_kerberos(all, name.map(String::as_str)) {
+        return Err(format!(
+            "{sign} asks for Kerberos, which is not supported; connect to a listener with another login, and {MECHANISMS}"
+        ));
+    }
+    let name = name.ok_or_else(|| {
+        format!("sasl.mechanism is not set, and its default, Kerberos, is not supported; {MECHANISMS}")
+    })?;
     let jaas = all.get("sasl.jaas.config").map(|jaas| jaas::module(jaas)).transpose();
     let jaas = jaas.map_err(|why| format!("sasl.jaas.config: {why}"))?;
     let jaas = jaas.map(|module| module.options).unwrap_or_default();
@@ -37,15 +49,30 @@ pub(super) fn login(all: &Properties) -> Result<Login, String> {
         "PLAIN" => Ok(Login::Plain(settings.user()?)),
         "SCRAM-SHA-256" => Ok(Login::Scram(Hash::Sha256, settings.user()?)),
         "SCRAM-SHA-512" => Ok(Login::Scram(Hash::Sha512, settings.user()?)),
-        "OAUTHBEARER"
-            if all.get("sasl.login.callback.handler.class").is_some_and(|class| class == AWS_TOKENS) =>
-        {
-            settings.aws()
-        }
+        "OAUTHBEARER" if settings.has_handler(AWS_TOKENS) => settings.aws(),
         "OAUTHBEARER" => settings.token(),
         "AWS_MSK_IAM" => settings.aws(),
         _ => Err(format!("sasl.mechanism={name} is not supported; {MECHANISMS}")),
     }
+}
+
+/// The setting that asks for Kerberos. It is the default of Kafka's clients, so a file need not name the mechanism.
+fn sign_of_kerberos(all: &Properties, mechanism: Option<&str>) -> Option<String> {
+    if let Some(mechanism) = mechanism {
+        return mechanism.eq_ignore_ascii_case("GSSAPI").then(|| format!("sasl.mechanism={mechanism}"));
+    }
+    if all.get("sasl.jaas.config").is_some_and(|jaas| jaas.contains(KERBEROS_MODULE)) {
+        return Some(format!("{KERBEROS_MODULE} in sasl.jaas.config"));
+    }
+    all.keys().find(|name| name.starts_with("sasl.kerberos.")).cloned()
+}
+
+/// Whether an address without a scheme is a port of this machine. librdkafka uses plain HTTP for any such address, but that would
+/// show the client's secret to the network.
+fn is_local_port(url: &str) -> bool {
+    let authority = url.split('/').next().unwrap_or_default();
+    let Some((host, port)) = authority.rsplit_once(':') else { return false };
+    ["localhost", "127.0.0.1", "[::1]"].contains(&host) && port.parse::<u16>().is_ok()
 }
 
 /// The login that a properties file means if it is in UTF-8, as 28f9633 read it, and not in Latin-1. `None` if both are the same.
@@ -65,6 +92,10 @@ impl Settings<'_> {
     /// The value under one of these names, or that of an option in `sasl.jaas.config`.
     fn value(&self, names: &[&str], option: &str) -> Option<String> {
         names.iter().find_map(|name| self.all.get(*name)).or_else(|| self.jaas.get(option)).cloned()
+    }
+
+    fn has_handler(&self, class: &str) -> bool {
+        self.all.get(HANDLER_CLASS).is_some_and(|found| found == class)
     }
 
     fn user(&self) -> Result<User, String> {
@@ -87,12 +118,21 @@ impl Settings<'_> {
     fn token(&self) -> Result<Login, String> {
         let origin = match (self.all.get(TOKEN_COMMAND), self.all.get(TOKEN_URL)) {
             (Some(command), _) => TokenOrigin::Command(command.clone()),
+            (None, Some(url)) if is_local_port(url) => {
+                TokenOrigin::Endpoint(self.endpoint(&format!("http://{url}"))?)
+            }
             (None, Some(url)) => match url.split_once(':') {
                 // Java writes such addresses with one slash or three.
                 Some(("file", path)) => TokenOrigin::File(path.strip_prefix("//").unwrap_or(path).into()),
                 Some(("https" | "http", _)) => TokenOrigin::Endpoint(self.endpoint(url)?),
                 _ => return Err(format!("{TOKEN_URL}={url}: expected https://…, http://… or file:///…")),
             },
+            (None, None) if self.has_handler(GOOGLE_TOKENS) => {
+                return Err(format!(
+                    "{HANDLER_CLASS}={GOOGLE_TOKENS} works only in Java; run Google's kafka-auth-local-server, set \
+                     {TOKEN_URL}=http://localhost:14293, and give any sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret"
+                ));
+            }
             (None, None) => {
                 return Err(format!(
                     "OAUTHBEARER needs a token; set {TOKEN_URL} to the address of the identity provider, or {TOKEN_COMMAND} \
@@ -205,13 +245,45 @@ mod tests {
     }
 
     #[test]
+    fn settings_that_ask_for_kerberos_are_told_so() {
+        let jaas =
+            "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab=/etc/a.keytab;";
+        let service = ("sasl.kerberos.service.name", "kafka");
+        for (pair, sign) in [
+            (("sasl.jaas.config", jaas), KERBEROS_MODULE),
+            (("sasl.mechanisms", "gssapi"), "sasl.mechanism=gssapi"),
+            (service, service.0),
+        ] {
+            let error = read(&[pair]).unwrap_err();
+            assert!(error.starts_with(sign) && error.contains("asks for Kerberos"), "{error}");
+        }
+        assert!(read(&[]).unwrap_err().contains("its default, Kerberos,"));
+        // Templates leave the name of the service beside other mechanisms.
+        assert!(read(&[("sasl.mechanism", "OAUTHBEARER"), (TOKEN_COMMAND, "true"), service]).is_ok());
+    }
+
+    #[test]
+    fn the_settings_for_google_work_or_name_its_token_server() {
+        let bearer = ("sasl.mechanism", "OAUTHBEARER");
+        let with_url = |url| read(&[bearer, (TOKEN_URL, url), ("sasl.jaas.config", JAAS)]);
+        for url in ["localhost:14293", "127.0.0.1:8080/token"] {
+            assert!(with_url(url).is_ok(), "{url}");
+        }
+        for url in ["id.test:14293", "localhost:1@id.test", "localhost.id.test:80"] {
+            assert!(with_url(url).unwrap_err().contains("expected https://"), "{url}");
+        }
+        let error = read(&[bearer, (HANDLER_CLASS, GOOGLE_TOKENS)]).unwrap_err();
+        assert!(error.contains("kafka-auth-local-server"), "{error}");
+    }
+
+    #[test]
     fn brokers_of_aws_are_recognised_by_the_mechanism_or_the_class() {
         for pairs in [
             &[
                 ("sasl.mechanism", "aws_msk_iam"),
                 ("sasl.jaas.config", "a.B required awsProfileName=\"ops\";"),
             ][..],
-            &[("sasl.mechanism", "OAUTHBEARER"), ("sasl.login.callback.handler.class", AWS_TOKENS)],
+            &[("sasl.mechanism", "OAUTHBEARER"), (HANDLER_CLASS, AWS_TOKENS)],
         ] {
             assert!(matches!(read(pairs), Ok(Login::Aws(_))), "{pairs:?}");
         }

@@ -57,13 +57,12 @@ impl Deliveries {
         lock(&self.0).insert(name.to_owned(), Delivery::default());
     }
 
-    /// Returns whether the result differs from the last one.
-    pub(super) fn note(&self, name: &str, result: &Result<(), String>) -> bool {
+    /// Counts an attempt, which has failed if it has a problem. Returns whether its result differs from the last one.
+    pub(super) fn note(&self, name: &str, problem: Option<&str>) -> bool {
         let mut all = lock(&self.0);
         let delivery = all.entry(name.to_owned()).or_default();
-        *if result.is_ok() { &mut delivery.messages } else { &mut delivery.failures } += 1;
-        let problem = result.clone().err();
-        std::mem::replace(&mut delivery.problem, problem.clone()) != problem
+        *if problem.is_none() { &mut delivery.messages } else { &mut delivery.failures } += 1;
+        std::mem::replace(&mut delivery.problem, problem.map(str::to_owned)).as_deref() != problem
     }
 
     pub(super) fn note_sent(&self, name: &str, lines: &[News], time_ms: i64) {

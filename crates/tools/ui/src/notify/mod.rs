@@ -30,7 +30,7 @@ use crate::{Log, Proxy, lock, now_ms};
 use alerts::Alert;
 use message::{JSON_BYTES_MAX, Message};
 use tracker::{Heard, Timing, Tracker};
-use webhook::{TOO_LARGE, Webhook};
+use webhook::{TOO_LARGE, Undelivered, Webhook};
 use witness::Witness;
 
 pub(crate) use deliveries::{Deliveries, Sent};
@@ -107,9 +107,10 @@ impl Webhooks {
             bytes_max: JSON_BYTES_MAX,
             lines: &[],
         };
+        let send = |webhook: &Webhook| webhook.send(message).map_err(|undelivered| undelivered.why);
         thread::scope(|scope| {
             let threads: Vec<_> =
-                self.all.iter().map(|one| scope.spawn(move || (&*one.name, one.send(message)))).collect();
+                self.all.iter().map(|webhook| scope.spawn(move || (&*webhook.name, send(webhook)))).collect();
             threads.into_iter().map(|thread| thread.join().expect("a panic ends the program")).collect()
         })
     }
@@ -233,7 +234,7 @@ impl Route {
                 Message { page: &self.page, time_ms: now_ms(), bytes_max, lines: &lines },
             );
             let result = self.webhook.send(&message);
-            let is_new = deliveries.note(name, &result);
+            let is_new = deliveries.note(name, result.as_ref().err().map(|undelivered| &*undelivered.why));
             match result {
                 Ok(()) => {
                     self.tracker.delivered(&lines);
@@ -251,7 +252,7 @@ impl Route {
                     );
                     (next_attempt, pause) = (Instant::now() + PAUSES[0], PAUSES[0]);
                 }
-                Err(why) => {
+                Err(Undelivered { why, retry_after }) => {
                     if why == TOO_LARGE {
                         bytes_max = (bytes_max / 4).max(JSON_BYTES_MIN);
                     }
@@ -261,7 +262,8 @@ impl Route {
                             &[("webhook", Some(name)), ("why", Some(&why))],
                         );
                     }
-                    (next_attempt, pause) = (Instant::now() + pause, (pause * 2).min(PAUSES[1]));
+                    next_attempt = Instant::now() + pause.max(retry_after);
+                    pause = (pause * 2).min(PAUSES[1]);
                 }
             }
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hyper::Uri;
 use milepost_doctor::visibility::POLL_FAILED;
-use milepost_http::{Client, HttpError, Tls};
+use milepost_http::{Client, HttpError, Response, Tls};
 use milepost_ops::settings;
 use serde::Deserialize;
 
@@ -19,8 +19,18 @@ const RULES_FOR_ALL_TEAMS: [&str; 2] = [POLL_FAILED.id, "partition-offline"];
 /// How long a request may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
+/// The longest pause that a receiver gets by asking, so that one wrong header does not end all alerts.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
 const NAME_BYTES_MAX: usize = 64;
 pub(super) const TOO_LARGE: &str = "it answered with the status 413, so the next message is smaller";
+
+/// A message that a receiver has not accepted.
+pub(super) struct Undelivered {
+    /// It has neither the address nor the answer, which may repeat the address.
+    pub(super) why: String,
+    /// The pause for which the receiver has asked, or zero.
+    pub(super) retry_after: Duration,
+}
 
 /// It has no `Debug`, because its address is a secret.
 #[derive(Deserialize)]
@@ -104,19 +114,22 @@ impl Webhook {
             && (is_for_all_teams || self.groups.takes(alert.reader.as_deref()))
     }
 
-    /// The error has neither the address nor the answer, which may repeat it.
-    pub(super) fn send(&self, message: &Message<'_>) -> Result<(), String> {
+    pub(super) fn send(&self, message: &Message<'_>) -> Result<(), Undelivered> {
         let mut headers = vec![("content-type", "application/json")];
         headers.extend(self.authorization.as_deref().map(|value| ("authorization", value)));
         // Messages are rare, so a kept connection would mostly be a dead one.
         let client = Client::new(Tls::default(), TIMEOUT, ANSWER_BYTES_MAX);
-        match client.send("POST", &self.url, &headers, Some(&message.body(self.format))) {
-            Ok(response) if (200..300).contains(&response.status) => Ok(()),
-            Ok(response) if response.status == 413 => Err(TOO_LARGE.to_owned()),
-            Ok(response) => Err(format!("it answered with the status {}", response.status)),
-            Err(HttpError::Unreachable { why, .. }) => Err(why.replace(&self.url, "its address")),
-            Err(HttpError::Authorities(error)) => Err(error.to_string()),
-            Err(HttpError::Refused { status, .. }) => Err(format!("it answered with the status {status}")),
-        }
+        let answer = client.send("POST", &self.url, &headers, Some(&message.body(self.format)));
+
+        let asked = answer.as_ref().ok().and_then(Response::retry_after).unwrap_or_default();
+        let why = match answer {
+            Ok(response) if (200..300).contains(&response.status) => return Ok(()),
+            Ok(response) if response.status == 413 => TOO_LARGE.to_owned(),
+            Ok(response) => format!("it answered with the status {}", response.status),
+            Err(HttpError::Unreachable { why, .. }) => why.replace(&self.url, "its address"),
+            Err(HttpError::Authorities(error)) => error.to_string(),
+            Err(HttpError::Refused { status, .. }) => format!("it answered with the status {status}"),
+        };
+        Err(Undelivered { why, retry_after: asked.min(RETRY_AFTER_MAX) })
     }
 }
