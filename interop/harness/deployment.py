@@ -15,7 +15,7 @@ import threading
 import time
 from collections.abc import Iterator
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from harness import wire
 from harness.patience import PATIENCE_SECONDS, wait_until
@@ -38,6 +38,7 @@ SETTINGS = {
 BURST_RECORDS = 7
 # The producer writes more while fewer records wait, so that the consumers always have work.
 BACKLOG_RECORDS = 30
+WRITE_SECONDS_MAX = 10
 # Longer than the programs' intervals of automatic commits, and shorter than their max.poll.interval.ms.
 COMMIT_SECONDS = 1.2
 
@@ -80,6 +81,7 @@ class Copy:
         environment = {
             **self.deployment.environment,
             "KAFKA_BOOTSTRAP_SERVERS": self.deployment.kafka.bootstrap,
+            "SPRING_KAFKA_BOOTSTRAP_SERVERS": self.deployment.kafka.bootstrap,
             "MILEPOST_CONTROL": f"http://127.0.0.1:{self.control.server_port}",
         }
         command = ["sh", "-c", f"exec {self.deployment.command}"]
@@ -123,9 +125,12 @@ class Deployment:
         self.written: dict[int, list[int]] = {partition: [] for partition in PARTITIONS}
         self.highest = dict.fromkeys(PARTITIONS, -1)
         self.to_fail: set[int] = set()
+        self.last_write = time.monotonic()
 
         with kafka.connect() as connection:
             wire.create_topic(connection, "orders", len(PARTITIONS))
+            # A new Kafka creates the log of the offsets on the first request.
+            wire.find_coordinator(connection, "billing")
         self.producer = Producer({"bootstrap.servers": kafka.bootstrap, "transactional.id": "orders", "linger.ms": 20})
         self.producer.init_transactions(PATIENCE_SECONDS)
         self.observer = Consumer({"bootstrap.servers": kafka.bootstrap, "group.id": "billing"})
@@ -144,6 +149,7 @@ class Deployment:
         return True
 
     def write(self) -> None:
+        self.last_write = time.monotonic()
         stored: list[tuple[int, int]] = []
         self.producer.begin_transaction()
         for partition in PARTITIONS:
@@ -165,8 +171,11 @@ class Deployment:
         for copy in self.copies:
             if copy.process.poll() is not None:
                 copy.process = copy.spawn()
-        for stored in self.observer.committed([TopicPartition("orders", partition) for partition in PARTITIONS], PATIENCE_SECONDS):
-            self.settled[stored.partition] = max(self.settled[stored.partition], stored.offset)
+        # The coordinator may still be loading. The next look then gets the offsets.
+        with contextlib.suppress(KafkaException):
+            asked = [TopicPartition("orders", partition) for partition in PARTITIONS]
+            for stored in self.observer.committed(asked, PATIENCE_SECONDS):
+                self.settled[stored.partition] = max(self.settled[stored.partition], stored.offset)
 
     def work_until(self, copy: Copy, reports: int) -> None:
         """Keeps records flowing until the copy has processed this many more."""
@@ -174,7 +183,8 @@ class Deployment:
 
         def is_reached() -> bool:
             self.look_after()
-            if self.backlog() < BACKLOG_RECORDS:
+            # Records that a consumer has dropped look like a backlog until later ones come.
+            if self.backlog() < BACKLOG_RECORDS or time.monotonic() > self.last_write + WRITE_SECONDS_MAX:
                 self.write()
             return copy.reports >= goal
 

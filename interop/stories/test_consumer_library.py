@@ -294,11 +294,14 @@ def test_an_outage_makes_no_dead_letter_and_the_letter_of_a_bad_record_can_be_se
     check = RecordCheck()
 
     class Database(http.server.BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
         def do_POST(self) -> None:
             reports = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             is_up = time.monotonic() > outage_ends
             check.processed(report["offset"] for report in reports if is_up)
             self.send_response(200 if is_up else 503)
+            self.send_header("Connection", "close")
             self.end_headers()
 
         def log_message(self, *_: object) -> None:

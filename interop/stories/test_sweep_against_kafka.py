@@ -48,7 +48,8 @@ def harm_on_kafka(kafka_server, command, folder, environment=None):
 def sweep(pytestconfig, command):
     """Whether the sweep has passed, and the mistakes that it has found."""
     words = ["test", "--each-fault", *FLAGS, "--set=num.partitions=3", "--jobs=5", "--format=json", "--consumer", command]
-    ran = subprocess.run([pytestconfig.getoption("--cli"), *words, "--", *BILLING, "produce"], cwd=FOLDER, stdout=subprocess.PIPE, check=False)
+    words += ["--", *BILLING, "produce"]
+    ran = subprocess.run([pytestconfig.getoption("--cli"), *words], cwd=FOLDER, stdout=subprocess.PIPE, check=False)
     report = json.loads(ran.stdout)
     print(report["text"])
     return report["passed"], {row["mistake"] for row in report["mistakes"] if row["status"] == "found"}
@@ -60,7 +61,8 @@ def test_a_program_that_does_harm_on_kafka_fails_each_sweep_with_its_name(name, 
     assert harm_on_kafka(kafka_server, command, FOLDER) != (0, 0)
     for _ in range(SWEEPS):
         passed, found = sweep(pytestconfig, command)
-        assert not passed and FAULTY[name] in found
+        # Two of these programs also commit a record whose handler has failed.
+        assert not passed and FAULTY[name] in found and found <= {FAULTY[name], "commit_after_failure"}
 
 
 @pytest.mark.parametrize("name", CORRECT)

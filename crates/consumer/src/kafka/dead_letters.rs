@@ -8,7 +8,7 @@ use rdkafka::producer::{BaseRecord, DeliveryResult, ProducerContext, ThreadedPro
 use rdkafka::{ClientContext, Message};
 
 use super::context::Context;
-use super::dispatch::Letter;
+use super::dispatch::{Letter, size_bytes};
 use super::settings::Settings;
 use super::shared::Shared;
 
@@ -26,16 +26,49 @@ const PRODUCER: [(&str, &str); 6] = [
     ("queue.buffering.max.kbytes", "2147483647"),
 ];
 
-pub(super) struct DeadLetters<C: ClientContext + 'static>(ThreadedProducer<Context<C>>);
+/// A larger record may fit into a topic with the default `max.message.bytes` only because its producer compressed it.
+const UNCOMPRESSED_BYTES_MAX: usize = 1_000_000;
+
+/// The producers of the letters. Each starts with its first one.
+pub(super) struct DeadLetters<C: ClientContext + 'static> {
+    usual: Option<LetterProducer<C>>,
+    /// Only large letters are compressed without a setting, because some readers lack the codec.
+    compressing: Option<LetterProducer<C>>,
+}
 
 impl<C: ClientContext + 'static> DeadLetters<C> {
-    pub(super) fn new(settings: &Settings, context: Context<C>) -> KafkaResult<Self> {
+    pub(super) fn new() -> Self {
+        Self { usual: None, compressing: None }
+    }
+
+    pub(super) fn send(
+        &mut self,
+        shared: &Arc<Shared>,
+        settings: &Settings,
+        context: &Context<C>,
+        letter: Letter,
+    ) -> KafkaResult<()> {
+        let is_large = size_bytes(&*letter.record.message) > UNCOMPRESSED_BYTES_MAX;
+        let slot = if is_large { &mut self.compressing } else { &mut self.usual };
+        let producer = match slot {
+            Some(producer) => producer,
+            none => none.insert(LetterProducer::new(settings, context.for_helper(), is_large)?),
+        };
+        producer.send(shared, &settings.group, letter);
+        Ok(())
+    }
+}
+
+struct LetterProducer<C: ClientContext + 'static>(ThreadedProducer<Context<C>>);
+
+impl<C: ClientContext + 'static> LetterProducer<C> {
+    fn new(settings: &Settings, context: Context<C>, must_compress: bool) -> KafkaResult<Self> {
         let mut config = settings.helper_config();
         for (name, value) in PRODUCER {
             config.set(name, value);
         }
-        // A record that came compressed may fit into a topic only that way. Every build of the client has this codec.
-        if config.get("compression.type").or(config.get("compression.codec")).is_none() {
+        // Every build of the client has this codec.
+        if must_compress && config.get("compression.type").or(config.get("compression.codec")).is_none() {
             config.set("compression.type", "lz4");
         }
         config
@@ -45,7 +78,7 @@ impl<C: ClientContext + 'static> DeadLetters<C> {
         config.create_with_context(context).map(Self)
     }
 
-    pub(super) fn send(&self, shared: &Arc<Shared>, group: &str, letter: Letter) {
+    fn send(&self, shared: &Arc<Shared>, group: &str, letter: Letter) {
         let (mut message, topic) = ((*letter.record.message).clone(), Arc::clone(&letter.topic));
         let facts = [
             ("milepost.group", group.to_owned()),

@@ -42,7 +42,7 @@ pub(super) struct Poller<C: ClientContext + 'static> {
     reader: Reader<C>,
     locator: Locator<C>,
     committer: Committer<C>,
-    dead_letters: Option<DeadLetters<C>>,
+    dead_letters: DeadLetters<C>,
     client: Arc<Client<C>>,
     shared: Arc<Shared>,
     settings: Arc<Settings>,
@@ -60,7 +60,7 @@ impl<C: ClientContext + 'static> Poller<C> {
             reader: Reader::new(Arc::clone(&client), Arc::clone(&shared)),
             locator: Locator::new(Arc::clone(&client), Arc::clone(&shared), Arc::clone(&settings)),
             committer: Committer::new(Arc::clone(&client), Arc::clone(&shared), &settings),
-            dead_letters: None,
+            dead_letters: DeadLetters::new(),
             client,
             shared,
             settings,
@@ -272,11 +272,7 @@ impl<C: ClientContext + 'static> Poller<C> {
 
     fn send_letters(&mut self) -> Result<(), Error> {
         for letter in self.shared.with(|dispatch| mem::take(&mut dispatch.letters)) {
-            let producer = match &mut self.dead_letters {
-                Some(producer) => producer,
-                none => none.insert(DeadLetters::new(&self.settings, self.client.context().for_helper())?),
-            };
-            producer.send(&self.shared, &self.settings.group, letter);
+            self.dead_letters.send(&self.shared, &self.settings, self.client.context(), letter)?;
         }
         Ok(())
     }

@@ -178,6 +178,9 @@ impl Rebalances {
         }
 
         let reduced = BTreeSet::from([kept]);
+        if progress.assigned == reduced {
+            return Ok(self.complete(request.group_id, request.member_id));
+        }
         if progress.step == Step::Due {
             progress.step = Step::Revoking;
             answer.frame = frames::with_assignment(header, &response, &reduced)?;

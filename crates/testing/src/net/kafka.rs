@@ -129,8 +129,16 @@ impl Connection<'_> {
                 self.ask_node(frame).await
             }
             Route::Hold => {
-                while stage.borrow().holds_second_member() {
-                    self.shared.stepped.notified().await;
+                let released = async {
+                    while stage.borrow().holds_second_member() {
+                        self.shared.stepped.notified().await;
+                    }
+                };
+                // The group would wait for the whole session of a process that has ended meanwhile.
+                tokio::select! {
+                    biased;
+                    () = self.read_ahead(|_| false) => return Ok(None),
+                    () = released => {}
                 }
                 self.ask_node(frame).await
             }

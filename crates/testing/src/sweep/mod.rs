@@ -200,8 +200,10 @@ impl Sweep {
             let (first, facts) = run(scenarios.remove(0), None)?;
             let ends_sweep = first.ends_sweep(facts);
             for scenario in std::mem::take(&mut scenarios) {
+                // A commit that is missing without any gap would look like the effect of one.
+                let is_useless = ends_sweep || (scenario == Scenario::Gaps && !first.is_complete());
                 let obstacle =
-                    if ends_sweep { Some(FAILS_ANYWAY.to_owned()) } else { facts.obstacle(scenario) };
+                    if is_useless { Some(FAILS_ANYWAY.to_owned()) } else { facts.obstacle(scenario) };
                 match obstacle {
                     Some(why) => results.skipped.push((scenario, why)),
                     None => scenarios.push(scenario),

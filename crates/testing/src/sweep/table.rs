@@ -125,7 +125,8 @@ impl Results {
             Some((run, facts)) => match obstacle(mistake, run, *facts) {
                 Some(why) => (Status::NotJudged, why),
                 None if mistake == Mistake::WrongResume && !self.has_had_second_member() => {
-                    let note = "only --also second-member shows whether it follows another member's commits";
+                    let note =
+                        "only second-member (row 13) shows whether it follows another member's commits";
                     (Status::NotFound, note.to_owned())
                 }
                 None => (Status::NotFound, advice(mistake, &run.verdict.findings, *facts).join("; ")),

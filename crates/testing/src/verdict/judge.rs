@@ -116,8 +116,15 @@ pub(crate) fn judge(
 fn blame_drops(group: &Group, findings: &mut [(TopicPartition, Found)]) {
     let mut dropped = Vec::new();
     for (at, found) in findings.iter_mut().filter(|(_, found)| found.kind == Kind::Unfinished) {
-        let cause = group.accounts.get(at).and_then(|account| account.cause_of_drop(&found.blamed.offsets));
-        let Some(mistake) = cause else { return };
+        let Some(account) = group.accounts.get(at) else { return };
+        let offsets = &found.blamed.offsets;
+
+        // A consumer may stop at a failed record. It then leaves the other partitions too.
+        let failed = account.at_risk.get(&Mistake::CommitAfterFailure);
+        if failed.is_some_and(|failed| failed.and(offsets).count() > 0) {
+            return;
+        }
+        let Some(mistake) = account.cause_of_drop(offsets) else { return };
         dropped.push((found, mistake));
     }
     for (found, mistake) in dropped {

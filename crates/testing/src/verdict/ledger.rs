@@ -59,6 +59,8 @@ pub(super) struct Group {
     pub(super) accounts: BTreeMap<TopicPartition, Account>,
     pub(super) members: Members,
     pub(super) pace: Pace,
+    /// Whether a member has given up some partitions and kept others.
+    pub(super) has_revoked_partly: bool,
     /// When a commit last failed with an error that client libraries pass on.
     pub(super) refusal: Option<(u64, ErrorCode)>,
 }
@@ -244,8 +246,8 @@ impl Ledger {
             }
         }
 
-        let is_revoking = !before.is_subset(assigned);
-        if is_revoking {
+        if !before.is_subset(assigned) && !before.is_disjoint(assigned) {
+            group.has_revoked_partly = true;
             self.note_buffered(name, Mistake::DropsKeptRecords, &|at| {
                 before.contains(&at) && assigned.contains(&at)
             });

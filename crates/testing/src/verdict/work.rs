@@ -112,6 +112,13 @@ impl Ledger {
         waiting
     }
 
+    /// Whether a member has kept partitions through a rebalance, but never with waiting records that it could have dropped.
+    pub(crate) fn has_kept_only_finished_partitions(&self, group: &str) -> bool {
+        let Some(group) = self.groups.get(group) else { return false };
+        let had_records = |account: &Account| account.buffered.contains_key(&Mistake::DropsKeptRecords);
+        group.has_revoked_partly && !group.accounts.values().any(had_records)
+    }
+
     /// Whether a client has fetched past an offset that no record has.
     pub(crate) fn has_seen_gap(&self) -> bool {
         let mut all = self.reads.values().flat_map(BTreeMap::values);

@@ -67,9 +67,9 @@ impl Job {
         self.record.as_ref().map(|record| record.message.offset())
     }
 
-    /// Whether it has to wait until it is due.
-    pub(super) fn has_failed(&self) -> bool {
-        self.record.as_ref().is_some_and(|record| record.attempt > 1 || record.temporary_failures > 0)
+    /// Whether its record has never failed, not even temporarily.
+    pub(super) fn is_fresh(&self) -> bool {
+        self.record.as_ref().is_some_and(|record| record.attempt == 1 && record.temporary_failures == 0)
     }
 
     /// Whether it may share a batch. A later attempt goes alone, so that a bad record fails no good one twice.

@@ -136,7 +136,7 @@ impl Dispatch {
     pub(crate) fn find_stuck(&mut self, now: Instant) {
         // A record that waits for its turn in a moving queue is a backlog. A restart by a health check would not help it.
         let is_moving = mem::take(&mut self.has_finished_work);
-        let queued = self.ready.iter().filter(|job| is_moving && job.is_first_attempt());
+        let queued = self.ready.iter().filter(|job| is_moving && job.is_fresh());
         let queued: HashSet<_> = queued.map(|job| (&job.lease.partition, job.offset())).collect();
         for (partition, lane) in &mut self.lanes {
             let (position, oldest) =

@@ -45,7 +45,7 @@ impl Dispatch {
             return;
         }
         match line.waiting.pop_front() {
-            Some(next) if next.is_first_attempt() && !next.has_failed() => self.ready.push_back(next),
+            Some(next) if next.is_fresh() => self.ready.push_back(next),
             Some(retry) => self.delay(retry),
             None => drop(lane.lines.remove(&key)),
         }

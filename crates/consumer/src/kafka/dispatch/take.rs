@@ -49,8 +49,8 @@ impl Dispatch {
         // A retry goes first, because it holds the position back. The one that is due the longest leads.
         let mut index = None;
         while let Some(first) = self.delayed.first_entry().filter(|first| first.get().due <= now) {
-            let index = index
-                .get_or_insert_with(|| self.ready.iter().take_while(|it| !it.is_first_attempt()).count());
+            let index =
+                index.get_or_insert_with(|| self.ready.iter().take_while(|job| !job.is_fresh()).count());
             self.ready.insert(*index, first.remove());
             *index += 1;
         }

@@ -73,10 +73,7 @@ impl Stage {
                 return Ok(act.obstacle.is_none().then(|| interval + STALL_EXCESS));
             }
             (Scenario::FailedRecord, _) => return self.cue_failure(group, reports).map(|()| None),
-            (_, Step::ScalingOut) => match self.cue_shared_report(group, reports) {
-                Some(RUN_MAX) => return Ok(Some(RUN_MAX)),
-                time => time,
-            },
+            (_, Step::ScalingOut) => return Ok(self.cue_shared_report(group, reports, interval / 2)),
             (
                 Scenario::Rebalance | Scenario::MovedCoordinator | Scenario::Shutdown,
                 Step::Waiting | Step::Over,

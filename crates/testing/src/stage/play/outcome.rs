@@ -122,6 +122,9 @@ impl Stage {
             Scenario::Rebalance | Scenario::SecondMember if !act.was_told_in_time => {
                 Some("the work was done before the next heartbeat; set heartbeat.interval.ms=100")
             }
+            Scenario::SecondMember if self.test.watch.ledger().has_kept_only_finished_partitions(group) => {
+                Some("no records waited in the partitions that the first copy kept; write more records")
+            }
             Scenario::Shutdown if self.test.watch.ledger().has_excused_records(group) => Some(
                 "records of the last transaction have no reports, and may be lost; report them before the process ends",
             ),

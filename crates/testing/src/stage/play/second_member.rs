@@ -206,12 +206,17 @@ impl Stage {
     }
 
     /// How long the scenario delays a report, which shows that a copy is at work.
-    pub(super) fn cue_shared_report(&mut self, group: &str, reports: &Checked) -> Option<Duration> {
+    pub(super) fn cue_shared_report(
+        &mut self,
+        group: &str,
+        reports: &Checked,
+        notice_max: Duration,
+    ) -> Option<Duration> {
         let second = self.test.act.second_member.as_ref()?;
         match second.phase {
             Phase::Joining => {
                 self.let_second_member_join(group);
-                Some(NOTICE)
+                Some(NOTICE.min(notice_max))
             }
             Phase::Leaving if reports.iter().any(|(_, at)| second.partitions.contains(at)) => {
                 self.test.act.begin(group, Step::Holding(Ending::Term));
