@@ -14,7 +14,7 @@ from harness.secured import AUTHORITY
 from harness.server import Milepost
 from harness.systems.conformance import conform
 from harness.systems.connect import DATABASE_PASSWORD, PASSWORD, USER, Connector, Debezium, FileRig, Worker
-from harness.systems.postgres import postgres
+from harness.systems.postgres import Postgres, postgres
 
 pytestmark = [
     pytest.mark.slow,
@@ -217,6 +217,50 @@ def silent_loss(cli: Cli, debezium: Debezium) -> None:
     assert "ahead of the connector's offset" in cli.run("doctor", *pipeline).out
 
 
+def undo_of_both_positions(cli: Cli, worker: Worker, database: Postgres) -> None:
+    """The connector runs between a move of its slot and the undo. With both systems in a profile, it gets the skipped rows."""
+    debezium = Debezium(worker, database, "store")
+    pipeline = (f"{database.server}/store", debezium.address)
+    tables = {"publication.autocreate.mode": "filtered", "table.include.list": "public.rec.*"}
+    worker.call("PUT", f"{debezium.path}/config", debezium.config | tables)
+    debezium.resume()
+    assert debezium.rows(1) == [1]
+    debezium.insert(2)
+    assert debezium.rows(1) == [2]
+    debezium.stop()
+    database.sql("begin; create table other (number int); prepare transaction 'open'", database="store")
+    debezium.insert(3, 4)
+    undo = move(cli, debezium.slot, "latest")
+    debezium.insert(5)
+    debezium.resume()
+    assert debezium.rows(1) == [5]
+    debezium.stop()
+    database.sql("rollback prepared 'open'", database="store")
+    cli.run(*undo).ok()
+    assert findings(cli, *pipeline)["reader-ahead-of-slot"]["severity"] == "warning"
+
+    profiles = pathlib.Path(cli.folder.name, "milepost", "config.toml")
+    profiles.parent.mkdir(exist_ok=True)
+    profiles.write_text(f"[profiles.store]\naddresses = {json.dumps(pipeline)}\n")
+    [undone] = cli.run(*undo, "--profile", "store", "--format", "json").json()["readers"]
+    assert "reader-ahead-of-slot" not in findings(cli, *pipeline)
+    debezium.resume()
+    debezium.insert(6)
+    rows = debezium.rows(4)
+    # The slot may not have confirmed row 2 before the move.
+    assert (rows if rows[0] == 3 else rows[1:] + debezium.rows(1)) == [3, 4, 5, 6]
+    cli.run(*shlex.split(undone["staying_keeper"]["release"])[1:]).ok()
+    profiles.unlink()
+
+    database.sql("create table receipts (number int primary key)", database="store")
+    assert "public.receipts" in findings(cli, *pipeline)["table-unpublished"]["says"]
+    database.sql("alter publication dbz_publication add table receipts", "insert into receipts values (7)", database="store")
+    assert "table-unpublished" not in findings(cli, *pipeline)
+    debezium.topic, debezium.next = "store.public.receipts", 0
+    assert debezium.rows(1) == [7]
+    debezium.stop()
+
+
 def offset_of_another_server(cli: Cli, debezium: Debezium) -> None:
     """The task runs, and drops the rows before its offset."""
     database, [stored] = debezium.database, debezium.offsets()
@@ -280,3 +324,10 @@ def test_connectors_start_over_and_change_their_names(cli: Cli, own_server: Mile
     with postgres() as database, Worker(tmp_path, own_server.bootstrap).running() as worker:
         starting_over_and_renaming(cli, worker)
         debezium_starts_over_under_a_new_name(cli, Debezium(worker, database.start(), "shop"))
+
+
+@pytest.mark.full_tier_only
+def test_debezium_with_two_positions_and_a_publication(cli: Cli, own_server: Milepost, tmp_path: pathlib.Path) -> None:
+    cli.environment |= {"CONNECT_USER": USER, "CONNECT_PASSWORD": PASSWORD}
+    with postgres() as database, Worker(tmp_path, own_server.bootstrap).running() as worker:
+        undo_of_both_positions(cli, worker, database.start())

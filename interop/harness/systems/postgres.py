@@ -12,6 +12,7 @@ from collections.abc import Iterator
 
 from harness.database import Database, programs
 from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.record_check import RecordCheck
 from harness.systems.conformance import MovableRig
 
 
@@ -158,3 +159,39 @@ class SlotRig(MovableRig):
         os.close(out)
         os.close(into)
         self.wait_until_idle()
+
+
+class Subscription:
+    """It copies a table into another database of the same server, and runs only in `catch_up`."""
+
+    def __init__(self, server: Postgres) -> None:
+        self.server, self.check = server, RecordCheck()
+        self.address = f"{server.server}/postgres/copy"
+        table = "create table records (number int)"
+        slot = "select pg_create_logical_replication_slot('copy', 'pgoutput')"
+        server.sql("create database copy", table, "create publication records for table records", slot)
+        source = f"host=127.0.0.1 port={server.port} user=milepost dbname=postgres"
+        options = "create_slot = false, enabled = false, copy_data = false, synchronous_commit = on"
+        server.sql(table, f"create subscription copy connection '{source}' publication records with ({options})", database="copy")
+
+    def insert(self, count: int) -> None:
+        numbers = range(len(self.check.written) + 1, len(self.check.written) + count + 1)
+        self.server.sql(*(f"insert into records values ({number})" for number in numbers))
+        self.check.wrote(numbers)
+
+    def catch_up(self) -> list[int]:
+        """Inserts one more row, and returns the rows that have arrived up to it."""
+        server = self.server
+        self.insert(1)
+        end = server.sql("select pg_current_wal_flush_lsn()")
+        server.sql("alter subscription copy enable", database="copy")
+        wait_until(lambda: server.slot("copy", f"confirmed_flush_lsn >= '{end}'") == "t", "the subscription did not catch up")
+        server.sql("alter subscription copy disable", database="copy")
+        workers = "select count(*) from pg_stat_activity where backend_type ~ 'walsender|logical replication.*worker'"
+        wait_until(lambda: server.sql(workers) == "0", "the subscription did not stop")
+        return self.check.processed(map(int, server.sql("delete from records returning number", database="copy").split()))
+
+    def go_back(self, notes: list[str]) -> None:
+        """Runs the statement that the undo has printed."""
+        [statement] = re.findall(r"on the subscriber: (.*)", "\n".join(notes))
+        self.server.sql(statement.replace("NAME", "copy"), database="copy")

@@ -133,6 +133,8 @@ pub struct Plan {
     pub keeper_stays: Option<String>,
     /// If the reader must be deleted and created with another configuration: why, and what that changes.
     pub recreates: Option<String>,
+    /// Whether its undo must delete the reader and create it again, although the move itself need not.
+    pub undo_recreates: bool,
     /// Whether a restore is known to bring all of the reader's records back, even if it stops short of the saved position.
     pub restores_all: bool,
     /// The record, if the move is the skip of one.
@@ -161,6 +163,7 @@ impl Plan {
             room: None,
             keeper_stays: None,
             recreates: None,
+            undo_recreates: false,
             restores_all: false,
             skip: None,
             notes: Vec::new(),
@@ -208,6 +211,19 @@ impl Plan {
     #[must_use]
     pub fn without_snapshot(self) -> Self {
         Self { undo: Undo::Impossible("--no-snapshot saves nothing for it".to_owned()), keeper: None, ..self }
+    }
+
+    /// The plan without its keeper, for a user who would rather lose the undo than let the system keep all later records.
+    #[must_use]
+    pub fn without_keeper(self) -> Self {
+        if self.keeper.is_none() {
+            return self;
+        }
+        Self {
+            undo: Undo::Impossible("without a keeper, the system deletes the record".to_owned()),
+            keeper: None,
+            ..self
+        }
     }
 
     /// A restore goes only as far as the system still has the data. This is the problem if the plan stops short of a saved position.

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::{Address, Measure, Place, Position, Problem, Unit};
+use crate::{Address, Delivered, Measure, Place, Position, Problem, Unit};
 
 /// The readers below an address.
 #[derive(Clone, Debug)]
@@ -142,6 +142,8 @@ pub struct Lane {
     pub kept_bytes: Option<u64>,
     /// What the reader has got since its creation, if the system counts that.
     pub tally: Option<Tally>,
+    /// How far the deliveries have come, if the system counts them and each record is meant for this reader.
+    pub delivered: Option<Delivered>,
     /// The system's own fields.
     pub native: Native,
 }
@@ -165,6 +167,7 @@ impl Lane {
             has_unknown_margin: false,
             kept_bytes: None,
             tally: None,
+            delivered: None,
             native: Native::default(),
         }
     }
@@ -295,6 +298,8 @@ pub enum Loss {
     Records,
     /// The position itself.
     Position,
+    /// New records: the system keeps the unread ones, and refuses its producers.
+    Writes,
 }
 
 impl Loss {
@@ -304,6 +309,7 @@ impl Loss {
         match self {
             Self::Records => "records",
             Self::Position => "position",
+            Self::Writes => "writes",
         }
     }
 }

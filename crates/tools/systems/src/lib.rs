@@ -17,7 +17,7 @@ mod nats;
 mod postgres;
 #[cfg(feature = "pulsar")]
 mod pulsar;
-#[cfg(any(feature = "connect", feature = "pulsar"))]
+#[cfg(any(feature = "connect", feature = "nats", feature = "pulsar"))]
 mod rest;
 #[cfg(any(
     feature = "kinesis",

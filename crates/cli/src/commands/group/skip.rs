@@ -2,7 +2,7 @@
 
 use clap::Args;
 use milepost_kafka_admin::TopicFilter;
-use milepost_ops::change::Request;
+use milepost_ops::change::{Options, Request};
 
 use super::live::{LiveFlags, always_live};
 use super::readers::MoveFlags;
@@ -32,6 +32,12 @@ pub(crate) struct Skip {
     /// Record to skip; required with --yes [default: the next one]
     #[arg(long, value_name = "PLACE")]
     offset: Option<String>,
+    /// Make no keeper in NATS
+    ///
+    /// The keeper of an interest stream holds all later messages until you release it. Without it, no undo brings the message back, and
+    /// the command prints how to publish the saved message again.
+    #[arg(long, conflicts_with = "no_snapshot", hide_short_help = true)]
+    no_keeper: bool,
     #[command(flatten)]
     moves: MoveFlags,
     #[command(flatten)]
@@ -43,5 +49,6 @@ pub(crate) struct Skip {
 pub(super) fn run(flags: &Skip) -> Result<(), Failure> {
     let request = Request::Skip { name: flags.group.clone(), offset: flags.offset.clone() };
     let session = flags.registry.apply(flags.change.change.session()?);
-    flags.change.run_in(&session, request, flags.topic.as_slice(), &flags.moves)
+    let options = Options { no_keeper: flags.no_keeper, ..flags.moves.options(flags.topic.as_slice()) };
+    flags.change.run_with(&session, request, options)
 }

@@ -1,6 +1,7 @@
 //! A position outside its log. It confirms what one look has found, and adds up a loss that goes on.
 
 use milepost_doctor::{Finding, Severity};
+use milepost_positions::Missed;
 use serde::{Deserialize, Serialize};
 
 use super::observation::{LaneObservation, System};
@@ -24,6 +25,9 @@ pub(super) struct Misplacement {
     counted_until: u64,
     /// The number of separate ranges in that count.
     pub(super) ranges: u32,
+    /// What the reader has missed between the looks, if the system counts its deliveries.
+    #[serde(default)]
+    undelivered: Missed,
 }
 
 /// Adds a look. `found` is what the rules about positions say of this look alone.
@@ -37,6 +41,7 @@ pub(super) fn note(
         if let Some(known) = slot {
             // The reader may have started and jumped between two looks.
             known.lingers |= known.is_critical && context.is_running;
+            known.count_undelivered(lane);
         }
         if slot.as_ref().is_some_and(|known| !known.lingers || context.now_ms - known.seen_ms >= LINGERS_MS) {
             *slot = None;
@@ -68,6 +73,7 @@ pub(super) fn note(
     }
     known.missed += start.saturating_sub(position.max(known.counted_until));
     known.counted_until = known.counted_until.max(start);
+    known.count_undelivered(lane);
     // A reset of a stopped reader ends the finding at once.
     known.lingers = context.may_be_reading && (known.is_critical || context.system != System::Kafka);
 }
@@ -82,6 +88,12 @@ pub(super) struct Context {
 }
 
 impl Misplacement {
+    fn count_undelivered(&mut self, lane: &LaneObservation<'_>) {
+        let Some((delivered, start)) = lane.delivered.zip(lane.start) else { return };
+        self.undelivered.note(delivered);
+        self.missed = self.missed.max(self.undelivered.total(start));
+    }
+
     fn is_confirmed_by(&self, lane: &LaneObservation<'_>, context: Context) -> bool {
         // Kafka Streams deletes what it has committed. So a position proves a loss only beside a start that was read before it.
         let is_below_start = lane.number() < lane.start;

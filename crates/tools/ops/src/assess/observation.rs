@@ -78,6 +78,8 @@ pub struct LaneObservation<'a> {
     pub failure_count: Option<i64>,
     /// A number that rises when the system has work for the reader, if it has one. It decides about [`Waiting::Perhaps`].
     pub offered_count: Option<i64>,
+    /// How far the deliveries have come, if the system counts them.
+    pub delivered: Option<milepost_positions::Delivered>,
     /// The limits that would delete an unread record.
     pub margins: Vec<Margin>,
     /// Whether a limit could not be measured in this look.
@@ -150,6 +152,7 @@ impl<'a> LaneObservation<'a> {
             holder: Holder::Unnamed,
             failure_count: None,
             offered_count: None,
+            delivered: None,
             margins: Vec::new(),
             has_unknown_margin: false,
         }

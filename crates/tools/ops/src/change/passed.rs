@@ -30,6 +30,24 @@ pub(super) struct Passed {
     pub(super) corrupt_batch: Option<Vec<u8>>,
     /// Whether a transaction was open among the records, so that `good` may lack some.
     pub(super) has_open_transaction: bool,
+    /// A message of NATS that no undo brings back.
+    pub(super) deleted: Option<DeletedMessage>,
+}
+
+/// What it takes to publish a message again.
+pub(super) struct DeletedMessage {
+    pub(super) payload: Vec<u8>,
+    /// The command that reads the payload from its standard input.
+    pub(super) command: String,
+}
+
+/// The file with the payload of a [`DeletedMessage`], or with the good records that a Kafka group has passed.
+const RESEND_EXTENSION: &str = "resend";
+
+/// Whether the skip of a message was known to delete it.
+pub(super) fn was_deleted(session: &Session, skip: &Operation) -> bool {
+    let path = session.store().and_then(|store| Ok(store.path(&skip.id)?));
+    path.is_ok_and(|path| path.with_extension(RESEND_EXTENSION).exists())
 }
 
 impl Passed {
@@ -85,6 +103,14 @@ impl Passed {
             report.notes.push(format!("saved the corrupt batch in {}", path.display()));
         }
 
+        if let Some(DeletedMessage { payload, command }) = &self.deleted {
+            let path = write(session, operation, RESEND_EXTENSION, |out| out.write_all(payload))?;
+            let file = quote::quoted(&path.to_string_lossy());
+            report.notes.push(format!(
+                "to publish the message again, for all consumers of its subject: {command} < {file}"
+            ));
+        }
+
         // The group may have committed some of the good records since the plan.
         let lane = operation.subjects.first().and_then(|subject| subject.lanes.first());
         let position = lane.and_then(events::offsets).and_then(|(_, [from, _])| from).unwrap_or_default();
@@ -93,7 +119,7 @@ impl Passed {
         if unread.is_empty() || self.has_open_transaction {
             return Ok(());
         }
-        let path = write(session, operation, "resend", |out| {
+        let path = write(session, operation, RESEND_EXTENSION, |out| {
             unread.iter().try_for_each(|line| out.write_all(line))
         })?;
         let compression = if unread.iter().any(|line| line.len() > UNCOMPRESSED_BYTES_MAX) {

@@ -356,7 +356,10 @@ impl Prepared {
             store.save(file).map_err(unsaved)?;
         }
 
-        let live = if self.options.live.is_some() { " --live" } else { "" };
+        // Only Kafka's groups move while their consumers run.
+        let has_group =
+            self.subjects().iter().any(|subject| subject.cluster_id.is_some() || subject.address.is_none());
+        let live = if self.options.live.is_some() && has_group { " --live" } else { "" };
         let flags = format!("{}{restore_flags}{live} --yes", self.session.snapshots_flag());
         let restore =
             |one: &Snapshot| quote::command("group snapshot restore", [one.header.name.as_str()], &flags);

@@ -231,6 +231,7 @@ fn lane_of_reader(lane: &model::Lane) -> Option<LaneObservation<'_>> {
             .map(|age| signed(age.amount)),
         failure_count: lane.failure_count,
         offered_count: lane.offered_count,
+        delivered: lane.delivered,
         margins: margins.map(margin).collect(),
         has_unknown_margin: lane.has_unknown_margin,
         ..unread

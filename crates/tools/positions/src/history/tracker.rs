@@ -9,13 +9,18 @@ use serde::{Deserialize, Serialize};
 
 use super::recreation::{Backlog, Former};
 use super::{Change, Note, What};
-use crate::{Address, Difference, Listing, Position, Reader, Saved, SavedLane, differences, keeper};
+use crate::{
+    Address, Difference, Lane, Listing, Measure, Missed, Place, Position, PositionStatus, Reader, Saved,
+    SavedLane, differences, keeper,
+};
 
 const HOUR_MS: i64 = 3_600_000;
 /// The logs of samples, and how often each gets a sample of a reader that has not moved. That is less than its `lookback_ms`.
 const SAMPLED: [(Tier, i64); 2] = [(Tier::Coarse, 24 * HOUR_MS), (Tier::Fine, HOUR_MS)];
 /// How late a poll may be before the time counts as a gap.
 const LATE_MS: i64 = 30_000;
+/// Losses of a reader that are at most this far apart are added up.
+const LOSS_SERIES_MS: i64 = 300_000;
 /// How many deleted readers are remembered. Temporary ones have a new name each time.
 const DELETED_MAX: usize = 10_000;
 
@@ -37,6 +42,9 @@ struct Tracked {
     lanes: Vec<SavedLane>,
     seen_ms: i64,
     backlog: Option<Backlog>,
+    /// What it has missed in its present series of losses, and the last look that showed one of them.
+    missed: Missed,
+    lost_ms: Option<i64>,
     /// For each log of samples: the time of the last one, and whether the reader has moved since.
     sampled: [(i64, bool); 2],
 }
@@ -88,7 +96,7 @@ impl Tracker {
             }
             What::Heartbeat => self.polled_ms = self.polled_ms.max(Some(note.time_ms)),
             What::Loss(ref loss) => {
-                drop(self.losses.insert(key_of(&note.address, loss), Open { note, is_stored: true }));
+                self.losses.insert(key_of(&note.address, loss), Open { note, is_stored: true });
             }
             What::Change { kind: Change::Removal, previous_ms, before, .. } => {
                 let key = note.address.key();
@@ -116,6 +124,7 @@ impl Tracker {
             let mut tracked = before
                 .remove(&key)
                 .unwrap_or_else(|| Tracked::new(reader.address.clone(), Vec::new(), now.0));
+            tracked.count_missed(reader, now.0);
             let events = self.recreation(&mut tracked, reader, now.0);
             tracked.take(Saved::positions_of(reader).lanes, events, now.0, self.intervals_ms, &mut notes);
             self.readers.insert(key, tracked);
@@ -130,7 +139,7 @@ impl Tracker {
         } else {
             self.readers.append(&mut before);
         }
-        self.note_losses(losses, is_complete, now.0, &mut notes);
+        self.note_losses(listing, losses, now.0, &mut notes);
         notes.sort_by_key(|(tier, _)| *tier);
         notes
     }
@@ -192,14 +201,21 @@ impl Tracker {
     /// A loss is stored when it appears, and again when it disappears if it has grown meanwhile.
     fn note_losses(
         &mut self,
+        listing: &Listing,
         found: Vec<(Address, Loss)>,
-        is_complete: bool,
         now_ms: i64,
         notes: &mut Vec<(Tier, Note)>,
     ) {
         let mut before = std::mem::take(&mut self.losses);
-        for (address, loss) in found {
-            let (key, what) = (key_of(&address, &loss), What::Loss(loss));
+        for (address, mut loss) in found {
+            let key = key_of(&address, &loss);
+            if let (Some(tracked), Some(reader)) =
+                (self.readers.get_mut(&address.key()), listing.reader(&address))
+            {
+                tracked.add_total(&mut loss, reader, now_ms);
+            }
+
+            let what = What::Loss(loss);
             let open = match before.remove(&key) {
                 Some(open) => Open {
                     is_stored: open.is_stored && open.note.what == what,
@@ -213,7 +229,7 @@ impl Tracker {
             };
             self.losses.insert(key, open);
         }
-        if is_complete {
+        if listing.missing.is_empty() {
             notes.extend(
                 before.into_values().filter(|open| !open.is_stored).map(|open| (Tier::Events, open.note)),
             );
@@ -229,7 +245,38 @@ fn key_of(address: &Address, loss: &Loss) -> (String, String, Option<String>) {
 
 impl Tracked {
     fn new(address: Address, lanes: Vec<SavedLane>, seen_ms: i64) -> Self {
-        Self { address, lanes, seen_ms, backlog: None, sampled: [(i64::MIN, false); 2] }
+        Self {
+            address,
+            lanes,
+            seen_ms,
+            backlog: None,
+            missed: Missed::default(),
+            lost_ms: None,
+            sampled: [(i64::MIN, false); 2],
+        }
+    }
+
+    fn count_missed(&mut self, reader: &Reader, now_ms: i64) {
+        let [Lane { delivered: Some(delivered), .. }] = &reader.lanes[..] else { return };
+        if self.lost_ms.is_none_or(|lost_ms| now_ms - lost_ms > LOSS_SERIES_MS) {
+            self.missed.restart();
+        }
+        self.missed.note(*delivered);
+    }
+
+    /// Adds to the words of a loss how large it has become. They name only the gap of one look.
+    fn add_total(&mut self, loss: &mut Loss, reader: &Reader, now_ms: i64) {
+        let [Lane { standing: PositionStatus::BelowStart(Some(gap)), start, .. }] = &reader.lanes[..] else {
+            return;
+        };
+        let Some(start) = start.get().and_then(Place::number) else { return };
+        self.lost_ms = Some(now_ms);
+
+        let total = self.missed.total(start);
+        if total > gap.amount {
+            let total = Measure::at_least(total, gap.unit);
+            loss.message = format!("it has missed {total} in all; at the last look, {}", loss.message);
+        }
     }
 
     fn has_place(&self) -> bool {
@@ -266,9 +313,10 @@ impl Tracked {
                 notes.push((Tier::Events, note(What::Change { kind, previous_ms, before, differences })));
             }
         }
-        if notes.len() == notes_before {
-            notes.extend(recreation.into_iter().map(|what| (Tier::Events, note(what))));
-        }
+        // A replacement or rewind that was just noted stands for the recreation too, but not for its loss.
+        let has_change = notes.len() > notes_before;
+        let new_events = recreation.into_iter().filter(|what| !has_change || matches!(what, What::Loss(_)));
+        notes.extend(new_events.map(|what| (Tier::Events, note(what))));
         // After a move back, the last sample must never be further on than the reader.
         let has_event = notes.len() > notes_before;
         for (index, (last_ms, has_moved)) in self.sampled.iter_mut().enumerate() {

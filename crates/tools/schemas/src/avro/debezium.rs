@@ -4,7 +4,7 @@ use apache_avro::Schema as Type;
 use apache_avro::schema::RecordSchema;
 use serde_json::{Map, Value as Json, json};
 
-use super::rewrite::original_name;
+use super::names::original_name;
 use crate::time::{Clock, DAYS, MICROSECONDS, MILLISECONDS, NANOSECONDS};
 
 /// The attribute in which converters of Kafka Connect name such a type.

@@ -4,6 +4,7 @@
 //! only what decoding needs.
 
 mod debezium;
+mod names;
 mod read;
 mod rewrite;
 

@@ -6,7 +6,7 @@ use apache_avro::schema::{
     DecimalSchema, InnerDecimalSchema, Name, NamesRef, RecordSchema, ResolvedSchema, UuidSchema,
 };
 
-use super::rewrite::original_name;
+use super::names::original_name;
 use super::{Schema, debezium, described};
 use crate::json::{TYPE_KEY, Writer, is_decimal};
 use crate::time::{Clock, DAYS, MICROSECONDS, MILLISECONDS, NANOSECONDS};

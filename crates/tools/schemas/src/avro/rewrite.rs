@@ -2,21 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use apache_avro::schema::Name;
 use serde_json::{Map, Value as Json};
 
 use super::debezium;
+use super::names::PREFIX;
 use crate::check_name;
 
 const PRIMITIVES: [&str; 8] = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
-/// Every name gets this beginning, because the library would move a type without a namespace into the namespace around it.
-const PREFIX: &str = "schema.";
-
-/// The full name of a type, as its schema has it.
-pub(super) fn original_name(name: &Name) -> String {
-    let full_name = name.fullname(None);
-    full_name.strip_prefix(PREFIX).unwrap_or(&full_name).to_owned()
-}
 
 /// Rewrites the references of a schema, and then the schema itself.
 #[derive(Default)]

@@ -35,6 +35,12 @@ pub(super) struct Config {
     slot: Option<String>,
     #[serde(rename = "lsn.flush.mode")]
     flush_mode: Option<String>,
+    #[serde(rename = "plugin.name")]
+    plugin: Option<String>,
+    #[serde(rename = "publication.name")]
+    publication: Option<String>,
+    #[serde(rename = "table.include.list")]
+    included_tables: Option<String>,
 }
 
 /// A value is `None` if a config provider fills it in, because Connect shows only the placeholder.
@@ -53,6 +59,12 @@ pub(super) struct Source {
     pub(super) slot: Option<String>,
     /// Whether the JDBC driver also advances the slot, over WAL without changes for the connector.
     pub(super) driver_confirms: bool,
+    /// Only the plugin `pgoutput` has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) publication: Option<String>,
+    /// Regular expressions, with commas between them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) included_tables: Option<String>,
 }
 
 impl Debezium {
@@ -74,6 +86,11 @@ impl Debezium {
                 .flush_mode
                 .as_deref()
                 .is_some_and(|mode| mode.eq_ignore_ascii_case("connector_and_driver")),
+            publication: match config.plugin.as_deref() {
+                Some("pgoutput") => plain(config.publication.as_deref().or(Some("dbz_publication"))),
+                _ => None,
+            },
+            included_tables: config.included_tables.clone().filter(|list| !list.contains("${")),
         });
         let topic_prefix = plain(config.topic_prefix.as_deref().or(config.server_name.as_deref()));
         (is_postgres || class.starts_with("io.debezium.")).then_some(Self { topic_prefix, postgres })

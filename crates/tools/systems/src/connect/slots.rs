@@ -10,10 +10,12 @@ use milepost_positions::rules::{
     Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
 };
 use milepost_positions::{Activity, Address, Lane, Listing, Reader};
+use regex::RegexSet;
 
 use super::SYSTEM;
 use super::connectors::{Facts, json};
 use super::debezium::{Lsns, Source};
+use crate::postgres::own_positions::OwnPosition;
 use crate::postgres::{self, Lsn, ServerFacts, Slot};
 
 pub(super) const SLOT_AHEAD_OF_READER: Rule = Rule {
@@ -73,6 +75,20 @@ pub(super) const SLOT_SHARED: Rule = Rule {
     check: |listing, _| shared_slots(listing),
 };
 
+pub(super) const TABLE_UNPUBLISHED: Rule = Rule {
+    info: RuleInfo {
+        id: "table-unpublished",
+        severity: Severity::Warning,
+        exceptions: &[(Severity::Notice, "if it is uncertain that this is the connector's server")],
+        needs: None,
+        finds: "with the `postgres://` address of its database in the same command: Debezium's `table.include.list` has a table that its publication lacks",
+        why: "PostgreSQL sends no change of that table, while the task says RUNNING and the slot has no lag",
+        fix: "add the table with ALTER PUBLICATION, and take a snapshot of it for the changes until then",
+    },
+    is_loss: false,
+    check: |listing, survey| each_reader(listing, |reader| unpublished(reader, survey)),
+};
+
 /// It examines a listing of slots.
 pub(crate) const UNUSED_SLOT: Rule = Rule {
     info: RuleInfo {
@@ -99,7 +115,7 @@ struct Candidate<'a> {
 }
 
 /// The source and the LSNs of the lane that a Debezium connector for PostgreSQL reads.
-fn streaming(reader: &Reader, lane: &Lane) -> Option<(Source, Lsns)> {
+pub(super) fn streaming(reader: &Reader, lane: &Lane) -> Option<(Source, Lsns)> {
     let debezium = reader.native.get::<Facts>()?.debezium?;
     // With a hidden prefix, any of several partitions may be a leftover.
     let is_read = debezium.other_prefix(&json(&lane.name)?).is_none()
@@ -282,6 +298,63 @@ fn missing(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
     );
     let severity = if candidate.is_certain { Severity::Critical } else { Severity::Notice };
     Some(Alarm::by_hand(severity, message, format!("delete the connector's offset, and {RESNAPSHOT}")))
+}
+
+fn unpublished(connector: &Reader, survey: &Survey<'_>) -> Option<Alarm> {
+    let source = connector.native.get::<Facts>()?.debezium?.postgres?;
+    let name = source.publication.as_ref()?;
+    let included = table_patterns(source.included_tables.as_ref()?)?;
+
+    // A connector creates its publication only at its first start.
+    let candidates = candidates(&connector.address, &source, survey);
+    let candidate =
+        candidates.iter().find(|candidate| candidate.listing.reader(&candidate.slot).is_some())?;
+    let facts = candidate.listing.native.get::<ServerFacts>()?;
+    let publication = facts.publications().iter().find(|publication| {
+        publication.name == *name && Some(publication.database.as_str()) == candidate.slot.part(0)
+    })?;
+
+    let mut tables = publication.unpublished.iter().filter(|table| included.is_match(table));
+    let first = tables.next()?;
+    let others = match tables.count() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    let message = format!(
+        "{}the connector includes {first}{others}, which its publication {name} lacks",
+        doubt(&source, candidate)
+    );
+    let severity = if candidate.is_certain { Severity::Warning } else { Severity::Notice };
+    Some(Alarm::by_hand(severity, message, TABLE_UNPUBLISHED.info.fix))
+}
+
+/// Debezium matches each expression with a whole name, in any case. `None` if one uses a feature that only Java has.
+fn table_patterns(list: &str) -> Option<RegexSet> {
+    RegexSet::new(list.split(',').map(|pattern| format!("(?i)^(?:{})$", pattern.trim()))).ok()
+}
+
+/// The offsets of the connectors that may read the slots of this listing.
+pub(crate) fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
+    let mut all = Vec::new();
+    for connector in survey.of(SYSTEM.name).flat_map(|listing| &listing.readers) {
+        let Some((source, lsns)) = connector.lanes.iter().find_map(|lane| streaming(connector, lane)) else {
+            continue;
+        };
+        let candidates = candidates(&connector.address, &source, survey);
+        let Some(candidate) =
+            candidates.into_iter().find(|candidate| candidate.listing.address == slots.address)
+        else {
+            continue;
+        };
+        let fix = "stop the connector, and run the `group snapshot restore` that the move has printed, with a profile that has both systems";
+        all.push(OwnPosition {
+            slot: candidate.slot,
+            reader: format!("the connector {}", connector.address.name()),
+            lsn: Lsn(lsns.highest),
+            fix: Box::new(|_| fix.to_owned()),
+        });
+    }
+    all
 }
 
 /// Any connector that could mean a slot counts as its user, whatever its host.

@@ -6,6 +6,8 @@ use milepost_model::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::capacity::Capacity;
+
 /// A time in RFC 3339.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(try_from = "String")]
@@ -67,6 +69,24 @@ pub(super) struct Stream {
     pub state: StreamState,
     #[serde(default)]
     pub cluster: Cluster,
+    pub mirror: Option<Origin>,
+    #[serde(default)]
+    pub sources: Vec<Origin>,
+    /// The nearest limit of its account or server, if a look has added that.
+    #[serde(skip)]
+    pub storage: Option<Capacity>,
+}
+
+/// A stream from which another one copies its messages.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Origin {
+    pub name: String,
+    /// Set if it is in another account or domain.
+    pub external: Option<serde::de::IgnoredAny>,
+    /// The time since the copy has heard of it, or -1 if it never has.
+    pub active: i64,
+    pub error: Option<Refusal>,
 }
 
 impl Named for Stream {
@@ -142,6 +162,9 @@ pub(super) struct StreamState {
     pub consumer_count: u64,
     #[serde(default)]
     pub num_subjects: u64,
+    /// The number of messages of each subject, if the request has asked for that.
+    #[serde(default)]
+    pub subjects: BTreeMap<String, u64>,
 }
 
 #[derive(Debug, Deserialize)]

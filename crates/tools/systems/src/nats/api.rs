@@ -12,6 +12,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc;
 
 use super::answers::{Consumer, Message, Named, Page, Refusal, Stream, WholeMessage};
+use super::capacity::Usage;
 use super::login;
 use crate::Context;
 use crate::retry::{Attempt, Retries};
@@ -211,6 +212,17 @@ impl Api {
 
     pub(super) fn stream(&mut self, stream: &str) -> Result<Stream, Problem> {
         self.ask(&format!("STREAM.INFO.{stream}"), &Value::Null)
+    }
+
+    /// The number of messages of each subject.
+    pub(super) fn subjects(&mut self, stream: &str) -> Result<BTreeMap<String, u64>, Problem> {
+        let stream: Stream =
+            self.ask(&format!("STREAM.INFO.{stream}"), &json!({ "subjects_filter": ">" }))?;
+        Ok(stream.state.subjects)
+    }
+
+    pub(super) fn account(&mut self) -> Result<Usage, Problem> {
+        self.ask("INFO", &Value::Null)
     }
 
     pub(super) fn consumer<T: DeserializeOwned>(&mut self, stream: &str, name: &str) -> Result<T, Problem> {

@@ -10,8 +10,9 @@ use serde_json::{Value, json};
 
 use super::answers::{Consumer, Delivery, Named as _, Retention, Stream, limit, limit_ms};
 use super::api::{Api, if_found};
+use super::capacity::Capacity;
 use super::plan::starting_at;
-use super::reader::{Capacity, Facts, Log, lag, next, next_of};
+use super::reader::{Facts, Log, lag, next, next_of};
 
 /// A keeper is a warning, and then critical, when a stream that refuses messages at its limit is this full.
 const FULL_PERCENT_WARNING: u64 = 75;
@@ -83,7 +84,7 @@ pub(super) fn cost(log: &Log, start: u64) -> String {
     format!("it holds the consumer's messages from {start} on, and all that arrive{full}")
 }
 
-fn fullness(Capacity { setting, limit, used }: &Capacity) -> String {
+fn fullness(Capacity { setting, limit, used, .. }: &Capacity) -> String {
     format!("producers fail when the stream reaches {setting} ({used} of {limit} are used)")
 }
 

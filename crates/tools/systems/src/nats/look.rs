@@ -7,9 +7,10 @@ use milepost_positions::{Activity, Address, Cause, Effort, Listing, Native, Prob
 
 use super::answers::{Consumer, Message, Named, Retention, Stream};
 use super::api::Api;
+use super::capacity::{Capacity, Storage};
 use super::reader::{self, covers, is_filtered, lag, next, oldest_if_unread};
 use super::rules::Streams;
-use super::{SYSTEM, limits};
+use super::{SYSTEM, limits, unread};
 use crate::Context;
 
 /// The most messages of one stream whose age is looked up, in a routine look and in any other.
@@ -31,8 +32,15 @@ pub(super) fn read(
         None => api.streams()?,
     };
     let listing = Listing { missing, ..Listing::new(SYSTEM.name, address, Vec::new()) };
-    let mut look =
-        Look { api, context, effort, listing, may_get_messages: true, streams: Streams::default() };
+    let mut look = Look {
+        api,
+        context,
+        effort,
+        listing,
+        may_get_messages: true,
+        streams: Streams::default(),
+        storage: None,
+    };
     let mut silent = 0;
     for stream in streams {
         let name = stream.name().to_owned();
@@ -63,6 +71,8 @@ struct Look<'a> {
     listing: Listing,
     may_get_messages: bool,
     streams: Streams,
+    /// It is read for the first stream that keeps messages for its consumers.
+    storage: Option<Storage>,
 }
 
 impl Look<'_> {
@@ -77,6 +87,17 @@ impl Look<'_> {
             self.note_dropped(&stream, &consumers);
         }
         self.listing.missing.extend(missing);
+        if stream.config.retention != Retention::Limits && stream.state.messages > 0 {
+            let Self { api, context, listing, storage, .. } = self;
+            let storage = storage
+                .get_or_insert_with(|| Storage::read(api, &listing.address, context, &mut listing.unseen));
+            stream.storage = storage.nearest_for(&stream);
+        }
+        if self.effort == Effort::Thorough
+            && let Err(problem) = self.note_unread(&stream, has_all.then_some(&consumers))
+        {
+            self.listing.unseen.push(problem.about(format_args!("stream {}", stream.name())));
+        }
         if consumers.iter().any(|one| one.delivered.stream_seq > stream.state.last_seq) {
             let arrived =
                 self.api.stream(stream.name())?.state.last_seq.saturating_sub(stream.state.last_seq);
@@ -93,6 +114,30 @@ impl Look<'_> {
                 reader.activity = Activity::Active("a client is reading it".to_owned());
             }
             self.listing.readers.push(reader);
+        }
+        Ok(())
+    }
+
+    /// `consumers` are all of the stream, if they are known.
+    fn note_unread(&mut self, stream: &Stream, consumers: Option<&[Consumer]>) -> Result<(), Problem> {
+        let name = stream.name().to_owned();
+        if let Some(why) = unread::why_copy_stands(self.api, stream, self.context.now())? {
+            self.streams.stopped_copies.push((name.clone(), why));
+        }
+
+        let Some(consumers) = consumers else { return Ok(()) };
+        if stream.config.retention != Retention::Workqueue {
+            return Ok(());
+        }
+        let Some(jobs) = unread::untaken_jobs(self.api, stream, consumers)? else { return Ok(()) };
+        if let Some(capacity) = Capacity::nearest(stream).filter(Capacity::is_full) {
+            self.streams
+                .untaken_jobs
+                .push((name, format!("{jobs}; {} is reached, so producers fail", capacity.setting)));
+        } else if consumers.is_empty() {
+            self.streams.jobs_without_consumers.push((name, jobs));
+        } else {
+            self.streams.untaken_jobs.push((name, jobs));
         }
         Ok(())
     }

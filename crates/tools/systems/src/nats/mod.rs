@@ -2,6 +2,7 @@
 
 mod answers;
 mod api;
+mod capacity;
 mod keepers;
 mod limits;
 mod login;
@@ -15,6 +16,7 @@ mod seek;
 mod skip;
 #[cfg(test)]
 mod tests;
+mod unread;
 
 use milepost_positions::rules::shared;
 use milepost_positions::{
@@ -31,7 +33,17 @@ pub(crate) const SYSTEM: System = System {
     schemes: &["nats", "nats+tls"],
     path: &["STREAM", "CONSUMER"],
     has_user: false,
-    options: &["domain", "creds", "nkey", "ca", "cert", "key", "tls_first", "inbox_prefix"],
+    options: &[
+        "domain",
+        "creds",
+        "nkey",
+        "ca",
+        "cert",
+        "key",
+        "tls_first",
+        "inbox_prefix",
+        capacity::MONITOR_OPTION,
+    ],
     settings: &[
         "user",
         "password",
@@ -52,6 +64,9 @@ pub(crate) const SYSTEM: System = System {
         rules::UNMOVED_BETWEEN_LOOKS,
         shared::HOLDS_STORAGE,
         keepers::FORGOTTEN_KEEPER,
+        capacity::BLOCKS_PRODUCERS,
+        unread::MIRROR_STOPPED,
+        unread::JOBS_UNTAKEN,
         rules::GIVES_UP_ON_RECORDS,
         rules::TOO_MANY_OPEN,
         rules::NOBODY_KEEPS_RECORDS,

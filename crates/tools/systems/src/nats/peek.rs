@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use milepost_positions::{Excerpt, Position, Problem, Progress, Reader, Record, Window};
+use milepost_positions::{Excerpt, Measure, Position, Problem, Progress, Reader, Record, Unit, Window};
 
 use super::api::Api;
 use super::reader::{Facts, Log};
@@ -34,6 +34,13 @@ pub(super) fn peek(api: &mut Api, reader: &Reader, window: Window) -> Result<Exc
         };
         excerpt.records.extend(record(api, stream, seq, progress)?);
         (from, unread) = (seq.saturating_add(1), unread + u32::from(seq >= next));
+    }
+    let has_read = excerpt.records.iter().any(|record| record.progress == Progress::Read);
+    if has_read && facts.given_up_max() > 0 {
+        let most = Measure::at_most(facts.given_up_max(), Unit::Messages);
+        excerpt.notes.push(format!(
+            "the consumer has given up on {most} after max_deliver attempts; the server does not tell which, so they appear as read"
+        ));
     }
     if facts.config.leaves_out_superseded() {
         excerpt.notes.push("this also shows the messages that last_per_subject leaves out".to_owned());

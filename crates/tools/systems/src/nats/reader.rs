@@ -2,7 +2,7 @@
 
 use milepost_model::Timestamp;
 use milepost_positions::{
-    Activity, Address, Due, Holes, Known, Lane, Loss, Margin, Measure, Native, Place, Position,
+    Activity, Address, Delivered, Due, Holes, Known, Lane, Loss, Margin, Measure, Native, Place, Position,
     PositionStatus, Reader, Side, Tally, Unit,
 };
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::answers::{
     Consumer, Delivery, Message, Named, Retention, Stream, StreamConfig, Time, limit, limit_ms,
 };
+use super::capacity::Capacity;
 use super::limits;
 
 /// A client counts as working on open messages for `ack_wait`, but no longer than this.
@@ -98,30 +99,6 @@ pub(super) struct Log {
     pub capacity: Option<Capacity>,
 }
 
-/// A limit of a stream with `discard: new`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Capacity {
-    pub setting: String,
-    pub limit: u64,
-    pub used: u64,
-}
-
-impl Capacity {
-    fn of(Stream { config, state, .. }: &Stream) -> Option<Self> {
-        [("max_msgs", config.max_msgs, state.messages), ("max_bytes", config.max_bytes, state.bytes)]
-            .into_iter()
-            .filter(|_| config.discard == "new")
-            .filter_map(|(setting, most, used)| {
-                Some(Self { limit: limit(most)?, setting: setting.to_owned(), used })
-            })
-            .max_by_key(Self::percent)
-    }
-
-    pub(super) fn percent(&self) -> u64 {
-        self.used.saturating_mul(100) / self.limit.max(1)
-    }
-}
-
 impl Log {
     pub(super) fn of(stream: &Stream, config: &Delivery) -> Self {
         Self {
@@ -132,7 +109,7 @@ impl Log {
             is_filtered: is_filtered(&stream.config, config),
             is_clustered: stream.cluster.name.is_some(),
             server_version: stream.config.metadata.get("_nats.ver").cloned(),
-            capacity: Capacity::of(stream),
+            capacity: Capacity::nearest(stream),
         }
     }
 
@@ -266,8 +243,14 @@ pub(super) fn reader(
     let activity = activity(consumer, now);
     let mut margins = if lag == 0 { Vec::new() } else { record_margins(stream, &log, consumer, unread, now) };
     margins.extend(expiry(consumer, now).filter(|_| !matches!(activity, Activity::Active(_))));
+    if lag > 0 && log.retention != Retention::Limits {
+        margins.extend(log.capacity.as_ref().and_then(Capacity::margin));
+    }
     let keeps_all = log.retention != Retention::Limits && lag >= log.messages;
     let facts = Facts::of(stream, &log, consumer, unread, now);
+    let needs_each =
+        !log.is_filtered && !limits::keeps_latest(&stream.config) && !consumer.config.leaves_out_superseded();
+    let delivered = Delivered { last: consumer.delivered.stream_seq, count: consumer.delivered.consumer_seq };
     let lane = Lane {
         source: Some(stream.created.clone()),
         holes: Holes::Open(consumer.num_ack_pending),
@@ -275,6 +258,7 @@ pub(super) fn reader(
         end: Known::Is(before(log.end())),
         standing: standing(limits::has_only_superseded(stream, now), &log, &facts, &margins),
         tally: Some(tally(&stream.config, &log, consumer)),
+        delivered: needs_each.then_some(delivered),
         lag: vec![Measure::exact(lag, Unit::Messages)],
         due: if facts.pause_remaining_ms.is_some() { Due::Later } else { Due::Now },
         failure_count: Some(repeated_deliveries(consumer)),

@@ -13,6 +13,14 @@ pub(super) struct Streams {
     pub interest_without_consumers: Vec<String>,
     /// Interest streams, each with a subject of which no filter takes all.
     pub uncovered_subjects: Vec<(String, String)>,
+    /// Each of these lists has streams, with what is wrong in words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stopped_copies: Vec<(String, String)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub untaken_jobs: Vec<(String, String)>,
+    /// Workers may create their consumer only while they run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub jobs_without_consumers: Vec<(String, String)>,
 }
 
 pub(super) const GIVES_UP_ON_RECORDS: Rule = Rule {

@@ -103,6 +103,7 @@ fn termination(undo: &Move<'_>, seq: u64, method: SkipMethod) -> Plan {
     }
     if let Some(why) = undo.obstacle() {
         plan.limit_undo(format!("it needs --recreate, because {why}"));
+        plan.undo_recreates = true;
     }
     match log.retention {
         Retention::Limits => {}

@@ -1,13 +1,16 @@
 //! The logical replication slots of PostgreSQL. A slot is a reader with one lane, the WAL.
 
+mod counts;
 mod lsn;
 mod options;
+pub(crate) mod own_positions;
 mod peek;
 mod plan;
 mod replication;
 mod requests;
 mod rules;
 mod slots;
+mod subscriptions;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -18,6 +21,8 @@ use milepost_positions::{
 pub(crate) use lsn::Lsn;
 use options::Options;
 use plan::Way;
+#[cfg(feature = "connect")]
+pub(crate) use plan::advice;
 use requests::Database;
 pub(crate) use slots::{ServerFacts, Slot};
 
@@ -64,6 +69,8 @@ fn open(address: &Address, context: &Context) -> Opened {
         database: Database::new(address, context)?,
         #[cfg(feature = "connect")]
         context: context.clone(),
+        #[cfg(feature = "connect")]
+        offset_undo: None,
         way: None,
         promises_options: false,
     }))
@@ -74,6 +81,9 @@ struct Postgres {
     database: Database,
     #[cfg(feature = "connect")]
     context: Context,
+    /// What the last plan does to the offset of the slot's Debezium connector.
+    #[cfg(feature = "connect")]
+    offset_undo: Option<crate::connect::related::OffsetUndo>,
     /// How the last plan gets to its target.
     way: Option<Way>,
     /// Whether that plan has promised to restore `failover` and `two_phase`.
@@ -89,6 +99,13 @@ impl Adapter for Postgres {
                 Err(problem) => refusal = Some(problem.about("the errors of subscriptions are unknown")),
             }
         }
+        #[cfg(feature = "connect")]
+        if effort == Effort::Thorough && crate::connect::related::has_connect(&self.context) {
+            match self.database.publications() {
+                Ok(publications) => look.server.publications = publications,
+                Err(problem) => refusal = Some(problem.about("the publications are unknown")),
+            }
+        }
         // A recorder would take the end of a peek for the removal of a reader.
         look.slots.retain(|slot| !(slot.temporary && slot.slot_name.starts_with(requests::PEEK_PREFIX)));
         let mut listing = slots::listing(&self.address, &look)?;
@@ -101,12 +118,21 @@ impl Adapter for Postgres {
         if Options::wanted(&look, reader, target).command(reader.address.name()).is_some() {
             look.replication_refusal = self.database.replication("IDENTIFY_SYSTEM").err();
         }
-        let (plan, way) = plan::plan(&look, reader, target)?;
+        let (mut plan, way) = plan::plan(&look, reader, target)?;
+        if let Way::Advance(to) = way {
+            plan.notes.splice(0..0, counts::notes(&mut self.database, reader, target, to));
+        }
         #[cfg(feature = "connect")]
         let plan = {
+            use crate::connect::related::{OffsetUndo, with_connectors};
+
             // The slot itself may not exist before an undo.
             let slots = slots::listing(&self.address.with_path(self.address.part(0)), &look)?;
-            crate::connect::related::with_connectors(plan, &self.context, &reader.address, &slots)
+            self.offset_undo = OffsetUndo::plan(&mut plan, &self.context, &reader.address, &slots)?;
+            match self.offset_undo {
+                Some(_) => plan,
+                None => with_connectors(plan, &self.context, &reader.address, &slots),
+            }
         };
         self.way = Some(way);
         self.promises_options = look.replication_refusal.is_none();
@@ -133,6 +159,23 @@ impl Adapter for Postgres {
     }
 
     fn apply(&mut self, reader: &Reader, target: &Target, _: &Plan) -> Result<(), Problem> {
+        self.move_slot(reader, target)?;
+        #[cfg(feature = "connect")]
+        if let Some(undo) = self.offset_undo.take() {
+            undo.apply(&self.context)?;
+        }
+        Ok(())
+    }
+
+    fn release(&mut self) -> Result<(), Problem> {
+        // PostgreSQL would also drop a slot of another database.
+        self.read(Effort::Routine)?;
+        self.database.drop_slot(self.address.name())
+    }
+}
+
+impl Postgres {
+    fn move_slot(&mut self, reader: &Reader, target: &Target) -> Result<(), Problem> {
         let slot = reader.address.name();
         match self.way.take().ok_or_else(|| Problem::other("there is no plan"))? {
             Way::Stay => Ok(()),
@@ -168,11 +211,5 @@ impl Adapter for Postgres {
                 })
             }
         }
-    }
-
-    fn release(&mut self) -> Result<(), Problem> {
-        // PostgreSQL would also drop a slot of another database.
-        self.read(Effort::Routine)?;
-        self.database.drop_slot(self.address.name())
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn plan(look: &Look, reader: &Reader, target: &Target) -> Result<(Pla
 }
 
 /// What else must go back with the slot.
-fn advice(to: Lsn) -> [String; 3] {
+pub(crate) fn advice(to: Lsn) -> [String; 3] {
     [
         "a subscription and Debezium also store a position of their own; if the reader has run since the move, it skips the same changes again".to_owned(),
         format!("in that case, set its position to {to} before you start it; it then gets all changes from there again, also those that it has"),
@@ -128,6 +128,12 @@ fn forward(look: &Look, slot: &Slot, step: Step) -> Result<Plan, Problem> {
         );
         let options = Options::of(slot, version);
         options.lost(look).into_iter().for_each(|lost| plan.limit_undo(lost));
+        if look.server.has_patroni {
+            plan.limit_undo(
+                "Patroni drops slots that it does not know, and so the keeper, unless its ignore_slots covers the logical slots of this database"
+                    .to_owned(),
+            );
+        }
         if slot.failover == Some(true) {
             plan.limit_undo("standbys get no copy of the keeper, so a failover ends the undo".to_owned());
         }

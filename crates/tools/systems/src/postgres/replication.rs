@@ -1,9 +1,9 @@
-//! The rules about standbys and subscriptions.
+//! The rules about standbys, and about slots that stand still.
 
 use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_reader, shared};
 use milepost_positions::{Listing, Reader};
 
-use super::slots::{Statistics, Subscription};
+use super::slots::Statistics;
 use super::{Lsn, SYSTEM, ServerFacts, Slot};
 
 /// Whether it is a slot for failover that somebody can still read.
@@ -14,7 +14,7 @@ fn is_for_failover(reader: &Reader) -> bool {
         .is_some_and(|slot| slot.failover == Some(true) && !slot.temporary && slot.invalidity().is_none())
 }
 
-fn primary(listing: &Listing) -> Option<ServerFacts> {
+pub(super) fn primary(listing: &Listing) -> Option<ServerFacts> {
     listing.native.get().filter(|facts: &ServerFacts| !facts.server.is_standby)
 }
 
@@ -22,7 +22,7 @@ fn statistics(listing: &Listing) -> Option<Statistics> {
     Some(listing.native.get::<ServerFacts>()?.server.statistics)
 }
 
-fn earlier_statistics(listing: &Listing, survey: &Survey<'_>) -> Option<Statistics> {
+pub(super) fn earlier_statistics(listing: &Listing, survey: &Survey<'_>) -> Option<Statistics> {
     statistics(survey.earlier?.1.iter().find(|then| then.address == listing.address)?)
 }
 
@@ -85,38 +85,6 @@ fn absent_standby(facts: ServerFacts) -> Option<String> {
         |name: &str| facts.physical_slots.iter().any(|one| one.slot_name == name && one.active_pid.is_some());
     let mut names = list.split(',').map(|name| name.trim().trim_matches('"').to_ascii_lowercase());
     names.find(|name| !name.is_empty() && !is_read(name))
-}
-
-pub(super) const SUBSCRIPTION_FAILING: Rule = Rule {
-    info: RuleInfo {
-        id: "subscription-failing",
-        severity: Severity::Notice,
-        exceptions: &[(Severity::Warning, "if it fails again before the next look")],
-        needs: None,
-        finds: "with the address of a subscriber: a subscription has had errors, and does not run",
-        why: "a subscription never passes a change that it cannot apply, such as a duplicate key, and its slot holds all WAL from there on",
-        fix: "read the error in the subscriber's log, and remove its cause",
-    },
-    is_loss: false,
-    check: failing,
-};
-
-fn failing(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
-    let earlier = earlier_statistics(listing, survey).unwrap_or_default().subscriptions;
-    let hit = |Subscription { name, database, errors, has_worker }| {
-        let is_again =
-            earlier.iter().any(|then| then.name == name && then.database == database && then.errors < errors);
-        let (severity, what) = match is_again {
-            true => (Severity::Warning, "fails again and again"),
-            false if errors > 0 && !has_worker => (Severity::Notice, "does not run"),
-            false => return None,
-        };
-        let message = format!("the subscription {name} {what}; its count of errors is {errors}");
-        let alarm = Alarm::by_hand(severity, message, SUBSCRIPTION_FAILING.info.fix);
-        let address = listing.address.with_path([database]);
-        address.is_within(&listing.address).then_some(Hit { address, lane: None, alarm })
-    };
-    statistics(listing).unwrap_or_default().subscriptions.into_iter().filter_map(hit).collect()
 }
 
 /// The lag of a healthy slot grows with the writes to other databases, and a failing reader is seldom connected. So neither counts.

@@ -7,8 +7,9 @@ use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 
+use super::counts::Counts;
 use super::peek::Change;
-use super::slots::{Look, Server, Statistics};
+use super::slots::{Look, Publication, Server, Statistics};
 use super::{ALIAS, Lsn};
 use crate::Context;
 use crate::retry::{Attempt, Retries};
@@ -35,6 +36,7 @@ const SERVER: &str = "select jsonb_build_object(
   'standbys', (select count(*) from pg_stat_replication r join pg_stat_activity a using (pid)
     where a.datid is null and case when r.state is not null then r.replay_lsn is not null
       else r.application_name !~ 'backup|receive_?wal' end),
+  'has_patroni', exists (select from pg_stat_activity where application_name like 'Patroni%'),
   'synchronized_standby_slots', current_setting('synchronized_standby_slots', true),
   'settings', (select jsonb_object_agg(name, setting::bigint) from pg_settings
     where name in ('max_replication_slots', 'max_slot_wal_keep_size', 'idle_replication_slot_timeout')))::text";
@@ -45,8 +47,24 @@ const STATISTICS: &str = "select jsonb_build_object(
   'decoded', (select coalesce(jsonb_object_agg(slot_name, total_txns), '{}') from pg_stat_replication_slots),
   'subscriptions', (select coalesce(jsonb_agg(jsonb_build_object(
       'name', s.subname, 'database', d.datname, 'errors', e.apply_error_count + e.sync_error_count,
+      'is_enabled', s.subenabled, 'disables_on_error', s.subdisableonerr, 'slot', s.subslotname,
       'has_worker', exists (select from pg_stat_subscription w where w.subid = s.oid and w.pid is not null))), '[]')
     from pg_subscription s join pg_stat_subscription_stats e on e.subid = s.oid join pg_database d on d.oid = s.subdbid))::text";
+
+const MAY_READ_ORIGINS: &str = "select (has_table_privilege('pg_replication_origin_status', 'select')
+  and has_function_privilege('pg_show_replication_origin_status()', 'execute'))::text";
+const ORIGINS: &str =
+    "select coalesce(jsonb_agg(jsonb_build_array(d.datname, s.subname, o.remote_lsn)), '[]')::text
+  from pg_subscription s join pg_database d on d.oid = s.subdbid
+  join pg_replication_origin_status o on o.external_id = 'pg_' || s.oid";
+
+/// It has at most 100 publications, and 1,000 tables of each. A partition is published with its root, or by itself.
+const PUBLICATIONS: &str = "select coalesce(jsonb_agg(jsonb_build_object('name', p.pubname, 'database', current_database(),
+    'unpublished', array(select n.nspname || '.' || c.relname from pg_class c join pg_namespace n on n.oid = c.relnamespace
+      where c.relkind = 'r' and c.relpersistence = 'p' and not c.relispartition and n.nspname !~ '^(pg_|information_schema$)'
+        and (n.nspname, c.relname) not in (select schemaname, tablename from pg_publication_tables t where t.pubname = p.pubname)
+      order by 1 limit 1000))), '[]')::text
+  from (select pubname from pg_publication where not puballtables order by 1 limit 100) p";
 
 /// PostgreSQL checks the rights of all functions in a statement, also of those that it does not call.
 const END_OF_PRIMARY: &str = "select to_json(pg_current_wal_flush_lsn())::text";
@@ -74,6 +92,15 @@ const PEEK: &str = "with copied as materialized (
     select coalesce(json_agg(json_build_object('lsn', lsn, 'xid', xid::text, 'data', data) order by ordinality), '[]')::text as answer
     from (table changes union all select * from decoded where is_commit and xid in (select xid from changes)) c)
   select answer || pg_drop_replication_slot(slot_name)::text from shown, copied";
+/// As [`PEEK`], for the transactions that commit before the LSN `$3`. It stops after the transaction with change number `$4`.
+const COUNT: &str = "with copied as materialized (
+    select slot_name from pg_copy_logical_replication_slot($1::name, ($2 || pg_backend_pid())::name, true, 'test_decoding')),
+  counted as materialized (
+    select json_build_object('transactions', count(*) filter (where data like 'COMMIT %'),
+      'rows', count(*) filter (where data like 'table %'), 'is_cut', count(*) >= $4::int,
+      'last_commit', max(lsn - '0/0') filter (where data like 'COMMIT %'))::text as answer
+    from copied, pg_logical_slot_peek_changes(slot_name, $3::pg_lsn, $4::int, 'skip-empty-xacts', '1'))
+  select answer || pg_drop_replication_slot(slot_name)::text from counted, copied";
 /// How the name of that copy begins.
 pub(super) const PEEK_PREFIX: &str = "milepost_peek_";
 
@@ -139,7 +166,31 @@ impl Database {
     }
 
     pub(super) fn statistics(&mut self, server: &Server) -> Result<Statistics, Problem> {
-        if server.version < STATISTICS_SINCE { Ok(Statistics::default()) } else { self.json(STATISTICS, &[]) }
+        if server.version < STATISTICS_SINCE {
+            return Ok(Statistics::default());
+        }
+        let mut statistics: Statistics = self.json(STATISTICS, &[])?;
+        if statistics.subscriptions.is_empty() || !self.json::<bool>(MAY_READ_ORIGINS, &[])? {
+            return Ok(statistics);
+        }
+
+        let origins: Vec<(String, String, Option<Lsn>)> = self.json(ORIGINS, &[])?;
+        for subscription in &mut statistics.subscriptions {
+            let own = origins
+                .iter()
+                .find(|(database, name, _)| *database == subscription.database && *name == subscription.name);
+            subscription.origin = own.and_then(|(.., origin)| *origin);
+        }
+        Ok(statistics)
+    }
+
+    pub(super) fn publications(&mut self) -> Result<Vec<Publication>, Problem> {
+        self.json(PUBLICATIONS, &[])
+    }
+
+    pub(super) fn count(&mut self, slot: &str, before: Lsn, changes_max: u32) -> Result<Counts, Problem> {
+        self.json(COUNT, &[slot, PEEK_PREFIX, &before.to_string(), &changes_max.to_string()])
+            .map_err(with_right)
     }
 
     pub(super) fn peek(&mut self, slot: &str, count: u32) -> Result<Vec<Change>, Problem> {

@@ -5,7 +5,7 @@ use milepost_positions::rules::{
 };
 use milepost_positions::{Activity, Listing, Loss, Measure, PositionStatus, Unit};
 
-use super::{SYSTEM, ServerFacts, Slot, replication};
+use super::{SYSTEM, ServerFacts, Slot, own_positions, replication, subscriptions};
 
 /// A slot that is read is worth a warning from this lag on.
 const LAG_BYTES_WARNING: u64 = 1 << 30;
@@ -13,22 +13,50 @@ const LAG_BYTES_WARNING: u64 = 1 << 30;
 const XMIN_AGE_WARNING: i64 = 200_000_000;
 
 pub(super) const ALL: &[Rule] = &[
-    shared::POSITION_INVALID,
+    POSITION_INVALID,
     shared::BEYOND_LOG_END,
     shared::SHRINKING_MARGIN,
     shared::NEAR_EXPIRY,
     HOLDS_STORAGE,
     TRANSACTION_HOLDS_WAL,
-    shared::FORGOTTEN_KEEPER,
+    own_positions::FORGOTTEN_KEEPER,
+    own_positions::READER_AHEAD_OF_SLOT,
     BLOCKS_VACUUM,
     LOST_AT_FAILOVER,
     replication::MISSING_ON_STANDBY,
     replication::WAITS_FOR_STANDBY,
-    replication::SUBSCRIPTION_FAILING,
+    subscriptions::SUBSCRIPTION_FAILING,
+    subscriptions::SLOT_MISSING,
     replication::UNMOVED_BETWEEN_LOOKS,
     #[cfg(feature = "connect")]
     crate::connect::slots::UNUSED_SLOT,
 ];
+
+const POSITION_INVALID: Rule = Rule {
+    info: RuleInfo {
+        exceptions: &[(
+            Severity::Warning,
+            "for a physical slot, whose standby may still catch up from an archive",
+        )],
+        ..shared::POSITION_INVALID.info
+    },
+    check: invalid_slots,
+    ..shared::POSITION_INVALID
+};
+
+fn invalid_slots(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
+    let mut hits = (shared::POSITION_INVALID.check)(listing, survey);
+    let Some(facts) = listing.native.get::<ServerFacts>() else { return hits };
+    if SYSTEM.names_one(&listing.address) {
+        return hits;
+    }
+    for why in facts.physical_slots.iter().filter_map(Slot::invalidity) {
+        let fix = "drop the physical slot; if its standby cannot get the missing WAL from an archive, create both again from a new base backup";
+        let alarm = Alarm::by_hand(Severity::Warning, why, fix);
+        hits.push(Hit { address: listing.address.clone(), lane: None, alarm });
+    }
+    hits
+}
 
 const HOLDS_STORAGE: Rule = Rule {
     info: RuleInfo {

@@ -42,6 +42,11 @@ pub(crate) struct Server {
     pub(super) synchronized_standby_slots: Option<String>,
     #[serde(default)]
     pub(super) statistics: Statistics,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_patroni: bool,
+    /// Those of the connected database, if a Connect cluster may need them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) publications: Vec<Publication>,
 }
 
 /// The counters of the server, from version 15 on.
@@ -59,6 +64,23 @@ pub(super) struct Subscription {
     pub(super) database: String,
     pub(super) errors: u64,
     pub(super) has_worker: bool,
+    #[serde(default)]
+    pub(super) is_enabled: bool,
+    #[serde(default)]
+    pub(super) disables_on_error: bool,
+    /// The name of its slot on the publisher.
+    pub(super) slot: Option<String>,
+    /// Its own position: it asks for the changes after this one. Only a superuser sees it by default.
+    pub(super) origin: Option<Lsn>,
+}
+
+/// A publication of some tables.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Publication {
+    pub(crate) name: String,
+    pub(crate) database: String,
+    /// The first of the tables that it lacks, each with its schema.
+    pub(crate) unpublished: Vec<String>,
 }
 
 /// Older versions lack the last two.
@@ -94,6 +116,10 @@ pub(crate) struct ServerFacts {
 
 #[cfg(feature = "connect")]
 impl ServerFacts {
+    pub(crate) fn publications(&self) -> &[Publication] {
+        &self.server.publications
+    }
+
     pub(crate) fn end_of_primary(&self) -> Option<Lsn> {
         self.server.end.filter(|_| !self.server.is_standby)
     }

@@ -45,7 +45,14 @@ pub(super) fn plan(
             "--yes needs --offset; --dry-run shows the record at the position".to_owned(),
         ));
     }
-    match Pipeline::of(session, &[name.to_owned()])?.filter(|one| !is_kafka(&one.addresses[0])) {
+    let pipeline =
+        Pipeline::of(session, &[name.to_owned()])?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
+    let is_nats =
+        pipeline.as_ref().is_some_and(|pipeline| super::skip_message::is_nats(&pipeline.addresses[0]));
+    if options.no_keeper && !is_nats {
+        return Err(Error::Usage("--no-keeper applies only to a consumer of NATS; leave it out".to_owned()));
+    }
+    match pipeline {
         Some(pipeline) => super::skip_message::plan(&pipeline, offset, options),
         None => of_group(session, name, offset, options),
     }

@@ -1,18 +1,43 @@
 //! Plans the skip of one message in another system.
 
-use crate::change::passed::Passed;
+use milepost_positions::Address;
+
+use crate::change::passed::{DeletedMessage, Passed};
 use crate::change::readers::ReaderChange;
 use crate::change::{Options, Prepared};
 use crate::documents::positions::records::Record;
 use crate::error::Error;
 use crate::log::Kind;
 use crate::pipeline::Pipeline;
+use crate::quote;
+
+/// The server interprets headers with this prefix. With `Nats-Msg-Id`, for one, it would drop the message as a duplicate.
+const SERVER_HEADER_PREFIX: &str = "Nats-";
 
 pub(super) fn plan(pipeline: &Pipeline, offset: Option<&str>, options: &Options) -> Result<Prepared, Error> {
     let change = ReaderChange::plan_skip(pipeline, options, offset.map(str::to_owned))?;
     let mut passed = Passed::default();
     change.skipped().try_for_each(|record| passed.push(&Record::from(record)))?;
+    let address = &pipeline.addresses[0];
+    if change.is_irreversible() && is_nats(address) {
+        passed.deleted = change.skipped().next().map(|record| to_publish(address, record));
+    }
     let mut prepared = Prepared::new(&pipeline.session, options, Kind::Skip, change);
     prepared.passed = Some(passed);
     Ok(prepared)
+}
+
+pub(super) fn is_nats(address: &Address) -> bool {
+    address.scheme.starts_with("nats")
+}
+
+fn to_publish(address: &Address, record: &milepost_positions::Record) -> DeletedMessage {
+    let mut words =
+        vec!["nats pub --force-stdin".to_owned(), quote::quoted(&format!("--server={}", address.hosts))];
+    for (name, value) in record.headers.iter().filter(|(name, _)| !name.starts_with(SERVER_HEADER_PREFIX)) {
+        words.push(quote::quoted(&format!("--header={name}:{value}")));
+    }
+    words.push("--".to_owned());
+    words.push(quote::quoted(record.key.as_deref().unwrap_or_default()));
+    DeletedMessage { payload: record.value.clone().unwrap_or_default(), command: words.join(" ") }
 }

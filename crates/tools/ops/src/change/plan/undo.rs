@@ -17,7 +17,7 @@ use milepost_systems::kafka::logs::partition_of;
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
-use crate::change::{Options, Prepared};
+use crate::change::{Options, Prepared, passed};
 use crate::log::events::{self, Causes};
 use crate::log::{Kind, Log, Operation};
 use crate::pipeline::{Pipeline, resolve_group};
@@ -51,7 +51,9 @@ fn of_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) -> Res
     check_one(address)?;
     let (event, unfinished) = readers::to_undo(session, address, id.map(|id| id.to_string()).as_deref())?;
     note_repeated(session, &address.to_string(), event.operation.as_ref());
-    if let Some(skip) = event.operation.as_ref().filter(|operation| operation.kind == Kind::Skip) {
+    if let Some(skip) = event.operation.as_ref().filter(|operation| operation.kind == Kind::Skip)
+        && passed::was_deleted(session, skip)
+    {
         let remedy = format!("{}.records beside the snapshots has a copy", skip.id);
         session.warn(Remark::manual(
             Code::Irreversible,

@@ -46,6 +46,11 @@ impl ReaderChange {
         self.moves.iter().flat_map(|one| &one.plan.skip).flat_map(|skip| &skip.records)
     }
 
+    /// Whether no undo brings back what it skips.
+    pub(super) fn is_irreversible(&self) -> bool {
+        self.moves.iter().any(|planned| matches!(planned.plan.undo, Undo::Impossible(_)))
+    }
+
     /// The change of a Kafka cluster that has the plan of this move, and that plan.
     fn group_of(&self, one: &Move) -> Option<(&GroupChange, &OffsetPlan)> {
         let Writer::Group(index) = one.writer else { return None };
@@ -188,8 +193,9 @@ impl Steps for ReaderChange {
         if targets.iter().map(|saved| saved.lanes.len()).sum::<usize>() == 1 {
             targets.clear();
         }
+        let undo_recreates = self.moves.iter().any(|planned| planned.plan.undo_recreates);
         let consents = [
-            (self.options.consent.recreate, " --recreate"),
+            (self.options.consent.recreate || undo_recreates, " --recreate"),
             (self.options.consent.irreversible, " --irreversible"),
         ];
         let mut restore_flags = self.pipeline.login_flags();

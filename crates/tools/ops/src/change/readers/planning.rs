@@ -99,6 +99,10 @@ impl ReaderChange {
         if options.no_snapshot {
             one.plan = one.plan.without_snapshot();
         }
+        if options.no_keeper && one.plan.keeper.is_some() {
+            one.plan = one.plan.without_keeper();
+            change.options.consent.irreversible = true;
+        }
         change.moves.push(one);
         Ok(change)
     }

@@ -2,12 +2,15 @@
 //!
 //! Only servers that the user has named are read. A slot refuses a move only if its server is certainly the connector's.
 
+mod offset_undo;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 
 use milepost_positions::{Address, Effect, Effort, Listing, Plan, Problem, Reader};
+
+pub(crate) use offset_undo::OffsetUndo;
 
 use super::SYSTEM;
 use super::connectors::Facts;
@@ -17,6 +20,11 @@ use crate::{Context, System, postgres};
 
 fn related<'a>(context: &'a Context, system: &'a System) -> impl Iterator<Item = &'a Address> {
     context.related.iter().filter(|address| system.schemes.contains(&address.scheme.as_str()))
+}
+
+/// Whether the profile or the command line has a Connect cluster.
+pub(crate) fn has_connect(context: &Context) -> bool {
+    related(context, &SYSTEM).next().is_some()
 }
 
 fn read(context: &Context, address: &Address) -> Result<Listing, Problem> {
@@ -84,7 +92,7 @@ pub(crate) fn with_connectors(mut plan: Plan, context: &Context, slot: &Address,
     }
     let skips = plan.changes().any(|step| matches!(step.effect, Effect::Skips(_)));
     let effect = if skips {
-        "the skipped changes never reach Kafka"
+        "the skipped changes never reach Kafka, and its task may refuse to start because the slot no longer has its offset"
     } else {
         "its offset does not move with the slot"
     };
@@ -116,19 +124,7 @@ fn usage(context: &Context, connector: &Reader, slot: &Address, slots: &Listing)
     if names.iter().zip(&slot.path).any(|(named, own)| named.is_some_and(|named| named != own)) {
         return None;
     }
-    // The profile may have an alias for this server that the command line lacks.
-    let is_this_server = |other: &&Address| {
-        let options = ["host", "hostaddr", "port", "service"];
-        other.server() == slot.server() && options.iter().all(|name| other.option(name) == slot.option(name))
-    };
-    let is_certain =
-        related(context, &postgres::SYSTEM).filter(is_this_server).chain([slot]).any(|address| {
-            is_same_server(
-                &connector.address,
-                &source,
-                &Listing { address: address.clone(), ..slots.clone() },
-            )
-        });
+    let is_certain = is_on_server(context, connector, &source, slot, slots);
     let doubt = if is_certain { String::new() } else { if_same_server(&source, slot) };
     let uses = if names.contains(&None) {
         "may use this slot (a config provider hides its own)"
@@ -136,4 +132,22 @@ fn usage(context: &Context, connector: &Reader, slot: &Address, slots: &Listing)
         "uses this slot"
     };
     Some(format!("{doubt}the connector {} {uses}", connector.address))
+}
+
+/// Whether a connector certainly reads from the server of this slot. `slots` is a listing of that server.
+fn is_on_server(
+    context: &Context,
+    connector: &Reader,
+    source: &Source,
+    slot: &Address,
+    slots: &Listing,
+) -> bool {
+    // The profile may have an alias for this server that the command line lacks.
+    let is_this_server = |other: &&Address| {
+        let options = ["host", "hostaddr", "port", "service"];
+        other.server() == slot.server() && options.iter().all(|name| other.option(name) == slot.option(name))
+    };
+    related(context, &postgres::SYSTEM).filter(is_this_server).chain([slot]).any(|address| {
+        is_same_server(&connector.address, source, &Listing { address: address.clone(), ..slots.clone() })
+    })
 }

@@ -86,7 +86,7 @@ fn the_plan_of_a_slot_names_its_connector() {
         with_connectors(plan, &context(&config, related), &slots.readers[0].address, &slots).notes.concat()
     };
     let worker = "connect+http://worker";
-    let uses = "the connector connect+http://worker/pg uses this slot; the skipped changes never reach Kafka";
+    let uses = "the connector connect+http://worker/pg uses this slot; the skipped changes never reach Kafka, and its task may refuse to start because the slot no longer has its offset";
     assert_eq!(notes(json!({}), &["connect+http://worker/pg", worker]), uses);
     assert_eq!(notes(json!({"slot.name": "other"}), &[worker]), "");
     assert_eq!(notes(json!({"database.dbname": "archive"}), &[worker]), "");

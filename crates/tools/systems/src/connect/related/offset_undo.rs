@@ -1,0 +1,114 @@
+//! Takes Debezium's offset back together with its slot. Otherwise the connector would skip the restored changes again.
+
+use milepost_positions::{
+    Activity, Address, Cause, Effect, Effort, Listing, Place, Plan, Position, Problem, Reader, Step, Target,
+    Undo,
+};
+use serde_json::json;
+
+use super::{is_on_server, read, related};
+use crate::Context;
+use crate::connect::slots::streaming;
+use crate::connect::{SYSTEM, connectors};
+use crate::postgres::{self, Lsn};
+
+/// The change of one connector's offset.
+pub(crate) struct OffsetUndo {
+    connector: Reader,
+    step: Step,
+}
+
+impl OffsetUndo {
+    /// Adds the offset to the plan that restores a slot, if a connector that certainly reads this slot is ahead of it.
+    pub(crate) fn plan(
+        plan: &mut Plan,
+        context: &Context,
+        slot: &Address,
+        slots: &Listing,
+    ) -> Result<Option<Self>, Problem> {
+        // Only a keeper can have brought changes back.
+        if plan.keeper_stays.is_none() || plan.changes().any(|step| matches!(step.effect, Effect::Skips(_))) {
+            return Ok(None);
+        }
+        let Some(restored) = plan.steps.first().and_then(|step| Lsn::of(&step.to)) else { return Ok(None) };
+
+        // The plan has its own note about a Connect cluster that cannot be read.
+        let listings = related(context, &SYSTEM).filter_map(|address| read(context, address).ok());
+        let mut connectors = listings.flat_map(|listing| listing.readers);
+        let found =
+            connectors.find_map(|connector| Self::for_connector(context, connector, slot, slots, restored));
+        let Some(undo) = found else { return Ok(None) };
+
+        let address = &undo.connector.address;
+        if let Activity::Active(how_to_stop) = &undo.connector.activity {
+            return Err(Problem::other(format!(
+                "the offset of {address} must go back too, so stop it first: {how_to_stop}"
+            )));
+        }
+        let advice_by_hand = postgres::advice(restored);
+        plan.notes.retain(|note| !advice_by_hand.contains(note));
+        plan.notes.push(format!(
+            "milepost also sets the offset of the connector {address} to {restored}, so it gets all changes from there again, also those that it has; its offset is now {}",
+            undo.step.from
+        ));
+        // The slot may be back already, after an undo that did not know the connector.
+        for step in plan.steps.iter_mut().filter(|step| step.effect == Effect::Nothing) {
+            step.effect = Effect::Replays(None);
+        }
+        Ok(Some(undo))
+    }
+
+    fn for_connector(
+        context: &Context,
+        connector: Reader,
+        slot: &Address,
+        slots: &Listing,
+        restored: Lsn,
+    ) -> Option<Self> {
+        let (lane, (source, lsns)) =
+            connector.lanes.iter().find_map(|lane| Some((lane, streaming(&connector, lane)?)))?;
+        let has_its_names =
+            source.database.as_deref() == slot.part(0) && source.slot.as_deref() == slot.part(1);
+        if !has_its_names
+            || lsns.highest <= restored.0
+            || !is_on_server(context, &connector, &source, slot, slots)
+        {
+            return None;
+        }
+
+        // An offset names an event that is done, and the first restored row may begin exactly at the slot's position.
+        let done = restored.0.saturating_sub(1);
+        let mut offset = connectors::json(&lane.position.place()?.text)?;
+        let fields = offset.as_object_mut()?;
+        fields.insert("lsn".to_owned(), json!(done));
+        fields.insert("lsn_proc".to_owned(), json!(done));
+        fields.insert("lsn_commit".to_owned(), json!(restored.0));
+
+        let step =
+            Step::new(&lane.name, &lane.position, Position::At(Place::opaque(offset.to_string())), None);
+        Some(Self { connector, step })
+    }
+
+    pub(crate) fn apply(self, context: &Context) -> Result<(), Problem> {
+        self.write(context).map_err(|problem| Problem {
+            cause: Cause::Incomplete,
+            message: format!(
+                "the slot is back, but not the offset of {}; keep it stopped, and run the move's `group snapshot restore`: {problem}",
+                self.connector.address
+            ),
+        })
+    }
+
+    fn write(&self, context: &Context) -> Result<(), Problem> {
+        let mut adapter = (context.open)(&self.connector.address)?;
+        let plan = Plan::new(vec![self.step.clone()], Undo::Exact);
+        adapter.apply(&self.connector, &Target::File(String::new()), &plan)?;
+
+        let listing = adapter.read(Effort::Routine)?;
+        let stored = listing.readers.first().and_then(|reader| reader.lane(&self.step.lane));
+        if stored.is_some_and(|lane| lane.position.is_same(&self.step.to)) {
+            return Ok(());
+        }
+        Err(Problem::other("Connect accepted the offset, but shows another one"))
+    }
+}

@@ -1,0 +1,212 @@
+//! The limits at which NATS refuses new messages, and the readers that fill them.
+//!
+//! An interest stream or a work queue keeps each message until it is acknowledged. So a consumer that falls behind loses nothing, but it
+//! stops the producers: those of its stream at a limit with `discard: new`, and those of all streams at a limit of the account or server.
+
+use std::collections::BTreeMap;
+
+use milepost_positions::rules::{Alarm, Rule, RuleInfo, Severity, each_lane};
+use milepost_positions::{Address, Cause, Lane, Loss, Margin, Measure, Problem, Unit};
+use serde::{Deserialize, Serialize};
+
+use super::answers::{Stream, limit};
+use super::api::Api;
+use super::reader::Log;
+use crate::Context;
+use crate::rest::Rest;
+
+/// The option of an address with `HOST:PORT` of the server's port for monitoring. No other interface tells a user the server's limits.
+pub(super) const MONITOR_OPTION: &str = "monitor";
+const MONITOR_PORT: u16 = 8222;
+
+const MAX_MSGS: &str = "max_msgs";
+const MAX_BYTES: &str = "max_bytes";
+const ACCOUNT_FILES: &str = "the account's max_file";
+const ACCOUNT_MEMORY: &str = "the account's max_memory";
+const SERVER_FILES: &str = "the server's max_file_store";
+const SERVER_MEMORY: &str = "the server's max_memory_store";
+const SETTINGS: [&str; 6] = [MAX_MSGS, MAX_BYTES, ACCOUNT_FILES, ACCOUNT_MEMORY, SERVER_FILES, SERVER_MEMORY];
+
+/// A stream or a reader is to blame for a limit if it takes at least this part of it.
+const BLAMED_DIVISOR: u64 = 10;
+const NOTICE_PERCENT: u64 = 75;
+const WARNING_PERCENT: u64 = 90;
+
+/// A limit at which the server refuses new messages.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Capacity {
+    pub setting: String,
+    pub limit: u64,
+    pub used: u64,
+    /// What an average message of the stream takes of it.
+    #[serde(default)]
+    pub per_message: u64,
+}
+
+impl Capacity {
+    /// The fullest one among the limits of a stream and of its storage.
+    pub(super) fn nearest(stream: &Stream) -> Option<Self> {
+        let Stream { config, state, storage, .. } = stream;
+        let mut all = Vec::from_iter(storage.clone());
+        if config.discard == "new" {
+            all.extend(Self::new(MAX_MSGS, config.max_msgs, state.messages, 1));
+            all.extend(Self::new(MAX_BYTES, config.max_bytes, state.bytes, average_bytes(stream)));
+        }
+        all.into_iter().max_by_key(Self::percent)
+    }
+
+    fn new(setting: &str, value: i64, used: u64, per_message: u64) -> Option<Self> {
+        Some(Self { setting: setting.to_owned(), limit: limit(value)?, used, per_message })
+    }
+
+    pub(super) fn percent(&self) -> u64 {
+        self.used.saturating_mul(100) / self.limit.max(1)
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.used.saturating_add(self.per_message) > self.limit
+    }
+
+    pub(super) fn margin(&self) -> Option<Margin> {
+        let setting = SETTINGS.into_iter().find(|setting| *setting == self.setting)?;
+        let unit = if setting == MAX_MSGS { Unit::Messages } else { Unit::Bytes };
+        let left = Measure::exact(self.limit.saturating_sub(self.used), unit);
+        Some(Margin { loses: Loss::Writes, left, limit: self.limit, setting })
+    }
+}
+
+fn average_bytes(stream: &Stream) -> u64 {
+    stream.state.bytes / stream.state.messages.max(1)
+}
+
+/// The bytes that an account or a server has stored, and its limits.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Usage {
+    storage: u64,
+    memory: u64,
+    limits: Limits,
+    /// An account may have its limits for each number of replicas, under names such as `R3`.
+    tiers: BTreeMap<String, Self>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Limits {
+    max_storage: i64,
+    max_memory: i64,
+}
+
+/// The answer of a server's port for monitoring. Its own `limits` are about other things.
+#[derive(Deserialize)]
+struct Monitored {
+    storage: u64,
+    memory: u64,
+    config: Limits,
+}
+
+/// What is known about the storage below all streams.
+#[derive(Default)]
+pub(super) struct Storage {
+    account: Usage,
+    server: Usage,
+}
+
+impl Storage {
+    /// Adds to `unseen` what cannot be read.
+    pub(super) fn read(
+        api: &mut Api,
+        address: &Address,
+        context: &Context,
+        unseen: &mut Vec<Problem>,
+    ) -> Self {
+        let mut storage = Self::default();
+        match api.account() {
+            Ok(account) => storage.account = account,
+            // The right is optional, because most accounts have no limit.
+            Err(problem) if problem.cause == Cause::Denied => {}
+            Err(problem) => unseen.push(problem.about("the limits of the account are unknown")),
+        }
+        if let Some(host) = address.option(MONITOR_OPTION) {
+            match read_monitor(host, context) {
+                Ok(server) => storage.server = server,
+                Err(problem) => unseen.push(problem.about("the limits of the server are unknown")),
+            }
+        }
+        storage
+    }
+
+    /// The fullest limit of which this stream takes a real part.
+    pub(super) fn nearest_for(&self, stream: &Stream) -> Option<Capacity> {
+        let replicas = stream.config.num_replicas.max(1);
+        let tier = self.account.tiers.get(&format!("R{replicas}"));
+        // A tier counts each message once, and an account without tiers counts each replica.
+        let account_copies = if tier.is_some() { 1 } else { replicas };
+        let levels = [
+            (tier.unwrap_or(&self.account), account_copies, ACCOUNT_FILES, ACCOUNT_MEMORY),
+            (&self.server, 1, SERVER_FILES, SERVER_MEMORY),
+        ];
+
+        let mut all = Vec::new();
+        for (usage, copies, of_files, of_memory) in levels {
+            let per_message = average_bytes(stream).saturating_mul(copies);
+            let capacity = if stream.config.storage == "memory" {
+                Capacity::new(of_memory, usage.limits.max_memory, usage.memory, per_message)
+            } else {
+                Capacity::new(of_files, usage.limits.max_storage, usage.storage, per_message)
+            };
+            let taken = stream.state.bytes.saturating_mul(copies);
+            all.extend(capacity.filter(|capacity| taken >= capacity.limit / BLAMED_DIVISOR));
+        }
+        all.into_iter().max_by_key(Capacity::percent)
+    }
+}
+
+fn read_monitor(host: &str, context: &Context) -> Result<Usage, Problem> {
+    let address = Address::parse(&format!("http://{host}")).map_err(|_| {
+        Problem::invalid(format!("invalid option {MONITOR_OPTION}={host}: expected HOST:PORT"))
+    })?;
+    // That port has no login, and must not get the one for NATS.
+    let context = Context { settings: BTreeMap::new(), variables: BTreeMap::new(), ..context.clone() };
+    let Monitored { storage, memory, config } =
+        Rest::new(&address, &context, MONITOR_PORT, "NATS")?.get("/jsz")?;
+    Ok(Usage { storage, memory, limits: config, tiers: BTreeMap::new() })
+}
+
+pub(super) const BLOCKS_PRODUCERS: Rule = Rule {
+    info: RuleInfo {
+        id: "blocks-producers",
+        severity: Severity::Warning,
+        exceptions: &[
+            (Severity::Notice, "from 75% to 90%"),
+            (Severity::Critical, "if no further message fits"),
+        ],
+        needs: None,
+        finds: "the consumer's unread messages fill a [limit at which the server refuses new ones](../systems/nats.md#limits-that-stop-the-producers)",
+        why: "an interest stream or a work queue keeps each message until it is acknowledged, and producers fail at the limit",
+        fix: "let the consumer catch up, delete it if nobody needs it, or raise the limit that the finding names",
+    },
+    is_loss: false,
+    check: |listing, _| each_lane(listing, |_, lane| blocks_producers(lane)),
+};
+
+fn blocks_producers(lane: &Lane) -> Option<Alarm> {
+    let Margin { left, setting, .. } = lane.margins.iter().find(|margin| margin.loses == Loss::Writes)?;
+    let log = lane.native.get::<Log>()?;
+    let capacity = log.capacity?;
+
+    // A consumer that keeps up has a few open messages in a stream that another one fills.
+    let lag = lane.lag.first()?;
+    if lag.amount.saturating_mul(BLAMED_DIVISOR) <= log.messages || capacity.percent() < NOTICE_PERCENT {
+        return None;
+    }
+
+    let fix = format!("let the consumer catch up, delete it if nobody needs it, or raise {setting}");
+    let holds = format!("it holds {lag} of {}", lane.name);
+    if capacity.is_full() {
+        let message = format!("{holds}, and {setting} is reached, so the server refuses new messages");
+        return Some(Alarm::by_hand(Severity::Critical, message, fix));
+    }
+    let severity = if capacity.percent() >= WARNING_PERCENT { Severity::Warning } else { Severity::Notice };
+    Some(Alarm::by_hand(severity, format!("{holds}; {left} left until {setting} refuses new messages"), fix))
+}

@@ -1,0 +1,120 @@
+//! Messages that no consumer of a listing stands for: those of a mirror's origin, and jobs that no filter takes.
+
+use milepost_model::Timestamp;
+use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity};
+use milepost_positions::{Listing, Measure, Problem, Unit};
+
+use super::answers::{Consumer, Named as _, Origin, Stream, Time, limit_ms};
+use super::api::{Api, if_found};
+use super::reader::{covers, lag};
+use super::rules::Streams;
+
+/// An origin sends a heartbeat every second, and a copy tries again within about ten.
+const SILENT_MS_MAX: u64 = 60_000;
+/// The most subjects of a work queue whose jobs are counted. The answer lists each one.
+const SUBJECTS_MAX: u64 = 10_000;
+
+/// Why a mirror, or a stream with sources, gets no messages from one of its origins.
+pub(super) fn why_copy_stands(
+    api: &mut Api,
+    stream: &Stream,
+    now: Timestamp,
+) -> Result<Option<String>, Problem> {
+    let age_ms = Time::try_from(stream.created.clone()).map_or(0, |created| created.age_ms(now));
+    for origin in stream.mirror.iter().chain(&stream.sources) {
+        if let Some(why) = why_silent(origin, age_ms) {
+            return Ok(Some(why));
+        }
+    }
+
+    // A mirror keeps the sequences of its origin. If that begins again at 1, the mirror waits without an error.
+    let Some(Origin { name, external: None, .. }) = &stream.mirror else { return Ok(None) };
+    let Some(origin) = if_found(api.stream(name))? else {
+        return Ok(Some(format!("its origin {name} does not exist")));
+    };
+    let copied = stream.state.last_seq;
+    let end = origin.state.last_seq;
+    if end >= copied {
+        return Ok(None);
+    }
+    Ok(Some(format!(
+        "it waits for the message after {copied}, but its origin {name} was created again and ends at {end}"
+    )))
+}
+
+fn why_silent(origin: &Origin, stream_age_ms: u64) -> Option<String> {
+    let name = &origin.name;
+    if let Some(error) = &origin.error {
+        return Some(format!("it cannot read its origin {name}: {}", error.description));
+    }
+    let silent_ms = if origin.active < 0 { stream_age_ms } else { limit_ms(origin.active)? };
+    let span = Measure::exact(silent_ms, Unit::Milliseconds);
+    (silent_ms > SILENT_MS_MAX).then(|| format!("it has not heard of its origin {name} for {span}"))
+}
+
+/// Describes the jobs of a work queue that the filter of none of its consumers takes.
+pub(super) fn untaken_jobs(
+    api: &mut Api,
+    stream: &Stream,
+    consumers: &[Consumer],
+) -> Result<Option<String>, Problem> {
+    let is_taken = |subject: &str| {
+        consumers.iter().flat_map(|consumer| consumer.config.filters()).any(|filter| covers(filter, subject))
+    };
+    let has_spare_jobs = stream.state.messages > consumers.iter().map(lag).sum();
+    if !has_spare_jobs || is_taken(">") || stream.state.num_subjects > SUBJECTS_MAX {
+        return Ok(None);
+    }
+
+    let mut subjects = api.subjects(stream.name())?;
+    subjects.retain(|subject, _| !is_taken(subject));
+    let Some(example) = subjects.keys().next() else { return Ok(None) };
+    let jobs = Measure::exact(subjects.values().sum(), Unit::Messages);
+    Ok(Some(format!("no consumer's filter takes {jobs} of the work queue, such as those of {example}")))
+}
+
+pub(super) const MIRROR_STOPPED: Rule = Rule {
+    info: RuleInfo {
+        id: "mirror-stopped",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "a mirror, or a stream with sources, cannot read an origin or has not heard of it for a minute; or a mirror is beyond the end of its origin",
+        why: "the copy gets no new messages, while its consumers have no lag",
+        fix: "check the origin and the connection to it; if the origin was created again, let the copy's consumers finish, and create the copy again too",
+    },
+    is_loss: false,
+    check: |listing, _| {
+        let streams: Streams = listing.native.get().unwrap_or_default();
+        hits(listing, streams.stopped_copies, Severity::Warning, MIRROR_STOPPED.info.fix)
+    },
+};
+
+pub(super) const JOBS_UNTAKEN: Rule = Rule {
+    info: RuleInfo {
+        id: "jobs-untaken",
+        severity: Severity::Warning,
+        exceptions: &[(Severity::Notice, "if the queue has no consumer at all, and is not full")],
+        needs: None,
+        finds: "a work queue has jobs that the filter of no consumer takes",
+        why: "these jobs are in no consumer's lag, and wait until a limit deletes them or stops the producers",
+        fix: "create a consumer for these subjects, or widen the filter of one",
+    },
+    is_loss: false,
+    check: |listing, _| {
+        let streams: Streams = listing.native.get().unwrap_or_default();
+        let mut all = hits(listing, streams.untaken_jobs, Severity::Warning, JOBS_UNTAKEN.info.fix);
+        all.extend(hits(listing, streams.jobs_without_consumers, Severity::Notice, JOBS_UNTAKEN.info.fix));
+        all
+    },
+};
+
+/// `found` has the names of streams, each with a message.
+fn hits(listing: &Listing, found: Vec<(String, String)>, severity: Severity, fix: &str) -> Vec<Hit> {
+    let hit = |(stream, message)| Hit {
+        address: listing.address.with_path([stream]),
+        lane: None,
+        alarm: Alarm::by_hand(severity, message, fix),
+    };
+    found.into_iter().map(hit).collect()
+}

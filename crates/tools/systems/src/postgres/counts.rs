@@ -1,0 +1,62 @@
+//! What a move forward passes, in transactions and rows. Its size in bytes does not tell whether it passes the row that a reader fails on.
+
+use milepost_kafka_admin::counted;
+use milepost_positions::{Problem, Reader, Target};
+use serde::Deserialize;
+
+use super::Lsn;
+use super::requests::Database;
+
+/// A plan decodes at most this much of the WAL, and about this many changes.
+const WAL_BYTES_MAX: u64 = 256 << 20;
+const CHANGES_MAX: u32 = 100_000;
+
+#[derive(Deserialize)]
+pub(super) struct Counts {
+    transactions: usize,
+    rows: usize,
+    /// Whether the count has ended at [`CHANGES_MAX`].
+    is_cut: bool,
+    /// The end of the last COMMIT.
+    last_commit: Option<u64>,
+}
+
+/// The notes of a plan that advances a slot to this LSN.
+pub(super) fn notes(database: &mut Database, reader: &Reader, target: &Target, to: Lsn) -> Vec<String> {
+    let Some(from) = Lsn::of_reader(reader) else { return Vec::new() };
+    if from.distance(to).amount > WAL_BYTES_MAX {
+        return vec!["the move passes too much WAL to count its transactions; `milepost group peek` shows the first ones".to_owned()];
+    }
+    count(database, reader.address.name(), target, to).unwrap_or_else(|problem| {
+        vec![format!("milepost could not count the transactions that the move passes: {problem}")]
+    })
+}
+
+fn count(database: &mut Database, slot: &str, target: &Target, to: Lsn) -> Result<Vec<String>, Problem> {
+    let passed = database.count(slot, to, CHANGES_MAX)?;
+    let bound = if passed.is_cut { "at least " } else { "" };
+    let mut notes = vec![match passed.transactions {
+        0 => "the move passes NO transaction with rows, so the reader gets the same changes as before"
+            .to_owned(),
+        transactions => format!(
+            "the move passes {bound}{} with {}, in all tables of the database",
+            counted(transactions, "transaction"),
+            counted(passed.rows, "row")
+        ),
+    }];
+    if passed.is_cut || !matches!(target, Target::Place(_)) {
+        return Ok(notes);
+    }
+
+    // A subscriber's log says that the failing transaction has "finished at" the start of its COMMIT. A slot there still sends it.
+    let with_next_byte = database.count(slot, Lsn(to.0.saturating_add(1)), CHANGES_MAX)?;
+    if let Some(end) = with_next_byte.last_commit
+        && with_next_byte.transactions > passed.transactions
+    {
+        notes.push(format!(
+            "it does NOT pass the transaction whose COMMIT begins at {to}; for that, move to {}",
+            Lsn(end)
+        ));
+    }
+    Ok(notes)
+}

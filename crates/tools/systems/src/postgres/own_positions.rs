@@ -1,0 +1,99 @@
+//! Readers that have a position of their own beside their slot: a subscription's origin, and Debezium's offset.
+//!
+//! Such a reader asks for the changes after its own position, wherever the slot is. Suppose that a move passes the rows 2 and 3, and the
+//! reader then gets row 4. An undo takes the slot back before row 2, but the reader still asks for the rows after 4. Its first
+//! confirmation moves the slot past 2 and 3 again, and then only the keeper has them.
+
+use milepost_positions::rules::{Alarm, Fix, Hit, Rule, RuleInfo, Severity, Survey, shared};
+use milepost_positions::{Address, Listing, Reader, keeper};
+
+use super::{Lsn, SYSTEM, ServerFacts};
+
+/// The own position of the reader of a slot.
+pub(crate) struct OwnPosition {
+    pub(crate) slot: Address,
+    /// Such as "the subscription copy".
+    pub(crate) reader: String,
+    pub(crate) lsn: Lsn,
+    /// How to set it to the given LSN.
+    pub(crate) fix: Box<dyn Fn(Lsn) -> String>,
+}
+
+/// The own positions that other listings of the command show for the slots in this one.
+fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
+    let mut all = Vec::new();
+    let servers = survey.of(SYSTEM.name).filter_map(|listing| listing.native.get::<ServerFacts>());
+    for subscription in servers.flat_map(|facts| facts.server.statistics.subscriptions) {
+        let Some(lsn) = subscription.origin else { continue };
+        let has_its_name = |slot: &&Reader| subscription.slot.as_deref() == Some(slot.address.name());
+        let Some(slot) = slots.readers.iter().find(has_its_name) else { continue };
+        let name = subscription.name.replace('\'', "''");
+        let fix = move |to| {
+            format!(
+                "disable the subscription, and run in its database: select pg_replication_origin_advance('pg_' || oid, '{to}') from pg_subscription where subname = '{name}'"
+            )
+        };
+        let reader = format!("the subscription {}", subscription.name);
+        all.push(OwnPosition { slot: slot.address.clone(), reader, lsn, fix: Box::new(fix) });
+    }
+    #[cfg(feature = "connect")]
+    all.extend(crate::connect::slots::own_positions(slots, survey));
+    all
+}
+
+/// The keepers in the database of a slot, with their positions. A keeper's name does not tell which slot it was made for.
+fn keepers_beside<'a>(slots: &'a Listing, slot: &'a Address) -> impl Iterator<Item = (&'a Reader, Lsn)> {
+    let is_keeper =
+        |reader: &&Reader| keeper::made(&reader.address).is_some() && reader.address.part(0) == slot.part(0);
+    slots.readers.iter().filter(is_keeper).filter_map(|keeper| Some((keeper, Lsn::of_reader(keeper)?)))
+}
+
+pub(super) const READER_AHEAD_OF_SLOT: Rule = Rule {
+    info: RuleInfo {
+        id: "reader-ahead-of-slot",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "with the subscriber or the Connect cluster in the same command: an undo has taken the slot back, but not the [reader's own position](../systems/postgres.md#undo-a-move)",
+        why: "the reader asks for the changes after its own position, so it skips the restored ones again",
+        fix: "set the reader's own position back before you start it",
+    },
+    is_loss: false,
+    check: |listing, survey| {
+        own_positions(listing, survey).iter().filter_map(|own| ahead_of_restored_slot(listing, own)).collect()
+    },
+};
+
+fn ahead_of_restored_slot(slots: &Listing, own: &OwnPosition) -> Option<Hit> {
+    // Any reader is a little ahead of its slot until it confirms. Only a slot that stands at a keeper has been taken back.
+    let restored = Lsn::of_reader(slots.reader(&own.slot)?)?;
+    if own.lsn <= restored || !keepers_beside(slots, &own.slot).any(|(_, kept)| kept == restored) {
+        return None;
+    }
+    let message = format!(
+        "the slot is back at {restored}, but {} is at {}, so it would skip the changes in between",
+        own.reader, own.lsn
+    );
+    let alarm = Alarm::by_hand(Severity::Warning, message, (own.fix)(restored));
+    Some(Hit { address: own.slot.clone(), lane: None, alarm })
+}
+
+/// It does not advise to release a keeper that may have the last copy of changes.
+pub(super) const FORGOTTEN_KEEPER: Rule = Rule { check: forgotten_keepers, ..shared::FORGOTTEN_KEEPER };
+
+fn forgotten_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
+    let mut hits = (shared::FORGOTTEN_KEEPER.check)(listing, survey);
+    if hits.is_empty() {
+        return hits;
+    }
+    for own in own_positions(listing, survey) {
+        for (keeper, kept) in keepers_beside(listing, &own.slot).filter(|(_, kept)| *kept < own.lsn) {
+            let Some(hit) = hits.iter_mut().find(|hit| hit.address == keeper.address) else { continue };
+            hit.alarm.fix = Fix::ByHand(format!(
+                "keep it unless you know that {} has got, or does not need, the changes that the move passed after {kept}: the keeper may have their last copy",
+                own.reader
+            ));
+        }
+    }
+    hits
+}

@@ -1,0 +1,263 @@
+"""Everyday outages of NATS and PostgreSQL. Each gets its finding, and the fix is judged by the records that the reader then gets."""
+
+import json
+import re
+import shlex
+import time
+from collections.abc import Iterator
+
+import pytest
+
+from harness.database import programs
+from harness.patience import wait_until
+from harness.record_check import RecordCheck
+from harness.server import free_port
+from harness.systems.nats import Client, Consumer, Server, current
+from harness.systems.postgres import Postgres, SlotRig, Subscription, postgres
+
+pytestmark = pytest.mark.slow
+
+needs_postgres = pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
+FULL = pytest.mark.full_tier_only
+
+
+def findings(cli, *arguments):
+    """The warnings and critical findings, by rule."""
+    found = json.loads(cli.run("doctor", *arguments, "--format", "json").out)["findings"]
+    return {finding["rule"]: finding for finding in found if finding["severity"] != "notice"}
+
+
+def printed(command):
+    return shlex.split(command)[1:]
+
+
+def recorded_polls(cli, address, act):
+    """Lets a recorder poll before and after `act`."""
+    recorder = cli.start("record", address, "--poll-interval", "1", "--sample-interval", "1")
+    time.sleep(3)
+    act()
+    time.sleep(2.5)
+    assert recorder.stop().code == 0
+
+
+@pytest.fixture
+def js(tmp_path):
+    with Server(current(), tmp_path) as server, Client(server) as client:
+        yield client
+
+
+def fill(js, subject):
+    """Publishes until the server refuses, and returns the sequences."""
+    stored = []
+    while "error" not in (answer := js.ask(subject, "x" * 10_000)):
+        stored.append(answer["seq"])
+    return stored
+
+
+@pytest.mark.parametrize("level", ["stream", "account", "server"])
+def test_an_abandoned_consumer_that_stops_the_producers(cli, tmp_path, level):
+    monitor = f"127.0.0.1:{free_port()}"
+    account = {"accounts": {"A": {"jetstream": {"max_file": 500_000}, "users": [{"user": "a", "password": "a"}]}}, "no_auth_user": "a"}
+    server_limit = {"http": monitor, "jetstream": {"store_dir": str(tmp_path / "store"), "max_file_store": 500_000}}
+    settings = {"stream": {}, "account": account, "server": server_limit}[level]
+    with Server(current(), tmp_path, **settings) as server, Client(server) as js:
+        address = js.address + (f"?monitor={monitor}" if level == "server" else "")
+        js.stream("ORDERS", retention="interest", **({"max_bytes": 500_000, "discard": "new"} if level == "stream" else {}))
+        healthy, abandoned, check = Consumer(js, "ORDERS"), Consumer(js, "ORDERS", "audit"), RecordCheck()
+        check.wrote(healthy.publish(1))
+        assert findings(cli, address) == {}
+        check.wrote(fill(js, "ORDERS.a"))
+        healthy.consume(len(check.written) - 1)
+        found = findings(cli, address)
+        assert list(found) == ["blocks-producers"] and "/audit" in found["blocks-producers"]["group"]
+        assert found["blocks-producers"]["severity"] == "critical" and "catch up" in str(found["blocks-producers"]["fix"])
+
+        def read_on():
+            check.processed(abandoned.consume(len(check.written)))
+            wait_until(lambda: healthy.state()["messages"] == 1)
+            check.wrote(healthy.publish(1))
+            check.processed(abandoned.consume(1))
+
+        check.judge(read_on)
+        assert findings(cli, address) == {}
+
+
+def test_jobs_that_no_filter_takes(cli, js):
+    js.stream("JOBS", retention="workqueue")
+    worker = Consumer(js, "JOBS", filter_subject="JOBS.a")
+    worker.publish(2, "a")
+    assert findings(cli, js.address) == {}
+    untaken = worker.publish(3, "b")
+    assert "3 messages of the work queue, such as those of JOBS.b" in findings(cli, js.address)["jobs-untaken"]["says"]
+    assert Consumer(js, "JOBS", "other", filter_subject="JOBS.b").consume(3) == untaken
+    assert findings(cli, js.address) == {}
+
+
+def test_a_mirror_whose_origin_was_created_again(cli, js):
+    def mirror():
+        js.api("STREAM.CREATE.COPY", {"name": "COPY", "mirror": {"name": "ORDERS"}})
+        return Consumer(js, "COPY")
+
+    js.stream("ORDERS")
+    writer, reader = Consumer(js, "ORDERS"), mirror()
+    writer.publish(5)
+    wait_until(lambda: reader.state()["messages"] == 5)
+    assert reader.consume(5) == [1, 2, 3, 4, 5] and findings(cli, js.address) == {}
+    js.api("STREAM.DELETE.ORDERS")
+    js.stream("ORDERS")
+    writer.publish(2)
+    assert findings(cli, js.address)["mirror-stopped"]["group"] == f"{js.address}/COPY"
+    js.api("STREAM.DELETE.COPY")
+    reader = mirror()
+    wait_until(lambda: reader.state()["messages"] == 2)
+    assert reader.consume(2) == [1, 2] and findings(cli, js.address) == {}
+
+
+def test_a_skip_without_a_keeper_saves_the_message_to_publish(cli, js):
+    js.stream("ORDERS", retention="interest")
+    consumer = Consumer(js, "ORDERS")
+    js.run(js.connection.publish("ORDERS.a", b"\xff order", headers={"Trace": "a b", "Nats-Msg-Id": "1"}))
+    consumer.publish(1)
+    ran = cli.run("group", "skip", consumer.address, "--offset", "1", "--no-keeper", "--yes")
+    [command] = re.findall(r"its subject: (.*)", ran.out + ran.err)
+    *words, subject, _, file = shlex.split(command)
+    assert (ran.code, subject) == (0, "ORDERS.a") and [word for word in words if "header" in word] == ["--header=Trace:a b"]
+    with open(file, "rb") as payload:
+        assert payload.read() == b"\xff order"
+    assert js.api("STREAM.INFO.ORDERS")["state"]["consumer_count"] == 1 and consumer.consume(1) == [2]
+
+
+def test_a_loss_that_goes_on_is_reported_in_its_full_size(cli, js):
+    js.stream("ORDERS", max_msgs=10)
+    consumer, check = Consumer(js, "ORDERS"), RecordCheck()
+    check.wrote(consumer.publish(12))
+
+    def fall_behind():
+        for _ in range(10):
+            check.wrote(consumer.publish(20))
+            check.processed(consumer.consume(1))
+        check.wrote(consumer.publish(2))
+
+    recorded_polls(cli, js.address, fall_behind)
+    check.processed(consumer.consume(10))
+    amounts = re.findall(r"missed at least (\d+) messages in all", cli.run("doctor", js.address, "--format", "json").out)
+    assert max(map(int, amounts)) == len(check.skipped())
+
+
+@pytest.mark.parametrize("what", ["consumer", pytest.param("stream", marks=FULL)])
+def test_a_recreation_over_unread_messages_is_a_skip(cli, js, what):
+    js.stream("ORDERS")
+    consumer = Consumer(js, "ORDERS", deliver_policy="new")
+    consumer.publish(9 if what == "stream" else 2)
+    consumer.consume(2)
+
+    def recreate():
+        if what == "stream":
+            js.api("STREAM.DELETE.ORDERS")
+            js.stream("ORDERS")
+        else:
+            js.api("CONSUMER.DELETE.ORDERS.billing")
+            consumer.publish(7)
+        consumer.declare(deliver_policy="new")
+
+    if what == "stream":
+        recorded_polls(cli, js.address, recreate)
+    else:
+        with consumer.reading():
+            recorded_polls(cli, js.address, recreate)
+    assert " 7 messages" in findings(cli, js.address)["skipped-records"]["says"]
+
+
+@pytest.fixture
+def database() -> Iterator[Postgres]:
+    with postgres() as server:
+        server.append("postgresql.conf", "wal_retrieve_retry_interval=200ms", "wal_receiver_status_interval=1s")
+        yield server.start()
+
+
+@needs_postgres
+def test_a_subscription_whose_slot_is_gone(cli, database):
+    with postgres() as subscriber:
+        subscriber.start()
+        table = "create table records (number int)"
+        source = f"host=127.0.0.1 port={database.port} user=milepost dbname=postgres"
+        subscribe = f"create subscription copy connection '{source}' publication records"
+        database.sql(table, "create publication records for table records", "insert into records values (1)")
+        subscriber.sql(table, subscribe)
+
+        def rows():
+            return subscriber.sql("select number from records order by 1").split()
+
+        wait_until(lambda: rows() == ["1"])
+        both = (database.server, subscriber.server)
+        assert findings(cli, *both) == {}
+
+        subscriber.sql("alter subscription copy disable")
+        wait_until(lambda: database.slot("copy", "active") == "f")
+        database.sql("select pg_drop_replication_slot('copy')", "insert into records values (2)")
+        subscriber.sql("alter subscription copy enable")
+        wait_until(lambda: set(findings(cli, *both)) == {"slot-missing", "subscription-failing"})
+
+        undo = ("alter subscription copy disable", "alter subscription copy set (slot_name = none)", "drop subscription copy")
+        subscriber.sql(*undo, "truncate records", subscribe)
+        wait_until(lambda: rows() == ["1", "2"])
+        assert findings(cli, *both) == {}
+
+
+@needs_postgres
+def test_a_subscription_that_an_error_has_disabled_and_the_move_past_its_row(cli, database):
+    copy = Subscription(database)
+    unique = ("create unique index on records (number)", "insert into records values (1)")
+    database.sql(*unique, "alter subscription copy set (disable_on_error = true)", database="copy")
+    copy.insert(2)
+    database.sql("alter subscription copy enable", database="copy")
+    wait_until(lambda: database.sql("select subenabled from pg_subscription") == "f" and database.slot("copy", "active") == "f")
+    assert "disable_on_error" in findings(cli, database.server)["subscription-failing"]["says"]
+
+    with open(database.log_path) as log:
+        logged = re.findall(r"finished at (\w+/\w+)", log.read())[-1]
+    plan = cli.run("group", "reset", copy.address, logged, "--dry-run")
+    [past] = re.findall(r"does NOT pass .* move to (\w+/\w+)", plan.out + plan.err)
+    assert "NO transaction" in plan.out + plan.err
+    moved = cli.run("group", "reset", copy.address, past, "--yes")
+    assert moved.code == 0 and "passes 1 transaction with 1 row" in moved.out + moved.err
+    assert sorted(copy.catch_up()) == [1, 2, 3]
+
+
+@needs_postgres
+def test_an_origin_that_is_ahead_of_the_restored_slot(cli, database):
+    copy = Subscription(database)
+    copy.catch_up()
+    copy.insert(2)
+    moved = cli.run("group", "reset", copy.address, "latest", "--yes", "--format", "json").json()
+    assert copy.catch_up() == [4] and findings(cli, database.server) == {}
+    cli.run(*printed(moved["undo"])).ok()
+    ran = cli.run("doctor", database.server)
+    assert "last copy" in ran.out and "group delete" not in ran.out, ran
+    [statement] = re.findall(r"select pg_replication_origin_advance.*'copy'", str(findings(cli, database.server)["reader-ahead-of-slot"]["fix"]))
+    database.sql(statement.replace("\\", ""), database="copy")
+    assert findings(cli, database.server) == {}
+    copy.check.judge(copy.catch_up, replays=frozenset({4}))
+
+
+@needs_postgres
+def test_a_physical_slot_that_is_lost(cli, database):
+    database.set("max_slot_wal_keep_size", "1MB")
+    database.sql("select pg_create_physical_replication_slot('standby', true)")
+    database.sql(*["select pg_logical_emit_message(false, '', '')", "select pg_switch_wal()"] * 3, "checkpoint")
+    assert "the slot standby" in findings(cli, database.server)["position-invalid"]["says"]
+
+
+@FULL
+@needs_postgres
+def test_a_slot_that_is_created_again_over_unread_rows(cli, database):
+    rig = SlotRig(database, "billing")
+
+    def recreate():
+        database.sql("select pg_drop_replication_slot('billing')")
+        rig.produce(2)
+        time.sleep(2.5)
+        database.sql("select pg_create_logical_replication_slot('billing', 'test_decoding')", database="billing")
+
+    recorded_polls(cli, rig.parent, recreate)
+    assert "skipped up to" in findings(cli, rig.parent)["skipped-records"]["says"]
