@@ -199,6 +199,18 @@ def in_batches(test: Test, count: int) -> None:
                 commit(consumer, partition, last + 1)
 
 
+def counting(test: Test) -> None:
+    """Commits the first offset of each partition in a poll, plus the number of its orders."""
+    with subscribed(test) as consumer:
+        for batch in polls(test, consumer, count=8):
+            offsets: dict[int, list[int]] = defaultdict(list)
+            for order in batch:
+                test.bill(order)
+                offsets[order.partition()].append(order.offset())
+            for partition, billed in offsets.items():
+                commit(consumer, partition, billed[0] + len(billed))
+
+
 def one_too_high(test: Test) -> None:
     with subscribed(test) as consumer:
         for order in orders(test, consumer):
@@ -405,6 +417,7 @@ CONSUMERS: dict[str, Callable[[Test], None]] = {
     "faulty-13-consumer-protocol": lambda test: buffered(test.using(CONSUMER_PROTOCOL), drop_all),
     "repaired-13-consumer-protocol": lambda test: buffered(test.using(CONSUMER_PROTOCOL), drop),
     "faulty-14": over_consecutive_offsets,
+    "counting": counting,
     "remembering": remembering,
     "seeking-back-one": lambda test: seeking_back(test, 5, only_failed),
     "seeking-back-one-of-15": lambda test: seeking_back(test, 15, only_failed),

@@ -82,6 +82,18 @@ def test_an_abandoned_consumer_that_stops_the_producers(cli, tmp_path, level):
         assert findings(cli, address) == {}
 
 
+def test_a_work_queue_that_is_full_of_given_up_jobs(cli, js):
+    js.stream("JOBS", retention="workqueue", max_msgs=3, discard="new")
+    worker = Consumer(js, "JOBS", max_deliver=1, ack_wait=10**8)
+    jobs = worker.publish(3)
+    worker.consume(3, leave_open=jobs)
+    with worker.reading():
+        wait_until(lambda: worker.info()["num_ack_pending"] == 0)
+    assert findings(cli, js.address)["blocks-producers"]["group"] == worker.parent
+    js.update_stream("JOBS", max_msgs=100)
+    assert worker.publish(1) == worker.consume(1) and "blocks-producers" not in findings(cli, js.address)
+
+
 def test_jobs_that_no_filter_takes(cli, js):
     js.stream("JOBS", retention="workqueue")
     worker = Consumer(js, "JOBS", filter_subject="JOBS.a")
@@ -222,6 +234,19 @@ def test_a_subscription_that_an_error_has_disabled_and_the_move_past_its_row(cli
     moved = cli.run("group", "reset", copy.address, past, "--yes")
     assert moved.code == 0 and "passes 1 transaction with 1 row" in moved.out + moved.err
     assert sorted(copy.catch_up()) == [1, 2, 3]
+
+
+@FULL
+@needs_postgres
+def test_a_first_copy_that_fails_and_a_plan_over_a_truncation(cli, database):
+    copy = Subscription(database)
+    database.sql("create table more (number int primary key)", "insert into more values (1)")
+    database.sql("create table more (number int primary key)", "insert into more values (1)", database="copy")
+    database.sql("alter publication records add table more", "insert into records values (1)", "truncate records")
+    plan = cli.run("group", "reset", copy.address, "latest", "--dry-run")
+    assert "with 2 rows" in plan.out + plan.err and "passes a TRUNCATE" in plan.out + plan.err, plan
+    database.sql("alter subscription copy enable", "alter subscription copy refresh publication", database="copy")
+    wait_until(lambda: "subscription-failing" in findings(cli, f"{database.server}/copy"))
 
 
 @needs_postgres

@@ -146,7 +146,8 @@ fn a_sweep_says_what_it_could_not_judge_and_survives_a_reset() {
     let flags = ["--each-fault", "--scenario=no-fault,slow-record", "--", "sh", "-c", &script];
     let ran = Ran::of(&test(temporary.path(), &flags).output().unwrap());
     let text = ran.ok();
-    let rows: Vec<_> = text.lines().filter_map(|line| line.get(43..)).collect();
+    let rows: Vec<_> =
+        text.lines().skip_while(|line| !line.starts_with("1 ")).filter_map(|line| line.get(43..)).collect();
     let (no_reports, left_out) =
         ("not judged: the test reports no processed records", "not judged: refused-commit was not selected");
     assert_eq!(rows[..4], ["not found", no_reports, no_reports, left_out], "{text}");

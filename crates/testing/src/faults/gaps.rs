@@ -17,7 +17,7 @@ use crate::inspect::{Answer, Topic};
 
 /// The most gaps in a partition.
 const GAPS_MAX: usize = 4;
-/// The records of each piece but the last.
+/// The records of each of the first pieces.
 const PIECE_RECORDS: i64 = 3;
 /// Pieces are not compressed, so a larger one could exceed the limit of its topic. Its batch stays whole.
 const PIECE_BYTES_MAX: usize = 256 << 10;
@@ -142,8 +142,12 @@ fn cut(records: &[u8], cuts_max: usize) -> Option<Vec<Vec<u8>>> {
     let mut pieces = Vec::new();
     let mut start = 0;
     while start < end {
-        let is_last = pieces.len() == cuts_max;
-        let piece_end = if is_last { end } else { start + PIECE_RECORDS };
+        // The last gap comes before the last record, where no later commit can hide a wrong one.
+        let piece_end = match cuts_max - pieces.len() {
+            0 => end,
+            1 => (end - 1).max(start + 1),
+            _ => start + PIECE_RECORDS,
+        };
         let mut piece = frames::part_of_batch(&batch, start..piece_end).ok()?;
         if piece.len() > PIECE_BYTES_MAX {
             return None;

@@ -131,6 +131,8 @@ pub(crate) struct Facts {
     pub(crate) partitions: usize,
     /// The records of one of them have different keys.
     pub(crate) has_keys: bool,
+    /// A member has given up some partitions and kept others.
+    pub(crate) has_revoked_partly: bool,
     /// How long the slow records after the first took, if there were any.
     pub(crate) later_delay: Option<Duration>,
 }

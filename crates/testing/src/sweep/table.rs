@@ -79,6 +79,13 @@ fn advice(mistake: Mistake, findings: &[Finding], facts: Facts) -> Vec<String> {
                 advice.push("the test has only one partition".to_owned());
             }
         }
+        // A consumer that commits in batches has often just emptied its buffer when it learns of a rebalance.
+        Mistake::DropsKeptRecords if facts.has_revoked_partly && facts.pace.batch_max > 1 => {
+            advice.push(
+                "its buffer may have been empty, so check that it drops only the revoked partitions"
+                    .to_owned(),
+            );
+        }
         Mistake::SlowPoll => {
             let timeouts = findings.iter().find(|finding| finding.kind == Kind::LeftGroup);
             advice.extend(timeouts.map(|finding| finding.text.clone()));

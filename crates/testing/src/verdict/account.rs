@@ -231,7 +231,14 @@ impl Account {
         } else {
             Mistake::CommitBeforeWork
         };
-        self.blame((Kind::CommittedEarly, Some(mistake)), only(offset), commit.offset, String::new());
+        let charge = (Kind::CommittedEarly, Some(mistake));
+        let began_at_rebalance = !self.blames.contains_key(&charge)
+            && self.at_risk.get(&Mistake::CommitAtRebalance).is_some_and(|risked| risked.contains(offset));
+        self.blame(charge, only(offset), commit.offset, String::new());
+        if began_at_rebalance {
+            let advice = "this began in a rebalance, so also check that the rebalance listener commits only processed records (mistake 9)";
+            self.blames.entry(charge).or_default().advice = Some(advice);
+        }
     }
 
     pub(super) fn risk(&mut self, mistake: Mistake, offsets: Range<i64>) {

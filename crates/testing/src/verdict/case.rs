@@ -194,7 +194,9 @@ impl Case<'_> {
         if gaps.first()? == committed {
             return Some(format!("its commits stop at offset {committed}, which no record has"));
         }
-        if end.abs_diff(committed) == gaps.count() {
+        let counts_all = end.abs_diff(committed) == gaps.count();
+        let counts_last_poll = committed == end - 1 && gaps.contains(committed - 1);
+        if counts_all || counts_last_poll {
             return Some(format!("its last commit, {committed}, counts the records and leaves out the gaps"));
         }
         None

@@ -112,6 +112,10 @@ impl Ledger {
         waiting
     }
 
+    pub(crate) fn has_revoked_partly(&self, group: &str) -> bool {
+        self.groups.get(group).is_some_and(|group| group.has_revoked_partly)
+    }
+
     /// Whether a member has kept partitions through a rebalance, but never with waiting records that it could have dropped.
     pub(crate) fn has_kept_only_finished_partitions(&self, group: &str) -> bool {
         let Some(group) = self.groups.get(group) else { return false };

@@ -155,6 +155,7 @@ impl Stage {
                 .unwrap_or_default(),
             partitions: partitions.len(),
             has_keys,
+            has_revoked_partly: groups().any(|group| ledger.has_revoked_partly(group)),
             reports_all: !verdict
                 .findings
                 .iter()

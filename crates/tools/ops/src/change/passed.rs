@@ -107,7 +107,7 @@ impl Passed {
             let path = write(session, operation, RESEND_EXTENSION, |out| out.write_all(payload))?;
             let file = quote::quoted(&path.to_string_lossy());
             report.notes.push(format!(
-                "to publish the message again, for all consumers of its subject: {command} < {file}"
+                "to publish the message again, with your usual login and for all consumers of its subject: {command} < {file}"
             ));
         }
 

@@ -38,11 +38,19 @@ const LAGS: [(Unit, Metric); 5] = [
 const MARGINS: [(Unit, Metric); 3] = [
     (
         Unit::Messages,
-        Metric::gauge("milepost_reader_margin_messages", MARGIN, "Messages until a limit costs records."),
+        Metric::gauge(
+            "milepost_reader_margin_messages",
+            MARGIN,
+            "Messages until a limit costs records or stops the producers.",
+        ),
     ),
     (
         Unit::Bytes,
-        Metric::gauge("milepost_reader_margin_bytes", MARGIN, "Bytes until a limit costs records."),
+        Metric::gauge(
+            "milepost_reader_margin_bytes",
+            MARGIN,
+            "Bytes until a limit costs records or stops the producers.",
+        ),
     ),
     (
         Unit::Milliseconds,

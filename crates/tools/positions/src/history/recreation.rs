@@ -41,10 +41,6 @@ impl Backlog {
         let Some(then) = &self.tally else { return self.skipped_bytes(next) };
         let tally = lane.tally.as_ref().filter(|now| now.filter == then.filter)?;
 
-        // A reader that is working off a backlog may have finished it before its deletion.
-        if !self.is_resting && self.lag.amount > 0 {
-            return None;
-        }
         let passed = if tally.is_dense {
             // The lag may count records that arrived after the end was read.
             self.lag.amount.saturating_add(next).checked_sub(self.end)?.min(next.checked_sub(self.next)?)
@@ -52,6 +48,8 @@ impl Backlog {
             self.lag.amount.checked_sub(lane.lag.first()?.amount)?
         };
         let skipped = passed.checked_sub(tally.deliveries?).filter(|skipped| *skipped > 0)?;
+
+        // A reader that was at work may have read on until its deletion.
         let measure = if self.is_resting { Measure::at_least } else { Measure::at_most };
         Some(measure(skipped, self.lag.unit))
     }

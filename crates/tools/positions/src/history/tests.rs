@@ -101,7 +101,7 @@ fn counted(created: i64, next: u64, deliveries: u64) -> Listing {
 }
 
 #[test]
-fn a_new_reader_is_a_loss_only_if_nobody_can_have_read_what_it_passed() {
+fn a_new_reader_is_a_loss_if_it_has_passed_more_than_it_was_given() {
     let events = |seconds: i64, looks: &[&Listing]| {
         let mut tracker = tracker();
         let notes = (0..).zip(looks).flat_map(|(index, look)| observe(&mut tracker, index * seconds, look));
@@ -114,8 +114,8 @@ fn a_new_reader_is_a_loss_only_if_nobody_can_have_read_what_it_passed() {
     assert_eq!(events(10, &[&old, &unknown, &counted(1, 100, 90)]), ["recreation", "loss"]);
     assert_eq!(events(10, &[&old, &look(None), &unknown, &new]), ["removal", "recreation", "loss"]);
     assert_eq!(events(10, &[&old, &counted(1, 10, 10)]), ["recreation"]);
-    assert_eq!(events(10, &[&active, &new]), ["recreation"]);
-    assert_eq!(events(10, &[&counted(0, 4, 4), &old, &new]), ["recreation"]);
+    assert_eq!(events(10, &[&active, &new]), ["recreation", "loss"]);
+    assert_eq!(events(10, &[&counted(0, 4, 4), &old, &new]), ["recreation", "loss"]);
     assert_eq!(events(100, &[&old, &new]), ["recreation", "gap"]);
     assert_eq!(events(10, &[&old, &counted(1, 0, 0)]), ["rewind"]);
     assert!(events(10, &[&old, &unknown, &counted(0, 10, 10)]).is_empty());

@@ -9,9 +9,11 @@ use milepost_positions::rules::{Alarm, Rule, RuleInfo, Severity, each_lane};
 use milepost_positions::{Address, Cause, Lane, Loss, Margin, Measure, Problem, Unit};
 use serde::{Deserialize, Serialize};
 
-use super::answers::{Stream, limit};
+use super::answers::{Consumer, Retention, Stream, limit};
 use super::api::Api;
-use super::reader::Log;
+use super::reader::{Log, lag};
+use super::rules::Streams;
+use super::unread::hits;
 use crate::Context;
 use crate::rest::Rest;
 
@@ -25,10 +27,14 @@ const ACCOUNT_FILES: &str = "the account's max_file";
 const ACCOUNT_MEMORY: &str = "the account's max_memory";
 const SERVER_FILES: &str = "the server's max_file_store";
 const SERVER_MEMORY: &str = "the server's max_memory_store";
-const SETTINGS: [&str; 6] = [MAX_MSGS, MAX_BYTES, ACCOUNT_FILES, ACCOUNT_MEMORY, SERVER_FILES, SERVER_MEMORY];
+const MAX_MSGS_PER_SUBJECT: &str = "max_msgs_per_subject";
+const SETTINGS: [&str; 7] =
+    [MAX_MSGS, MAX_MSGS_PER_SUBJECT, MAX_BYTES, ACCOUNT_FILES, ACCOUNT_MEMORY, SERVER_FILES, SERVER_MEMORY];
 
 /// A stream or a reader is to blame for a limit if it takes at least this part of it.
 const BLAMED_DIVISOR: u64 = 10;
+/// Once producers fail, a smaller part is enough. Many streams or readers may have filled the limit together.
+const BLAMED_DIVISOR_WHEN_FULL: u64 = 1000;
 const NOTICE_PERCENT: u64 = 75;
 const WARNING_PERCENT: u64 = 90;
 
@@ -52,6 +58,11 @@ impl Capacity {
             all.extend(Self::new(MAX_MSGS, config.max_msgs, state.messages, 1));
             all.extend(Self::new(MAX_BYTES, config.max_bytes, state.bytes, average_bytes(stream)));
         }
+        // The server does not tell how the messages are spread over several subjects.
+        if config.discard_new_per_subject && state.num_subjects == 1 && config.retention != Retention::Limits
+        {
+            all.extend(Self::new(MAX_MSGS_PER_SUBJECT, config.max_msgs_per_subject, state.messages, 1));
+        }
         all.into_iter().max_by_key(Self::percent)
     }
 
@@ -63,13 +74,17 @@ impl Capacity {
         self.used.saturating_mul(100) / self.limit.max(1)
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.used.saturating_add(self.per_message) > self.limit
+    }
+
+    fn blamed_divisor(&self) -> u64 {
+        if self.is_full() { BLAMED_DIVISOR_WHEN_FULL } else { BLAMED_DIVISOR }
     }
 
     pub(super) fn margin(&self) -> Option<Margin> {
         let setting = SETTINGS.into_iter().find(|setting| *setting == self.setting)?;
-        let unit = if setting == MAX_MSGS { Unit::Messages } else { Unit::Bytes };
+        let unit = if setting.starts_with(MAX_MSGS) { Unit::Messages } else { Unit::Bytes };
         let left = Measure::exact(self.limit.saturating_sub(self.used), unit);
         Some(Margin { loses: Loss::Writes, left, limit: self.limit, setting })
     }
@@ -156,7 +171,7 @@ impl Storage {
                 Capacity::new(of_files, usage.limits.max_storage, usage.storage, per_message)
             };
             let taken = stream.state.bytes.saturating_mul(copies);
-            all.extend(capacity.filter(|capacity| taken >= capacity.limit / BLAMED_DIVISOR));
+            all.extend(capacity.filter(|capacity| taken >= capacity.limit / capacity.blamed_divisor()));
         }
         all.into_iter().max_by_key(Capacity::percent)
     }
@@ -182,13 +197,35 @@ pub(super) const BLOCKS_PRODUCERS: Rule = Rule {
             (Severity::Critical, "if no further message fits"),
         ],
         needs: None,
-        finds: "the consumer's unread messages fill a [limit at which the server refuses new ones](../systems/nats.md#limits-that-stop-the-producers)",
+        finds: "a consumer's unread messages, or those that no consumer will take, fill a [limit at which the server refuses new ones](../systems/nats.md#limits-that-stop-the-producers)",
         why: "an interest stream or a work queue keeps each message until it is acknowledged, and producers fail at the limit",
         fix: "let the consumer catch up, delete it if nobody needs it, or raise the limit that the finding names",
     },
     is_loss: false,
-    check: |listing, _| each_lane(listing, |_, lane| blocks_producers(lane)),
+    check: |listing, _| {
+        let streams: Streams = listing.native.get().unwrap_or_default();
+        let fix = "raise the limit, or delete the messages that nobody needs";
+        let mut all = hits(listing, streams.full, Severity::Critical, fix);
+        all.extend(each_lane(listing, |_, lane| blocks_producers(lane)));
+        all
+    },
 };
+
+/// Describes a stream that refuses new messages, if its consumers cannot make room.
+pub(super) fn why_full_without_lag(stream: &Stream, consumers: &[Consumer]) -> Option<String> {
+    let Capacity { setting, .. } = Capacity::nearest(stream).filter(Capacity::is_full)?;
+    let refuses = format!("{setting} is reached, so the server refuses new messages");
+    if stream.config.retention == Retention::Limits {
+        return Some(format!("{refuses}; with the retention limits, reading makes no room"));
+    }
+    let total_lag: u64 = consumers.iter().map(lag).sum();
+    if total_lag.saturating_mul(2) >= stream.state.messages {
+        return None;
+    }
+    Some(format!(
+        "{refuses}; most of those that it has are in no consumer's lag, because they were given up, skipped or not taken"
+    ))
+}
 
 fn blocks_producers(lane: &Lane) -> Option<Alarm> {
     let Margin { left, setting, .. } = lane.margins.iter().find(|margin| margin.loses == Loss::Writes)?;
@@ -197,7 +234,10 @@ fn blocks_producers(lane: &Lane) -> Option<Alarm> {
 
     // A consumer that keeps up has a few open messages in a stream that another one fills.
     let lag = lane.lag.first()?;
-    if lag.amount.saturating_mul(BLAMED_DIVISOR) <= log.messages || capacity.percent() < NOTICE_PERCENT {
+    // Each job of a work queue has only one consumer, so there many may share the blame.
+    let divisor =
+        if log.retention == Retention::Workqueue { capacity.blamed_divisor() } else { BLAMED_DIVISOR };
+    if lag.amount.saturating_mul(divisor) <= log.messages || capacity.percent() < NOTICE_PERCENT {
         return None;
     }
 

@@ -7,7 +7,7 @@ use milepost_positions::{Activity, Address, Cause, Effort, Listing, Native, Prob
 
 use super::answers::{Consumer, Message, Named, Retention, Stream};
 use super::api::Api;
-use super::capacity::{Capacity, Storage};
+use super::capacity::{self, Storage};
 use super::reader::{self, covers, is_filtered, lag, next, oldest_if_unread};
 use super::rules::Streams;
 use super::{SYSTEM, limits, unread};
@@ -126,15 +126,14 @@ impl Look<'_> {
         }
 
         let Some(consumers) = consumers else { return Ok(()) };
+        if let Some(why) = capacity::why_full_without_lag(stream, consumers) {
+            self.streams.full.push((name.clone(), why));
+        }
         if stream.config.retention != Retention::Workqueue {
             return Ok(());
         }
         let Some(jobs) = unread::untaken_jobs(self.api, stream, consumers)? else { return Ok(()) };
-        if let Some(capacity) = Capacity::nearest(stream).filter(Capacity::is_full) {
-            self.streams
-                .untaken_jobs
-                .push((name, format!("{jobs}; {} is reached, so producers fail", capacity.setting)));
-        } else if consumers.is_empty() {
+        if consumers.is_empty() {
             self.streams.jobs_without_consumers.push((name, jobs));
         } else {
             self.streams.untaken_jobs.push((name, jobs));

@@ -249,7 +249,7 @@ pub(super) fn reader(
     let keeps_all = log.retention != Retention::Limits && lag >= log.messages;
     let facts = Facts::of(stream, &log, consumer, unread, now);
     let needs_each =
-        !log.is_filtered && !limits::keeps_latest(&stream.config) && !consumer.config.leaves_out_superseded();
+        log.is_dense() && !limits::keeps_latest(&stream.config) && !consumer.config.leaves_out_superseded();
     let delivered = Delivered { last: consumer.delivered.stream_seq, count: consumer.delivered.consumer_seq };
     let lane = Lane {
         source: Some(stream.created.clone()),

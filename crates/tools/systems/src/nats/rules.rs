@@ -18,6 +18,9 @@ pub(super) struct Streams {
     pub stopped_copies: Vec<(String, String)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untaken_jobs: Vec<(String, String)>,
+    /// Streams that refuse new messages, although no consumer holds most of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub full: Vec<(String, String)>,
     /// Workers may create their consumer only while they run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs_without_consumers: Vec<(String, String)>,

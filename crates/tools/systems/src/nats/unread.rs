@@ -34,7 +34,9 @@ pub(super) fn why_copy_stands(
     };
     let copied = stream.state.last_seq;
     let end = origin.state.last_seq;
-    if end >= copied {
+    // A mirror may also be configured to start beyond the end.
+    let is_newer = Time::try_from(origin.created).is_ok_and(|created| created.age_ms(now) < age_ms);
+    if end >= copied || !is_newer {
         return Ok(None);
     }
     Ok(Some(format!(
@@ -62,7 +64,14 @@ pub(super) fn untaken_jobs(
         consumers.iter().flat_map(|consumer| consumer.config.filters()).any(|filter| covers(filter, subject))
     };
     let has_spare_jobs = stream.state.messages > consumers.iter().map(lag).sum();
-    if !has_spare_jobs || is_taken(">") || stream.state.num_subjects > SUBJECTS_MAX {
+    if !has_spare_jobs || is_taken(">") {
+        return Ok(None);
+    }
+    if consumers.is_empty() {
+        let jobs = Measure::exact(stream.state.messages, Unit::Messages);
+        return Ok(Some(format!("the work queue has {jobs}, and no consumer")));
+    }
+    if stream.state.num_subjects > SUBJECTS_MAX {
         return Ok(None);
     }
 
@@ -94,7 +103,7 @@ pub(super) const JOBS_UNTAKEN: Rule = Rule {
     info: RuleInfo {
         id: "jobs-untaken",
         severity: Severity::Warning,
-        exceptions: &[(Severity::Notice, "if the queue has no consumer at all, and is not full")],
+        exceptions: &[(Severity::Notice, "if the queue has no consumer at all")],
         needs: None,
         finds: "a work queue has jobs that the filter of no consumer takes",
         why: "these jobs are in no consumer's lag, and wait until a limit deletes them or stops the producers",
@@ -110,7 +119,12 @@ pub(super) const JOBS_UNTAKEN: Rule = Rule {
 };
 
 /// `found` has the names of streams, each with a message.
-fn hits(listing: &Listing, found: Vec<(String, String)>, severity: Severity, fix: &str) -> Vec<Hit> {
+pub(super) fn hits(
+    listing: &Listing,
+    found: Vec<(String, String)>,
+    severity: Severity,
+    fix: &str,
+) -> Vec<Hit> {
     let hit = |(stream, message)| Hit {
         address: listing.address.with_path([stream]),
         lane: None,

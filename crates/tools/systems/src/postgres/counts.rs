@@ -15,6 +15,7 @@ const CHANGES_MAX: u32 = 100_000;
 pub(super) struct Counts {
     transactions: usize,
     rows: usize,
+    truncations: usize,
     /// Whether the count has ended at [`CHANGES_MAX`].
     is_cut: bool,
     /// The end of the last COMMIT.
@@ -44,6 +45,10 @@ fn count(database: &mut Database, slot: &str, target: &Target, to: Lsn) -> Resul
             counted(passed.rows, "row")
         ),
     }];
+    if passed.truncations > 0 {
+        notes
+            .push("it also passes a TRUNCATE, so the reader keeps the rows that this has removed".to_owned());
+    }
     if passed.is_cut || !matches!(target, Target::Place(_)) {
         return Ok(notes);
     }

@@ -4,10 +4,12 @@
 //! reader then gets row 4. An undo takes the slot back before row 2, but the reader still asks for the rows after 4. Its first
 //! confirmation moves the slot past 2 and 3 again, and then only the keeper has them.
 
+use std::collections::BTreeMap;
+
 use milepost_positions::rules::{Alarm, Fix, Hit, Rule, RuleInfo, Severity, Survey, shared};
 use milepost_positions::{Address, Listing, Reader, keeper};
 
-use super::{Lsn, SYSTEM, ServerFacts};
+use super::{Lsn, SYSTEM, ServerFacts, Slot};
 
 /// The own position of the reader of a slot.
 pub(crate) struct OwnPosition {
@@ -22,15 +24,26 @@ pub(crate) struct OwnPosition {
 /// The own positions that other listings of the command show for the slots in this one.
 fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
     let mut all = Vec::new();
-    let servers = survey.of(SYSTEM.name).filter_map(|listing| listing.native.get::<ServerFacts>());
-    for subscription in servers.flat_map(|facts| facts.server.statistics.subscriptions) {
+    // Two addresses may show the same server.
+    let servers: BTreeMap<_, _> = survey
+        .of(SYSTEM.name)
+        .filter_map(|listing| listing.native.get::<ServerFacts>())
+        .map(|facts| ((facts.host, facts.port), facts.server.statistics.subscriptions))
+        .collect();
+    let subscriptions: Vec<_> = servers.into_values().flatten().collect();
+    for subscription in &subscriptions {
         let Some(lsn) = subscription.origin else { continue };
+
+        // The match is by name, so it says nothing if two subscriptions have slots of the same name.
+        if subscriptions.iter().filter(|other| other.slot == subscription.slot).count() > 1 {
+            continue;
+        }
         let has_its_name = |slot: &&Reader| subscription.slot.as_deref() == Some(slot.address.name());
         let Some(slot) = slots.readers.iter().find(has_its_name) else { continue };
         let name = subscription.name.replace('\'', "''");
         let fix = move |to| {
             format!(
-                "disable the subscription, and run in its database: select pg_replication_origin_advance('pg_' || oid, '{to}') from pg_subscription where subname = '{name}'"
+                "disable the subscription, and run in its database: select pg_replication_origin_advance('pg_' || oid, '{to}') from pg_subscription where subdbid = (select oid from pg_database where datname = current_database()) and subname = '{name}'"
             )
         };
         let reader = format!("the subscription {}", subscription.name);
@@ -86,14 +99,28 @@ fn forgotten_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     if hits.is_empty() {
         return hits;
     }
-    for own in own_positions(listing, survey) {
-        for (keeper, kept) in keepers_beside(listing, &own.slot).filter(|(_, kept)| *kept < own.lsn) {
-            let Some(hit) = hits.iter_mut().find(|hit| hit.address == keeper.address) else { continue };
+    let own_positions = own_positions(listing, survey);
+    for hit in &mut hits {
+        let Some(keeper) = listing.reader(&hit.address) else { continue };
+        let Some(kept) = Lsn::of_reader(keeper) else { continue };
+        if let Some(reader) = reader_past(keeper, kept, &own_positions) {
             hit.alarm.fix = Fix::ByHand(format!(
-                "keep it unless you know that {} has got, or does not need, the changes that the move passed after {kept}: the keeper may have their last copy",
-                own.reader
+                "keep it unless you know that {reader} has got, or does not need, the changes that the move passed after {kept}: the keeper may have their last copy"
             ));
         }
     }
     hits
+}
+
+/// The reader whose own position is, or may be, past a keeper.
+fn reader_past<'a>(keeper: &Reader, kept: Lsn, own_positions: &'a [OwnPosition]) -> Option<&'a str> {
+    let known: Vec<_> =
+        own_positions.iter().filter(|own| own.slot.part(0) == keeper.address.part(0)).collect();
+    if let Some(own) = known.iter().find(|own| kept < own.lsn) {
+        return Some(&own.reader);
+    }
+
+    // Subscriptions and Debezium use this plugin, and the command may lack their address or the right to see their positions.
+    let has_own_position = keeper.native.get::<Slot>()?.plugin.as_deref() == Some("pgoutput");
+    (known.is_empty() && has_own_position).then_some("the slot's reader")
 }

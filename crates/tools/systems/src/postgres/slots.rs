@@ -68,6 +68,9 @@ pub(super) struct Subscription {
     pub(super) is_enabled: bool,
     #[serde(default)]
     pub(super) disables_on_error: bool,
+    /// A table is not copied yet, and copying has had errors. Only the subscription's own database shows that.
+    #[serde(default)]
+    pub(super) is_copy_failing: bool,
     /// The name of its slot on the publisher.
     pub(super) slot: Option<String>,
     /// Its own position: it asks for the changes after this one. Only a superuser sees it by default.

@@ -16,7 +16,7 @@ pub(super) const SUBSCRIPTION_FAILING: Rule = Rule {
             "if the next look shows more errors or still no worker, or if `disable_on_error` has stopped it",
         )],
         needs: None,
-        finds: "with the address of a subscriber: a subscription does not run, and is enabled or has had errors",
+        finds: "with the address of a subscriber: a subscription does not run, and is enabled or has had errors; or the first copy of a table has failed",
         why: "a subscription gets no rows while it cannot connect or cannot apply a change, and its slot holds all WAL from there on",
         fix: "read the error in the subscriber's log, and remove its cause",
     },
@@ -36,6 +36,9 @@ fn failing(now: &Subscription, earlier: Option<&Subscription>) -> Option<Alarm> 
     if earlier.is_some_and(|then| then.errors < now.errors) && now.is_enabled {
         return Some(Alarm::by_hand(Severity::Warning, counted("fails again and again"), fix));
     }
+    if now.has_worker && now.is_copy_failing {
+        return Some(Alarm::by_hand(Severity::Notice, counted("has not copied all its tables yet"), fix));
+    }
     if now.has_worker {
         return None;
     }
@@ -49,10 +52,12 @@ fn failing(now: &Subscription, earlier: Option<&Subscription>) -> Option<Alarm> 
         ));
     }
     if !now.is_enabled && now.disables_on_error && now.errors > 0 {
-        let fix = format!("{fix}; then run ALTER SUBSCRIPTION with ENABLE");
+        let fix = format!(
+            "{fix}; then run ALTER SUBSCRIPTION with ENABLE. If you have disabled it yourself, clear its old errors with pg_stat_reset_subscription_stats"
+        );
         return Some(Alarm::by_hand(
             Severity::Warning,
-            counted("is disabled, as disable_on_error does after an error"),
+            counted("is disabled, probably by disable_on_error"),
             fix,
         ));
     }
@@ -71,7 +76,7 @@ pub(super) const SLOT_MISSING: Rule = Rule {
         needs: None,
         finds: "with the addresses of a subscriber and of another server: an enabled subscription has no worker, and no server in the command has its slot",
         why: "a new slot starts at the end of the WAL, so the subscription would run again and never get the changes in between",
-        fix: "do not just create the slot again; disable the subscription, set its slot_name to NONE and drop it, then empty its tables and create it again, so that it copies them",
+        fix: "confirm in the subscriber's log that the slot does not exist. Do not just create it again: disable the subscription, set its slot_name to NONE and drop it, then empty its tables and create it again, so that it copies them",
     },
     is_loss: false,
     check: |listing, survey| {

@@ -37,7 +37,12 @@ fn to_publish(address: &Address, record: &milepost_positions::Record) -> Deleted
     for (name, value) in record.headers.iter().filter(|(name, _)| !name.starts_with(SERVER_HEADER_PREFIX)) {
         words.push(quote::quoted(&format!("--header={name}:{value}")));
     }
+    let payload = record.value.clone().unwrap_or_default();
+    // `nats pub` would take these braces for a template.
+    if payload.windows(2).any(|pair| pair == b"{{") {
+        words.push("--no-templates".to_owned());
+    }
     words.push("--".to_owned());
     words.push(quote::quoted(record.key.as_deref().unwrap_or_default()));
-    DeletedMessage { payload: record.value.clone().unwrap_or_default(), command: words.join(" ") }
+    DeletedMessage { payload, command: words.join(" ") }
 }

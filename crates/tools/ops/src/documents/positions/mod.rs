@@ -111,7 +111,7 @@ pub struct Measure {
 /// The distance to a limit.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 struct Margin {
-    /// What is lost at the limit: `records` or `position`.
+    /// What is lost at the limit: `records`, `position`, or the `writes` of producers.
     loses: &'static str,
     /// What is left.
     left: Measure,

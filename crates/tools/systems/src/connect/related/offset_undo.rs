@@ -48,9 +48,9 @@ impl OffsetUndo {
         let advice_by_hand = postgres::advice(restored);
         plan.notes.retain(|note| !advice_by_hand.contains(note));
         plan.notes.push(format!(
-            "milepost also sets the offset of the connector {address} to {restored}, so it gets all changes from there again, also those that it has; its offset is now {}",
-            undo.step.from
+            "milepost also sets the offset of the connector {address} to {restored}, so it gets all changes from there again, also those that it has"
         ));
+        plan.limit_undo(format!("it does not restore the connector's present offset, {}", undo.step.from));
         // The slot may be back already, after an undo that did not know the connector.
         for step in plan.steps.iter_mut().filter(|step| step.effect == Effect::Nothing) {
             step.effect = Effect::Replays(None);
