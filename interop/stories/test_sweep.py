@@ -19,7 +19,7 @@ FOLDER = pathlib.Path(__file__).parents[1]
 BILLING = [sys.executable, "-m", "mistakes.billing"]
 ROW = re.compile(r"^(\d+) .*?  (FOUND|not found|not judged)", re.MULTILINE)
 STYLES = ["synchronous", "asynchronous", "automatic", "stored-offsets", "cooperative", "consumer-protocol"]
-GATE_STYLES = ["asynchronous", "automatic", "cooperative"]
+GATE_STYLES = ["automatic", "cooperative"]
 EVIDENCE = {
     1: r"its last commit is 59, the offset of that record\. That is mistake 1, commits one too low",
     2: r"committed offset 1, .* before it processed .* mistake 2",
@@ -77,7 +77,7 @@ def cases(values: list[Any], in_gate: dict[str, list[Any]]) -> list[Any]:
     return [pytest.param(one, value, marks=() if value in in_gate[one] else FULL) for one in in_gate for value in values]
 
 
-@pytest.mark.parametrize("language, mistake", cases(list(EVIDENCE), {"python": [1, 3, 4, 5, 6, 7], "java": [4]}))
+@pytest.mark.parametrize("language, mistake", cases(list(EVIDENCE), {"python": [3, 4, 5, 7], "java": [4]}))
 def test_the_sweep_names_the_mistake(language: str, mistake: int, request: pytest.FixtureRequest) -> None:
     ran = request.getfixturevalue(language)(f"faulty-{mistake}")
     assert (ran.returncode, numbers(ran, "FOUND")) == (5, {mistake})
@@ -140,6 +140,7 @@ def test_one_scenario_shows_the_mistake(name: str, scenario: str, mistake: int, 
         ("remembering", "second-member", 11, "FAIL replayed"),
         pytest.param("faulty-13", "rebalance", 13, "has not consumed", marks=FULL),
         pytest.param("faulty-13-consumer-protocol", "rebalance", 13, "has not consumed", marks=FULL),
+        pytest.param("counting", "gaps", 14, "counts the records", marks=FULL),
         ("faulty-14", "gaps", 14, "its commits stop at offset 3"),
         pytest.param("seeking-back-one-of-15", "failed-record", 12, "a record of another partition failed", marks=FULL),
     ],
