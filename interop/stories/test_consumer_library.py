@@ -218,6 +218,8 @@ def test_postgres_fences_a_worker_whose_row_has_changed(
         produce_and_expect(120)
         postgres.ask("UPDATE milepost_offsets SET next_offset = 110 RETURNING 1")
         produce_and_expect(190)
+        # The second warning waits for the next summary.
+        wait_until(lambda: worker.log.read_text().count("drops a batch") >= 2)
     finally:
         worker.kill()
     assert worker.log.read_text().count("drops a batch") == 2

@@ -259,8 +259,9 @@ def test_an_origin_that_is_ahead_of_the_restored_slot(cli, database):
     cli.run(*printed(moved["undo"])).ok()
     ran = cli.run("doctor", database.server)
     assert "last copy" in ran.out and "group delete" not in ran.out, ran
-    [statement] = re.findall(r"select pg_replication_origin_advance.*'copy'", str(findings(cli, database.server)["reader-ahead-of-slot"]["fix"]))
-    database.sql(statement.replace("\\", ""), database="copy")
+    fix = findings(cli, database.server)["reader-ahead-of-slot"]["fix"]
+    [statement] = re.findall(r"select pg_replication_origin_advance.*'copy'", fix)
+    database.sql(statement, database="copy")
     assert findings(cli, database.server) == {}
     copy.check.judge(copy.catch_up, replays=frozenset({4}))
 

@@ -129,7 +129,7 @@ def test_a_new_slot_of_an_old_name_and_an_unread_physical_slot_are_named(cli: Cl
     rig.produce(1)
     assert rig.consume(1) == [3]
     found = findings(cli, database.server)
-    assert set(found) == {"reader-replaced", "holds-storage"} and "physical slot standby" in json.dumps(found), found
+    assert set(found) == {"skipped-records", "holds-storage"} and "physical slot standby" in json.dumps(found), found
 
 
 def test_logins_and_rights(cli: Cli, database: Postgres, tmp_path: pathlib.Path) -> None:
