@@ -106,9 +106,9 @@ def test_jobs_that_no_filter_takes(cli, js):
 
 
 def test_a_mirror_whose_origin_was_created_again(cli, js):
-    def mirror():
-        js.api("STREAM.CREATE.COPY", {"name": "COPY", "mirror": {"name": "ORDERS"}})
-        return Consumer(js, "COPY")
+    def mirror(name="COPY"):
+        js.api(f"STREAM.CREATE.{name}", {"name": name, "mirror": {"name": "ORDERS"}})
+        return Consumer(js, name)
 
     js.stream("ORDERS")
     writer, reader = Consumer(js, "ORDERS"), mirror()
@@ -118,22 +118,36 @@ def test_a_mirror_whose_origin_was_created_again(cli, js):
     js.api("STREAM.DELETE.ORDERS")
     js.stream("ORDERS")
     writer.publish(2)
-    assert findings(cli, js.address)["mirror-stopped"]["group"] == f"{js.address}/COPY"
-    js.api("STREAM.DELETE.COPY")
-    reader = mirror()
-    wait_until(lambda: reader.state()["messages"] == 2)
-    assert reader.consume(2) == [1, 2] and findings(cli, js.address) == {}
+    found = findings(cli, js.address)["mirror-stopped"]
+    assert found["group"] == f"{js.address}/COPY" and "keep it" in found["fix"]
+    new_reader = mirror("NEW")
+    wait_until(lambda: new_reader.state()["messages"] == 2)
+    assert new_reader.consume(2) == [1, 2] and findings(cli, f"{js.address}/NEW") == {} and reader.state()["messages"] == 5
+
+
+def test_a_schedule_and_a_sealed_stream_are_no_outages(cli, js):
+    js.stream("JOBS", retention="workqueue", allow_msg_schedules=True)
+    worker = Consumer(js, "JOBS", filter_subject="JOBS.a")
+    schedule = {"Nats-Schedule": "@at 2200-01-01T00:00:00Z", "Nats-Schedule-Target": "JOBS.a"}
+    js.run(js.connection.request("JOBS.later", b"invoice", headers=schedule))
+    js.stream("ARCHIVE", max_msgs=2, discard="new")
+    fill(js, "ARCHIVE.a")
+    js.api("STREAM.UPDATE.ARCHIVE", js.api("STREAM.INFO.ARCHIVE")["config"] | {"sealed": True})
+    assert worker.state()["messages"] == 1 and findings(cli, js.address) == {}
+    worker.publish(2, "b")
+    assert "2 messages" in findings(cli, js.address)["jobs-untaken"]["says"]
 
 
 def test_a_skip_without_a_keeper_saves_the_message_to_publish(cli, js):
     js.stream("ORDERS", retention="interest")
     consumer = Consumer(js, "ORDERS")
-    js.run(js.connection.publish("ORDERS.a", b"\xff order", headers={"Trace": "a b", "Nats-Msg-Id": "1"}))
+    js.run(js.connection.publish("ORDERS.a", b"\xff order", headers={"Trace": "a {{b}}", "Nats-Msg-Id": "1"}))
     consumer.publish(1)
     ran = cli.run("group", "skip", consumer.address, "--offset", "1", "--no-keeper", "--yes")
     [command] = re.findall(r"its subject: (.*)", ran.out + ran.err)
     *words, subject, _, file = shlex.split(command)
-    assert (ran.code, subject) == (0, "ORDERS.a") and [word for word in words if "header" in word] == ["--header=Trace:a b"]
+    assert (ran.code, subject) == (0, "ORDERS.a") and "--jetstream" in words
+    assert [word for word in words if "header" in word] == ['--header=Trace:a {{"{{"}}b}}']
     with open(file, "rb") as payload:
         assert payload.read() == b"\xff order"
     assert js.api("STREAM.INFO.ORDERS")["state"]["consumer_count"] == 1 and consumer.consume(1) == [2]
@@ -209,6 +223,9 @@ def test_a_subscription_whose_slot_is_gone(cli, database):
         database.sql("select pg_drop_replication_slot('copy')", "insert into records values (2)")
         subscriber.sql("alter subscription copy enable")
         wait_until(lambda: set(findings(cli, *both)) == {"slot-missing", "subscription-failing"})
+        database.sql("create database other")
+        assert "slot-missing" not in findings(cli, f"{database.server}/other", subscriber.server)
+        assert "only the rows that came from this publisher" in findings(cli, *both)["slot-missing"]["fix"]
 
         undo = ("alter subscription copy disable", "alter subscription copy set (slot_name = none)", "drop subscription copy")
         subscriber.sql(*undo, "truncate records", subscribe)
@@ -230,7 +247,7 @@ def test_a_subscription_that_an_error_has_disabled_and_the_move_past_its_row(cli
         logged = re.findall(r"finished at (\w+/\w+)", log.read())[-1]
     plan = cli.run("group", "reset", copy.address, logged, "--dry-run")
     [past] = re.findall(r"does NOT pass .* move to (\w+/\w+)", plan.out + plan.err)
-    assert "NO transaction" in plan.out + plan.err
+    assert "NO committed transaction" in plan.out + plan.err
     moved = cli.run("group", "reset", copy.address, past, "--yes")
     assert moved.code == 0 and "passes 1 transaction with 1 row" in moved.out + moved.err
     assert sorted(copy.catch_up()) == [1, 2, 3]
@@ -249,6 +266,44 @@ def test_a_first_copy_that_fails_and_a_plan_over_a_truncation(cli, database):
     wait_until(lambda: "subscription-failing" in findings(cli, f"{database.server}/copy"))
 
 
+@FULL
+@needs_postgres
+def test_a_first_copy_without_a_free_worker(cli, database):
+    with postgres() as subscriber:
+        subscriber.append("postgresql.conf", "max_logical_replication_workers=1")
+        table = "create table records (number int)"
+        source = f"host=127.0.0.1 port={database.port} user=milepost dbname=postgres"
+        database.sql(table, "create publication records for table records", "insert into records values (1)")
+        subscriber.start().sql(table, f"create subscription copy connection '{source}' publication records")
+        wait_until(lambda: "copied none" in str(findings(cli, subscriber.server)))
+        subscriber.end()
+        subscriber.append("postgresql.conf", "max_logical_replication_workers=4")
+        subscriber.start()
+        wait_until(lambda: subscriber.sql("select number from records") == "1" and findings(cli, subscriber.server) == {})
+
+
+@needs_postgres
+def test_a_plan_names_messages_and_prepared_transactions(cli, database):
+    database.sql("create table records (number int)", "select pg_create_logical_replication_slot('outbox', 'test_decoding', false, true)")
+    database.sql(*["select pg_logical_emit_message(true, 'outbox', 'order')"] * 3)
+    database.open_hole(1)
+    plan = cli.run("group", "reset", f"{database.server}/postgres/outbox", "latest", "--dry-run")
+    assert "passes 3 messages" in plan.out + plan.err and "prepared transactions" in plan.out + plan.err, plan
+
+
+@FULL
+@needs_postgres
+def test_a_keeper_stays_while_any_slot_beside_it_has_an_unknown_reader(cli, database):
+    copy = Subscription(database)
+    copy.catch_up()
+    copy.insert(2)
+    database.sql("select pg_create_logical_replication_slot('elsewhere', 'pgoutput')")
+    copy.insert(1)
+    cli.run("group", "reset", f"{database.server}/postgres/elsewhere", "latest", "--yes").ok()
+    ran = cli.run("doctor", database.server)
+    assert "last copy" in ran.out and "group delete" not in ran.out, ran
+
+
 @needs_postgres
 def test_an_origin_that_is_ahead_of_the_restored_slot(cli, database):
     copy = Subscription(database)
@@ -256,7 +311,8 @@ def test_an_origin_that_is_ahead_of_the_restored_slot(cli, database):
     copy.insert(2)
     moved = cli.run("group", "reset", copy.address, "latest", "--yes", "--format", "json").json()
     assert copy.catch_up() == [4] and findings(cli, database.server) == {}
-    cli.run(*printed(moved["undo"])).ok()
+    undone = cli.run(*printed(moved["undo"]))
+    assert undone.code == 0 and "datname = current_database()) and subname = 'NAME'" in undone.out + undone.err
     ran = cli.run("doctor", database.server)
     assert "last copy" in ran.out and "group delete" not in ran.out, ran
     fix = findings(cli, database.server)["reader-ahead-of-slot"]["fix"]

@@ -53,6 +53,11 @@ impl Capacity {
     /// The fullest one among the limits of a stream and of its storage.
     pub(super) fn nearest(stream: &Stream) -> Option<Self> {
         let Stream { config, state, storage, .. } = stream;
+        // A sealed stream refuses new messages on purpose.
+        if config.sealed {
+            return None;
+        }
+
         let mut all = Vec::from_iter(storage.clone());
         if config.discard == "new" {
             all.extend(Self::new(MAX_MSGS, config.max_msgs, state.messages, 1));

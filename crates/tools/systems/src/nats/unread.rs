@@ -67,7 +67,8 @@ pub(super) fn untaken_jobs(
     if !has_spare_jobs || is_taken(">") {
         return Ok(None);
     }
-    if consumers.is_empty() {
+    let has_schedules = stream.config.allow_msg_schedules;
+    if consumers.is_empty() && !has_schedules {
         let jobs = Measure::exact(stream.state.messages, Unit::Messages);
         return Ok(Some(format!("the work queue has {jobs}, and no consumer")));
     }
@@ -77,6 +78,10 @@ pub(super) fn untaken_jobs(
 
     let mut subjects = api.subjects(stream.name())?;
     subjects.retain(|subject, _| !is_taken(subject));
+    // A schedule waits alone on a subject of its own. A consumer for that subject would delete it, and its job would never run.
+    if has_schedules {
+        subjects.retain(|_, messages| *messages > 1);
+    }
     let Some(example) = subjects.keys().next() else { return Ok(None) };
     let jobs = Measure::exact(subjects.values().sum(), Unit::Messages);
     Ok(Some(format!("no consumer's filter takes {jobs} of the work queue, such as those of {example}")))
@@ -90,7 +95,7 @@ pub(super) const MIRROR_STOPPED: Rule = Rule {
         needs: None,
         finds: "a mirror, or a stream with sources, cannot read an origin or has not heard of it for a minute; or a mirror is beyond the end of its origin",
         why: "the copy gets no new messages, while its consumers have no lag",
-        fix: "check the origin and the connection to it; if the origin was created again, let the copy's consumers finish, and create the copy again too",
+        fix: "check the origin and the connection to it. If the origin was deleted, this stream may have the last copy of its messages: keep it, and copy the new origin to a stream with another name",
     },
     is_loss: false,
     check: |listing, _| {

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::Lsn;
 use super::requests::Database;
+use super::slots::Slot;
 
 /// A plan decodes at most this much of the WAL, and about this many changes.
 const WAL_BYTES_MAX: u64 = 256 << 20;
@@ -16,6 +17,8 @@ pub(super) struct Counts {
     transactions: usize,
     rows: usize,
     truncations: usize,
+    /// The messages of `pg_logical_emit_message`, which an outbox uses in place of rows.
+    messages: usize,
     /// Whether the count has ended at [`CHANGES_MAX`].
     is_cut: bool,
     /// The end of the last COMMIT.
@@ -28,23 +31,32 @@ pub(super) fn notes(database: &mut Database, reader: &Reader, target: &Target, t
     if from.distance(to).amount > WAL_BYTES_MAX {
         return vec!["the move passes too much WAL to count its transactions; `milepost group peek` shows the first ones".to_owned()];
     }
-    count(database, reader.address.name(), target, to).unwrap_or_else(|problem| {
+    let mut notes = count(database, reader.address.name(), target, to).unwrap_or_else(|problem| {
         vec![format!("milepost could not count the transactions that the move passes: {problem}")]
-    })
+    });
+    if reader.native.get::<Slot>().is_some_and(|slot| slot.has_two_phase()) {
+        notes.push("the slot has two_phase, so the move can also pass prepared transactions, which milepost cannot count".to_owned());
+    }
+    notes
 }
 
 fn count(database: &mut Database, slot: &str, target: &Target, to: Lsn) -> Result<Vec<String>, Problem> {
     let passed = database.count(slot, to, CHANGES_MAX)?;
     let bound = if passed.is_cut { "at least " } else { "" };
     let mut notes = vec![match passed.transactions {
-        0 => "the move passes NO transaction with rows, so the reader gets the same changes as before"
-            .to_owned(),
+        0 => "the move passes NO committed transaction with rows".to_owned(),
         transactions => format!(
             "the move passes {bound}{} with {}, in all tables of the database",
             counted(transactions, "transaction"),
             counted(passed.rows, "row")
         ),
     }];
+    if passed.messages > 0 {
+        notes.push(format!(
+            "it passes {bound}{} of pg_logical_emit_message",
+            counted(passed.messages, "message")
+        ));
+    }
     if passed.truncations > 0 {
         notes
             .push("it also passes a TRUNCATE, so the reader keeps the rows that this has removed".to_owned());

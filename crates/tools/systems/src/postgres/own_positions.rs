@@ -21,6 +21,14 @@ pub(crate) struct OwnPosition {
     pub(crate) fix: Box<dyn Fn(Lsn) -> String>,
 }
 
+/// The SQL that sets the own position of a subscription. All databases share `pg_subscription`, and two of them may use the same name.
+pub(super) fn set_origin_statement(subscription: &str, to: Lsn) -> String {
+    let name = subscription.replace('\'', "''");
+    format!(
+        "select pg_replication_origin_advance('pg_' || oid, '{to}') from pg_subscription where subdbid = (select oid from pg_database where datname = current_database()) and subname = '{name}'"
+    )
+}
+
 /// The own positions that other listings of the command show for the slots in this one.
 fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
     let mut all = Vec::new();
@@ -40,11 +48,9 @@ fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
         }
         let has_its_name = |slot: &&Reader| subscription.slot.as_deref() == Some(slot.address.name());
         let Some(slot) = slots.readers.iter().find(has_its_name) else { continue };
-        let name = subscription.name.replace('\'', "''");
+        let name = subscription.name.clone();
         let fix = move |to| {
-            format!(
-                "disable the subscription, and run in its database: select pg_replication_origin_advance('pg_' || oid, '{to}') from pg_subscription where subdbid = (select oid from pg_database where datname = current_database()) and subname = '{name}'"
-            )
+            format!("disable the subscription, and run in its database: {}", set_origin_statement(&name, to))
         };
         let reader = format!("the subscription {}", subscription.name);
         all.push(OwnPosition { slot: slot.address.clone(), reader, lsn, fix: Box::new(fix) });
@@ -103,7 +109,7 @@ fn forgotten_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     for hit in &mut hits {
         let Some(keeper) = listing.reader(&hit.address) else { continue };
         let Some(kept) = Lsn::of_reader(keeper) else { continue };
-        if let Some(reader) = reader_past(keeper, kept, &own_positions) {
+        if let Some(reader) = reader_past(listing, keeper, kept, &own_positions) {
             hit.alarm.fix = Fix::ByHand(format!(
                 "keep it unless you know that {reader} has got, or does not need, the changes that the move passed after {kept}: the keeper may have their last copy"
             ));
@@ -113,14 +119,35 @@ fn forgotten_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
 }
 
 /// The reader whose own position is, or may be, past a keeper.
-fn reader_past<'a>(keeper: &Reader, kept: Lsn, own_positions: &'a [OwnPosition]) -> Option<&'a str> {
-    let known: Vec<_> =
-        own_positions.iter().filter(|own| own.slot.part(0) == keeper.address.part(0)).collect();
+fn reader_past<'a>(
+    slots: &Listing,
+    keeper: &Reader,
+    kept: Lsn,
+    own_positions: &'a [OwnPosition],
+) -> Option<&'a str> {
+    let database = keeper.address.part(0);
+    let known: Vec<_> = own_positions.iter().filter(|own| own.slot.part(0) == database).collect();
     if let Some(own) = known.iter().find(|own| kept < own.lsn) {
         return Some(&own.reader);
     }
+    if !may_have_own_position(keeper) {
+        return None;
+    }
 
-    // Subscriptions and Debezium use this plugin, and the command may lack their address or the right to see their positions.
-    let has_own_position = keeper.native.get::<Slot>()?.plugin.as_deref() == Some("pgoutput");
-    (known.is_empty() && has_own_position).then_some("the slot's reader")
+    // The command may lack a reader's address or the right to see its position, and the keeper may belong to any slot of the database.
+    let has_unknown_position = |slot: &Reader| {
+        slot.address.part(0) == database
+            && keeper::made(&slot.address).is_none()
+            && may_have_own_position(slot)
+            && !known.iter().any(|own| own.slot == slot.address)
+    };
+    if known.is_empty() || slots.readers.iter().any(has_unknown_position) {
+        return Some("the slot's reader");
+    }
+    None
+}
+
+/// Whether the slot has the plugin that subscriptions and Debezium use.
+fn may_have_own_position(slot: &Reader) -> bool {
+    slot.native.get::<Slot>().is_some_and(|slot| slot.plugin.as_deref() == Some("pgoutput"))
 }

@@ -40,5 +40,8 @@ pub(super) fn peek(database: &mut Database, reader: &Reader, window: Window) -> 
     if !changes.is_empty() {
         notes.push("these are the changes of all tables, also of those that the reader leaves out; the last transaction may have more".to_owned());
     }
+    if reader.native.get::<Slot>().is_some_and(|slot| slot.has_two_phase()) {
+        notes.push("the slot has two_phase, so the reader also gets prepared transactions, which milepost cannot show".to_owned());
+    }
     Ok(Excerpt { records: changes.into_iter().enumerate().map(record).collect(), notes })
 }

@@ -6,6 +6,7 @@ use milepost_positions::{
 
 use super::Lsn;
 use super::options::Options;
+use super::own_positions::set_origin_statement;
 use super::slots::{LANE, Look, Slot};
 
 const ADVANCES_FROM_VERSION: u32 = 110_000;
@@ -39,7 +40,8 @@ pub(crate) fn advice(to: Lsn) -> [String; 3] {
         "a subscription and Debezium also store a position of their own; if the reader has run since the move, it skips the same changes again".to_owned(),
         format!("in that case, set its position to {to} before you start it; it then gets all changes from there again, also those that it has"),
         format!(
-            "for Debezium, that is the connector's offset; for a subscription, run on the subscriber: select pg_replication_origin_advance('pg_' || oid, '{to}') from pg_subscription where subname = 'NAME'"
+            "for Debezium, that is the connector's offset; for a subscription, run in its database on the subscriber: {}",
+            set_origin_statement("NAME", to)
         ),
     ]
 }

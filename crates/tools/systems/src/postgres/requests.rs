@@ -50,6 +50,8 @@ const STATISTICS: &str = "select jsonb_build_object(
       'is_enabled', s.subenabled, 'disables_on_error', s.subdisableonerr, 'slot', s.subslotname,
       'is_copy_failing', e.sync_error_count > 0
         and exists (select from pg_subscription_rel r where r.srsubid = s.oid and r.srsubstate not in ('r', 's')),
+      'tables_waiting', (select count(*) from pg_subscription_rel r where r.srsubid = s.oid and r.srsubstate not in ('r', 's')
+        and not exists (select from pg_stat_subscription w where w.subid = s.oid and w.relid is not null)),
       'has_worker', exists (select from pg_stat_subscription w where w.subid = s.oid and w.pid is not null))), '[]')
     from pg_subscription s join pg_stat_subscription_stats e on e.subid = s.oid join pg_database d on d.oid = s.subdbid))::text";
 
@@ -99,6 +101,7 @@ const COUNT: &str = "with copied as materialized (
     select slot_name from pg_copy_logical_replication_slot($1::name, ($2 || pg_backend_pid())::name, true, 'test_decoding')),
   counted as materialized (
     select json_build_object('transactions', count(*) filter (where data like 'COMMIT %'),
+      'messages', count(*) filter (where data like 'message: %'),
       'truncations', count(*) filter (where data ~ '^table [^:]*: TRUNCATE:'),
       'rows', count(*) filter (where data like 'table %' and data !~ '^table [^:]*: TRUNCATE:'), 'is_cut', count(*) >= $4::int,
       'last_commit', max(lsn - '0/0') filter (where data like 'COMMIT %'))::text as answer

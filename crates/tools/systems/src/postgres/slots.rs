@@ -71,6 +71,9 @@ pub(super) struct Subscription {
     /// A table is not copied yet, and copying has had errors. Only the subscription's own database shows that.
     #[serde(default)]
     pub(super) is_copy_failing: bool,
+    /// The tables that are not copied yet, or 0 while a worker copies one. Only the subscription's own database shows them.
+    #[serde(default)]
+    pub(super) tables_waiting: u64,
     /// The name of its slot on the publisher.
     pub(super) slot: Option<String>,
     /// Its own position: it asks for the changes after this one. Only a superuser sees it by default.
@@ -155,6 +158,11 @@ pub(crate) struct Slot {
 }
 
 impl Slot {
+    /// Whether the reader gets transactions as soon as they are prepared. A copy of the slot shows them only once they are committed.
+    pub(super) fn has_two_phase(&self) -> bool {
+        self.two_phase == Some(true)
+    }
+
     /// Why nobody can read it any more.
     pub(super) fn invalidity(&self) -> Option<String> {
         let why = match (self.invalidation_reason.as_deref(), self.conflicting, self.wal_status.as_deref()) {

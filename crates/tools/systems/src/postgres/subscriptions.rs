@@ -16,7 +16,7 @@ pub(super) const SUBSCRIPTION_FAILING: Rule = Rule {
             "if the next look shows more errors or still no worker, or if `disable_on_error` has stopped it",
         )],
         needs: None,
-        finds: "with the address of a subscriber: a subscription does not run, and is enabled or has had errors; or the first copy of a table has failed",
+        finds: "with the address of a subscriber: a subscription does not run, and is enabled or has had errors; or the first copy of a table has failed or does not start",
         why: "a subscription gets no rows while it cannot connect or cannot apply a change, and its slot holds all WAL from there on",
         fix: "read the error in the subscriber's log, and remove its cause",
     },
@@ -36,7 +36,18 @@ fn failing(now: &Subscription, earlier: Option<&Subscription>) -> Option<Alarm> 
     if earlier.is_some_and(|then| then.errors < now.errors) && now.is_enabled {
         return Some(Alarm::by_hand(Severity::Warning, counted("fails again and again"), fix));
     }
-    if now.has_worker && now.is_copy_failing {
+    // PostgreSQL counts no error if it lacks a free worker for the first copy of a table.
+    if now.has_worker
+        && now.tables_waiting > 0
+        && earlier.is_some_and(|then| then.has_worker && then.tables_waiting == now.tables_waiting)
+    {
+        return Some(Alarm::by_hand(
+            Severity::Warning,
+            counted("has tables to copy, but copied none in two looks"),
+            fix,
+        ));
+    }
+    if now.has_worker && (now.is_copy_failing || now.tables_waiting > 0) {
         return Some(Alarm::by_hand(Severity::Notice, counted("has not copied all its tables yet"), fix));
     }
     if now.has_worker {
@@ -74,9 +85,9 @@ pub(super) const SLOT_MISSING: Rule = Rule {
         severity: Severity::Warning,
         exceptions: &[],
         needs: None,
-        finds: "with the addresses of a subscriber and of another server: an enabled subscription has no worker, and no server in the command has its slot",
+        finds: "with the addresses of a subscriber and of another whole server: an enabled subscription has no worker, and no server in the command has its slot",
         why: "a new slot starts at the end of the WAL, so the subscription would run again and never get the changes in between",
-        fix: "confirm in the subscriber's log that the slot does not exist. Do not just create it again: disable the subscription, set its slot_name to NONE and drop it, then empty its tables and create it again, so that it copies them",
+        fix: "confirm in the subscriber's log that the slot does not exist. Do not just create it again: disable the subscription, set its slot_name to NONE and drop it. Back up its tables, delete from them only the rows that came from this publisher, and create the subscription again, so that it copies what the publisher has now",
     },
     is_loss: false,
     check: |listing, survey| {
@@ -97,7 +108,8 @@ fn slot_missing(subscription: &Subscription, subscriber: &Listing, survey: &Surv
     let own = subscriber.native.get::<ServerFacts>()?;
     let is_other_server = |listing: &&Listing| {
         let facts = primary(listing);
-        !SYSTEM.names_one(&listing.address)
+        // The listing of one database lacks the slots of the others.
+        listing.address.part(0).is_none()
             && facts.is_some_and(|facts| facts.host != own.host || facts.port != own.port)
     };
     let publisher = survey.of(SYSTEM.name).find(is_other_server)?;

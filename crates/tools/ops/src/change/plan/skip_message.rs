@@ -32,9 +32,14 @@ pub(super) fn is_nats(address: &Address) -> bool {
 }
 
 fn to_publish(address: &Address, record: &milepost_positions::Record) -> DeletedMessage {
-    let mut words =
-        vec!["nats pub --force-stdin".to_owned(), quote::quoted(&format!("--server={}", address.hosts))];
+    // Without `--jetstream`, the command reports success also if no stream stores the message.
+    let mut words = vec![
+        "nats pub --jetstream --force-stdin".to_owned(),
+        quote::quoted(&format!("--server={}", address.hosts)),
+    ];
     for (name, value) in record.headers.iter().filter(|(name, _)| !name.starts_with(SERVER_HEADER_PREFIX)) {
+        // `nats pub` takes every header for a template, in which this is the way to write two braces.
+        let value = value.replace("{{", r#"{{"{{"}}"#);
         words.push(quote::quoted(&format!("--header={name}:{value}")));
     }
     let payload = record.value.clone().unwrap_or_default();
