@@ -8,7 +8,6 @@ mod client;
 mod cluster;
 mod commits;
 mod compare;
-mod crowd;
 mod disk;
 mod error;
 mod fragments;
@@ -16,6 +15,7 @@ mod generator;
 mod history;
 mod limited;
 mod load;
+mod paced;
 mod produce;
 mod report;
 mod schedule;
@@ -54,8 +54,6 @@ enum Command {
     Commits(commits::Commits),
     /// Produce batches as fast as the server accepts them
     Produce(produce::Produce),
-    /// Measure honest clients alone, then beside thousands of hostile connections
-    Crowd(crowd::Crowd),
     /// Measure how long the disk takes to write and sync a file
     Disk(disk::Disk),
     /// Run the same workloads on milepost and on real Kafka brokers, which it starts and stops
@@ -80,7 +78,6 @@ fn main() -> ExitCode {
     let result = match &Arguments::parse().command {
         Command::Commits(commits) => commits::run(commits),
         Command::Produce(produce) => produce::run(produce),
-        Command::Crowd(crowd) => crowd::run(crowd),
         Command::Disk(disk) => disk::run(disk),
         Command::Compare(compare) => compare::run(compare),
         Command::Instructions(flags) => compare::instructions::run(flags),

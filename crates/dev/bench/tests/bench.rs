@@ -208,32 +208,6 @@ fn batches_are_counted() {
 }
 
 #[test]
-fn honest_clients_are_measured_alone_and_in_a_crowd() {
-    let bootstrap = format!("127.0.0.1:{}", server(ErrorCode::None));
-    let pid = std::process::id().to_string();
-    let output = bench(&[
-        "crowd",
-        "--bootstrap",
-        &bootstrap,
-        "--connections=10",
-        "--honest-rate=100",
-        "--seconds=1",
-        "--warm-up-seconds=0",
-        "--server-pid",
-        &pid,
-    ]);
-    assert!(output.status.success(), "{output:?}");
-    for name in ["alone", "crowded"] {
-        let rate = figure(&output, name);
-        assert!(rate > 0.0 && rate <= 120.0, "{name}: {rate}");
-    }
-    assert!(text(&output).contains("10 connections, 0 of them closed by the server"), "{output:?}");
-    for name in ["ratio", "memory"] {
-        assert!(text(&output).lines().any(|line| line.starts_with(name)), "no {name}: {output:?}");
-    }
-}
-
-#[test]
 fn a_refused_connection_ends_with_1() {
     let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let output = commits(free, &[]);

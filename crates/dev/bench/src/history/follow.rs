@@ -13,9 +13,9 @@ use milepost_model::{Offset, PartitionIndex};
 use super::scratch;
 use crate::client::Client;
 use crate::commits::{Committing, Shape};
-use crate::crowd::paced::Paced;
 use crate::error::BenchError;
 use crate::load::{self, Load};
+use crate::paced::Paced;
 use crate::report::{self, Report, Verdict, line};
 use crate::usage;
 

@@ -11,9 +11,9 @@ use super::{ClusterFlags, Clusters, ENDPOINT};
 use crate::client::Client;
 use crate::commits::{Committing, Shape};
 use crate::compare::sample::refuse_errors;
-use crate::crowd::paced::Paced;
 use crate::error::BenchError;
 use crate::load::{Load, Measured, Traffic};
+use crate::paced::Paced;
 use crate::produce::{Producing, batch};
 use crate::report::{Report, Verdict, line};
 
