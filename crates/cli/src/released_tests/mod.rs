@@ -1,6 +1,6 @@
 //! The tables of the program have everything that releases offered. `tests/commands/released.rs` checks what needs a running program.
 
-#[path = "../../tests/commands/record.rs"]
+#[path = "../../tests/commands/released_interfaces.rs"]
 pub(crate) mod record;
 mod sources;
 

@@ -4,7 +4,7 @@ use milepost_client::groups::describe_one;
 use milepost_client::{Cluster, Options};
 use milepost_wire::ApiKey;
 
-use crate::commands::groups::{commit, fill, partitions};
+use crate::commands::group_describe::{commit, fill, partitions};
 use crate::commands::proxy::{API_VERSIONS, LEAVE_GROUP, Proxied};
 use crate::commands::support::eventually;
 

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use crate::commands::groups::{commit, server};
-use crate::commands::groups_changed::committed;
+use crate::commands::group_changes::committed;
+use crate::commands::group_describe::{commit, server};
 use crate::commands::support::{PROGRAM, Ran, run_alone};
 
 #[test]

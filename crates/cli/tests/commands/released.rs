@@ -5,8 +5,8 @@ use std::net::TcpStream;
 
 use serde_json::Value;
 
-use crate::commands::exporting::series;
-use crate::commands::record::{self, Facts};
+use crate::commands::exporter::series;
+use crate::commands::released_interfaces::{self, Facts};
 use crate::commands::support::{Server, eventually};
 
 /// The commands that print CSV. `BACKUP` stands for a folder.
@@ -128,13 +128,13 @@ fn columns_keep_their_places_in_csv() {
     for names in today.values_mut() {
         *names = names.iter().zip(1..).map(|(name, place)| format!("{place} {name}")).collect();
     }
-    record::check("columns.txt", &today);
+    released_interfaces::check("columns.txt", &today);
 }
 
 #[test]
 fn the_names_of_columns_in_28f9633_select_columns() {
     let server = server();
-    for (command, names) in record::released("column-names.txt") {
+    for (command, names) in released_interfaces::released("column-names.txt") {
         assert_eq!(headings(&server, &command, &["--columns", &names.join(",")]), names, "{command}");
     }
     let describe = |columns| {
@@ -215,7 +215,7 @@ fn http_routes_keep_their_requests_and_answers() {
     }
     drop(tested.child.stdin.take());
     tested.end().ok();
-    record::check("routes.txt", &today);
+    released_interfaces::check("routes.txt", &today);
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn the_page_keeps_its_routes_and_fields() {
         today.insert(format!("GET {path}"), vec!["200".to_owned()]);
     }
     // Some fields have a value only after several polls.
-    let released = record::released("page.txt");
+    let released = released_interfaces::released("page.txt");
     for path in
         ["/api/list?q=bill&show=behind&sort=lag&reverse=true&page=1", "/api/plan?name=billing&to=latest"]
     {
@@ -242,5 +242,5 @@ fn the_page_keeps_its_routes_and_fields() {
     }
     page.signal("TERM");
     page.end().ok();
-    record::check("page.txt", &today);
+    released_interfaces::check("page.txt", &today);
 }

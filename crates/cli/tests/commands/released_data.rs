@@ -17,7 +17,7 @@ use milepost_wire::messages::describe_transactions::{
 use milepost_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use milepost_wire::{ErrorCode, Request, Response};
 
-use crate::commands::record::releases;
+use crate::commands::released_interfaces::releases;
 use crate::commands::support::{Server, eventually, run_alone};
 
 /// Nothing expires, however old the data is and however slow the test.

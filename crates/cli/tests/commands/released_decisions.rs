@@ -2,8 +2,8 @@
 //!
 //! `tests/released/make_team_data.py` says what the data contains.
 
-use crate::commands::record::releases;
 use crate::commands::released_data::{open, restart, rows, unpack};
+use crate::commands::released_interfaces::releases;
 use crate::commands::support::{Server, eventually};
 
 const RELEASE: &str = "0.1.3";

@@ -13,11 +13,11 @@ use milepost_client::{Cluster, Options, TopicPartition};
 use milepost_model::{Offset, PartitionIndex};
 use serde_json::Value;
 
-use crate::commands::doctored_history::ago;
-use crate::commands::exporting::series;
-use crate::commands::record::{self, Facts, releases};
+use crate::commands::doctor_history::ago;
+use crate::commands::exporter::series;
 use crate::commands::released::word;
 use crate::commands::released_data::unpack;
+use crate::commands::released_interfaces::{self, Facts, releases};
 use crate::commands::support::{PATIENCE, Running, Server, eventually};
 
 const RELEASE: &str = "0.1.3";
@@ -282,5 +282,5 @@ fn the_page_of_a_team_keeps_its_routes_and_metrics() {
     }
     let metrics = series(&page.metrics, &[up, "# TYPE milepost_webhook_", "milepost_webhook_failing"]);
     today.get_mut("metrics: GET /metrics").unwrap().extend(metrics);
-    record::check("team-page.txt", &today);
+    released_interfaces::check("team-page.txt", &today);
 }

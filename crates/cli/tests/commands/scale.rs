@@ -9,7 +9,7 @@ use milepost_client::{Cluster, Options, TopicPartition};
 use milepost_model::{Offset, PartitionIndex};
 use serde_json::Value;
 
-use crate::commands::exporting::series;
+use crate::commands::exporter::series;
 use crate::commands::support::{Server, eventually};
 
 const PARTITIONS: i32 = 10;

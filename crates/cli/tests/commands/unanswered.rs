@@ -1,6 +1,6 @@
 //! If a broker does not answer, unknown offsets are never treated as missing ones.
 
-use crate::commands::groups::{commit, fill, partitions};
+use crate::commands::group_describe::{commit, fill, partitions};
 use crate::commands::proxy::{LIST_GROUPS, Loss, OFFSET_FETCH, Proxied};
 use crate::commands::support::{Ran, Server};
 

@@ -17,7 +17,7 @@ use milepost_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, M
 use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::node::harness::{Broker, Client, all_versions, batch, operations};
-use crate::node::transacting::{
+use crate::node::transaction_requests::{
     self, decide, init, produced, transactional_batch, transactional_produce, with_transactions,
 };
 
@@ -376,7 +376,7 @@ fn a_transactional_produce_that_has_waited_needs_its_permissions_again() {
         let mut broker = with_transactions(&[AUTHORIZER, "super.users=User:ANONYMOUS"]);
         create(&mut broker, vec![write(TOPIC, "t"), write(TRANSACTIONAL_ID, "a")]);
         let producer = init(&mut broker, 5, "a").expect("a producer");
-        transacting::produce(&mut broker, 12, producer, (0, 0), "x").expect("it is added");
+        transaction_requests::produce(&mut broker, 12, producer, (0, 0), "x").expect("it is added");
         let next = decide(&mut broker, producer, true);
         let (root, alice) = (broker.main(), broker.connect_as(Principal::user("alice")));
         let bytes = transactional_batch(next, 0, &["y"]);

@@ -15,11 +15,11 @@ use milepost_wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
 use crate::node::acls::{AUTHORIZER, delete_filter, fetch, rule};
 use crate::node::auditing::{AUDIT, commit, events};
 use crate::node::harness::{Broker, batch, produce_request};
-use crate::node::logged::log_of;
+use crate::node::log_capture::log_of;
 use crate::node::logging_in::{self, handshake, log_in, start_with_tokens, upsertion};
 use crate::node::members::{AT_ONCE, join_alone};
 use crate::node::topics::metadata_of;
-use crate::node::transacting::{end, init, with_transactions};
+use crate::node::transaction_requests::{end, init, with_transactions};
 use crate::node::transactional_offsets::{self, code};
 
 /// The lines since the last call: the user, and what follows the description of the client.

@@ -10,9 +10,9 @@ use milepost_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse
 use milepost_wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
 
 use crate::node::consumer_groups::{beat, joining, staying};
-use crate::node::far_store::FarStore;
 use crate::node::harness::{Broker, Client, Hurried};
-use crate::node::transacting::{init, with_transactions};
+use crate::node::slow_store::FarStore;
+use crate::node::transaction_requests::{init, with_transactions};
 
 const COSTLY: &str = r"\pL{6}";
 

@@ -11,7 +11,7 @@ use milepost_wire::{ADVERTISED, ApiKey, ErrorCode, Request};
 
 use crate::node::harness::{Broker, all_versions};
 use crate::node::members::AT_ONCE;
-use crate::node::transacting::with_transactions;
+use crate::node::transaction_requests::with_transactions;
 
 /// Longer than any request waits that does not ask for it.
 const TIMEOUT_MS: u64 = 60_000;

@@ -11,7 +11,7 @@ use crate::node::altering_configs::{incremental, resource};
 use crate::node::harness::{Broker, batch};
 use crate::node::membership::{founded, me, upgrade};
 use crate::node::ownership::{commit, committed, offset_or_code};
-use crate::node::transacting::fetch;
+use crate::node::transaction_requests::fetch;
 
 const SEGMENT: usize = 1_100_000;
 

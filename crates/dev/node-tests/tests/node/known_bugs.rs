@@ -10,7 +10,7 @@ use milepost_wire::messages::offset_fetch::{
 };
 
 use crate::node::harness::Broker;
-use crate::node::transacting::{
+use crate::node::transaction_requests::{
     Producer, add, add_offsets, committed_values, decide, end, init, produce, produced, state,
     transactional_batch, transactional_produce, with_transactions,
 };

@@ -14,7 +14,7 @@ use milepost_wire::{ErrorCode, Request};
 use crate::node::altering_configs::{Change, SET, TOPIC, change, incremental, resource};
 use crate::node::harness::{Broker, Client, batch, batch_with, produce_request};
 use crate::node::ownership::fetch;
-use crate::node::transacting::{
+use crate::node::transaction_requests::{
     committed_values, end, init, transactional_batch_with, transactional_produce, with_transactions,
 };
 

@@ -10,7 +10,7 @@ use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::node::fetching::base_offsets;
 use crate::node::harness::{Broker, Client, Frame, all_versions, batch, produce_request};
-use crate::node::{acls, quotas, transacting};
+use crate::node::{acls, quotas, transaction_requests};
 
 const MIB: i32 = 1 << 20;
 /// The budget of a step, and the piece that exceeds it.
@@ -235,16 +235,17 @@ fn a_session_reads_last_what_a_large_response_contained() {
 
 #[test]
 fn a_partition_ends_with_the_first_piece_that_has_an_aborted_transaction() {
-    let mut broker = transacting::with_transactions(&[]);
-    let mut producer = transacting::init(&mut broker, 5, "a").expect("a producer");
+    let mut broker = transaction_requests::with_transactions(&[]);
+    let mut producer = transaction_requests::init(&mut broker, 5, "a").expect("a producer");
     let value = "x".repeat(VALUE_BYTES);
     for _ in 0..2 {
         for sequence in 0..4 {
-            transacting::produce(&mut broker, 12, producer, (0, sequence), &value).expect("it is added");
+            transaction_requests::produce(&mut broker, 12, producer, (0, sequence), &value)
+                .expect("it is added");
         }
-        producer = transacting::end(&mut broker, 5, producer, false).expect("it ends");
+        producer = transaction_requests::end(&mut broker, 5, producer, false).expect("it ends");
     }
-    transacting::produce(&mut broker, 12, producer, (0, 0), "open").expect("it is added");
+    transaction_requests::produce(&mut broker, 12, producer, (0, 0), "open").expect("it is added");
     let mut read_from = |fetch_offset| {
         let mut request = FetchRequest { isolation_level: 1, ..fetch("t", [0], i32::MAX) };
         request.topics[0].partitions[0].fetch_offset = fetch_offset;

@@ -12,7 +12,9 @@ use crate::node::acls::{self, DENY, WRITE, rule};
 use crate::node::harness::{Broker, batch, numbered_batch, produce_request};
 use crate::node::large_batches::produced;
 use crate::node::quotas::{CLIENT_ID, alter};
-use crate::node::transacting::{add, committed_values, end, init, transactional_batch, with_transactions};
+use crate::node::transaction_requests::{
+    add, committed_values, end, init, transactional_batch, with_transactions,
+};
 
 const PARTITIONS: usize = 16;
 

@@ -16,10 +16,10 @@ use milepost_wire::messages::offset_fetch::{
 use milepost_wire::{ApiKey, ErrorCode, Response, encode_response};
 
 use crate::node::acls;
-use crate::node::far_store::FarStore;
 use crate::node::harness::{Broker, Client, Frame, all_versions};
 use crate::node::membership::me;
 use crate::node::ownership::{commit, create_topic};
+use crate::node::slow_store::FarStore;
 
 /// More groups than two turns of a listing take.
 const SOME: usize = 4_500;

@@ -5,11 +5,11 @@ use milepost_shared_store::StoreFaults;
 use milepost_wire::Request;
 use milepost_wire::messages::delete_topics::DeleteTopicsRequest;
 
-use crate::node::far_store::FarStore;
 use crate::node::harness::{Broker, Client, batch, produce_request};
 use crate::node::membership::{founded, me};
 use crate::node::ownership::{committed, fetch};
-use crate::node::transacting::{
+use crate::node::slow_store::FarStore;
+use crate::node::transaction_requests::{
     decide, init, produce, transactional_batch, transactional_produce, with_transactions,
 };
 

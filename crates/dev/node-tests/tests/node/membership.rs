@@ -16,12 +16,12 @@ use crate::node::altering_configs::SET;
 use crate::node::broker_configs::{DELETE, change};
 use crate::node::clocks::{pass_minutes, present};
 use crate::node::consumer_groups::{beat, joining, staying};
-use crate::node::far_store::FarStore;
 use crate::node::harness::{Broker, batch};
 use crate::node::members::{heartbeat, join, sync};
 use crate::node::ownership::{
     commit, commit_code, committed, create_topic, fetch, fetch_code, offset_or_code,
 };
+use crate::node::slow_store::FarStore;
 
 fn server(id: i32, state: ServerState, format_level_max: Option<i16>) -> Server {
     Server { id, name: format!("s{id}"), state, format_level_max, ..Server::default() }

@@ -18,9 +18,9 @@ use milepost_wire::messages::sync_group::SyncGroupResponse;
 
 use crate::node::consumer_groups::{beat, joining, staying};
 use crate::node::harness::{Broker, batch, numbered_batch};
-use crate::node::logged::log_of;
+use crate::node::log_capture::log_of;
 use crate::node::members::{AT_ONCE, heartbeat, join, join_alone, sync};
-use crate::node::{transacting, transactional_offsets};
+use crate::node::{transaction_requests, transactional_offsets};
 
 /// The state gets half of it.
 pub(crate) const SMALLEST: &str = "milepost.memory.max.bytes=16777216";
@@ -77,7 +77,7 @@ fn add_one_of_each(broker: &mut Broker) -> [ErrorCode; 8] {
         create_topic(broker, "new", 1),
         grown.read::<CreatePartitionsResponse<'_>>().results[0].error_code,
         broker.produce("t", 0, &numbered_batch(901, 0, 0, &["a"])).err().unwrap_or(OK),
-        transacting::init(broker, 4, "new").err().unwrap_or(OK),
+        transaction_requests::init(broker, 4, "new").err().unwrap_or(OK),
     ]
 }
 
@@ -102,7 +102,7 @@ struct Residents {
 
 impl Residents {
     fn arrive(ceiling: &str) -> (Broker, Self) {
-        let mut broker = transacting::with_transactions(&[AT_ONCE, ceiling]);
+        let mut broker = transaction_requests::with_transactions(&[AT_ONCE, ceiling]);
         broker.create_topic("wide", WIDE);
         let member_id = join_alone(&mut broker, "classic");
         let (_, epoch, _) = beat(&mut broker, 1, &joining("modern", "m", "t"));
@@ -125,11 +125,11 @@ impl Residents {
         assert!(broker.produce("t", 0, &numbered_batch(900, 0, self.sequence, &["a"])).is_ok());
         self.sequence += 1;
         assert!(broker.produce("t", 1, &batch(&["a"])).is_ok());
-        let producer = transacting::init(broker, 4, "old").expect("the transactional id exists");
-        assert_eq!(transacting::add_offsets(broker, 3, producer, "simple"), OK);
+        let producer = transaction_requests::init(broker, 4, "old").expect("the transactional id exists");
+        assert_eq!(transaction_requests::add_offsets(broker, 3, producer, "simple"), OK);
         let pending = transactional_offsets::commit(producer, "simple", ("wide", Default::default()), 7);
         assert_eq!(transactional_offsets::code(broker, 3, &pending), OK);
-        assert!(transacting::end(broker, 3, producer, false).is_ok());
+        assert!(transaction_requests::end(broker, 3, producer, false).is_ok());
     }
 }
 
@@ -241,8 +241,9 @@ fn a_transaction_that_commits_a_new_offset_gets_a_code_that_is_not_fatal() {
     log_of(|| {
         let (mut broker, _) = Residents::arrive(SMALLEST);
         fill(&mut broker);
-        let producer = transacting::init(&mut broker, 4, "old").expect("the transactional id exists");
-        assert_eq!(transacting::add_offsets(&mut broker, 3, producer, "simple"), OK);
+        let producer =
+            transaction_requests::init(&mut broker, 4, "old").expect("the transactional id exists");
+        assert_eq!(transaction_requests::add_offsets(&mut broker, 3, producer, "simple"), OK);
         let pending = transactional_offsets::commit(producer, "simple", ("t", Default::default()), 7);
         assert_eq!(
             transactional_offsets::code(&mut broker, 3, &pending),
@@ -253,14 +254,14 @@ fn a_transaction_that_commits_a_new_offset_gets_a_code_that_is_not_fatal() {
 
 #[test]
 fn what_expires_counts_no_longer() {
-    let mut broker = transacting::with_transactions(&[AT_ONCE]);
+    let mut broker = transaction_requests::with_transactions(&[AT_ONCE]);
     broker.create_topic("wide", WIDE);
     let empty = broker.counters().stored;
     commit(&mut broker, "simple", WIDE, "metadata");
     join_alone(&mut broker, "classic");
     beat(&mut broker, 1, &joining("modern", "m", "t"));
     assert!(broker.produce("t", 0, &numbered_batch(900, 0, 0, &["a"])).is_ok());
-    assert!(transacting::init(&mut broker, 4, "old").is_ok());
+    assert!(transaction_requests::init(&mut broker, 4, "old").is_ok());
     let used = broker.counters().stored;
     assert!(used.groups_bytes > 0 && used.producers_bytes > 0 && used.transactions_bytes > 0, "{used:?}");
     (0..20).for_each(|_| broker.pass_ms(24 * 3_600_000));

@@ -12,7 +12,7 @@ use crate::node::consumer_groups::{beat, joining};
 use crate::node::harness::{Broker, batch, numbered_batch};
 use crate::node::members::{AT_ONCE, join_alone};
 use crate::node::memory_ceiling::commit;
-use crate::node::{transacting, transactional_offsets};
+use crate::node::{transaction_requests, transactional_offsets};
 
 /// What an allocator needs beside each block, on average: a header, and the rounding to 16 bytes.
 const OVERHEAD_BYTES: i64 = 12;
@@ -24,7 +24,8 @@ type Create = fn(&mut Broker, usize);
 
 /// The estimate, and the memory that is freed with the node.
 fn sizes(create: Create, count: usize) -> (f64, f64) {
-    let mut broker = transacting::with_transactions(&[AT_ONCE, "group.consumer.assignment.interval.ms=0"]);
+    let mut broker =
+        transaction_requests::with_transactions(&[AT_ONCE, "group.consumer.assignment.interval.ms=0"]);
     broker.create_topic("wide", 50);
     for number in 1..=count {
         create(&mut broker, number);
@@ -45,8 +46,8 @@ fn name(number: usize) -> String {
 }
 
 fn begin_transaction(broker: &mut Broker, number: usize) {
-    let producer = transacting::init(broker, 4, name(number).leak()).expect("there is no ceiling");
-    assert_eq!(transacting::add_offsets(broker, 3, producer, "g"), ErrorCode::None);
+    let producer = transaction_requests::init(broker, 4, name(number).leak()).expect("there is no ceiling");
+    assert_eq!(transaction_requests::add_offsets(broker, 3, producer, "g"), ErrorCode::None);
     let pending = transactional_offsets::commit(producer, "g", ("wide", Default::default()), 7);
     assert_eq!(transactional_offsets::code(broker, 3, &pending), ErrorCode::None);
 }
@@ -78,7 +79,7 @@ const CASES: &[(&str, Create)] = &[
         _ = beat(broker, 1, &joining(&name(number), "m", "wide"));
     }),
     ("a member", |broker, number| _ = beat(broker, 1, &joining(&name(number / 10), &name(number), "t"))),
-    ("a transactional id", |broker, number| _ = transacting::init(broker, 4, name(number).leak())),
+    ("a transactional id", |broker, number| _ = transaction_requests::init(broker, 4, name(number).leak())),
     ("an open transaction", begin_transaction),
     ("a topic with records", |broker, number| {
         broker.create_topic(&name(number), 2);

@@ -13,10 +13,10 @@ use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssi
 use crate::node::altering_configs::{DELETE, SET, change, change_group};
 use crate::node::consumer_groups::{beat, joining, staying};
 use crate::node::harness::Broker;
-use crate::node::logged::log_of;
+use crate::node::log_capture::log_of;
 use crate::node::members::{AT_ONCE, heartbeat, join, join_alone, sync};
 use crate::node::memory_ceiling::{SMALLEST, commit};
-use crate::node::transacting::{self, Producer};
+use crate::node::transaction_requests::{self, Producer};
 use crate::node::transactional_offsets;
 
 const OK: ErrorCode = ErrorCode::None;
@@ -39,7 +39,7 @@ fn exhausted_with_margin<T>(
     then: impl FnOnce(&mut Broker, T),
 ) {
     log_of(|| {
-        let mut broker = transacting::with_transactions(&SETTINGS);
+        let mut broker = transaction_requests::with_transactions(&SETTINGS);
         broker.create_topic("wide", WIDE);
         let residents = arrive(&mut broker);
         let groups: Vec<_> = (0..40).map(|number| format!("filler-{number}")).collect();
@@ -236,7 +236,7 @@ fn short_metadata_can_vary_but_only_some_offsets_get_their_first() {
 
 /// Adds partitions of `wide` to a transaction until one is refused. Returns how many were added.
 fn add_all(broker: &mut Broker, producer: Producer) -> usize {
-    let codes = (0..WIDE).map(|index| transacting::add(broker, 3, producer, "wide", index));
+    let codes = (0..WIDE).map(|index| transaction_requests::add(broker, 3, producer, "wide", index));
     codes.take_while(|code| *code != CoordinatorNotAvailable).inspect(|code| assert_eq!(*code, OK)).count()
 }
 
@@ -244,34 +244,34 @@ fn add_all(broker: &mut Broker, producer: Producer) -> usize {
 fn open_transactions_share_a_margin_for_their_partitions() {
     let arrive = |broker: &mut Broker| {
         ["a", "b", "c"].map(|id| {
-            let producer = transacting::init(broker, 4, id).expect("there is room");
+            let producer = transaction_requests::init(broker, 4, id).expect("there is room");
             assert_eq!(add_all(broker, producer), 200);
-            transacting::end(broker, 3, producer, true).expect("it ends")
+            transaction_requests::end(broker, 3, producer, true).expect("it ends")
         })
     };
     exhausted_with_margin(Room::OPEN_TRANSACTIONS_BYTES, arrive, |broker, [a, b, c]| {
         let added = [a, b, c].map(|producer| add_all(broker, producer));
         assert!(added[..2] == [200, 200] && added[2] < 200, "{added:?}");
         assert_eq!(add_all(broker, a), 200, "it has them already");
-        assert!(transacting::end(broker, 3, a, true).is_ok());
+        assert!(transaction_requests::end(broker, 3, a, true).is_ok());
         assert_eq!(add_all(broker, c), 200);
     });
 }
 
 #[test]
 fn a_transaction_cannot_bring_its_producer_into_further_partitions() {
-    let arrive = |broker: &mut Broker| transacting::init(broker, 5, "a").expect("there is room");
+    let arrive = |broker: &mut Broker| transaction_requests::init(broker, 5, "a").expect("there is room");
     exhausted(arrive, |broker, producer| {
         assert_eq!(add_all(broker, producer), 0);
-        assert_eq!(transacting::add_offsets(broker, 3, producer, "g"), CoordinatorNotAvailable);
-        assert_eq!(transacting::produce(broker, 12, producer, (0, 0), "x"), Err(NotEnoughReplicas));
+        assert_eq!(transaction_requests::add_offsets(broker, 3, producer, "g"), CoordinatorNotAvailable);
+        assert_eq!(transaction_requests::produce(broker, 12, producer, (0, 0), "x"), Err(NotEnoughReplicas));
         let pending = transactional_offsets::commit(producer, "filler-0", ("wide", Default::default()), 7);
         assert_eq!(transactional_offsets::code(broker, 5, &pending), CoordinatorLoadInProgress);
     });
 }
 
 fn commit_pending(broker: &mut Broker, producer: Producer) -> ErrorCode {
-    assert_eq!(transacting::add_offsets(broker, 3, producer, "g"), OK);
+    assert_eq!(transaction_requests::add_offsets(broker, 3, producer, "g"), OK);
     let mut pending = transactional_offsets::commit(producer, "g", ("wide", Default::default()), 7);
     let partitions = &mut pending.topics[0].partitions;
     partitions.resize(200, partitions[0].clone());
@@ -283,16 +283,16 @@ fn commit_pending(broker: &mut Broker, producer: Producer) -> ErrorCode {
 fn open_transactions_share_a_margin_for_their_offsets() {
     let arrive = |broker: &mut Broker| {
         ["a", "b", "c", "d"].map(|id| {
-            let producer = transacting::init(broker, 4, id).expect("there is room");
+            let producer = transaction_requests::init(broker, 4, id).expect("there is room");
             assert_eq!(commit_pending(broker, producer), OK);
-            transacting::end(broker, 3, producer, true).expect("it ends")
+            transaction_requests::end(broker, 3, producer, true).expect("it ends")
         })
     };
     exhausted_with_margin(Room::OPEN_TRANSACTIONS_BYTES, arrive, |broker, producers| {
         let codes = producers.map(|producer| commit_pending(broker, producer));
         assert_eq!(codes, [OK, OK, OK, CoordinatorLoadInProgress]);
         assert_eq!(commit_pending(broker, producers[0]), OK, "it replaces its offsets");
-        assert!(transacting::end(broker, 3, producers[0], true).is_ok());
+        assert!(transaction_requests::end(broker, 3, producers[0], true).is_ok());
         assert_eq!(commit_pending(broker, producers[3]), OK);
     });
 }

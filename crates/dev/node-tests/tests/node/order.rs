@@ -86,7 +86,7 @@ use milepost_wire::{ADVERTISED, ApiKey, ErrorCode, Request};
 use crate::node::acls;
 use crate::node::harness::{Broker, Client, batch, numbered_batch, produce_request};
 use crate::node::members::{AT_ONCE, join, join_alone, sync};
-use crate::node::transacting::{Producer, end_request, init, with_transactions};
+use crate::node::transaction_requests::{Producer, end_request, init, with_transactions};
 
 /// How long the fetches here wait.
 const WAIT_MS: u64 = 500;

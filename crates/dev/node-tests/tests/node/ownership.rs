@@ -18,8 +18,8 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::messages::produce::ProduceResponse;
 
-use crate::node::far_store::{FarStore, TIMEOUT_MS};
 use crate::node::harness::{Broker, Client, Frame, batch, produce_request};
+use crate::node::slow_store::{FarStore, TIMEOUT_MS};
 
 pub(crate) fn create_topic(far: &mut FarStore, name: &str) {
     let topic = CreatableTopic { name, num_partitions: 1, replication_factor: 1, ..Default::default() };

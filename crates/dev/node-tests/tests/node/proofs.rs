@@ -17,11 +17,11 @@ use milepost_wire::messages::list_offsets::{
 };
 use milepost_wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
 
-use crate::node::far_store::FarStore;
 use crate::node::harness::{batch, produce_request};
 use crate::node::ownership::{
     commit, commit_code, committed, create_topic, fetch, fetch_code, offset_or_code,
 };
+use crate::node::slow_store::FarStore;
 
 /// A broker with a topic, a committed offset and a transactional id.
 fn with_data() -> FarStore {

@@ -6,7 +6,7 @@ use milepost_wire::ErrorCode;
 use crate::node::acls::{AUTHORIZER, create, rule};
 use crate::node::deleting_users::{delete, set};
 use crate::node::harness::Broker;
-use crate::node::logged::log_of;
+use crate::node::log_capture::log_of;
 use crate::node::logging_in::{LISTENERS, MECHANISMS, USERS, log_in, upsertion};
 use crate::node::membership::{founded, me};
 

@@ -18,7 +18,7 @@ use milepost_wire::messages::write_txn_markers::{
 use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::node::harness::{Broker, all_versions};
-use crate::node::transacting::{Producer, committed_values, end, init, produce, with_transactions};
+use crate::node::transaction_requests::{Producer, committed_values, end, init, produce, with_transactions};
 
 fn listed(broker: &mut Broker, version: i16, request: &ListTransactionsRequest<'_>) -> Vec<(String, String)> {
     let frame = broker.ask(version, request);

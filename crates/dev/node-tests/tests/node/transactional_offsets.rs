@@ -13,7 +13,7 @@ use milepost_wire::messages::txn_offset_commit::{
 use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::node::harness::{Broker, all_versions};
-use crate::node::transacting::{Producer, add_offsets, decide, end, init, with_transactions};
+use crate::node::transaction_requests::{Producer, add_offsets, decide, end, init, with_transactions};
 
 pub(crate) fn commit<'a>(
     producer: Producer,

@@ -11,7 +11,7 @@ use milepost_wire::messages::produce::ProduceResponse;
 use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::node::harness::{Broker, all_versions, numbered_batch};
-use crate::node::transacting::{
+use crate::node::transaction_requests::{
     Producer, add, committed_values, decide, end, end_request, fetch, find_coordinator, init, produce,
     produced, state, transactional_batch, transactional_produce, with_transactions,
 };

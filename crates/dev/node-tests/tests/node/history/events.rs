@@ -17,10 +17,10 @@ use milepost_wire::messages::offset_commit::OffsetCommitRequest;
 use super::{delete, history, moves, set, set_as, skipped, started};
 use crate::node::clocks::pass_minutes;
 use crate::node::harness::{Broker, Client, batch};
-use crate::node::logged::log_of;
+use crate::node::log_capture::log_of;
 use crate::node::members::join_alone;
 use crate::node::ownership::{commit, commit_code, committed, fetch, offset_or_code};
-use crate::node::transacting::{end, init, with_transactions};
+use crate::node::transaction_requests::{end, init, with_transactions};
 use crate::node::transactional_offsets;
 
 const SHORT_RETENTION: &[&str] =

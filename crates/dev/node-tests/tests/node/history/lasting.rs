@@ -12,7 +12,7 @@ use milepost_wire::messages::read_history::{BELOW_FORMAT_LEVEL, DISABLED, RECORD
 use super::{delete, first_page, history, moves, set, size_bytes, started};
 use crate::node::clocks::pass_minutes;
 use crate::node::harness::{Broker, batch};
-use crate::node::logged::log_of;
+use crate::node::log_capture::log_of;
 use crate::node::membership::{founded, me, upgrade};
 use crate::node::ownership::{commit, commit_code};
 

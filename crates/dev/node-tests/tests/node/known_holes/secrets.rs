@@ -12,7 +12,7 @@ use milepost_wire::messages::incremental_alter_configs::IncrementalAlterConfigsR
 use crate::node::acls;
 use crate::node::altering_configs::{BROKER, SET, TOPIC, incremental, resource};
 use crate::node::harness::{Broker, Client};
-use crate::node::logged::log_of;
+use crate::node::log_capture::log_of;
 use crate::node::logging_in::{alter, authenticate, challenge, handshake, log_in, proof, start, upsertion};
 
 /// Sets one setting of a resource. Returns the error and its message.

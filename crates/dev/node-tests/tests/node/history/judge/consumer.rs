@@ -11,7 +11,7 @@ use super::topic::{Log, batches};
 use crate::node::harness::{Broker, Frame};
 use crate::node::members::{join, sync};
 use crate::node::ownership::{commit, commit_code, committed, offset_or_code};
-use crate::node::transacting::fetch;
+use crate::node::transaction_requests::fetch;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Style {

@@ -12,7 +12,7 @@ use milepost_wire::messages::delete_records::{
 use milepost_wire::messages::fetch::FetchResponse;
 
 use crate::node::harness::{Broker, Frame};
-use crate::node::transacting::{end, init};
+use crate::node::transaction_requests::{end, init};
 
 #[derive(Default)]
 pub(super) struct Log {

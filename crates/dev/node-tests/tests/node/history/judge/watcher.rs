@@ -8,7 +8,7 @@ use milepost_model::{Budget, LeaderEpoch, Offset, PartitionIndex, Timestamp};
 use super::consumer::Consumer;
 use super::topic::{Log, batches};
 use crate::node::harness::Broker;
-use crate::node::transacting::fetch;
+use crate::node::transaction_requests::fetch;
 
 pub(super) struct Watcher {
     settings: Settings,

@@ -11,7 +11,7 @@ use super::topic::{Log, add_partition};
 use super::watcher::Watcher;
 use crate::node::harness::Broker;
 use crate::node::history::{delete, started};
-use crate::node::transacting::find_coordinator;
+use crate::node::transaction_requests::find_coordinator;
 
 const STEPS: usize = 40;
 pub(super) const STEP_MS: i64 = 5_000;

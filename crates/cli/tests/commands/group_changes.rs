@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::commands::groups::{commit, partitions, server};
+use crate::commands::group_describe::{commit, partitions, server};
 use crate::commands::support::{Server, eventually};
 
 /// The committed offsets of a group: partition, offset, leader epoch, metadata.

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::commands::groups::{commit, fill, server};
-use crate::commands::groups_changed::{committed, undo};
+use crate::commands::group_changes::{committed, undo};
+use crate::commands::group_describe::{commit, fill, server};
 use crate::commands::support::Server;
 
 /// Writes a file into the server's folder, and returns its path.

@@ -10,7 +10,7 @@ use milepost_kafka_admin::history::kept::{FolderWriter, Limits, Writer as _};
 use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex, Timestamp};
 use serde_json::{Value, json};
 
-use crate::commands::groups::{commit, server};
+use crate::commands::group_describe::{commit, server};
 use crate::commands::support::{PROGRAM, Ran, Server};
 
 /// Writes a history in which `g` read one record of its backlog in each of the last minutes, up to offset 4.

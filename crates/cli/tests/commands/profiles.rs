@@ -1,6 +1,6 @@
 //! How a command finds its cluster: profiles and properties files. Also the formats of its output.
 
-use crate::commands::groups::{commit, server};
+use crate::commands::group_describe::{commit, server};
 use crate::commands::support::run_alone;
 
 #[test]

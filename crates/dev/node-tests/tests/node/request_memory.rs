@@ -27,7 +27,7 @@ use crate::node::harness::{Broker, batch_with, numbered_batch};
 use crate::node::members::join;
 use crate::node::memory_ceiling::SMALLEST;
 use crate::node::topics::metadata_of;
-use crate::node::transacting::with_transactions;
+use crate::node::transaction_requests::with_transactions;
 
 /// Half of the ceiling. The limit of a request is a quarter, and it is an estimate.
 const PEAK_BYTES_MAX: u64 = 8 << 20;

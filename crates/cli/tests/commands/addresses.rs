@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use serde_json::json;
 
-use crate::commands::exporting::series;
+use crate::commands::exporter::series;
 use crate::commands::support::{Server, eventually};
 
 /// A server with three records in each of two partitions, and a group at 1 in both. Also returns the address of the group.

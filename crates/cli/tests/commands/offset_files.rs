@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::commands::groups::{commit, server};
-use crate::commands::groups_changed::{committed, undo};
+use crate::commands::group_changes::{committed, undo};
+use crate::commands::group_describe::{commit, server};
 use crate::commands::support::Server;
 
 /// The first committed offset of each of these groups.

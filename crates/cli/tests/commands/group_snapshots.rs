@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::commands::groups::{commit, partitions, server};
+use crate::commands::group_describe::{commit, partitions, server};
 
 #[test]
 fn a_snapshot_is_saved_compared_restored_and_deleted() {

@@ -4,8 +4,8 @@ use std::os::unix::ffi::OsStrExt as _;
 
 use serde_json::Value;
 
-use crate::commands::groups::{commit, server};
-use crate::commands::groups_changed::{committed, undo};
+use crate::commands::group_changes::{committed, undo};
+use crate::commands::group_describe::{commit, server};
 use crate::commands::support::{PROGRAM, Ran, Server};
 
 fn offsets(server: &Server) -> Vec<Value> {

@@ -15,9 +15,9 @@ use milepost_kafka_admin::history::load::{self, Sequel, Wanted};
 use milepost_model::{Budget, ClockWatch, Instant, Now};
 use serde_json::Value;
 
-use crate::commands::doctored_history::{ago, committed, server_with_offsets};
-use crate::commands::exporting::series;
-use crate::commands::groups::{commit, server};
+use crate::commands::doctor_history::{ago, committed, server_with_offsets};
+use crate::commands::exporter::series;
+use crate::commands::group_describe::{commit, server};
 use crate::commands::support::{Running, Server, eventually};
 
 /// A group, and its offset before and after an event.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::commands::groups::{commit, server};
+use crate::commands::group_describe::{commit, server};
 
 const LOOK: [&str; 8] = ["group", "watch", "--format", "json", "--interval", "0.1s", "--count", "1"];
 

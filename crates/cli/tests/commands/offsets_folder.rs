@@ -7,7 +7,7 @@ use milepost::{Error, LeaderEpoch, NextOffset, Offset, OffsetStore, PartitionInd
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::commands::checked::content;
+use crate::commands::check::content;
 use crate::commands::support::{Ran, run_alone};
 
 /// Topics that no server would accept.

@@ -10,8 +10,8 @@ use milepost_client::{
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
 use serde_json::{Value, json};
 
-use crate::commands::groups::{fill, server};
-use crate::commands::groups_changed::committed;
+use crate::commands::group_changes::committed;
+use crate::commands::group_describe::{fill, server};
 use crate::commands::support::{Ran, Server, eventually, run_alone};
 
 /// A server that, like Kafka, has only `__consumer_offsets`.

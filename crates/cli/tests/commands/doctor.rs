@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::commands::groups::{commit, partitions, server};
+use crate::commands::group_describe::{commit, partitions, server};
 use crate::commands::support::{PROGRAM, Ran, Server, eventually};
 
 /// The rules with findings for a group or the cluster, and the exit code.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::commands::doctored::mend;
+use crate::commands::doctor::mend;
 use crate::commands::support::Server;
 
 /// The topic `orders` with ten records in each of three partitions. The group `g` has read the whole first one and eight records of the

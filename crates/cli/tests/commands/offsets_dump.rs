@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::commands::groups::{commit, server};
+use crate::commands::group_describe::{commit, server};
 use crate::commands::support::{eventually, run_alone};
 
 fn lines(text: &str) -> Vec<Value> {

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::commands::exporting::series;
-use crate::commands::groups::{commit, fill, server};
+use crate::commands::exporter::series;
+use crate::commands::group_describe::{commit, fill, server};
 use crate::commands::support::{Server, eventually};
 
 const DAY_MS: i64 = 86_400_000;

@@ -23,7 +23,7 @@ use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::node::harness::{Broker, batch};
 use crate::node::members::{AT_ONCE, join_alone};
-use crate::node::transacting::{end, init, produce, with_transactions};
+use crate::node::transaction_requests::{end, init, produce, with_transactions};
 
 const MINUTE_MS: u64 = 60_000;
 

@@ -14,7 +14,7 @@ use milepost_records::offsets::{
 };
 use serde_json::Value;
 
-use crate::commands::groups::{commit, server};
+use crate::commands::group_describe::{commit, server};
 use crate::commands::support::{Server, run_alone};
 
 const MINUTE_MS: i64 = 60_000;

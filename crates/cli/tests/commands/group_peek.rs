@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::commands::groups::{commit, server};
+use crate::commands::group_describe::{commit, server};
 
 #[test]
 fn the_records_around_a_committed_offset_are_shown() {
