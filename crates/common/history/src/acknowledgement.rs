@@ -1,4 +1,4 @@
-//! What people have accepted, so that nobody is alarmed by it again.
+//! Acknowledgements: people accept skips or gaps, so that these raise no further alarm.
 
 use std::sync::Arc;
 
@@ -11,13 +11,14 @@ use crate::position::Place;
 pub struct Acknowledgement {
     /// The group.
     pub group: Arc<str>,
-    /// When it was given.
+    /// When the acknowledgement was given.
     pub time: Timestamp,
-    /// It ends the skips until then, or without ranges the gaps. `None`: it is a confirmed plan, which stands for one commit in each partition.
+    /// The skips until this time are accepted; without ranges, the gaps until this time are. `None` marks a confirmed plan, which
+    /// stands for one commit in each partition.
     pub until: Option<Timestamp>,
-    /// Who gave it.
+    /// Who gave the acknowledgement.
     pub user: String,
-    /// Why.
+    /// The reason that the user gave.
     pub reason: String,
     /// The offsets that the person has seen.
     pub ranges: Vec<AcknowledgedRange>,
@@ -35,8 +36,8 @@ impl Acknowledgement {
 pub struct AcknowledgedRange {
     /// The partition.
     pub place: Place,
-    /// The first one; `None` if the group had no offset.
+    /// The first offset; `None` if the group had no offset.
     pub from: Option<Offset>,
-    /// The offset after the last one.
+    /// The end of the range, which is not part of it.
     pub to: Offset,
 }

@@ -1,17 +1,19 @@
-//! The skips that nobody has chosen. The server's metrics, `doctor`, the exporter and the page all get them here.
+//! Finds the skips that nobody has chosen or accepted. The server's metrics, `doctor`, the exporter and the page all get them here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::{Offset, Timestamp};
 
-use crate::event::OWN_CLIENT_ID;
-use crate::reader::Evidence;
-use crate::{Event, EventKind, History, Members, Move, Place, Skip};
+use crate::acknowledgement::{AcknowledgedRange, Acknowledgement};
+use crate::event::{Event, EventKind, Move, OWN_CLIENT_ID};
+use crate::position::{Members, Place};
+use crate::reader::{Evidence, History, Skip};
 
-/// How far the time of an operation may be from that of its commit. They come from different clocks.
+/// How far the time of an operation may be from the time of its commit. The two come from different clocks.
 pub const CONFIRMED_WITHIN_MS: i64 = 5 * 60_000;
 
-/// A person has confirmed a plan that moves a partition. It stands for one commit: that from this offset which is nearest in time.
+/// A person has confirmed a plan that moves a partition. The confirmation stands for one commit: among the commits that moved the
+/// group away from the offset `from`, the nearest in time.
 #[derive(Clone, Debug)]
 pub struct Confirmation {
     /// The group.
@@ -28,10 +30,11 @@ impl Event {
     /// The move of a partition in this event.
     #[must_use]
     pub fn move_in(&self, place: &Place) -> Option<&Move> {
-        self.moves.binary_search_by(|one| one.place.cmp(place)).ok().map(|index| &self.moves[index])
+        let index = self.index_of_move(place)?;
+        Some(&self.moves[index])
     }
 
-    /// Whether it is a live move, or else the last commit of a member during one. Neither skips records that nobody has chosen.
+    /// Whether the event is a live move, or the last commit of a member during a live move. Neither skips records that nobody has chosen.
     #[must_use]
     pub fn is_in_live_move(&self) -> bool {
         self.kind == EventKind::Reset && self.members == Members::Active
@@ -46,77 +49,121 @@ impl Event {
     }
 }
 
+/// A commit from outside a group, in one partition.
+struct Commit {
+    time: Timestamp,
+    /// The offset that the commit replaced.
+    from: Option<Offset>,
+}
+
+/// Names a [`Commit`] among those of all groups and partitions.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct CommitId<'a> {
+    group: &'a str,
+    place: &'a Place,
+    time: Timestamp,
+}
+
+type EventsByGroup<'a> = BTreeMap<&'a str, Vec<&'a Event>>;
+
 impl History {
-    /// The skips of [`History::skips`] without those that a plan of milepost has shown, or that somebody has acknowledged.
+    /// The skips of [`History::skips`], except those that a plan of milepost has shown and those that somebody has acknowledged.
     #[must_use]
     pub fn unconfirmed_skips(&self, now: Timestamp, confirmations: &[Confirmation]) -> Vec<Skip<'_>> {
         let mut skips = self.skips(now);
         skips.retain(|skip| !skip.event.is_in_live_move());
-        let events = by_group(self, &skips);
-        let mut confirmed = BTreeSet::new();
-        for event in events.values().flatten().filter(|event| event.is_own()) {
-            confirmed.extend(event.moves.iter().map(|one| (&*event.group, &one.place, event.time)));
-        }
-        let plans = self.acknowledgements.iter().filter(|one| one.until.is_none());
-        let shared = plans
-            .flat_map(|plan| plan.ranges.iter().map(|one| (&*plan.group, &one.place, one.from, plan.time)));
-        let own = confirmations.iter().map(|one| (&*one.group, &one.place, one.from, one.time));
-        for (group, place, from, time) in shared.chain(own) {
-            let Some(events) = events.get(group) else { continue };
-            let distance = |commit: &Commit| commit.time.0.abs_diff(time.0);
-            let nearest = commits(events, place).filter(|commit| commit.from == from).min_by_key(distance);
-            if let Some(commit) = nearest.filter(|one| distance(one) <= CONFIRMED_WITHIN_MS.unsigned_abs()) {
-                confirmed.insert((group, place, commit.time));
-            }
-        }
+
+        let events = events_of_groups_with_skips(self, &skips);
+        let confirmed = self.confirmed_commits(&events, confirmations);
         skips.retain(|skip| {
-            !commit_of(skip, &events)
-                .is_some_and(|commit| confirmed.contains(&(&*skip.event.group, skip.place, commit.time)))
+            let Some(commit) = commit_that_showed(skip, &events) else { return true };
+            !confirmed.contains(&CommitId { group: &skip.event.group, place: skip.place, time: commit.time })
         });
+
         self.drop_acknowledged(&mut skips);
-        // A row of small resets has one cause, and the undo of the first brings all back.
-        skips.dedup_by(|later, earlier| {
-            let is_row = [later.event.kind, earlier.event.kind] == [EventKind::Reset; 2]
-                && later.evidence != Evidence::Certain
-                && (&later.event.group, later.place, later.evidence, later.offsets.start)
-                    == (&earlier.event.group, earlier.place, earlier.evidence, earlier.offsets.end);
-            if is_row {
-                (earlier.offsets.end, earlier.time) = (later.offsets.end, later.time);
-            }
-            is_row
-        });
+        join_rows_of_resets(&mut skips);
         skips
     }
 
-    fn drop_acknowledged(&self, skips: &mut Vec<Skip<'_>>) {
-        let mut ranges: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for one in &self.acknowledgements {
-            for range in &one.ranges {
-                ranges.entry((&*one.group, &range.place)).or_default().push((one.until, range));
+    /// Returns the commits whose plans a person has seen and confirmed.
+    fn confirmed_commits<'a>(
+        &'a self,
+        events: &EventsByGroup<'a>,
+        confirmations: &'a [Confirmation],
+    ) -> BTreeSet<CommitId<'a>> {
+        let mut confirmed = BTreeSet::new();
+
+        // Our server names the client of each commit, so the commits of our commands need no further proof.
+        for event in events.values().flatten().filter(|event| event.is_own()) {
+            for moved in &event.moves {
+                confirmed.insert(CommitId { group: &event.group, place: &moved.place, time: event.time });
             }
         }
+
+        let mut confirm_nearest =
+            |group: &'a str, place: &'a Place, from: Option<Offset>, time: Timestamp| {
+                let Some(events) = events.get(group) else { return };
+                if let Some(commit) = nearest_commit(events, place, from, time) {
+                    confirmed.insert(CommitId { group, place, time: commit.time });
+                }
+            };
+        // An acknowledgement without an end is a confirmed plan that is stored in the history.
+        for plan in self.acknowledgements.iter().filter(|acknowledgement| acknowledgement.until.is_none()) {
+            for range in &plan.ranges {
+                confirm_nearest(&plan.group, &range.place, range.from, plan.time);
+            }
+        }
+        for Confirmation { group, place, from, time } in confirmations {
+            confirm_nearest(group, place, *from, *time);
+        }
+        confirmed
+    }
+
+    /// Drops each skip that lies within one acknowledged range.
+    fn drop_acknowledged(&self, skips: &mut Vec<Skip<'_>>) {
+        let mut by_partition: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for acknowledgement in &self.acknowledgements {
+            for range in &acknowledgement.ranges {
+                let partition = (&*acknowledgement.group, &range.place);
+                by_partition.entry(partition).or_default().push((acknowledgement, range));
+            }
+        }
+
         skips.retain(|skip| {
-            let mut of_place = ranges.get(&(&*skip.event.group, skip.place)).into_iter().flatten();
-            !of_place.any(|(until, range)| {
-                Some(skip.time) <= *until
-                    && range.from <= Some(skip.offsets.start)
-                    && skip.offsets.end <= range.to
-            })
+            let Some(ranges) = by_partition.get(&(&*skip.event.group, skip.place)) else { return true };
+            !ranges.iter().any(|(acknowledgement, range)| accepts(acknowledgement, range, skip))
         });
     }
 }
 
-/// A change of an offset from outside the group.
-struct Commit {
-    time: Timestamp,
-    from: Option<Offset>,
+/// Whether this range of an acknowledgement covers a skip in its partition, both in time and in offsets.
+fn accepts(acknowledgement: &Acknowledgement, range: &AcknowledgedRange, skip: &Skip<'_>) -> bool {
+    acknowledgement.until.is_some_and(|until| skip.time <= until)
+        && range.from.is_none_or(|from| from <= skip.offsets.start)
+        && skip.offsets.end <= range.to
 }
 
-type ByGroup<'a> = BTreeMap<&'a str, Vec<&'a Event>>;
+/// Joins the uncertain skips of resets that each began where the last one ended. Such a row of small resets has one cause, and the
+/// undo of the first reset brings all records back.
+fn join_rows_of_resets(skips: &mut Vec<Skip<'_>>) {
+    skips.dedup_by(|later, earlier| {
+        let are_resets = later.event.kind == EventKind::Reset && earlier.event.kind == EventKind::Reset;
+        let is_same_partition = later.event.group == earlier.event.group && later.place == earlier.place;
+        let continues_row = are_resets
+            && is_same_partition
+            && later.evidence != Evidence::Certain
+            && later.evidence == earlier.evidence
+            && later.offsets.start == earlier.offsets.end;
+        if continues_row {
+            earlier.offsets.end = later.offsets.end;
+            earlier.time = later.time;
+        }
+        continues_row
+    });
+}
 
-/// The events of the groups that have skips.
-fn by_group<'a>(history: &'a History, skips: &[Skip<'a>]) -> ByGroup<'a> {
-    let mut groups: ByGroup<'a> = skips.iter().map(|skip| (&*skip.event.group, Vec::new())).collect();
+fn events_of_groups_with_skips<'a>(history: &'a History, skips: &[Skip<'a>]) -> EventsByGroup<'a> {
+    let mut groups: EventsByGroup<'a> = skips.iter().map(|skip| (&*skip.event.group, Vec::new())).collect();
     for event in &history.events {
         if let Some(events) = groups.get_mut(&*event.group) {
             events.push(event);
@@ -125,36 +172,57 @@ fn by_group<'a>(history: &'a History, skips: &[Skip<'a>]) -> ByGroup<'a> {
     groups
 }
 
-/// What a command can have done to a partition.
-fn commits<'a>(events: &'a [&'a Event], place: &'a Place) -> impl Iterator<Item = Commit> + 'a {
-    let events = events.iter().filter(|event| event.kind != EventKind::Overtaken);
-    events.flat_map(move |event| [moved(event, place), resumed(event, place)]).flatten()
+/// Returns the commit from outside that replaced the offset `from` and is nearest to `time`, if it is near enough.
+fn nearest_commit(events: &[&Event], place: &Place, from: Option<Offset>, time: Timestamp) -> Option<Commit> {
+    let distance_ms = |commit: &Commit| commit.time.0.abs_diff(time.0);
+    // The move of an overtaking is no commit.
+    let nearest = events
+        .iter()
+        .filter(|event| event.kind != EventKind::Overtaken)
+        .flat_map(|event| [outside_commit(event, place), outside_commit_after(event, place)])
+        .flatten()
+        .filter(|commit| commit.from == from)
+        .min_by_key(distance_ms)?;
+    (distance_ms(&nearest) <= CONFIRMED_WITHIN_MS.unsigned_abs()).then_some(nearest)
 }
 
-fn moved(event: &Event, place: &Place) -> Option<Commit> {
-    let from = event.move_in(place)?.before.as_ref().map(|before| before.offset);
-    (event.members != Members::Active).then_some(Commit { time: event.time, from })
+/// Returns the event's own change of a partition, unless the group had members.
+fn outside_commit(event: &Event, place: &Place) -> Option<Commit> {
+    let moved = event.move_in(place)?;
+    if event.members == Members::Active {
+        return None;
+    }
+    Some(Commit { time: event.time, from: moved.offset_before() })
 }
 
-fn resumed(event: &Event, place: &Place) -> Option<Commit> {
+/// Returns the first commit after an event that left a partition without a usable offset, unless the group had members by then.
+fn outside_commit_after(event: &Event, place: &Place) -> Option<Commit> {
     let resumed = event.move_in(place)?.resumed.as_ref()?;
-    (resumed.members != Members::Active).then_some(Commit { time: resumed.time, from: None })
+    if resumed.members == Members::Active {
+        return None;
+    }
+    Some(Commit { time: resumed.time, from: None })
 }
 
-/// The commit whose plan has shown a skip. The plan of a deletion does not show where a consumer will start.
-fn commit_of(skip: &Skip<'_>, events: &ByGroup<'_>) -> Option<Commit> {
+/// Returns the commit whose plan would have shown a skip, if a command of ours had made that commit.
+fn commit_that_showed(skip: &Skip<'_>, events: &EventsByGroup<'_>) -> Option<Commit> {
     match skip.event.kind {
-        EventKind::Overtaken if !skip.is_deleted => None,
-        EventKind::Overtaken => {
-            let events = events.get(&*skip.event.group)?.iter();
-            let resets =
-                events.filter(|event| event.kind == EventKind::Reset && event.time >= skip.event.time);
-            resets
-                .filter_map(|event| moved(event, skip.place))
-                .find(|one| one.from == Some(skip.offsets.start))
+        // The plan of a later reset shows that the group leaves the deleted offsets behind.
+        EventKind::Overtaken if skip.is_deleted => events
+            .get(&*skip.event.group)?
+            .iter()
+            .filter(|event| event.kind == EventKind::Reset && event.time >= skip.event.time)
+            .filter_map(|reset| outside_commit(reset, skip.place))
+            .find(|commit| commit.from == Some(skip.offsets.start)),
+        // A consumer has passed over these offsets, and consumers have no plans.
+        EventKind::Overtaken | EventKind::Jump => None,
+        _ => {
+            // The plan of a deletion does not show where the group will start again, so the next commit counts instead.
+            if skip.event.move_in(skip.place)?.resumed.is_some() {
+                outside_commit_after(skip.event, skip.place)
+            } else {
+                outside_commit(skip.event, skip.place)
+            }
         }
-        EventKind::Jump => None,
-        _ if skip.event.move_in(skip.place)?.resumed.is_some() => resumed(skip.event, skip.place),
-        _ => moved(skip.event, skip.place),
     }
 }

@@ -13,13 +13,13 @@ pub enum Delivery {
     /// Nobody has seen the fetches.
     #[default]
     Unknown,
-    /// They were given all of them. That does not prove that they have processed them.
+    /// The clients were given all the offsets. That does not prove that they have processed the records.
     All,
-    /// They were given none.
+    /// The clients were given none of the offsets.
     Nothing,
-    /// They were not given some of them.
+    /// The clients were not given some of the offsets.
     Part,
-    /// Some went only to clients that seem to belong to other groups.
+    /// Some offsets went only to clients that seem to belong to other groups.
     ToOthers,
 }
 
@@ -38,11 +38,11 @@ pub struct Advance<'a> {
     pub group: &'a str,
     /// The topic.
     pub topic: &'a Arc<str>,
-    /// Its id, if the commit has it.
+    /// The id of the topic, if the commit has it.
     pub topic_id: Option<TopicId>,
     /// The partition.
     pub partition: PartitionIndex,
-    /// The offsets that it passes.
+    /// The offsets that the commit passes.
     pub offsets: Range<Offset>,
     /// The record of the commit.
     pub record: RecordId,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use crate::delivery::Delivery;
-use crate::{Members, Place, Position, RecordId};
+use crate::position::{Members, Place, Position, RecordId};
 
 /// The client id with which the commands commit, unless the user sets another.
 pub const OWN_CLIENT_ID: &str = "milepost";
@@ -46,9 +46,9 @@ pub struct Event {
     pub is_exact: bool,
     /// Whether the group had no offset left afterwards.
     pub is_group_gone: bool,
-    /// Who caused it. Only milepost's server knows that.
+    /// Who caused the event. Only milepost's server knows that.
     pub actor: Option<Actor>,
-    /// The partitions, in order.
+    /// One move for each partition, sorted by partition.
     pub moves: Vec<Move>,
 }
 
@@ -73,7 +73,7 @@ pub enum EventKind {
     /// The start of a log passed the position. [`Move::after`] is that start, and no commit.
     Overtaken,
     /// Commits from outside come steadily, so consumers use `assign()`. What looked like resets since [`Event::previous`] was their
-    /// progress. A [`crate::History`] has neither those nor this event.
+    /// progress. A reader drops those resets and this event, so a [`crate::History`] has neither.
     SelfAssigned,
     /// A consumer's commit passed offsets that the server had not given to the group. Without [`Event::record`], a consumer
     /// that had no committed offset began later than where it had waited, and the move has these two offsets.
@@ -116,10 +116,10 @@ pub struct Move {
     pub after: Option<Position>,
     /// From where the consumer has read on to this commit, if the server saw that.
     pub began: Option<Offset>,
-    /// What the group was given before that.
+    /// What the group was given of the offsets before [`Move::began`].
     pub delivery: Delivery,
-    /// For a first commit: whether all records of the partition were written after the group began. After a miss, that counts from
-    /// its first commit in this topic.
+    /// For a first commit: whether all records of the partition were written after the group began. If the group was not given
+    /// some of them, it counts as having begun with its first commit in this topic.
     pub is_new_log: bool,
     /// For a reset: whether the same committer went on steadily from there. The reader sets it.
     pub is_continued: bool,
@@ -146,18 +146,41 @@ impl Move {
         }
     }
 
-    /// The offsets before and after, if it has both.
+    /// The offsets before and after, if the move has both.
     #[must_use]
     pub fn offsets(&self) -> Option<(Offset, Offset)> {
-        Some((self.before.as_ref()?.offset, self.after.as_ref()?.offset))
+        Some((self.offset_before()?, self.offset_after()?))
+    }
+
+    #[inline]
+    pub(crate) fn offset_before(&self) -> Option<Offset> {
+        self.before.as_ref().map(|before| before.offset)
+    }
+
+    #[inline]
+    pub(crate) fn offset_after(&self) -> Option<Offset> {
+        self.after.as_ref().map(|after| after.offset)
+    }
+
+    /// Whether the position before the move has a leader epoch.
+    #[inline]
+    pub(crate) fn has_epoch_before(&self) -> bool {
+        self.before.as_ref().is_some_and(|before| before.leader_epoch.is_some())
+    }
+
+    /// Whether the position after the move has a leader epoch.
+    #[inline]
+    pub(crate) fn has_epoch_after(&self) -> bool {
+        self.after.as_ref().is_some_and(|after| after.leader_epoch.is_some())
     }
 
     /// Whether the server saw a consumer leave offsets out, and read on to this commit.
     pub(crate) fn is_jump(&self) -> bool {
-        self.delivery.is_miss() && self.began < self.after.as_ref().map(|after| after.offset)
+        let Some(committed) = self.offset_after() else { return false };
+        self.delivery.is_miss() && self.began.is_none_or(|began| began < committed)
     }
 
-    /// Whether it lowered the offset.
+    /// Whether the move lowered the offset.
     #[must_use]
     pub fn is_backward(&self) -> bool {
         self.offsets().is_some_and(|(before, after)| after < before)
@@ -167,13 +190,13 @@ impl Move {
 /// The first commit after a group had no usable position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resumed {
-    /// Its time.
+    /// The time of the commit.
     pub time: Timestamp,
-    /// What it committed.
+    /// The committed position.
     pub position: Position,
     /// Where the consumer began to read, if the server saw that.
     pub began: Option<Offset>,
-    /// What the group was given before that.
+    /// What the group was given of the offsets before [`Resumed::began`].
     pub delivery: Delivery,
     /// Whether the group had members.
     pub members: Members,
@@ -195,18 +218,20 @@ pub struct Actor {
 pub struct EventId(u32);
 
 impl Event {
-    /// Its id.
+    /// The id of the event: a checksum of its group, its time and its first record.
     #[must_use]
     pub fn id(&self) -> EventId {
-        let numbers = [self.time.0, self.record.map_or(-1, |record| record.offset.0)];
-        let start = crc32c::crc32c_append(
-            if self.kind == EventKind::Jump { 2 } else { u32::from(self.kind.is_removal()) },
-            self.group.as_bytes(),
-        );
-        EventId(numbers.iter().fold(start, |sum, number| crc32c::crc32c_append(sum, &number.to_be_bytes())))
+        // A jump or a removal can have the same group, time and record as another event, so each gets a seed of its own.
+        let seed = if self.kind == EventKind::Jump { 2 } else { u32::from(self.kind.is_removal()) };
+        let record_offset = self.record.map_or(-1, |record| record.offset.0);
+
+        let mut checksum = crc32c::crc32c_append(seed, self.group.as_bytes());
+        checksum = crc32c::crc32c_append(checksum, &self.time.0.to_be_bytes());
+        checksum = crc32c::crc32c_append(checksum, &record_offset.to_be_bytes());
+        EventId(checksum)
     }
 
-    /// Whether it only commits the same offsets again without their leader epochs, as a commit with a retention time does.
+    /// Whether the event only commits the same offsets again without their leader epochs, as a commit with a retention time does.
     #[must_use]
     pub fn is_renewal(&self) -> bool {
         let stays = |moved: &Move| {
@@ -214,6 +239,11 @@ impl Event {
             before.offset == after.offset && before.metadata == after.metadata && after.leader_epoch.is_none()
         };
         self.kind == EventKind::Reset && self.moves.iter().all(stays)
+    }
+
+    /// The index of a partition in [`Event::moves`].
+    pub(crate) fn index_of_move(&self, place: &Place) -> Option<usize> {
+        self.moves.binary_search_by(|moved| moved.place.cmp(place)).ok()
     }
 }
 
@@ -227,25 +257,27 @@ impl FromStr for EventId {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let is_id = text.len() == 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        u32::from_str_radix(text, 16).ok().filter(|_| is_id).map(Self).ok_or_else(|| {
-            format!("{text:?} is not the id of an event; take one from `milepost group history`")
-        })
+        // `from_str_radix` alone would also accept a sign, and fewer digits.
+        let has_eight_digits = text.len() == 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        if has_eight_digits && let Ok(number) = u32::from_str_radix(text, 16) {
+            return Ok(Self(number));
+        }
+        Err(format!("{text:?} is not the id of an event; take one from `milepost group history`"))
     }
 }
 
 /// A time in which events may be missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gap {
-    /// Why.
+    /// Why events may be missing.
     pub reason: GapReason,
-    /// Its start; `None`: everything before its end.
+    /// The start of the gap; `None` if it covers all time before its end.
     pub from: Option<Timestamp>,
-    /// Its end.
+    /// The end of the gap.
     pub until: Timestamp,
-    /// It concerns only the groups in this partition of `__consumer_offsets`.
+    /// If set, the gap concerns only the groups in this partition of `__consumer_offsets`.
     pub source: Option<PartitionIndex>,
-    /// It concerns only this group.
+    /// If set, the gap concerns only this group.
     pub group: Option<Arc<str>>,
 }
 
@@ -285,9 +317,18 @@ impl GapReason {
 }
 
 impl Gap {
-    /// Whether it overlaps the time from `from` to `until`.
+    /// Whether the gap overlaps the time from `from` to `until`.
     #[must_use]
     pub fn overlaps(&self, from: Timestamp, until: Timestamp) -> bool {
         from <= self.until && self.from.is_none_or(|start| start <= until)
+    }
+
+    /// Extends the gap so that it also covers the time from `from` to `until`. Without `from`, that time has no start.
+    pub(crate) fn extend(&mut self, from: Option<Timestamp>, until: Timestamp) {
+        self.from = match (self.from, from) {
+            (Some(own), Some(other)) => Some(own.min(other)),
+            _ => None,
+        };
+        self.until = self.until.max(until);
     }
 }

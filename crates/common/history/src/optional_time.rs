@@ -4,7 +4,8 @@ use std::num::NonZeroI64;
 
 use milepost_model::Timestamp;
 
-/// The earliest possible time counts as a millisecond later, because its value stands for none.
+/// A time is stored with its sign bit flipped, so that only `i64::MIN` would become zero, which stands for `None`. That earliest
+/// possible time is therefore stored as a millisecond later.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct OptionalTime(Option<NonZeroI64>);
 
@@ -28,10 +29,11 @@ impl OptionalTime {
 
     #[inline]
     pub(crate) fn get_or_insert(&mut self, time: Timestamp) -> Timestamp {
-        self.get().unwrap_or_else(|| {
-            *self = Self::some(time);
-            time
-        })
+        if let Some(known) = self.get() {
+            return known;
+        }
+        *self = Self::some(time);
+        time
     }
 
     pub(crate) fn take(&mut self) -> Option<Timestamp> {

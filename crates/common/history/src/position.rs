@@ -48,10 +48,13 @@ impl Position {
         Self { offset, ..Self::default() }
     }
 
-    /// Whether both are known to belong to different topics with one name.
+    /// Whether the two positions are known to belong to different topics with one name.
     #[must_use]
     pub fn is_of_other_topic(&self, other: &Self) -> bool {
-        self.topic_id.zip(other.topic_id).is_some_and(|(one, other)| one != other)
+        match (self.topic_id, other.topic_id) {
+            (Some(own_id), Some(other_id)) => own_id != other_id,
+            _ => false,
+        }
     }
 }
 

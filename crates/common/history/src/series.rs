@@ -4,11 +4,11 @@
 
 use std::sync::Arc;
 
-use milepost_model::{Timestamp, TopicId};
+use milepost_model::{PartitionIndex, Timestamp, TopicId};
 
 use crate::optional_time::OptionalTime;
+use crate::position::{Members, Place, Position, RecordId};
 use crate::slots::Slots;
-use crate::{Members, Place, Position, RecordId};
 
 /// The names of the two lists of a topic's logs, in order.
 pub(crate) const ENDS: &str = "end";
@@ -16,14 +16,14 @@ pub(crate) const STARTS: &str = "start";
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Series {
-    /// By name.
+    /// For a group, a list for each topic; for a topic, the lists [`ENDS`] and [`STARTS`]. They are sorted by name.
     pub(crate) lists: Vec<List>,
     /// The time of the last commit or removal; without offsets, of any record. It never goes back.
     pub(crate) time: Timestamp,
     /// The last record that was applied.
     pub(crate) record: Option<RecordId>,
     pub(crate) membership: Membership,
-    /// By rate.
+    /// The chain of samples of each rate, indexed by `Rate`.
     pub(crate) chains: [Chain; 2],
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct List {
 pub(crate) struct Membership {
     /// Whether the classic group has members; `None` without a classic group.
     pub(crate) classic: Option<bool>,
-    /// No sample stores this, because a guest stays only for seconds.
+    /// Whether the classic group has members besides the guest of a live move. No sample stores this, because a guest stays only for seconds.
     pub(crate) has_classic_members_beside_guest: bool,
     pub(crate) is_consumer_group: bool,
     /// The sorted hashes of the ids of a consumer group's members.
@@ -80,9 +80,11 @@ impl Membership {
             || (self.consumers.len() > 1 && self.consumers[0] == Self::GUEST)
     }
 
-    /// A group with a guest counts as empty: no consumer has a partition, and a commit is a tool's.
+    /// Whether the group has members. A group with the guest of a live move counts as empty, because no consumer has a partition then,
+    /// and a commit is a tool's.
     pub(crate) fn members(&self) -> Members {
-        if self.classic == Some(true) || self.consumers.first().is_some_and(|first| *first != Self::GUEST) {
+        let has_consumers_and_no_guest = self.consumers.first().is_some_and(|first| *first != Self::GUEST);
+        if self.classic == Some(true) || has_consumers_and_no_guest {
             Members::Active
         } else if self.classic.is_some() || self.is_consumer_group {
             Members::Empty
@@ -98,7 +100,7 @@ impl Series {
         self.lists.is_empty() && self.membership.members() == Members::Never
     }
 
-    /// The index of a list, or where it belongs.
+    /// Returns the index of a list, or as the error the index at which to insert it.
     #[inline]
     pub(crate) fn find(&self, name: &str) -> Result<usize, usize> {
         self.find_bytes(name.as_bytes())
@@ -112,6 +114,18 @@ impl Series {
         }
     }
 
+    /// Returns the index of a partition's list, and the index of its slot in that list.
+    pub(crate) fn find_slot(&self, topic: &str, partition: PartitionIndex) -> Option<(usize, usize)> {
+        let list_index = self.find(topic).ok()?;
+        let slot = self.lists[list_index].slots.find(partition).ok()?;
+        Some((list_index, slot))
+    }
+
+    /// The number of positions in all lists.
+    pub(crate) fn slot_count(&self) -> usize {
+        self.lists.iter().map(|list| list.slots.len()).sum()
+    }
+
     /// Notes a change that a difference can describe.
     #[inline]
     pub(crate) fn note_change(&mut self) {
@@ -123,7 +137,9 @@ impl Series {
     /// Notes a change that needs a whole sample, such as a new partition.
     pub(crate) fn note_new_shape(&mut self) {
         self.note_change();
-        self.chains.iter_mut().for_each(|chain| chain.length = 0);
+        for chain in &mut self.chains {
+            chain.length = 0;
+        }
     }
 
     /// All positions, in order.
@@ -135,13 +151,17 @@ impl Series {
 
     /// About how much memory its lists take. This visits all slots.
     pub(crate) fn size_bytes(&self) -> usize {
-        let slots =
-            self.lists.iter().flat_map(|list| (0..list.slots.len()).map(|slot| list.slots.bytes_of(slot)));
-        self.lists.iter().map(|list| List::bytes_with(&list.name)).chain(slots).sum()
+        let mut bytes = 0;
+        for list in &self.lists {
+            bytes += List::bytes_with(&list.name);
+            bytes += (0..list.slots.len()).map(|slot| list.slots.bytes_of(slot)).sum::<usize>();
+        }
+        bytes
     }
 }
 
 impl List {
+    /// The most memory of a list with this name, without its slots.
     pub(crate) const fn bytes_with(name: &str) -> usize {
         size_of::<Self>() + Slots::EXTRAS_BYTES + name.len()
     }

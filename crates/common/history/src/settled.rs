@@ -1,4 +1,5 @@
-//! Decides which records of the log count: those of a transaction from its marker on, and not at all if it was aborted.
+//! Decides which records of `__consumer_offsets` count. The records of a transaction count from its marker on, and not at all if the
+//! transaction was aborted.
 
 use std::collections::BTreeMap;
 
@@ -49,32 +50,46 @@ impl<T> Open<T> {
         mut settle: impl FnMut(T),
     ) -> Result<(), BatchError> {
         if batch.is_control() {
-            if let (Some(ControlType::Marker(marker)), Some(producer)) =
-                (batch.control_type()?, batch.producer())
-            {
-                let written = self.by_producer.remove(&(log, producer.id)).unwrap_or_default();
-                self.room += written.len();
-                if marker.end == TransactionEnd::Commit {
-                    written.into_iter().for_each(settle);
-                }
-            }
-            return Ok(());
+            return self.end_transaction(log, batch, settle);
         }
+
+        let transaction = if batch.is_transactional() { batch.producer() } else { None };
         let records = batch.records()?;
         for record in &records {
             let record = record?;
             let written = Written { log, offset: record.offset, time: record.timestamp };
-            let Some(kept) = read(written, Record::decode_from_any_broker(record.key, record.value).ok())
-            else {
+            let decoded = Record::decode_from_any_broker(record.key, record.value).ok();
+            let Some(kept) = read(written, decoded) else { continue };
+
+            let Some(producer) = transaction else {
+                settle(kept);
                 continue;
             };
-            match batch.producer().filter(|_| batch.is_transactional()) {
-                Some(_) if self.room == 0 => self.left_out += 1,
-                Some(producer) => {
-                    self.room -= 1;
-                    self.by_producer.entry((log, producer.id)).or_default().push(kept);
-                }
-                None => settle(kept),
+            if self.room == 0 {
+                self.left_out += 1;
+            } else {
+                self.room -= 1;
+                self.by_producer.entry((log, producer.id)).or_default().push(kept);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a control batch. If its marker commits a transaction, `settle` gets the kept records; after an abort they are dropped.
+    fn end_transaction(
+        &mut self,
+        log: PartitionIndex,
+        batch: &BatchView<'_>,
+        mut settle: impl FnMut(T),
+    ) -> Result<(), BatchError> {
+        let Some(ControlType::Marker(marker)) = batch.control_type()? else { return Ok(()) };
+        let Some(producer) = batch.producer() else { return Ok(()) };
+
+        let records = self.by_producer.remove(&(log, producer.id)).unwrap_or_default();
+        self.room += records.len();
+        if marker.end == TransactionEnd::Commit {
+            for record in records {
+                settle(record);
             }
         }
         Ok(())
@@ -82,13 +97,13 @@ impl<T> Open<T> {
 
     /// The first record of each open transaction in a partition of the log.
     pub fn firsts(&self, log: PartitionIndex) -> impl Iterator<Item = &T> {
-        let of_log = self.by_producer.range((log, ProducerId(i64::MIN))..=(log, ProducerId(i64::MAX)));
-        of_log.filter_map(|(_, records)| records.first())
+        let transactions = self.by_producer.range((log, ProducerId(i64::MIN))..=(log, ProducerId(i64::MAX)));
+        transactions.filter_map(|(_, records)| records.first())
     }
 
     /// Forgets the open transactions in a partition of the log.
     pub fn forget(&mut self, log: PartitionIndex) {
-        let forgotten = self.by_producer.extract_if(.., |(of, _), _| *of == log);
+        let forgotten = self.by_producer.extract_if(.., |(partition, _), _| *partition == log);
         self.room += forgotten.map(|(_, records)| records.len()).sum::<usize>();
     }
 

@@ -1,5 +1,5 @@
-//! The offsets of one list, by partition. The recorder keeps one for each offset of the server, so a slot has only 16 bytes. What few
-//! lists need, or need only for a while, is kept beside the slots.
+//! The offsets of one list, by partition. The recorder keeps a slot for each committed offset of the server, so a slot has only 16 bytes.
+//! Data that few lists need, or need only for a while, is kept beside the slots, in `Extras`.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use crate::tier::Rate;
 /// The value of [`Slot::epoch`] for a slot that has a [`Detail`].
 const HAS_DETAIL: u16 = u16::MAX;
 
-/// By rate: the epoch or the metadata have changed since the last sample.
+/// A flag for each rate: the epoch or the metadata have changed since the last sample.
 const NEW_DETAIL: [u8; 2] = [1, 2];
-/// An event says that the start of the log has passed the offset.
+/// A flag: an event says that the start of the log has passed the offset.
 const OVERTAKEN: u8 = 4;
-/// The commit is older than the gap [`Slots::gap_number`].
+/// A flag: the commit is older than the gap [`Slots::gap_number`].
 const BEFORE_GAP: u8 = 8;
 
 /// Methods take the index of a slot, which [`Slots::find`] returns.
@@ -31,9 +31,11 @@ pub(crate) struct Slots {
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     offset: Offset,
+    /// The offset of the commit's record in `__consumer_offsets`, counted from [`Slots::written_from`].
     written: u32,
     /// The leader epoch plus one, 0 for none, or [`HAS_DETAIL`].
     epoch: u16,
+    /// See [`Slots::streak`].
     streak: u8,
     flags: u8,
 }
@@ -44,7 +46,7 @@ struct Extras {
     partitions: Vec<PartitionIndex>,
     /// For each slot and rate, the offset in the last sample. Empty while no offset has moved since.
     sampled: Vec<[Offset; 2]>,
-    /// By partition.
+    /// The details of the slots that have one, sorted by partition.
     details: Vec<Detail>,
 }
 
@@ -56,14 +58,14 @@ struct Detail {
     metadata: Option<Arc<str>>,
 }
 
-/// The value of [`Slot::epoch`].
+/// Returns the value for [`Slot::epoch`]. It is [`HAS_DETAIL`] if there is metadata, or if the epoch does not fit.
 #[inline]
 fn packed_epoch(leader_epoch: Option<LeaderEpoch>, has_metadata: bool) -> u16 {
-    match leader_epoch {
-        _ if has_metadata => HAS_DETAIL,
-        None => 0,
-        Some(epoch) => u16::try_from(epoch.0).map_or(HAS_DETAIL, |epoch| epoch.saturating_add(1)),
+    if has_metadata {
+        return HAS_DETAIL;
     }
+    let Some(epoch) = leader_epoch else { return 0 };
+    u16::try_from(epoch.0).map_or(HAS_DETAIL, |epoch| epoch.saturating_add(1))
 }
 
 impl Slots {
@@ -73,12 +75,14 @@ impl Slots {
     /// The most memory of a list beside that of its slots.
     pub(crate) const EXTRAS_BYTES: usize = size_of::<Extras>();
 
-    /// The most memory of a slot.
+    /// The most memory of a slot with this leader epoch and metadata.
     pub(crate) fn bytes_with(leader_epoch: Option<LeaderEpoch>, metadata: &str) -> usize {
         let has_detail = packed_epoch(leader_epoch, !metadata.is_empty()) == HAS_DETAIL;
-        Self::SLOT_BYTES + if has_detail { size_of::<Detail>() + metadata.len() + 24 } else { 0 }
+        let detail_bytes = if has_detail { size_of::<Detail>() + metadata.len() + 24 } else { 0 };
+        Self::SLOT_BYTES + detail_bytes
     }
 
+    /// The most memory of the slot at this index.
     pub(crate) fn bytes_of(&self, index: usize) -> usize {
         let (leader_epoch, metadata) = self.detail(index);
         Self::bytes_with(leader_epoch, metadata.map_or("", |text| text))
@@ -97,14 +101,17 @@ impl Slots {
         self.extras.as_ref().map_or(&[], |extras| &extras.partitions)
     }
 
-    /// The index of a partition, or where it belongs.
+    /// Returns the index of a partition's slot, or as the error the index at which to insert it.
     #[inline]
     pub(crate) fn find(&self, partition: PartitionIndex) -> Result<usize, usize> {
-        match (self.listed_partitions(), usize::try_from(partition.0)) {
-            ([], Ok(index)) if index < self.slots.len() => Ok(index),
-            ([], Ok(_)) => Err(self.slots.len()),
-            (listed, _) => listed.binary_search(&partition),
+        let listed = self.listed_partitions();
+        if !listed.is_empty() {
+            return listed.binary_search(&partition);
         }
+
+        // Without a list of partitions, each slot is at the index of its partition. A negative partition belongs before all of them.
+        let Ok(index) = usize::try_from(partition.0) else { return Err(0) };
+        if index < self.slots.len() { Ok(index) } else { Err(self.slots.len()) }
     }
 
     #[inline]
@@ -114,13 +121,15 @@ impl Slots {
 
     /// Adds a slot where [`Slots::find`] says. The next samples must be whole.
     pub(crate) fn insert(&mut self, index: usize, partition: PartitionIndex, offset: Offset) {
-        if index < self.slots.len()
+        let needs_partition_list = index < self.slots.len()
             || partition != partition_at(index)
-            || !self.listed_partitions().is_empty()
-        {
+            || !self.listed_partitions().is_empty();
+        if needs_partition_list {
             self.change_partitions(|partitions| insert_tightly(partitions, index, partition));
         }
-        if let Some(extras) = self.extras.as_mut().filter(|extras| !extras.sampled.is_empty()) {
+        if let Some(extras) = &mut self.extras
+            && !extras.sampled.is_empty()
+        {
             insert_tightly(&mut extras.sampled, index, [offset; 2]);
         }
         insert_tightly(&mut self.slots, index, Slot { offset, written: 0, epoch: 0, streak: 0, flags: 0 });
@@ -129,20 +138,28 @@ impl Slots {
     /// Removes a slot. The next samples must be whole.
     pub(crate) fn remove(&mut self, index: usize) {
         self.set_detail(index, None, None);
-        self.change_partitions(|partitions| _ = partitions.remove(index));
-        if let Some(extras) = self.extras.as_mut().filter(|extras| !extras.sampled.is_empty()) {
+        self.change_partitions(|partitions| {
+            partitions.remove(index);
+        });
+        if let Some(extras) = &mut self.extras
+            && !extras.sampled.is_empty()
+        {
             extras.sampled.remove(index);
         }
         self.slots.remove(index);
     }
 
+    /// Lets `change` edit the list of partitions. Creates that list first if there is none, and drops it afterwards if each slot is at
+    /// the index of its partition.
     fn change_partitions(&mut self, change: impl FnOnce(&mut Vec<PartitionIndex>)) {
         let partitions = &mut self.extras.get_or_insert_default().partitions;
         if partitions.is_empty() {
             *partitions = (0..self.slots.len()).map(partition_at).collect();
         }
+
         change(partitions);
-        // They ascend, so the ends tell whether one is missing.
+
+        // The partitions ascend, so if the first and the last are at their indexes, all are.
         let is_at_index = |index: usize| partitions[index] == partition_at(index);
         if partitions.is_empty() || (is_at_index(0) && is_at_index(partitions.len() - 1)) {
             *partitions = Vec::new();
@@ -151,8 +168,10 @@ impl Slots {
     }
 
     fn drop_empty_extras(&mut self) {
-        self.extras
-            .take_if(|all| all.partitions.is_empty() && all.sampled.is_empty() && all.details.is_empty());
+        let Some(extras) = &self.extras else { return };
+        if extras.partitions.is_empty() && extras.sampled.is_empty() && extras.details.is_empty() {
+            self.extras = None;
+        }
     }
 
     /// Makes room for this many further slots.
@@ -169,22 +188,24 @@ impl Slots {
         self.slots[index].offset
     }
 
-    /// Sets the offset that a sample has.
+    /// Sets an offset that was read from a sample, and so is no change for the next sample.
     pub(crate) fn set_sampled_offset(&mut self, index: usize, offset: Offset) {
         self.slots[index].offset = offset;
     }
 
-    /// Sets an offset that the next samples must tell.
+    /// Sets an offset, and keeps the offsets of the last samples, so that the next samples can store the difference.
     #[inline]
     pub(crate) fn move_to(&mut self, index: usize, offset: Offset) {
-        if self.slots[index].offset != offset {
-            if self.extras.as_ref().is_none_or(|extras| extras.sampled.is_empty()) {
-                self.keep_sampled();
-            }
-            self.slots[index].offset = offset;
+        if self.slots[index].offset == offset {
+            return;
         }
+        if self.extras.as_ref().is_none_or(|extras| extras.sampled.is_empty()) {
+            self.keep_sampled();
+        }
+        self.slots[index].offset = offset;
     }
 
+    /// Copies all offsets before the first of them moves. Until then, they are the offsets of the last samples of both rates.
     #[cold]
     fn keep_sampled(&mut self) {
         self.extras.get_or_insert_default().sampled =
@@ -196,7 +217,8 @@ impl Slots {
     pub(crate) fn detail(&self, index: usize) -> (Option<LeaderEpoch>, Option<&Arc<str>>) {
         match self.slots[index].epoch {
             HAS_DETAIL => self.listed_detail(self.partition(index)),
-            epoch => (epoch.checked_sub(1).map(|epoch| LeaderEpoch(epoch.into())), None),
+            0 => (None, None),
+            epoch_plus_one => (Some(LeaderEpoch(i32::from(epoch_plus_one) - 1)), None),
         }
     }
 
@@ -213,6 +235,7 @@ impl Slots {
         own_epoch == leader_epoch && own_metadata.map_or(metadata.is_empty(), |own| **own == *metadata)
     }
 
+    /// Sets the leader epoch and the metadata of a slot. The next samples of both rates will store them.
     pub(crate) fn set_detail(
         &mut self,
         index: usize,
@@ -220,18 +243,22 @@ impl Slots {
         metadata: Option<Arc<str>>,
     ) {
         let epoch = packed_epoch(leader_epoch, metadata.is_some());
+        let needs_detail = epoch == HAS_DETAIL;
         let slot = &mut self.slots[index];
+        let had_detail = slot.epoch == HAS_DETAIL;
+        slot.epoch = epoch;
         slot.flags |= NEW_DETAIL[0] | NEW_DETAIL[1];
-        if std::mem::replace(&mut slot.epoch, epoch) != HAS_DETAIL && epoch != HAS_DETAIL {
+        if !had_detail && !needs_detail {
             return;
         }
+
         let detail = Detail { partition: self.partition(index), leader_epoch, metadata };
         let details = &mut self.extras.get_or_insert_default().details;
         match details.binary_search_by_key(&detail.partition, |other| other.partition) {
-            Ok(place) if epoch == HAS_DETAIL => details[place] = detail,
-            Err(place) => insert_tightly(details, place, detail),
-            Ok(place) => {
-                details.remove(place);
+            Err(detail_index) => insert_tightly(details, detail_index, detail),
+            Ok(detail_index) if needs_detail => details[detail_index] = detail,
+            Ok(detail_index) => {
+                details.remove(detail_index);
                 details.shrink_to(2 * details.len());
                 self.drop_empty_extras();
             }
@@ -240,12 +267,18 @@ impl Slots {
 
     /// Notes that a sample has the slot. Returns the offset in the sample before, and whether the detail has changed since.
     pub(crate) fn note_sampled(&mut self, index: usize, rate: Rate) -> (Offset, bool) {
-        let (slot, flag) = (&mut self.slots[index], NEW_DETAIL[rate as usize]);
+        let slot = &mut self.slots[index];
+        let flag = NEW_DETAIL[rate as usize];
         let has_new_detail = slot.flags & flag != 0;
         slot.flags &= !flag;
+
         let sampled = self.extras.as_mut().and_then(|extras| extras.sampled.get_mut(index));
-        let before = sampled.map(|sampled| std::mem::replace(&mut sampled[rate as usize], slot.offset));
-        (before.unwrap_or(slot.offset), has_new_detail)
+        let sampled_offset = match sampled {
+            Some(by_rate) => std::mem::replace(&mut by_rate[rate as usize], slot.offset),
+            // No offset has moved since the last samples.
+            None => slot.offset,
+        };
+        (sampled_offset, has_new_detail)
     }
 
     /// Frees the offsets of the last samples if none has moved since.
@@ -258,8 +291,8 @@ impl Slots {
         }
     }
 
-    /// The offset of the record of the commit. Samples do not have it. One that is more than 2³¹ records older than the newest of the
-    /// list may count as that old.
+    /// The offset of the commit's record in `__consumer_offsets`. Samples do not store it. A record that is more than 2³¹ records
+    /// older than the newest record of the list may count as only 2³¹ records older.
     pub(crate) fn written(&self, index: usize) -> Offset {
         self.written_from.plus(self.slots[index].written.into())
     }
@@ -267,31 +300,42 @@ impl Slots {
     #[inline]
     pub(crate) fn set_written(&mut self, index: usize, written: Offset) {
         let distance = u32::try_from(written.0.wrapping_sub(self.written_from.0));
-        self.slots[index].written = distance.unwrap_or_else(|_| self.distance_of_far(written));
+        self.slots[index].written = distance.unwrap_or_else(|_| self.rebase_written(written));
     }
 
+    /// Handles a record whose distance from `written_from` does not fit 32 bits, and returns the distance to store. For a later record,
+    /// `written_from` moves to 2³¹ records before it. Any record before `written_from` counts as being there.
     #[cold]
-    fn distance_of_far(&mut self, written: Offset) -> u32 {
+    fn rebase_written(&mut self, written: Offset) -> u32 {
         const KEPT: u32 = 1 << 31;
         if written < self.written_from {
             return 0;
         }
-        let from = written.plus(-i64::from(KEPT));
-        let step = u32::try_from(from.0 - self.written_from.0).unwrap_or(u32::MAX);
-        self.slots.iter_mut().for_each(|slot| slot.written = slot.written.saturating_sub(step));
-        self.written_from = from;
+
+        let new_base = written.plus(-i64::from(KEPT));
+        let shift = u32::try_from(new_base.0 - self.written_from.0).unwrap_or(u32::MAX);
+        for slot in &mut self.slots {
+            slot.written = slot.written.saturating_sub(shift);
+        }
+        self.written_from = new_base;
         KEPT
     }
 
     /// Notes the record of a commit, the number of the last gap before it, and the streak after it.
     #[inline]
     pub(crate) fn note_commit(&mut self, index: usize, written: Offset, gap_number: u16, streak: u8) {
-        if std::mem::replace(&mut self.gap_number, gap_number) != gap_number {
-            self.slots.iter_mut().for_each(|slot| slot.flags |= BEFORE_GAP);
+        // This is the list's first commit after a new gap, so all its other commits are older than that gap.
+        if self.gap_number != gap_number {
+            self.gap_number = gap_number;
+            for slot in &mut self.slots {
+                slot.flags |= BEFORE_GAP;
+            }
         }
+
         self.set_written(index, written);
         let slot = &mut self.slots[index];
-        (slot.streak, slot.flags) = (streak, slot.flags & !BEFORE_GAP);
+        slot.streak = streak;
+        slot.flags &= !BEFORE_GAP;
     }
 
     /// Whether the last commit came after the gap with this number.
@@ -305,7 +349,9 @@ impl Slots {
     }
 
     pub(crate) fn end_streaks(&mut self) {
-        self.slots.iter_mut().for_each(|slot| slot.streak = 0);
+        for slot in &mut self.slots {
+            slot.streak = 0;
+        }
     }
 
     /// Whether an event says that the start of the log has passed the offset.
@@ -363,12 +409,12 @@ mod tests {
                 let found = slots.find(PartitionIndex(partition));
                 prop_assert_eq!(found.unwrap_or_else(|index| index), plain.range(..partition).count());
                 prop_assert_eq!(found.is_ok(), plain.contains_key(&partition));
-                let one = plain.entry(partition).or_default();
+                let expected = plain.entry(partition).or_default();
                 match (found, kind) {
                     (Err(index), _) => {
                         slots.insert(index, PartitionIndex(partition), Offset(offset));
                         slots.note_commit(index, Offset::ZERO, gap_number, 0);
-                        *one = Plain { offset, sampled: [(offset, false); 2], gap_number, ..Plain::default() };
+                        *expected = Plain { offset, sampled: [(offset, false); 2], gap_number, ..Plain::default() };
                     }
                     (Ok(index), 0) => {
                         slots.remove(index);
@@ -378,28 +424,30 @@ mod tests {
                         gap_number += u16::from(choice == 0);
                         slots.move_to(index, Offset(offset));
                         slots.note_commit(index, Offset::ZERO, gap_number, 0);
-                        (one.offset, one.gap_number) = (offset, gap_number);
+                        (expected.offset, expected.gap_number) = (offset, gap_number);
                     }
                     (Ok(index), 3) => {
                         let epoch = [None, Some(-2), Some(0), Some(65_533), Some(65_534), Some(65_535)][choice];
-                        one.detail = (epoch.map(LeaderEpoch), (offset % 3 == 0).then(|| offset.to_string().into()));
-                        one.sampled.iter_mut().for_each(|sampled| sampled.1 = true);
-                        slots.set_detail(index, one.detail.0, one.detail.1.clone());
+                        expected.detail = (epoch.map(LeaderEpoch), (offset % 3 == 0).then(|| offset.to_string().into()));
+                        for (_, has_new_detail) in &mut expected.sampled {
+                            *has_new_detail = true;
+                        }
+                        slots.set_detail(index, expected.detail.0, expected.detail.1.clone());
                     }
                     (Ok(_), _) => {
                         let rate = Rate::ALL[choice % 2];
-                        for (index, one) in plain.values_mut().enumerate() {
-                            let (before, is_new) = std::mem::replace(&mut one.sampled[rate as usize], (one.offset, false));
+                        for (index, expected) in plain.values_mut().enumerate() {
+                            let (before, is_new) = std::mem::replace(&mut expected.sampled[rate as usize], (expected.offset, false));
                             prop_assert_eq!(slots.note_sampled(index, rate), (Offset(before), is_new));
                         }
                         slots.forget_sampled();
                     }
                 }
                 prop_assert_eq!(slots.len(), plain.len());
-                for (index, (partition, one)) in plain.iter().enumerate() {
-                    prop_assert_eq!((slots.partition(index).0, slots.offset(index).0), (*partition, one.offset));
-                    prop_assert_eq!(slots.detail(index), (one.detail.0, one.detail.1.as_ref()));
-                    prop_assert_eq!(slots.is_after_gap(index, gap_number), one.gap_number == gap_number);
+                for (index, (partition, expected)) in plain.iter().enumerate() {
+                    prop_assert_eq!((slots.partition(index).0, slots.offset(index).0), (*partition, expected.offset));
+                    prop_assert_eq!(slots.detail(index), (expected.detail.0, expected.detail.1.as_ref()));
+                    prop_assert_eq!(slots.is_after_gap(index, gap_number), expected.gap_number == gap_number);
                 }
             }
         }
@@ -425,9 +473,13 @@ mod tests {
     #[test]
     fn the_records_of_commits_keep_their_order_beyond_four_billion() {
         let mut slots = Slots::default();
-        (0..3).for_each(|index| slots.insert(index, partition_at(index), Offset::ZERO));
+        for index in 0..3 {
+            slots.insert(index, partition_at(index), Offset::ZERO);
+        }
         let written = [7, 3 << 30, (4 << 30) + 9].map(Offset);
-        (0..3).for_each(|index| slots.set_written(index, written[index]));
+        for (index, record) in written.into_iter().enumerate() {
+            slots.set_written(index, record);
+        }
         assert_eq!(
             [0, 1, 2].map(|index| slots.written(index)),
             [Offset((2 << 30) + 9), written[1], written[2]]

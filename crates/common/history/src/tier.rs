@@ -53,12 +53,12 @@ impl Tier {
     /// Its part of the limit for the size of a history. Samples cannot push events out.
     #[must_use]
     pub const fn share_bytes(self, history_bytes: u64) -> u64 {
-        history_bytes / 8
-            * match self {
-                Self::Events => 1,
-                Self::Coarse => 4,
-                Self::Fine => 3,
-            }
+        let eighths = match self {
+            Self::Events => 1,
+            Self::Coarse => 4,
+            Self::Fine => 3,
+        };
+        history_bytes / 8 * eighths
     }
 
     /// How long before a time a reader must begin, to know the positions at that time. A sample may be a difference from earlier ones.
@@ -81,7 +81,7 @@ impl Tier {
     }
 }
 
-/// A tier of samples. It is also an index.
+/// One of the two tiers that hold samples. `rate as usize` is the index into arrays that have an element for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rate {
     Coarse,

@@ -14,20 +14,22 @@ impl Acknowledgement {
     /// A chunk for the log of events. It depends on no other chunk, so any program can append it.
     #[must_use]
     pub fn seal(&self, cluster_id: &str) -> Chunk {
-        let (mut body, mut entries) = (Vec::new(), Vec::new());
+        let mut body = Vec::new();
         encode(self, &mut body);
+
+        let mut entries = Vec::new();
         Entry { kind: Kind::Note, name: &self.group, body: &body }.put(&mut entries);
         seal(Tier::Events, self.time, 0, cluster_id, &entries)
     }
 }
 
-pub(crate) fn encode(one: &Acknowledgement, out: &mut Vec<u8>) {
+pub(crate) fn encode(acknowledgement: &Acknowledgement, out: &mut Vec<u8>) {
     out.push(NOTATION);
-    put_signed(out, one.time.0);
-    put_optional(out, one.until.map(|time| time.0));
-    put_bytes(out, one.user.as_bytes());
-    put_bytes(out, one.reason.as_bytes());
-    for AcknowledgedRange { place, from, to } in &one.ranges {
+    put_signed(out, acknowledgement.time.0);
+    put_optional(out, acknowledgement.until.map(|time| time.0));
+    put_bytes(out, acknowledgement.user.as_bytes());
+    put_bytes(out, acknowledgement.reason.as_bytes());
+    for AcknowledgedRange { place, from, to } in &acknowledgement.ranges {
         put_bytes(out, place.topic.as_bytes());
         put_signed(out, place.partition.0);
         put_optional(out, from.map(|offset| offset.0));
@@ -35,19 +37,21 @@ pub(crate) fn encode(one: &Acknowledgement, out: &mut Vec<u8>) {
     }
 }
 
-/// `None` for a note in another notation.
+/// Decodes a note. Returns `None` if the note has another notation, and so is no acknowledgement.
 pub(crate) fn decode(entry: Entry<'_>) -> Result<Option<Acknowledgement>, FormatError> {
     let [NOTATION, body @ ..] = entry.body else { return Ok(None) };
     let input = &mut Input(body);
-    let (time, until) = (Timestamp(input.signed()?), input.optional()?.map(Timestamp));
-    let (user, reason, mut ranges) = (input.text()?.to_owned(), input.text()?.to_owned(), Vec::new());
+    let time = Timestamp(input.signed()?);
+    let until = input.optional()?.map(Timestamp);
+    let user = input.text()?.to_owned();
+    let reason = input.text()?.to_owned();
+
+    let mut ranges = Vec::new();
     while !input.is_empty() {
         let place = Place::new(input.text()?, PartitionIndex(input.signed()?));
-        ranges.push(AcknowledgedRange {
-            place,
-            from: input.optional()?.map(Offset),
-            to: Offset(input.signed()?),
-        });
+        let from = input.optional()?.map(Offset);
+        let to = Offset(input.signed()?);
+        ranges.push(AcknowledgedRange { place, from, to });
     }
     Ok(Some(Acknowledgement { group: entry.name.into(), time, until, user, reason, ranges }))
 }

@@ -27,7 +27,7 @@ pub(super) fn put_signed(out: &mut Vec<u8>, number: impl Into<i64>) {
     put_unsigned(out, zigzag(number.into()));
 }
 
-/// 0 for none, else one more than the zigzag-encoded number.
+/// Writes 0 for `None`, and otherwise one more than the zigzag-encoded number.
 pub(super) fn put_optional(out: &mut Vec<u8>, number: Option<impl Into<i64>>) {
     put_unsigned(out, number.map_or(0, |number| u128::from(zigzag(number.into())) + 1));
 }
@@ -81,7 +81,12 @@ impl<'a> Input<'a> {
     }
 
     pub(super) fn optional<T: TryFrom<i64>>(&mut self) -> Result<Option<T>, FormatError> {
-        self.unsigned::<u128>()?.checked_sub(1).map(|number| narrow(unzigzag(narrow(number)?))).transpose()
+        let stored: u128 = self.unsigned()?;
+        if stored == 0 {
+            return Ok(None);
+        }
+        let number = unzigzag(narrow(stored - 1)?);
+        narrow(number).map(Some)
     }
 
     pub(super) fn bytes(&mut self) -> Result<&'a [u8], FormatError> {
@@ -96,6 +101,7 @@ impl<'a> Input<'a> {
 
 const OUT_OF_RANGE: FormatError = FormatError::Damaged("a number is out of range");
 
+/// Converts a number to a smaller type. A number that does not fit is damage.
 pub(super) fn narrow<F, T: TryFrom<F>>(number: F) -> Result<T, FormatError> {
     T::try_from(number).map_err(|_| OUT_OF_RANGE)
 }

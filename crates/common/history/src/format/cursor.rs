@@ -9,7 +9,7 @@ use super::bytes::{Input, put_optional, put_signed};
 pub(crate) struct Cursor {
     /// When the pass began.
     pub(crate) time: Timestamp,
-    /// The history has each event until then, or a gap.
+    /// Until this time, the history has each event, or a gap in its place.
     pub(crate) through: Option<Timestamp>,
     /// Whether the positions come from polling.
     pub(crate) is_polled: bool,
@@ -21,9 +21,9 @@ pub(crate) struct SourceCursor {
     pub(crate) source: PartitionIndex,
     /// The offset after the last batch.
     pub(crate) next: Offset,
-    /// Where a restart begins: earlier, if a transaction is open.
+    /// Where a restart begins to read. That is before `next` if a transaction is open.
     pub(crate) resume: Offset,
-    /// Whether that may be in the compacted part of the log.
+    /// Whether `resume` may be in the compacted part of the log.
     pub(crate) is_uncertain: bool,
 }
 
@@ -42,13 +42,17 @@ impl Cursor {
 
     pub(crate) fn decode(body: &[u8]) -> Result<Self, FormatError> {
         let mut input = Input(body);
-        let (time, through) = (Timestamp(input.signed()?), input.optional()?.map(Timestamp));
+        let time = Timestamp(input.signed()?);
+        let through = input.optional()?.map(Timestamp);
         let is_polled = input.byte()? != 0;
+
         let mut sources = Vec::new();
         while !input.is_empty() {
-            let (source, next) = (PartitionIndex(input.signed()?), Offset(input.signed()?));
+            let source = PartitionIndex(input.signed()?);
+            let next = Offset(input.signed()?);
             let resume = Offset(next.0.wrapping_sub(input.signed()?));
-            sources.push(SourceCursor { source, next, resume, is_uncertain: input.byte()? != 0 });
+            let is_uncertain = input.byte()? != 0;
+            sources.push(SourceCursor { source, next, resume, is_uncertain });
         }
         Ok(Self { time, through, is_polled, sources })
     }

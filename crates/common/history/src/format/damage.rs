@@ -4,7 +4,7 @@
 use milepost_model::Timestamp;
 
 use super::{Chunk, ChunkHeader, seal};
-use crate::Tier;
+use crate::tier::Tier;
 
 /// One or more chunks of a log that are damaged or lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,19 +25,24 @@ impl Damage {
         seal(self.tier, self.until, 0, "", &[])
     }
 
-    /// The damage for which a chunk stands in, if it does.
+    /// Returns the damage for which a chunk stands in, or `None` if the chunk is no stand-in.
     #[must_use]
+    #[deprecated(note = "RENAME from_stand_in")]
     pub fn of_chunk(chunk: &[u8]) -> Option<Self> {
-        ChunkHeader::parse(chunk).ok().filter(|header| header.entries_bytes == 0)?;
+        // The header rules out ordinary chunks without the cost of a checksum.
+        if ChunkHeader::parse(chunk).ok()?.entries_bytes != 0 {
+            return None;
+        }
+
         let (header, cluster_id) = ChunkHeader::verify(chunk).ok()?;
         cluster_id.is_empty().then_some(Self { tier: header.tier, until: header.written })
     }
 
-    /// Adds it to a list that has the latest damage of each log.
-    pub fn add_to(self, all: &mut Vec<Self>) {
-        match all.iter_mut().find(|other| other.tier == self.tier) {
-            Some(other) => other.until = other.until.max(self.until),
-            None => all.push(self),
+    /// Adds this damage to a list that has the latest damage of each log.
+    pub fn add_to(self, latest: &mut Vec<Self>) {
+        match latest.iter_mut().find(|known| known.tier == self.tier) {
+            Some(known) => known.until = known.until.max(self.until),
+            None => latest.push(self),
         }
     }
 }

@@ -27,7 +27,7 @@ pub(crate) mod samples;
 
 use milepost_model::Timestamp;
 
-use crate::Tier;
+use crate::tier::Tier;
 use bytes::{Input, put_bytes};
 
 pub use filter::{Filter, extract};
@@ -36,10 +36,11 @@ const MAGIC: &[u8; 3] = b"MPH";
 const VERSION: u8 = 1;
 /// The bytes at the start of a chunk from which [`ChunkHeader::parse`] reads.
 pub const HEADER_BYTES: usize = 29;
+/// The checksum covers the bytes of a chunk from this index on.
 const CHECKED_FROM: usize = 12;
 /// The largest chunk, with and without compression. Most have about 100 KB; only a group with megabytes of metadata makes a large one.
 pub const CHUNK_BYTES_MAX: usize = 16 << 20;
-/// The number of Kafka's notation of a position: an offset, a leader epoch and metadata. That of other systems is in `notes`.
+/// The number of Kafka's notation of a position: an offset, a leader epoch and metadata. The notation of other systems is in `notes`.
 const KAFKA_NOTATION: u8 = 0;
 
 /// Why bytes are not a usable part of a history.
@@ -140,7 +141,7 @@ pub(crate) enum Kind {
     Cursor,
     GroupSample,
     LogSample,
-    /// About another system than Kafka, or an acknowledgement.
+    /// A note about another system than Kafka, or an acknowledgement.
     Note,
 }
 
@@ -174,12 +175,20 @@ impl Entry<'_> {
 /// Makes a chunk of entries.
 pub(crate) fn seal(tier: Tier, written: Timestamp, writer: u32, cluster_id: &str, entries: &[u8]) -> Chunk {
     let length = |bytes: &[u8]| u32::try_from(bytes.len()).expect("entries have a bound").to_be_bytes();
-    let mut bytes = [&MAGIC[..], &[VERSION], &[0; 8], &[tier.number()], &written.0.to_be_bytes()].concat();
+
+    let mut bytes = MAGIC.to_vec();
+    bytes.push(VERSION);
+    // The length and the checksum are filled in at the end.
+    bytes.extend([0; 8]);
+    bytes.push(tier.number());
+    bytes.extend(written.0.to_be_bytes());
     bytes.extend(writer.to_be_bytes());
     bytes.extend(length(entries));
     put_bytes(&mut bytes, cluster_id.as_bytes());
     bytes.extend(lz4_flex::block::compress(entries));
-    let (size, checksum) = (length(&bytes), crc32c::crc32c(&bytes[CHECKED_FROM..]));
+
+    let size = length(&bytes);
+    let checksum = crc32c::crc32c(&bytes[CHECKED_FROM..]);
     bytes[4..8].copy_from_slice(&size);
     bytes[8..CHECKED_FROM].copy_from_slice(&checksum.to_be_bytes());
     Chunk { tier, written, bytes }
@@ -193,12 +202,16 @@ pub(crate) struct Opened<'a> {
 }
 
 impl<'a> Opened<'a> {
-    /// Opens a chunk. It must be of this cluster, if one is given.
+    /// Verifies and decompresses a chunk. If `expected` names a cluster, the chunk must belong to it.
     pub(crate) fn new(chunk: &'a [u8], expected: Option<&str>) -> Result<Self, FormatError> {
         let (header, cluster_id) = ChunkHeader::verify(chunk)?;
-        if let Some(expected) = expected.filter(|expected| *expected != cluster_id) {
+        if let Some(expected) = expected
+            && expected != cluster_id
+        {
             return Err(FormatError::OtherCluster { found: cluster_id.into(), expected: expected.into() });
         }
+
+        // The id of the cluster lies between the header and the entries.
         let mut rest = Input(&chunk[HEADER_BYTES..]);
         rest.bytes()?;
         let entries = lz4_flex::block::decompress(rest.0, header.entries_bytes)
@@ -213,15 +226,19 @@ impl<'a> Opened<'a> {
     ) -> Result<(), FormatError> {
         let mut input = Input(&self.entries);
         while !input.is_empty() {
-            let kind = Kind::ALL.get(usize::from(input.byte()?).wrapping_sub(1));
-            let kind = *kind.ok_or(FormatError::Damaged("an entry has an unknown kind"))?;
-            visit(Entry { kind, name: input.text()?, body: input.bytes()? })?;
+            let number = input.byte()?;
+            let Some(kind) = Kind::ALL.into_iter().find(|kind| *kind as u8 == number) else {
+                return Err(FormatError::Damaged("an entry has an unknown kind"));
+            };
+            let name = input.text()?;
+            let body = input.bytes()?;
+            visit(Entry { kind, name, body })?;
         }
         Ok(())
     }
 }
 
-/// Reads the number of a position's notation.
+/// Reads the number of a position's notation, and fails unless it is Kafka's.
 fn check_notation(input: &mut Input<'_>) -> Result<(), FormatError> {
     match input.byte()? {
         KAFKA_NOTATION => Ok(()),

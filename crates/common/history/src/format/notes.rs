@@ -1,10 +1,10 @@
-//! Entries about other systems than Kafka. The crate `positions` gives them their meaning; they share the chunks, and so the logs,
-//! with Kafka's. A history has either these or the others.
+//! Notes: entries about other systems than Kafka. The crate `positions` gives them their meaning. They use the same chunks and logs
+//! as the entries about Kafka, but one history never has both.
 
 use milepost_model::Timestamp;
 
 use super::{CHUNK_BYTES_MAX, Chunk, Entry, FormatError, Kind, Opened, seal};
-use crate::Tier;
+use crate::tier::Tier;
 
 /// The number of the notation of a note: JSON, with each position in the words of its system.
 const JSON_NOTATION: u8 = 1;
@@ -20,11 +20,13 @@ pub fn seal_notes(
     server: &str,
     notes: impl IntoIterator<Item = (String, Vec<u8>)>,
 ) -> Vec<Chunk> {
-    let (mut chunks, mut entries) = (Vec::new(), Vec::new());
+    let mut chunks = Vec::new();
+    let mut entries = Vec::new();
     let mut notes = notes.into_iter().peekable();
     while let Some((name, json)) = notes.next() {
-        Entry { kind: Kind::Note, name: &name, body: &[&[JSON_NOTATION], &json[..]].concat() }
-            .put(&mut entries);
+        let body = [&[JSON_NOTATION], &json[..]].concat();
+        Entry { kind: Kind::Note, name: &name, body: &body }.put(&mut entries);
+
         if entries.len() >= CHUNK_BYTES || notes.peek().is_none() {
             // No note depends on another one, so the writer needs no number.
             chunks.push(seal(tier, written, 0, server, &std::mem::take(&mut entries)));
@@ -36,7 +38,7 @@ pub fn seal_notes(
 /// Calls `visit` with the name and the JSON text of each note in a chunk about this server.
 ///
 /// # Errors
-/// If the chunk is damaged or about something else, and those of `visit`.
+/// If the chunk is damaged or about something else, or if `visit` fails.
 pub fn for_each_note(
     chunk: &[u8],
     server: &str,

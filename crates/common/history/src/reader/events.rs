@@ -1,205 +1,278 @@
-//! Turns the events that recorders wrote into those that people see.
+//! Turns the events that recorders wrote into the events that people see.
+//!
+//! A recorder writes each change as soon as it has read it, so one action of a person or a consumer can leave several events. The reader
+//! has the later events too, and joins or drops the pieces.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milepost_model::Offset;
+use milepost_model::{Offset, Timestamp};
 
 use crate::delivery::Delivery;
-use crate::{Event, EventKind, Move, Place, Resumed};
+use crate::event::{Event, EventKind, Move, Resumed};
+use crate::position::{Place, Position, RecordId};
 
-/// Events of one kind and actor for different partitions are one if they are this close. A request may fill several batches.
+/// Events of one kind and actor for different partitions are joined if they are this close. A request may fill several batches.
 const PARTS_WITHIN_MS: i64 = 2_000;
 
-/// One command of ours sends fewer partitions than this in one request, so a later request is another command.
+/// A command of ours sends fewer partitions than this in a single request. After such a small event, a later request is another command.
 const LARGE_MOVES: usize = 100;
 
-/// Sorts events, and drops the copies that several recorders wrote. Of those it keeps the one that knows most.
-pub(super) fn in_order(mut events: Vec<Event>) -> Vec<Event> {
-    let key = |event: &Event| {
-        let first = event.moves.first().map(|one| one.place.clone());
-        (
-            event.time,
-            event.record,
-            event.kind != EventKind::Overtaken,
-            [EventKind::Jump, EventKind::SelfAssigned].map(|kind| event.kind == kind),
-            Arc::clone(&event.group),
-            first,
-        )
-    };
-    events.sort_by_cached_key(|event| (key(event), !event.is_exact, event.actor.is_none()));
-    events.dedup_by(|later, earlier| key(later) == key(earlier));
+/// The order of events, field by field. Events with equal keys are copies that different recorders wrote.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SortKey {
+    time: Timestamp,
+    record: Option<RecordId>,
+    /// An overtaking comes before the commit with which the group leaves it.
+    is_commit: bool,
+    is_jump: bool,
+    is_self_assigned: bool,
+    group: Arc<str>,
+    first_place: Option<Place>,
+}
+
+impl SortKey {
+    fn new(event: &Event) -> Self {
+        Self {
+            time: event.time,
+            record: event.record,
+            is_commit: event.kind != EventKind::Overtaken,
+            is_jump: event.kind == EventKind::Jump,
+            is_self_assigned: event.kind == EventKind::SelfAssigned,
+            group: Arc::clone(&event.group),
+            first_place: event.moves.first().map(|moved| moved.place.clone()),
+        }
+    }
+}
+
+/// Sorts events, and drops the copies that several recorders wrote. Among copies it prefers an exact one, and then one with an actor.
+pub(super) fn sorted_without_copies(mut events: Vec<Event>) -> Vec<Event> {
+    events.sort_by_cached_key(|event| (SortKey::new(event), !event.is_exact, event.actor.is_none()));
+    events.dedup_by(|later, earlier| SortKey::new(later) == SortKey::new(earlier));
     events
 }
 
-/// What the events of one group so far have left open.
+/// The earlier events of one group that a later event may still complete. Each number is an index into the list of joined events.
 #[derive(Default)]
 struct Open {
-    /// Indexes of its events.
+    /// All events of the group so far.
     events: Vec<usize>,
-    /// For each partition: the event that has removed its offset, or says that the start of the log has passed it.
+    /// For each partition: the event that has removed its offset.
     removed: BTreeMap<Place, usize>,
+    /// For each partition: the event which says that the start of the log has passed its offset.
     overtaken: BTreeMap<Place, usize>,
-    /// For each partition: the last event, if it has set a negative offset. Consumers take that for none.
+    /// For each partition: the last event, if it has set a negative offset. Consumers treat a negative offset as no offset.
     unset: BTreeMap<Place, usize>,
 }
 
-/// Joins the parts of an event, and a removal or an overtaking with the first commit after it. Drops the progress of consumers that use `assign()`.
-pub(super) fn joined(events: Vec<Event>) -> Vec<Event> {
-    let mut all: Vec<Event> = Vec::new();
+impl Open {
+    /// Notes the partitions that an event leaves without a usable offset. `index` is where the event will be in the joined list.
+    fn note_unusable_offsets(&mut self, event: &Event, index: usize) {
+        for moved in &event.moves {
+            let becomes_negative =
+                moved.offsets().is_some_and(|(before, after)| before >= Offset::ZERO && after < Offset::ZERO);
+            if event.kind.is_removal() {
+                self.removed.insert(moved.place.clone(), index);
+            } else if event.kind == EventKind::Overtaken {
+                self.overtaken.insert(moved.place.clone(), index);
+            } else if becomes_negative {
+                self.unset.insert(moved.place.clone(), index);
+            }
+        }
+    }
+}
+
+/// Joins the parts of an event, and joins a removal or an overtaking with the first commit after it. Drops the progress of consumers
+/// that use `assign()`. The events must be sorted.
+pub(super) fn join(events: Vec<Event>) -> Vec<Event> {
+    let mut joined: Vec<Event> = Vec::new();
     let mut groups: BTreeMap<Arc<str>, Open> = BTreeMap::new();
     for mut event in events {
         let open = groups.entry(Arc::clone(&event.group)).or_default();
         match event.kind {
             EventKind::SelfAssigned => {
-                retract(&event, open, &mut all);
+                retract_resets(&event, open, &mut joined);
                 continue;
             }
-            EventKind::Overtaken => event.moves.retain(|one| !extend_overtaken(one, open, &mut all)),
-            _ => resume(&mut event, open, &mut all),
+            EventKind::Overtaken => event.moves.retain(|moved| !extend_overtaking(moved, open, &mut joined)),
+            _ => attach_first_commits(&mut event, open, &mut joined),
         }
         if event.moves.is_empty() {
             continue;
         }
-        let part_of = open.events.last().copied().filter(|last| is_part(&all[*last], &event));
-        let index = part_of.unwrap_or(all.len());
-        let places = event.moves.iter().map(|one| (one.place.clone(), index));
-        if event.kind.is_removal() {
-            open.removed.extend(places);
-        } else if event.kind == EventKind::Overtaken {
-            open.overtaken.extend(places);
+
+        if let Some(&last) = open.events.last()
+            && is_later_part(&joined[last], &event)
+        {
+            open.note_unusable_offsets(&event, last);
+            append_part(&mut joined[last], event);
         } else {
-            open.unset.extend(
-                event
-                    .moves
-                    .iter()
-                    .filter(|one| {
-                        one.offsets()
-                            .is_some_and(|(before, after)| after < Offset::ZERO && before >= Offset::ZERO)
-                    })
-                    .map(|one| (one.place.clone(), index)),
-            );
-        }
-        if let Some(whole) = all.get_mut(index) {
-            (whole.is_exact, whole.is_group_gone) = (whole.is_exact && event.is_exact, event.is_group_gone);
-            whole.moves.append(&mut event.moves);
-            whole.moves.sort_by(|one, other| one.place.cmp(&other.place));
-        } else {
-            open.events.push(index);
-            all.push(event);
+            open.note_unusable_offsets(&event, joined.len());
+            open.events.push(joined.len());
+            joined.push(event);
         }
     }
-    all.retain(|event| !event.moves.is_empty());
-    all
+
+    // A retraction may have emptied earlier events.
+    joined.retain(|event| !event.moves.is_empty());
+    joined
 }
 
-fn find<'a>(event: &'a mut Event, place: &Place) -> Option<&'a mut Move> {
-    let index = event.moves.binary_search_by(|one| one.place.cmp(place)).ok()?;
+fn append_part(whole: &mut Event, mut part: Event) {
+    whole.is_exact &= part.is_exact;
+    whole.is_group_gone = part.is_group_gone;
+    whole.moves.append(&mut part.moves);
+    whole.moves.sort_by(|left, right| left.place.cmp(&right.place));
+}
+
+fn move_in_mut<'a>(event: &'a mut Event, place: &Place) -> Option<&'a mut Move> {
+    let index = event.index_of_move(place)?;
     Some(&mut event.moves[index])
 }
 
-fn is_part(earlier: &Event, later: &Event) -> bool {
-    let is_new = |one: &Move| earlier.moves.binary_search_by(|other| other.place.cmp(&one.place)).is_err();
-    // Without actors, an undo and the next reset would be one event, whose undo skips records again.
+/// Whether `later` has further partitions of the same action as `earlier`.
+fn is_later_part(earlier: &Event, later: &Event) -> bool {
+    let is_alike =
+        earlier.kind == later.kind && earlier.actor == later.actor && earlier.members == later.members;
+    if !is_alike || earlier.moves.is_empty() || later.time > earlier.time.plus_ms(PARTS_WITHIN_MS) {
+        return false;
+    }
+
+    // Two of our commands can follow each other quickly. Without actors, only the direction tells an undo from the next reset. If those
+    // two were one event, the undo of that event would skip records again.
     let goes_back = |event: &Event| event.moves.iter().any(Move::is_backward);
-    let may_be_other = later.is_own() || (later.actor.is_none() && goes_back(earlier) != goes_back(later));
-    (earlier.kind, &earlier.actor, earlier.members) == (later.kind, &later.actor, later.members)
-        && !earlier.moves.is_empty()
-        && (!may_be_other || later.time == earlier.time || earlier.moves.len() >= LARGE_MOVES)
-        && later.time <= earlier.time.plus_ms(PARTS_WITHIN_MS)
-        && later.moves.iter().all(is_new)
+    let may_be_other_command =
+        later.is_own() || (later.actor.is_none() && goes_back(earlier) != goes_back(later));
+    if may_be_other_command && later.time != earlier.time && earlier.moves.len() < LARGE_MOVES {
+        return false;
+    }
+
+    later.moves.iter().all(|moved| earlier.index_of_move(&moved.place).is_none())
 }
 
-/// Adds first commits to the events that left a partition without a usable offset. Those of a start move there; a reset stays an event of its own.
-fn resume(event: &mut Event, open: &mut Open, all: &mut [Event]) {
+/// Stores each commit of `event` as [`Move::resumed`] in the earlier event that had left its partition without a usable offset.
+/// The moves of a start are then taken out of `event`. A reset keeps its moves, and so stays an event of its own.
+fn attach_first_commits(event: &mut Event, open: &mut Open, joined: &mut [Event]) {
     let Event { kind, time, members, .. } = *event;
-    event.moves.retain_mut(|one| {
-        let Some(position) = &one.after else { return true };
-        let resumed =
-            Resumed { time, position: position.clone(), began: one.began, delivery: one.delivery, members };
-        let (unset, overtaken) = (open.unset.remove(&one.place), open.overtaken.remove(&one.place));
-        let is_consumer = matches!(kind, EventKind::Start | EventKind::Jump) && one.before.is_some();
-        if let Some(back) = unset.and_then(|index| find(&mut all[index], &one.place))
-            && back.after == one.before
+    event.moves.retain_mut(|moved| {
+        let Some(position) = &moved.after else { return true };
+        let resumed = Resumed {
+            time,
+            position: position.clone(),
+            began: moved.began,
+            delivery: moved.delivery,
+            members,
+        };
+        let unset = open.unset.remove(&moved.place);
+        let overtaken = open.overtaken.remove(&moved.place);
+        // A start has an offset before it only if a consumer could not use that offset.
+        let is_by_consumer = matches!(kind, EventKind::Start | EventKind::Jump) && moved.before.is_some();
+
+        // The commit replaces a negative offset.
+        if let Some(index) = unset
+            && let Some(negative) = move_in_mut(&mut joined[index], &moved.place)
+            && negative.after == moved.before
         {
-            back.resumed = Some(resumed);
-            return !is_consumer;
+            negative.resumed = Some(resumed);
+            return !is_by_consumer;
         }
-        if is_consumer {
-            let passed = overtaken.and_then(|index| find(&mut all[index], &one.place));
-            let Some(passed) = passed.filter(|passed| offset_before(passed) == offset_before(one)) else {
-                return kind == EventKind::Jump;
-            };
-            passed.resumed = Some(resumed);
-            return false;
+
+        if is_by_consumer {
+            // The commit replaces an offset that the start of the log has passed.
+            if let Some(index) = overtaken
+                && let Some(overtaking) = move_in_mut(&mut joined[index], &moved.place)
+                && overtaking.offset_before() == moved.offset_before()
+            {
+                overtaking.resumed = Some(resumed);
+                return false;
+            }
+            // Without an earlier event, such a start is ordinary progress, but a jump is worth showing.
+            return kind == EventKind::Jump;
         }
-        let Some(index) = open.removed.remove(&one.place) else { return true };
-        // The removal has the offsets that this commit passes.
-        (one.is_new_log, one.delivery) = (false, Delivery::Unknown);
-        if let Some(removal) = find(&mut all[index], &one.place) {
+
+        // The commit follows a removal. The removal has the offset before, so it is judged for skips instead of this commit.
+        let Some(index) = open.removed.remove(&moved.place) else { return true };
+        moved.is_new_log = false;
+        moved.delivery = Delivery::Unknown;
+        if let Some(removal) = move_in_mut(&mut joined[index], &moved.place) {
             removal.resumed = Some(resumed);
         }
         kind != EventKind::Start
     });
 }
 
-/// Updates an earlier overtaking that the group has not left yet. Returns whether there is one.
-fn extend_overtaken(moved: &Move, open: &Open, all: &mut [Event]) -> bool {
-    let earlier = open.overtaken.get(&moved.place).and_then(|index| find(&mut all[*index], &moved.place));
-    let is_within = |earlier: &&mut Move| {
-        earlier
-            .offsets()
-            .zip(offset_before(moved))
-            .is_some_and(|((from, start), now)| (from..start).contains(&now))
-    };
-    let Some(earlier) = earlier.filter(is_within) else { return false };
+/// Merges the move of an overtaking into an earlier overtaking, if the group is still within the offsets that were deleted then.
+/// Returns whether it has merged them.
+fn extend_overtaking(moved: &Move, open: &Open, joined: &mut [Event]) -> bool {
+    let Some(&index) = open.overtaken.get(&moved.place) else { return false };
+    let Some(earlier) = move_in_mut(&mut joined[index], &moved.place) else { return false };
+    let Some((earlier_offset, earlier_log_start)) = earlier.offsets() else { return false };
+    if !moved.offset_before().is_some_and(|offset| (earlier_offset..earlier_log_start).contains(&offset)) {
+        return false;
+    }
+
     earlier.before.clone_from(&moved.before);
-    if moved.offsets() > earlier.offsets() {
+    if moved.offset_after().is_some_and(|log_start| log_start > earlier_log_start) {
         earlier.after.clone_from(&moved.after);
     }
     true
 }
 
-fn offset_before(moved: &Move) -> Option<Offset> {
-    moved.before.as_ref().map(|position| position.offset)
-}
+/// Takes back the resets that have turned out to be the first commits of a consumer that uses `assign()`. `proof` is the event
+/// [`EventKind::SelfAssigned`], whose `previous` is the time at which those commits began. A move stays if it may have skipped records.
+fn retract_resets(proof: &Event, open: &Open, joined: &mut [Event]) {
+    let mut overtaken = BTreeSet::new();
+    for event in open.events.iter().map(|index| &joined[*index]) {
+        if event.kind == EventKind::Overtaken {
+            overtaken.extend(event.moves.iter().map(|moved| (moved.place.clone(), moved.offset_before())));
+        }
+    }
+    // A committer that steadily passes records which it was not given is a mirror: its group reads from another cluster.
+    let is_mirror = proof.moves.iter().any(|moved| moved.delivery.is_miss());
+    let may_have_skipped = |moved: &Move| {
+        moved.is_jump()
+            || moved.is_new_log
+            || (moved.delivery.is_miss() && !is_mirror)
+            || overtaken.contains(&(moved.place.clone(), moved.offset_before()))
+    };
 
-/// Empties the resets that were the first commits of a consumer, except where it may have skipped records.
-fn retract(proof: &Event, open: &Open, all: &mut [Event]) {
-    let client = |event: &Event| event.actor.as_ref().map(|actor| actor.client_id.clone());
-    let has_epoch = |event: &Event| {
-        event.moves.iter().flat_map(|one| &one.after).any(|after| after.leader_epoch.is_some())
-    };
-    let overtakings =
-        open.events.iter().map(|index| &all[*index]).filter(|event| event.kind == EventKind::Overtaken);
-    let overtaken: BTreeSet<_> = overtakings
-        .flat_map(|event| &event.moves)
-        .map(|one| (one.place.clone(), offset_before(one)))
-        .collect();
-    let is_mirror = proof.moves.iter().any(|one| one.delivery.is_miss());
-    let may_skip = |one: &Move| {
-        one.is_jump()
-            || one.is_new_log
-            || (one.delivery.is_miss() && !is_mirror)
-            || overtaken.contains(&(one.place.clone(), offset_before(one)))
-    };
-    let mut continued = BTreeMap::new();
+    // For each partition: the position from which the earliest retracted move went on.
+    let mut continued_from: BTreeMap<Place, Option<Position>> = BTreeMap::new();
     for index in open.events.iter().rev() {
-        let event = &mut all[*index];
-        let is_of_other = client(event).zip(client(proof)).is_some_and(|(one, other)| one != other)
-            || has_epoch(event) != has_epoch(proof);
-        let is_alike =
-            event.kind == EventKind::Reset && !is_of_other && !event.moves.iter().any(Move::is_backward);
-        if Some(event.time) < proof.previous {
-            // The first commit of a mirror drops the leader epoch, as that of a tool does.
-            for one in event.moves.iter_mut().filter(|_| is_alike) {
-                one.is_continued |= continued.get(&one.place) == Some(&one.after);
+        let event = &mut joined[*index];
+        let is_by_consumer = may_be_progress_of_same_client(event, proof);
+
+        let is_before_steady_commits = proof.previous.is_some_and(|began| event.time < began);
+        if is_before_steady_commits {
+            // The first commit of a mirror drops the leader epoch, as that of a tool does, so the recorder has not counted it among the
+            // steady commits. It stays a reset, with a mark that the same committer went on from there.
+            if is_by_consumer {
+                for moved in &mut event.moves {
+                    moved.is_continued |= continued_from.get(&moved.place) == Some(&moved.after);
+                }
             }
             break;
         }
-        if is_alike {
-            continued
-                .extend(event.moves.extract_if(.., |one| !may_skip(one)).map(|one| (one.place, one.before)));
+
+        if is_by_consumer {
+            for retracted in event.moves.extract_if(.., |moved| !may_have_skipped(moved)) {
+                continued_from.insert(retracted.place, retracted.before);
+            }
         }
     }
+}
+
+/// Whether an event is a forward reset, and neither its client id nor its use of leader epochs tells its committer from that of `proof`.
+fn may_be_progress_of_same_client(event: &Event, proof: &Event) -> bool {
+    if event.kind != EventKind::Reset || event.moves.iter().any(Move::is_backward) {
+        return false;
+    }
+    if let (Some(actor), Some(steady_actor)) = (&event.actor, &proof.actor)
+        && actor.client_id != steady_actor.client_id
+    {
+        return false;
+    }
+
+    let commits_epochs = |event: &Event| event.moves.iter().any(Move::has_epoch_after);
+    commits_epochs(event) == commits_epochs(proof)
 }

@@ -1,11 +1,17 @@
 //! How sure a skip is.
 //!
 //! Tools, mirrors and jobs that use `assign()` all commit from outside a group. A tool does that once or twice, and the others again and
-//! again. So a *row* of such commits, each from where the last one ended, proves less the longer it gets.
+//! again. So a *row* of such commits, each from where the last one ended, proves less the longer it gets:
+//!
+//! | commits in the row | with a sign of a tool | without one, in a group that has had members |
+//! | --- | --- | --- |
+//! | 1 or 2 | certain | possible |
+//! | 3 to 19 | possible | possible; unverified if they look like a consumer's |
+//! | 20 or more | unverified | unverified |
 
 use crate::delivery::Delivery;
 use crate::event::{Event, Move, is_mirror, is_tool};
-use crate::position::{Members, Position};
+use crate::position::Members;
 
 /// The longest row that only a tool would write.
 pub(super) const SHORT_ROW: usize = 2;
@@ -22,8 +28,8 @@ pub enum Evidence {
 }
 
 impl Evidence {
-    /// What a delivery proves. `None`: there was no skip.
-    pub(super) fn of(delivery: Delivery, if_unknown: Self) -> Option<Self> {
+    /// Returns what a delivery proves, or `None` if the group was given all offsets.
+    pub(super) fn from_delivery(delivery: Delivery, if_unknown: Self) -> Option<Self> {
         match delivery {
             Delivery::All => None,
             Delivery::Nothing | Delivery::Part => Some(Self::Certain),
@@ -37,80 +43,101 @@ impl Evidence {
 pub(super) struct Row<'a> {
     last: &'a Move,
     length: usize,
+    /// Whether any of the commits has dropped the leader epoch.
     has_dropped_epoch: bool,
-    /// Whether the committer has not read up to its commit, in a group that has had consumers.
+    /// Whether something shows that the committer has not read up to its commit.
     is_by_tool: bool,
-    /// Whether the last committer may be a consumer that has read a part.
+    /// Whether the last committer may be a consumer that has read a part of the offsets.
     pub(super) is_bound: bool,
 }
 
 impl<'a> Row<'a> {
-    /// The row that ends with this reset.
-    pub(super) fn with(earlier: Option<Self>, event: &Event, moved: &'a Move, is_epoch_added: bool) -> Self {
-        let earlier = earlier.filter(|row| {
-            row.last.after == moved.before
-                && has_epoch(&moved.before) == has_epoch(&moved.after)
-                && !event.is_own()
-        });
-        let is_named_tool = event.actor.as_ref().is_some_and(|actor| is_tool(&actor.client_id));
-        // A consumer takes the leader epoch from the records that it has read.
-        let may_be_consumer =
-            is_epoch_added || (event.members == Members::Never && moved.delivery == Delivery::All);
-        // A job may read as a member, leave, and then commit through an admin client. Its positions never have an epoch.
-        let may_be_job = moved.delivery == Delivery::All && !event.is_own();
-        let is_tool_in_empty_group = is_named_tool && event.members == Members::Empty && !may_be_job;
-        let is_whole = (drops_epoch(moved) && !may_be_consumer)
-            || (is_named_tool && has_epoch(&moved.before))
-            || is_tool_in_empty_group;
-        let is_by_tool = is_whole
-            || matches!(moved.delivery, Delivery::Nothing | Delivery::Part)
-            || (moved.delivery != Delivery::All && earlier.as_ref().is_some_and(|row| row.is_by_tool));
-        let earlier = earlier.filter(|row| row.is_by_tool == is_by_tool);
-        let has_dropped_epoch =
-            drops_epoch(moved) || earlier.as_ref().is_some_and(|row| row.has_dropped_epoch);
-        Self {
+    /// Returns the row that ends with this reset: the `earlier` row with one more commit, or a new row if the committer seems to be
+    /// another. `is_epoch_added` says that the leader epoch before the reset may stem from a tool, and not from a consumer.
+    pub(super) fn ending_with(
+        earlier: Option<Self>,
+        event: &Event,
+        moved: &'a Move,
+        is_epoch_added: bool,
+    ) -> Self {
+        // One committer either always sends leader epochs or never. A command of ours is never a mirror or a job.
+        let may_be_same_committer = moved.has_epoch_before() == moved.has_epoch_after() && !event.is_own();
+        let earlier = earlier.filter(|row| may_be_same_committer && row.last.after == moved.before);
+
+        let has_read_nothing = shows_tool(event, moved, is_epoch_added);
+        let was_not_given_all = matches!(moved.delivery, Delivery::Nothing | Delivery::Part);
+        let continues_tool =
+            moved.delivery != Delivery::All && earlier.as_ref().is_some_and(|row| row.is_by_tool);
+        let is_by_tool = has_read_nothing || was_not_given_all || continues_tool;
+
+        let mut row = Self {
             last: moved,
-            has_dropped_epoch,
-            length: earlier.map_or(1, |row| row.length + 1),
+            length: 1,
+            has_dropped_epoch: drops_epoch(moved),
             is_by_tool,
-            is_bound: !is_whole && moved.delivery == Delivery::Part,
+            is_bound: !has_read_nothing && moved.delivery == Delivery::Part,
+        };
+        if let Some(earlier) = earlier
+            && earlier.is_by_tool == is_by_tool
+        {
+            row.length += earlier.length;
+            row.has_dropped_epoch |= earlier.has_dropped_epoch;
         }
+        row
     }
 
     pub(super) fn is_new(&self) -> bool {
         self.length == 1
     }
 
-    /// What its last reset proves, and with it the whole row. `None`: nothing suggests a skip.
+    /// Returns what the last reset of the row proves, or `None` if nothing suggests a skip. `event` is that reset.
     pub(super) fn evidence(&self, event: &Event) -> Option<Evidence> {
-        let Move { after, delivery, is_continued, .. } = self.last;
-        let is_suspect =
-            self.is_by_tool || *delivery == Delivery::ToOthers || event.members == Members::Empty;
+        let delivery = self.last.delivery;
+        // In a group that never had members, commits from outside are how its consumers work.
+        let is_suspect = self.is_by_tool || delivery == Delivery::ToOthers || event.members == Members::Empty;
         if !is_suspect {
-            return self.has_dropped_epoch.then_some(Evidence::Unverified);
+            return if self.has_dropped_epoch { Some(Evidence::Unverified) } else { None };
         }
+        // MirrorMaker 2 commits what the group has read on another cluster.
         if event.actor.as_ref().is_some_and(|actor| is_mirror(&actor.client_id)) {
             return None;
         }
-        let (is_short, is_delivered) = (self.length <= SHORT_ROW, *delivery == Delivery::All);
-        let is_like_consumer =
-            if is_short { has_epoch(after) && is_delivered } else { has_epoch(after) || is_delivered };
-        Some(if *is_continued || self.length >= usize::from(Move::LONG_ROW) {
-            Evidence::Unverified
-        } else if self.is_by_tool {
-            if is_short { Evidence::Certain } else { Evidence::Possible }
-        } else if is_like_consumer {
-            Evidence::Unverified
-        } else {
-            Evidence::Possible
-        })
+        // Whoever goes on committing steadily is a mirror or a consumer, and no person.
+        if self.last.is_continued || self.length >= usize::from(Move::LONG_ROW) {
+            return Some(Evidence::Unverified);
+        }
+
+        let is_short = self.length <= SHORT_ROW;
+        if self.is_by_tool {
+            return Some(if is_short { Evidence::Certain } else { Evidence::Possible });
+        }
+
+        // A consumer commits leader epochs, and was given the records. A short row needs both signs to pass for a consumer's.
+        let has_epoch = self.last.has_epoch_after();
+        let is_delivered = delivery == Delivery::All;
+        let is_like_consumer = if is_short { has_epoch && is_delivered } else { has_epoch || is_delivered };
+        Some(if is_like_consumer { Evidence::Unverified } else { Evidence::Possible })
     }
 }
 
-fn has_epoch(position: &Option<Position>) -> bool {
-    position.as_ref().is_some_and(|position| position.leader_epoch.is_some())
+/// Whether the leader epochs or the client id of a reset show that a tool made it, which reads none of the records that it passes.
+fn shows_tool(event: &Event, moved: &Move, is_epoch_added: bool) -> bool {
+    // A consumer takes the leader epoch from the records that it has read, so it does not stop sending epochs. But a consumer that never
+    // sends any drops the epoch that a tool has added.
+    let may_be_consumer =
+        is_epoch_added || (event.members == Members::Never && moved.delivery == Delivery::All);
+    if drops_epoch(moved) && !may_be_consumer {
+        return true;
+    }
+
+    if !event.actor.as_ref().is_some_and(|actor| is_tool(&actor.client_id)) {
+        return false;
+    }
+    // A job may read as a member, leave, and then commit through an admin client. Its positions never have an epoch.
+    let may_be_job = moved.delivery == Delivery::All && !event.is_own();
+    moved.has_epoch_before() || (event.members == Members::Empty && !may_be_job)
 }
 
 fn drops_epoch(moved: &Move) -> bool {
-    has_epoch(&moved.before) && !has_epoch(&moved.after)
+    moved.has_epoch_before() && !moved.has_epoch_after()
 }

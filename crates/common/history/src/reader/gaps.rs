@@ -1,11 +1,12 @@
 //! What a gap means for the events after it. A recorder that has missed a position takes the next commit for a first one, and does not
 //! know what a removal has removed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Reader;
-use crate::{Event, EventKind, Gap, GapReason, Place};
+use crate::event::{Event, EventKind, Gap, GapReason};
+use crate::position::Place;
 
 impl Reader {
     /// Whether the history lacks events that `__consumer_offsets` may still have.
@@ -16,47 +17,84 @@ impl Reader {
 
     /// Adds what the gaps have hidden. `other` has the events of a new recorder that has read `__consumer_offsets` from its start.
     pub fn fill_gaps(&mut self, other: Self) {
-        let fillable = self.history.gaps.iter().filter(|gap| is_fillable(gap));
-        let Some(from) = fillable.map(|gap| gap.from).min() else { return };
+        let Some(gap) = covering_gap(self.history.gaps.iter().filter(|gap| is_fillable(gap))) else { return };
+
         let key = |event: &Event| (event.record, event.time, Arc::clone(&event.group));
-        let known = |event: &Event| event.moves.iter().filter(|one| one.before.is_some()).count();
-        let own = self.events.iter().enumerate().filter(|(_, event)| event.kind != EventKind::Overtaken);
-        let own: BTreeMap<_, _> = own.map(|(index, event)| (key(event), index)).collect();
-        let mut missed = Vec::new();
-        // In a compacted log, each last commit looks like a first one.
-        let is_proven = |event: &Event| event.is_exact || known(event) > 0;
-        for event in other.events.into_iter().filter(|event| Some(event.time) >= from && is_proven(event)) {
-            match own.get(&key(&event)).map(|index| &mut self.events[*index]) {
-                None => missed.push(event),
-                Some(own) if known(&event) > known(own) => {
-                    self.moves = self.moves + event.moves.len() - own.moves.len();
-                    // Only the server knows who caused an event, and why offsets were removed.
-                    let kind = if own.kind.is_removal() { own.kind } else { event.kind };
-                    *own = Event { kind, actor: own.actor.take(), ..event };
-                }
-                Some(_) => {}
+        let mut own_indexes = BTreeMap::new();
+        for (index, event) in self.events.iter().enumerate() {
+            if event.kind != EventKind::Overtaken {
+                own_indexes.insert(key(event), index);
             }
         }
-        missed.into_iter().for_each(|event| self.take_event(event));
+
+        let mut missed = Vec::new();
+        for event in other.events {
+            // In a compacted log, each last commit looks like a first one, so an event that is not exact needs an earlier position.
+            let is_proven = event.is_exact || known_positions_before(&event) > 0;
+            if is_before(&event, &gap) || !is_proven {
+                continue;
+            }
+            let Some(&index) = own_indexes.get(&key(&event)) else {
+                missed.push(event);
+                continue;
+            };
+
+            let own = &mut self.events[index];
+            if known_positions_before(&event) > known_positions_before(own) {
+                self.moves = self.moves + event.moves.len() - own.moves.len();
+                // Only the server knows who caused an event, and why offsets were removed.
+                let kind = if own.kind.is_removal() { own.kind } else { event.kind };
+                *own = Event { kind, actor: own.actor.take(), ..event };
+            }
+        }
+
+        for event in missed {
+            self.take_event(event);
+        }
     }
 }
 
+/// Whether the gap arose in the history only, so that `__consumer_offsets` may still have the records.
 fn is_fillable(gap: &Gap) -> bool {
     matches!(gap.reason, GapReason::Memory | GapReason::Damaged)
 }
 
-/// Marks the events as not exact that have a first commit after a gap in which the recorder may have missed a position. A removal after
-/// the last such gap proves that the partition had no offset.
+/// Returns one gap from the earliest start to the latest end of these gaps, if there are any.
+fn covering_gap<'a>(mut gaps: impl Iterator<Item = &'a Gap>) -> Option<Gap> {
+    let mut covering = gaps.next()?.clone();
+    for gap in gaps {
+        covering.extend(gap.from, gap.until);
+    }
+    Some(covering)
+}
+
+fn is_before(event: &Event, gap: &Gap) -> bool {
+    gap.from.is_some_and(|from| event.time < from)
+}
+
+/// The number of partitions for which an event knows the position before.
+fn known_positions_before(event: &Event) -> usize {
+    event.moves.iter().filter(|moved| moved.before.is_some()).count()
+}
+
+/// Marks an event as not exact if it has a first commit after a gap in which the recorder may have missed a position. A removal after
+/// the last such gap proves that the partition had no offset, so the commit after that removal stays exact.
 pub(super) fn doubt_first_commits(events: &mut [Event], gaps: &[Gap]) {
     let hiding = gaps.iter().filter(|gap| is_fillable(gap) || gap.reason == GapReason::Unreadable);
-    let Some(from) = hiding.clone().map(|gap| gap.from).min() else { return };
-    let until = hiding.map(|gap| gap.until).max();
-    let mut is_empty: BTreeMap<(Arc<str>, Place), bool> = BTreeMap::new();
-    for event in events.iter_mut().filter(|event| Some(event.time) >= from) {
-        for one in event.moves.iter().filter(|one| one.offsets().is_none()) {
-            let is_proof = one.after.is_none() && Some(event.time) > until;
-            let was_empty = is_empty.insert((Arc::clone(&event.group), one.place.clone()), is_proof);
-            event.is_exact &= one.before.is_some() || was_empty == Some(true);
+    let Some(gap) = covering_gap(hiding) else { return };
+
+    let mut proven_empty: BTreeSet<(Arc<str>, Place)> = BTreeSet::new();
+    for event in events.iter_mut().filter(|event| !is_before(event, &gap)) {
+        // Only first commits and removals lack one of the two offsets.
+        for moved in event.moves.iter().filter(|moved| moved.offsets().is_none()) {
+            let partition = (Arc::clone(&event.group), moved.place.clone());
+            let was_proven_empty = proven_empty.remove(&partition);
+            if moved.before.is_none() && !was_proven_empty {
+                event.is_exact = false;
+            }
+            if moved.after.is_none() && event.time > gap.until {
+                proven_empty.insert(partition);
+            }
         }
     }
 }

@@ -13,10 +13,13 @@ use std::sync::Arc;
 use milepost_model::{PartitionIndex, Timestamp};
 
 use crate::acknowledgement::Acknowledgement;
+use crate::event::{Event, EventKind, Gap, GapReason};
 use crate::format::cursor::Cursor;
-use crate::format::{self, ChunkHeader, Entry, Kind, Opened, samples};
+use crate::format::damage::Damage;
+use crate::format::{self, ChunkHeader, Entry, FormatError, Kind, Opened, samples};
+use crate::position::{LogEnds, Place, Position, RecordId};
 use crate::series::{ENDS, STARTS, Series};
-use crate::{Damage, Event, FormatError, Gap, GapReason, LogEnds, Place, Position, RecordId, Tier};
+use crate::tier::Tier;
 
 pub use evidence::Evidence;
 pub use past::{LogPoint, PastPosition, Point};
@@ -45,14 +48,30 @@ pub struct Query {
 }
 
 impl Query {
-    /// All about one group.
+    /// A query for everything about one group.
     #[must_use]
+    #[deprecated(note = "RENAME for_group")]
     pub fn of_group(group: &str) -> Self {
         Self { groups: Some([group.to_owned()].into()), ..Self::default() }
     }
 
     fn has_group(&self, group: &str) -> bool {
         self.groups.as_ref().is_none_or(|groups| groups.contains(group))
+    }
+
+    /// Whether the query asks for the group or the topic that an entry is about.
+    fn wants(&self, entry: Entry<'_>) -> bool {
+        match entry.kind {
+            Kind::Cursor | Kind::Gap => true,
+            Kind::LogSample => self.topics.contains(entry.name),
+            Kind::Note | Kind::GroupGap | Kind::Event | Kind::GroupSample => self.has_group(entry.name),
+        }
+    }
+
+    fn add_topic(&mut self, topic: &str) {
+        if !self.topics.contains(topic) {
+            self.topics.insert(topic.to_owned());
+        }
     }
 }
 
@@ -62,12 +81,22 @@ impl Query {
 pub struct Reader {
     query: Query,
     events: VecDeque<Event>,
+    /// The number of moves in `events`.
     moves: usize,
+    /// The number of points that samples have added.
     points: usize,
+    /// The number of acknowledgements plus the number of their ranges.
     acknowledged: usize,
-    /// By tier, kind and name: the state of the last sample.
-    chains: [[BTreeMap<Arc<str>, Series>; 2]; 3],
+    /// The states in the last samples, indexed by tier.
+    sampled: [SampledStates; 3],
     history: History,
+}
+
+/// The state of each group and of each topic's logs in its last sample of one tier. The next difference is applied to that state.
+#[derive(Clone, Debug, Default)]
+struct SampledStates {
+    groups: BTreeMap<Arc<str>, Series>,
+    logs: BTreeMap<Arc<str>, Series>,
 }
 
 /// What a reader has found.
@@ -77,9 +106,9 @@ pub struct History {
     pub events: Vec<Event>,
     /// What people have accepted.
     pub acknowledgements: VecDeque<Acknowledgement>,
-    /// The times in which events may be missing. [`History::gaps_of`] has those of one group.
+    /// The times in which events may be missing. [`History::gaps_of`] returns the gaps of one group.
     pub gaps: Vec<Gap>,
-    /// The latest damage of each log. That of events is also a gap; that of samples only makes positions less exact.
+    /// The latest damage of each log. Damage in the log of events is also a gap; damage to samples only makes positions less exact.
     pub damage: Vec<Damage>,
     /// When the oldest chunk that the reader got was written.
     pub oldest: Option<Timestamp>,
@@ -106,7 +135,7 @@ impl Reader {
             moves: 0,
             points: 0,
             acknowledged: 0,
-            chains: Default::default(),
+            sampled: Default::default(),
             history: History::default(),
         }
     }
@@ -122,29 +151,31 @@ impl Reader {
         }
         let opened = Opened::new(chunk, self.query.cluster_id.as_deref())?;
         let header = opened.header;
-        // An acknowledgement can be older than the recording.
-        if header.writer != 0 {
-            self.history.oldest =
-                Some(self.history.oldest.map_or(header.written, |oldest| oldest.min(header.written)));
+
+        // Writer 0 is no recorder, but a program that has appended an acknowledgement. That can be older than the recording.
+        if header.writer != 0 && self.history.oldest.is_none_or(|oldest| header.written < oldest) {
+            self.history.oldest = Some(header.written);
         }
-        opened.for_each(|entry| {
-            match entry.kind {
-                Kind::Cursor => self.take_cursor(&Cursor::decode(entry.body)?),
-                Kind::Gap => self.take_gap(format::events::decode_gap(entry)?),
-                Kind::LogSample if self.query.topics.contains(entry.name) => {
-                    self.take_logs(&header, entry)?;
+        opened.for_each(|entry| self.take_entry(&header, entry))
+    }
+
+    fn take_entry(&mut self, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
+        if !self.query.wants(entry) {
+            return Ok(());
+        }
+        match entry.kind {
+            Kind::Cursor => self.take_cursor(&Cursor::decode(entry.body)?),
+            Kind::Gap | Kind::GroupGap => self.take_gap(format::events::decode_gap(entry)?),
+            Kind::Event => self.take_event(format::events::decode_event(entry)?),
+            Kind::GroupSample => self.take_group_sample(chunk, entry)?,
+            Kind::LogSample => self.take_log_sample(chunk, entry)?,
+            Kind::Note => {
+                if let Some(acknowledgement) = format::acknowledgements::decode(entry)? {
+                    self.take_acknowledgement(acknowledgement);
                 }
-                Kind::LogSample => {}
-                _ if !self.query.has_group(entry.name) => {}
-                Kind::Note => format::acknowledgements::decode(entry)?
-                    .into_iter()
-                    .for_each(|one| self.take_acknowledgement(one)),
-                Kind::GroupGap => self.take_gap(format::events::decode_gap(entry)?),
-                Kind::Event => self.take_event(format::events::decode_event(entry)?),
-                Kind::GroupSample => self.take_positions(&header, entry)?,
             }
-            Ok(())
-        })
+        }
+        Ok(())
     }
 
     /// The topics whose logs the reader wants so far.
@@ -155,19 +186,25 @@ impl Reader {
 
     /// Takes an event that a recorder has just written, without its chunk.
     pub fn take_event(&mut self, event: Event) {
-        event.moves.iter().for_each(|one| want(&mut self.query, &one.place.topic));
+        for moved in &event.moves {
+            self.query.add_topic(&moved.place.topic);
+        }
         self.moves += event.moves.len();
         self.events.push_back(event);
-        while self.moves > MOVES_MAX {
-            self.moves -= self.events.pop_front().map_or(0, |event| event.moves.len());
+
+        while self.moves > MOVES_MAX
+            && let Some(oldest) = self.events.pop_front()
+        {
+            self.moves -= oldest.moves.len();
             self.history.is_cut = true;
         }
     }
 
     /// Takes an acknowledgement without its chunk.
-    pub fn take_acknowledgement(&mut self, one: Acknowledgement) {
-        self.acknowledged += 1 + one.ranges.len();
-        self.history.acknowledgements.push_back(one);
+    pub fn take_acknowledgement(&mut self, acknowledgement: Acknowledgement) {
+        self.acknowledged += 1 + acknowledgement.ranges.len();
+        self.history.acknowledgements.push_back(acknowledgement);
+
         while self.acknowledged > ACKNOWLEDGED_MAX
             && let Some(oldest) = self.history.acknowledgements.pop_front()
         {
@@ -179,111 +216,135 @@ impl Reader {
     /// Takes damage that a recorder has found, without its stand-in.
     pub fn take_damage(&mut self, damage: Damage) {
         damage.add_to(&mut self.history.damage);
-        // The next difference may be one from a lost sample.
-        self.chains[damage.tier as usize] = Default::default();
+        // The next difference may build on a lost sample, so each series has to wait for a whole sample.
+        self.sampled[damage.tier as usize] = SampledStates::default();
         if damage.tier == Tier::Events {
             let until = damage.until;
             self.take_gap(Gap { reason: GapReason::Damaged, from: None, until, source: None, group: None });
         }
     }
 
+    /// Keeps the latest time that a cursor vouches for.
     fn take_cursor(&mut self, cursor: &Cursor) {
-        if cursor.through > self.history.through {
-            (self.history.through, self.history.is_polled) = (cursor.through, cursor.is_polled);
+        let Some(through) = cursor.through else { return };
+        if self.history.through.is_none_or(|known| through > known) {
+            self.history.through = Some(through);
+            self.history.is_polled = cursor.is_polled;
         }
     }
 
     fn take_gap(&mut self, gap: Gap) {
         let gaps = &mut self.history.gaps;
-        let is_full = gaps.len() >= GAPS_MAX;
-        match gaps.last_mut() {
-            Some(last) if is_full => {
-                *last = Gap {
-                    from: last.from.min(gap.from),
-                    until: last.until.max(gap.until),
-                    source: None,
-                    group: None,
-                    ..gap
-                };
-            }
-            _ => gaps.push(gap),
+        if gaps.len() >= GAPS_MAX
+            && let Some(last) = gaps.last_mut()
+        {
+            // There is no room for another gap, so the last one grows to cover both, for all groups.
+            last.extend(gap.from, gap.until);
+            last.reason = gap.reason;
+            last.source = None;
+            last.group = None;
+        } else {
+            gaps.push(gap);
         }
     }
 
-    fn take_positions(&mut self, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
-        let (name, series) = chain(&mut self.chains[chunk.tier as usize][0], entry.name);
-        if !samples::apply(series, chunk, entry.body)? || !has_room(self.points, &mut self.history) {
+    /// Applies the sample of a group, and adds a point for each partition in which the group has or had an offset.
+    fn take_group_sample(&mut self, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
+        let (group, series) = find_or_add_series(&mut self.sampled[chunk.tier as usize].groups, entry.name);
+        if !samples::apply(series, chunk, entry.body)? {
             return Ok(());
         }
-        series.lists.iter().for_each(|list| want(&mut self.query, &list.name));
-        self.history.note_source(&name, series.record);
-        let places = self.history.positions.entry(name).or_default();
+        if self.points >= POINTS_MAX {
+            self.history.is_cut = true;
+            return Ok(());
+        }
+
+        for list in &series.lists {
+            self.query.add_topic(&list.name);
+        }
+        self.history.note_source(&group, series.record);
+
+        let places = self.history.positions.entry(group).or_default();
         let point = |position| Point { time: series.time, record: series.record, position };
         for (place, position) in series.positions() {
-            self.points += usize::from(add_point(places.entry(place).or_default(), point(Some(position))));
+            if add_point(places.entry(place).or_default(), point(Some(position))) {
+                self.points += 1;
+            }
         }
-        let has = |place: &Place| {
-            series.find(&place.topic).is_ok_and(|list| series.lists[list].slots.find(place.partition).is_ok())
-        };
-        for (_, points) in places.iter_mut().filter(|(place, _)| !has(place)) {
-            self.points += usize::from(add_point(points, point(None)));
+
+        // The series has all offsets of the group, so the group had no offset in any other partition.
+        for (place, points) in places {
+            let has_offset = series.find_slot(&place.topic, place.partition).is_some();
+            if !has_offset && add_point(points, point(None)) {
+                self.points += 1;
+            }
         }
         Ok(())
     }
 
-    fn take_logs(&mut self, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
-        let (name, series) = chain(&mut self.chains[chunk.tier as usize][1], entry.name);
-        if !samples::apply(series, chunk, entry.body)? || !has_room(self.points, &mut self.history) {
+    /// Applies the sample of a topic's logs, and adds a point for each partition.
+    fn take_log_sample(&mut self, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
+        let (topic, series) = find_or_add_series(&mut self.sampled[chunk.tier as usize].logs, entry.name);
+        if !samples::apply(series, chunk, entry.body)? {
             return Ok(());
         }
-        let (Ok(ends), Ok(starts)) = (series.find(ENDS), series.find(STARTS)) else {
+        if self.points >= POINTS_MAX {
+            self.history.is_cut = true;
+            return Ok(());
+        }
+
+        let (Ok(ends_index), Ok(starts_index)) = (series.find(ENDS), series.find(STARTS)) else {
             return Err(FormatError::Damaged("a sample of logs lacks their starts or ends"));
         };
-        let (ends, starts) = (&series.lists[ends].slots, &series.lists[starts].slots);
+        let ends = &series.lists[ends_index].slots;
+        let starts = &series.lists[starts_index].slots;
         for slot in 0..ends.len().min(starts.len()) {
-            let points =
-                self.history.logs.entry(Place::new(Arc::clone(&name), ends.partition(slot))).or_default();
-            let ends = LogEnds { start: starts.offset(slot), end: ends.offset(slot) };
-            points.push(LogPoint { time: series.time, ends });
+            let place = Place::new(Arc::clone(&topic), ends.partition(slot));
+            let log_ends = LogEnds { start: starts.offset(slot), end: ends.offset(slot) };
+            self.history.logs.entry(place).or_default().push(LogPoint { time: series.time, ends: log_ends });
             self.points += 1;
         }
         Ok(())
     }
 
-    /// The history.
+    /// Sorts and joins what the reader has taken, and returns the history.
     #[must_use]
     pub fn finish(self) -> History {
         let mut history = self.history;
-        let mut events = events::in_order(self.events.into());
+        let mut events = events::sorted_without_copies(self.events.into());
         gaps::doubt_first_commits(&mut events, &history.gaps);
-        events.iter().for_each(|event| history.add_points_of(event));
-        history.events = events::joined(events);
-        history.tidy();
+
+        // The points come from the events as they were written, because joining drops some commits.
+        for event in &events {
+            history.add_points_of(event);
+        }
+        history.events = events::join(events);
+
+        history.sort_points();
+        history.join_gaps();
         history
     }
 }
 
-fn want(query: &mut Query, topic: &str) {
-    if !query.topics.contains(topic) {
-        query.topics.insert(topic.to_owned());
-    }
+/// Returns the shared name and the series of a group or a topic. The series is empty if the name is new.
+fn find_or_add_series<'a>(
+    by_name: &'a mut BTreeMap<Arc<str>, Series>,
+    name: &str,
+) -> (Arc<str>, &'a mut Series) {
+    let shared_name = match by_name.get_key_value(name) {
+        Some((known, _)) => Arc::clone(known),
+        None => Arc::from(name),
+    };
+    let series = by_name.entry(Arc::clone(&shared_name)).or_default();
+    (shared_name, series)
 }
 
-fn has_room(points: usize, history: &mut History) -> bool {
-    history.is_cut |= points >= POINTS_MAX;
-    points < POINTS_MAX
-}
-
-fn chain<'a>(chains: &'a mut BTreeMap<Arc<str>, Series>, name: &str) -> (Arc<str>, &'a mut Series) {
-    let name = chains.get_key_value(name).map_or_else(|| name.into(), |(name, _)| Arc::clone(name));
-    (Arc::clone(&name), chains.entry(name).or_default())
-}
-
-/// Adds a point. Of a row of equal positions, it keeps the first and the last. Returns whether there is one more now.
+/// Adds a point, and returns whether the list has grown. Among successive points with one position, only the first and the last are kept.
 fn add_point(points: &mut Vec<Point>, point: Point) -> bool {
-    if let [.., first, last] = &mut points[..]
-        && (first.time..=point.time).contains(&last.time)
-        && [&first.position, &last.position] == [&point.position; 2]
+    if let [.., second_last, last] = &mut points[..]
+        && (second_last.time..=point.time).contains(&last.time)
+        && second_last.position == point.position
+        && last.position == point.position
     {
         *last = point;
         return false;
@@ -293,57 +354,68 @@ fn add_point(points: &mut Vec<Point>, point: Point) -> bool {
 }
 
 impl History {
+    /// Notes the partition of `__consumer_offsets` that holds a group.
     fn note_source(&mut self, group: &Arc<str>, record: Option<RecordId>) {
         if let Some(record) = record {
             self.sources.insert(Arc::clone(group), record.source);
         }
     }
 
+    /// Adds the positions that an event proves, before and after it.
     fn add_points_of(&mut self, event: &Event) {
         self.note_source(&event.group, event.record);
-        if event.kind == crate::EventKind::Overtaken {
+        // An overtaking changes no position.
+        if event.kind == EventKind::Overtaken {
             return;
         }
+
         let places = self.positions.entry(Arc::clone(&event.group)).or_default();
         let point =
             |time, record, position: &Option<Position>| Point { time, record, position: position.clone() };
-        let earlier = event.record.map(|record| RecordId { offset: record.offset.plus(-1), ..record });
-        for one in &event.moves {
-            let points = places.entry(one.place.clone()).or_default();
+        let record_before = event.record.map(|record| RecordId { offset: record.offset.plus(-1), ..record });
+        for moved in &event.moves {
+            let points = places.entry(moved.place.clone()).or_default();
             if event.is_exact {
-                points.push(point(event.time, earlier, &one.before));
+                points.push(point(event.time, record_before, &moved.before));
             }
-            if let Some(previous) = event
-                .previous
-                .filter(|_| one.before.is_some() && event.kind != crate::EventKind::SelfAssigned)
+            // For `SelfAssigned`, `previous` is when the steady commits began, and the group has moved since then.
+            if let Some(previous) = event.previous
+                && moved.before.is_some()
+                && event.kind != EventKind::SelfAssigned
             {
-                points.push(point(previous, earlier, &one.before));
+                points.push(point(previous, record_before, &moved.before));
             }
-            points.push(point(event.time, event.record, &one.after));
+            points.push(point(event.time, event.record, &moved.after));
         }
     }
 
-    /// Sorts what came from several logs, and joins gaps that touch.
-    fn tidy(&mut self) {
+    /// Sorts the points, which came from several logs, and drops those that add nothing.
+    fn sort_points(&mut self) {
         for points in self.positions.values_mut().flat_map(BTreeMap::values_mut) {
             points.sort_by_key(|point| (point.time, point.record));
-            let sorted = std::mem::take(points);
-            sorted.into_iter().for_each(|point| _ = add_point(points, point));
-            points.dedup_by(|later, earlier| {
-                (later.time, &later.position) == (earlier.time, &earlier.position)
-            });
+            for point in std::mem::take(points) {
+                add_point(points, point);
+            }
+            points
+                .dedup_by(|later, earlier| later.time == earlier.time && later.position == earlier.position);
         }
+
         for points in self.logs.values_mut() {
             points.sort_by_key(|point| point.time);
             points.dedup();
         }
-        self.gaps.sort_by(|one, other| {
-            (&one.group, one.source, one.from).cmp(&(&other.group, other.source, other.from))
+    }
+
+    /// Joins the gaps that touch and have the same reason and scope, and sorts all gaps by their ends.
+    fn join_gaps(&mut self) {
+        self.gaps.sort_by(|left, right| {
+            (&left.group, left.source, left.from).cmp(&(&right.group, right.source, right.from))
         });
         self.gaps.dedup_by(|later, earlier| {
-            let touches = (&later.group, later.source, later.reason)
-                == (&earlier.group, earlier.source, earlier.reason)
-                && later.from <= Some(earlier.until);
+            let is_alike = later.group == earlier.group
+                && later.source == earlier.source
+                && later.reason == earlier.reason;
+            let touches = is_alike && later.from.is_none_or(|from| from <= earlier.until);
             if touches {
                 earlier.until = earlier.until.max(later.until);
             }
@@ -357,12 +429,17 @@ impl History {
         self.events.iter().filter(move |event| *event.group == *group)
     }
 
-    /// The gaps that may concern a group, by their ends.
+    /// The gaps that may concern a group, sorted by their ends.
     pub fn gaps_of<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a Gap> {
-        let source = self.sources.get(group).copied();
+        let group_source = self.sources.get(group).copied();
         self.gaps.iter().filter(move |gap| {
-            gap.group.as_deref().is_none_or(|only| only == group)
-                && gap.source.zip(source).is_none_or(|(one, other)| one == other)
+            let is_for_other_group = gap.group.as_deref().is_some_and(|only| only != group);
+            // If the group's partition of `__consumer_offsets` is unknown, a gap in any partition may concern it.
+            let is_in_other_source = match (gap.source, group_source) {
+                (Some(only), Some(source)) => only != source,
+                _ => false,
+            };
+            !is_for_other_group && !is_in_other_source
         })
     }
 }

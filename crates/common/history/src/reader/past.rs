@@ -1,19 +1,19 @@
-//! Where a group was at a time. Each point is a fact, so the answer is the last one until then: the group can only have gone on from
-//! there, or the history would have an event.
+//! Where a group was at a time. Each point is a fact, so the answer is the last point until that time: the group can only have moved
+//! forward from there, because each move back is an event, and so a point too.
 
 use std::collections::BTreeMap;
 
 use milepost_model::{Offset, Timestamp};
 
 use super::History;
-use crate::{LogEnds, Place, Position, RecordId};
+use crate::position::{LogEnds, Place, Position, RecordId};
 
 /// The position that a group had in a partition at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Point {
     /// The time.
     pub time: Timestamp,
-    /// A record at which it held. `None` if it comes from polling.
+    /// A record of `__consumer_offsets` at which the group had the position. `None` if the point comes from polling.
     pub record: Option<RecordId>,
     /// The position; `None`: no offset.
     pub position: Option<Position>,
@@ -76,39 +76,63 @@ impl History {
     /// The positions of a group at a time, in each partition that the history knows of. The reader must have got all events.
     #[must_use]
     pub fn positions_at(&self, group: &str, time: Timestamp) -> BTreeMap<Place, PastPosition> {
-        self.points_of(group).map(|(place, points)| (place.clone(), self.past(group, points, time))).collect()
+        self.points_of(group)
+            .map(|(place, points)| (place.clone(), self.position_at(group, points, time)))
+            .collect()
     }
 
-    fn past(&self, group: &str, points: &[Point], time: Timestamp) -> PastPosition {
+    /// Returns the position of a group at a time, from the points of one partition.
+    fn position_at(&self, group: &str, points: &[Point], time: Timestamp) -> PastPosition {
         let (earlier, later) = points.split_at(points.partition_point(|point| point.time <= time));
-        let has_gap = |from, until| self.gaps_of(group).any(|gap| gap.overlaps(from, until));
         let Some(last) = earlier.last() else {
-            // The first commit was an event. An earlier offset would have ended with one too.
-            return match later.first() {
-                Some(Point { time: until, position: None, .. })
-                    if !has_gap(time, *until) && !self.is_cut && self.has_events_since(time) =>
-                {
-                    PastPosition::NoOffset
-                }
-                _ => PastPosition::Unknown,
-            };
+            return self.position_before_first_point(group, later.first(), time);
         };
-        let may_miss_rewind = last.record.is_none() || has_gap(last.time, time);
-        let next = later.first().and_then(|next| next.position.as_ref());
-        let Some(position) = &last.position else {
-            return if has_gap(last.time, time) { PastPosition::Unknown } else { PastPosition::NoOffset };
+
+        let has_gap = self.has_gap_between(group, last.time, time);
+        let Some(last_position) = &last.position else {
+            return if has_gap { PastPosition::Unknown } else { PastPosition::NoOffset };
         };
-        let position =
-            next.filter(|next| next.offset < position.offset && may_miss_rewind).unwrap_or(position);
-        PastPosition::At {
-            position: position.clone(),
-            seen: last.time,
-            at_most: next.map(|next| next.offset).filter(|next| *next >= position.offset && !may_miss_rewind),
-            may_miss_rewind,
+
+        let may_miss_rewind = last.record.is_none() || has_gap;
+        let mut position = last_position;
+        let mut at_most = None;
+        if let Some(next) = later.first().and_then(|next| next.position.as_ref()) {
+            let has_gone_back = next.offset < last_position.offset;
+            if may_miss_rewind && has_gone_back {
+                // The unseen move back may have come before `time`. A return to the lower position skips nothing.
+                position = next;
+            } else if !may_miss_rewind && !has_gone_back {
+                at_most = Some(next.offset);
+            }
         }
+        PastPosition::At { position: position.clone(), seen: last.time, at_most, may_miss_rewind }
     }
 
-    fn has_events_since(&self, time: Timestamp) -> bool {
+    /// Returns the position at a time before the `first` point of a partition.
+    ///
+    /// A first point without a position comes from the event of a first commit. An earlier offset would have ended with an event too,
+    /// so the group had no offset, provided that the reader has all events since `time`.
+    fn position_before_first_point(
+        &self,
+        group: &str,
+        first: Option<&Point>,
+        time: Timestamp,
+    ) -> PastPosition {
+        let Some(Point { time: first_time, position: None, .. }) = first else {
+            return PastPosition::Unknown;
+        };
+        if self.has_gap_between(group, time, *first_time) || self.is_cut || !self.reaches_back_to(time) {
+            return PastPosition::Unknown;
+        }
+        PastPosition::NoOffset
+    }
+
+    fn has_gap_between(&self, group: &str, from: Timestamp, until: Timestamp) -> bool {
+        self.gaps_of(group).any(|gap| gap.overlaps(from, until))
+    }
+
+    /// Whether the reader got a chunk or an event from this time or earlier.
+    fn reaches_back_to(&self, time: Timestamp) -> bool {
         self.oldest.is_some_and(|oldest| oldest <= time)
             || self.events.first().is_some_and(|first| first.time <= time)
     }

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use milepost_model::Offset;
 
 use super::History;
-use crate::{Event, EventKind, Place, Position};
+use crate::event::{Event, EventKind};
+use crate::position::{Place, Position};
 
 /// An offset that has expired or was deleted.
 #[derive(Clone, Copy, Debug)]
@@ -29,27 +30,29 @@ impl History {
                 // Whoever deletes a group does not want its earlier offsets either.
                 open.remove(&*event.group);
             }
-            let of_group = open.entry(&event.group).or_default();
+            let by_partition = open.entry(&event.group).or_default();
             for moved in &event.moves {
+                // A commit replaces the lost offset, and the deletion of a topic leaves nothing to restore it for.
                 if !can_be_undone || moved.resumed.is_some() {
-                    of_group.remove(&moved.place);
-                } else if let Some(position) =
-                    moved.before.as_ref().filter(|before| before.offset >= Offset::ZERO)
+                    by_partition.remove(&moved.place);
+                } else if let Some(position) = &moved.before
+                    && position.offset >= Offset::ZERO
                 {
-                    of_group.insert(&moved.place, RemovedOffset { event, place: &moved.place, position });
+                    by_partition.insert(&moved.place, RemovedOffset { event, place: &moved.place, position });
                 }
             }
         }
 
         for acknowledgement in &self.acknowledgements {
+            // Without an end, the acknowledgement is a confirmed plan, which accepts no loss of offsets.
             let Some(until) = acknowledgement.until else { continue };
-            let Some(of_group) = open.get_mut(&*acknowledgement.group) else { continue };
+            let Some(by_partition) = open.get_mut(&*acknowledgement.group) else { continue };
             for range in &acknowledgement.ranges {
                 let is_accepted = |removed: &RemovedOffset<'_>| {
                     removed.event.time <= until && range.from == Some(removed.position.offset)
                 };
-                if of_group.get(&range.place).is_some_and(is_accepted) {
-                    of_group.remove(&range.place);
+                if by_partition.get(&range.place).is_some_and(is_accepted) {
+                    by_partition.remove(&range.place);
                 }
             }
         }

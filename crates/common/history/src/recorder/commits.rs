@@ -8,18 +8,16 @@ use milepost_records::consumer_protocol::is_moving_guest;
 use milepost_records::offsets::consumer_group::ConsumerGroupPart;
 use milepost_records::offsets::{OffsetCommitKey, OffsetCommitValue, Record, streams_group_part};
 
-use super::groups::Groups;
-use super::logs::Logs;
-use super::outbox::Outbox;
-use super::runs::{Change, Committer, Run};
-use super::source::Source;
-use super::{Context, Recorder, Settings};
+use super::Settings;
+use super::applier::Applier;
+use super::run::{At, Change, Committer, RunKey};
 use crate::delivery::Advance;
+use crate::event::Move;
 use crate::optional_time::OptionalTime;
+use crate::position::{Members, Place, Position};
 use crate::series::{List, Membership};
 use crate::settled::{Open, Written};
 use crate::slots::{Slots, insert_tightly};
-use crate::{Members, Move, Place, Position, RecordId};
 
 /// The most members of a consumer group that the recorder tells apart.
 const CONSUMERS_MAX: usize = 100_000;
@@ -27,6 +25,7 @@ const CONSUMERS_MAX: usize = 100_000;
 /// A commit in an open transaction.
 #[derive(Debug)]
 pub(super) struct Pending {
+    /// The offset of its record in `__consumer_offsets`.
     pub(super) written: Offset,
     group: String,
     place: Place,
@@ -59,87 +58,85 @@ impl<'a> From<&'a Position> for Commit<'a> {
 
 impl Commit<'_> {
     fn shared_metadata(self) -> Option<Arc<str>> {
-        (!self.metadata.is_empty()).then(|| self.metadata.into())
+        if self.metadata.is_empty() { None } else { Some(self.metadata.into()) }
+    }
+
+    fn to_position(self) -> Position {
+        let Self { offset, leader_epoch, topic_id, .. } = self;
+        Position { offset, leader_epoch, metadata: self.shared_metadata(), topic_id }
     }
 }
 
-/// When a change takes effect.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct At {
-    pub(super) record: Option<RecordId>,
-    pub(super) time: Timestamp,
-}
-
-impl From<Written> for At {
-    fn from(written: Written) -> Self {
-        Self { record: Some(RecordId { source: written.log, offset: written.offset }), time: written.time }
-    }
-}
-
-/// The parts of a recorder that a record can change.
-pub(super) struct Applier<'a> {
-    pub(super) settings: &'a Settings,
-    pub(super) groups: &'a mut Groups,
-    pub(super) logs: &'a mut Logs,
-    pub(super) source: &'a mut Source,
-    pub(super) run: &'a mut Run,
-    pub(super) outbox: &'a mut Outbox,
-    pub(super) context: &'a mut dyn Context,
-}
-
-impl Recorder {
-    pub(super) fn applier<'a>(
-        &'a mut self,
-        source: &'a mut Source,
-        context: &'a mut dyn Context,
-    ) -> Applier<'a> {
-        let Self { settings, groups, logs, run, outbox, .. } = self;
-        Applier { settings, groups, logs, source, run, outbox, context }
-    }
+/// Where a group keeps the position of a partition.
+struct FoundSlot {
+    list_index: usize,
+    slot: usize,
+    is_new: bool,
 }
 
 impl Applier<'_> {
-    /// Returns whether it could read and keep all records.
+    /// Applies a batch. Returns whether it could read and keep all records.
     pub(super) fn apply_batch(&mut self, batch: &BatchView<'_>, open: &mut Open<Pending>) -> bool {
         let log = self.source.index.expect("batches have a partition");
-        if !batch.is_transactional() && !batch.is_control() {
-            return self.apply_plain(log, batch).unwrap_or(false);
+        if batch.is_transactional() || batch.is_control() {
+            self.apply_transactional(log, batch, open)
+        } else {
+            self.apply_plain(log, batch).unwrap_or(false)
         }
-        let (mut is_readable, left_out) = (true, open.left_out());
+    }
+
+    /// Keeps the commits of a transaction in `open`, or applies the kept ones if the batch is the marker that commits the transaction.
+    /// Returns whether it could read and keep all records.
+    fn apply_transactional(
+        &mut self,
+        log: PartitionIndex,
+        batch: &BatchView<'_>,
+        open: &mut Open<Pending>,
+    ) -> bool {
+        let left_out_before = open.left_out();
+        let mut is_readable = true;
         let settings = self.settings;
         let read = |written: Written, record: Option<Record<'_>>| {
             is_readable &= record.is_some();
-            let Record::OffsetCommit { key, value: Some(value) } = record? else { return None };
-            let commit = Commit::from(value);
-            let Commit { offset, leader_epoch, topic_id, .. } = commit;
-            settings.records(key.group).then(|| Pending {
+            let Some(Record::OffsetCommit { key, value: Some(value) }) = record else { return None };
+            if !settings.records(key.group) {
+                return None;
+            }
+            Some(Pending {
                 written: written.offset,
                 group: key.group.to_owned(),
                 place: Place::new(key.topic, key.partition),
-                position: Position { offset, leader_epoch, metadata: commit.shared_metadata(), topic_id },
+                position: Commit::from(value).to_position(),
             })
         };
-        let marker = Written { log, offset: batch.base_offset(), time: batch.max_timestamp() }.into();
-        let mut settled: Vec<Pending> = Vec::new();
-        let outcome = open.take(log, batch, read, |pending| settled.push(pending));
-        // Only the last commit for a partition ever shows, and each group has one run.
-        settled.reverse();
-        settled.sort_by(|one, other| (&one.group, &one.place).cmp(&(&other.group, &other.place)));
-        settled.dedup_by(|one, other| (&one.group, &one.place) == (&other.group, &other.place));
-        settled.iter().for_each(|pending| self.settle(marker, pending));
-        outcome.is_ok() && is_readable && open.left_out() == left_out
+        let mut committed: Vec<Pending> = Vec::new();
+        let outcome = open.take(log, batch, read, |pending| committed.push(pending));
+
+        // Clients only ever see the last commit for a partition. The sort is stable, so after the reversal that commit comes first and
+        // stays. Sorting by group also gives each group a single run.
+        committed.reverse();
+        committed.sort_by(|left, right| (&left.group, &left.place).cmp(&(&right.group, &right.place)));
+        committed.dedup_by(|left, right| left.group == right.group && left.place == right.place);
+
+        let marker = At::from(Written { log, offset: batch.base_offset(), time: batch.max_timestamp() });
+        for pending in &committed {
+            self.settle(marker, pending);
+        }
+        outcome.is_ok() && is_readable && open.left_out() == left_out_before
     }
 
+    /// Applies a batch that belongs to no transaction. Returns whether it could decode all records.
     fn apply_plain(&mut self, log: PartitionIndex, batch: &BatchView<'_>) -> Result<bool, BatchError> {
         let mut is_readable = true;
         for record in &batch.records()? {
             let record = record?;
-            let at = Written { log, offset: record.offset, time: record.timestamp }.into();
+            let at = At::from(Written { log, offset: record.offset, time: record.timestamp });
             if let (Some(key), Some(value)) = (record.key, record.value)
-                && self.progress(at, record.offset, key, value).is_some()
+                && self.apply_progress(at, record.offset, key, value)
             {
                 continue;
             }
+
             match Record::decode_from_any_broker(record.key, record.value) {
                 Ok(Record::OffsetCommit { key, value: Some(value) }) => {
                     self.commit(at, record.offset, key, value.into());
@@ -149,8 +146,10 @@ impl Applier<'_> {
                 }
                 Ok(Record::OffsetCommit { key, value: None }) => self.remove(at, key),
                 Ok(Record::GroupMetadata { key, value }) => {
+                    // A group without a protocol and without members has only had commits from outside, and is no classic group.
                     let group =
                         value.filter(|group| group.protocol_type.is_some() || !group.members.is_empty());
+                    // The guest of a live move leads the group while it is there.
                     let has_guest =
                         group.as_ref().is_some_and(|group| group.leader.is_some_and(is_moving_guest));
                     let member_count = group.map(|group| group.members.len());
@@ -161,11 +160,12 @@ impl Applier<'_> {
                     });
                 }
                 Ok(Record::ConsumerGroup { key, value }) => {
-                    self.apply_consumer(at, key.group, key.part, value.is_some());
+                    self.apply_consumer_group(at, key.group, key.part, value.is_some());
                 }
                 Ok(Record::Unknown { .. }) => {
+                    // A streams group has members as a consumer group has, and the keys of its records tell enough.
                     if let Some((group, part)) = record.key.and_then(streams_group_part) {
-                        self.apply_consumer(at, group, part, record.value.is_some());
+                        self.apply_consumer_group(at, group, part, record.value.is_some());
                     }
                 }
                 Err(_) => is_readable = false,
@@ -174,11 +174,14 @@ impl Applier<'_> {
         Ok(is_readable)
     }
 
-    fn apply_consumer(&mut self, at: At, group: &str, part: ConsumerGroupPart<'_>, exists: bool) {
+    /// Applies a record about a consumer group or one of its members. `exists` is false for a tombstone.
+    fn apply_consumer_group(&mut self, at: At, group: &str, part: ConsumerGroupPart<'_>, exists: bool) {
         match part {
             ConsumerGroupPart::GroupMetadata => self.change_members(at, group, |membership| {
                 membership.is_consumer_group = exists;
-                membership.consumers.retain(|_| exists);
+                if !exists {
+                    membership.consumers.clear();
+                }
             }),
             ConsumerGroupPart::MemberMetadata(id) => self.change_members(at, group, |membership| {
                 let hash =
@@ -186,7 +189,9 @@ impl Applier<'_> {
                 let consumers = &mut membership.consumers;
                 match consumers.binary_search(&hash) {
                     Err(index) if exists && consumers.len() < CONSUMERS_MAX => consumers.insert(index, hash),
-                    Ok(index) if !exists => drop(consumers.remove(index)),
+                    Ok(index) if !exists => {
+                        consumers.remove(index);
+                    }
                     _ => {}
                 }
             }),
@@ -194,47 +199,68 @@ impl Applier<'_> {
         }
     }
 
-    /// The group of a record, unless the recorder leaves it out, or its restored state includes the record.
+    /// Returns the index of the group to which a record applies, and adds the group if it is new. Returns `None` if the recorder leaves
+    /// the group out, or if the group's restored state includes the record.
     #[inline]
-    fn group_of(&mut self, at: At, name: &str) -> Option<usize> {
-        let index = self.settings.records(name).then(|| self.groups.find_or_add(name, at.time))??;
-        let restored_end = self.groups.at(index).restored_end;
-        at.record.is_none_or(|record| record.offset >= restored_end).then_some(index)
+    fn group_to_change(&mut self, at: At, name: &str) -> Option<usize> {
+        if !self.settings.records(name) {
+            return None;
+        }
+        let group_index = self.groups.find_or_add(name, at.time)?;
+        let restored_end = self.groups.at(group_index).restored_end;
+        if at.record.is_some_and(|record| record.offset < restored_end) {
+            return None;
+        }
+        Some(group_index)
     }
 
+    /// Lets `change` edit what is known about the members of a group, and updates what depends on that.
     pub(super) fn change_members(&mut self, at: At, name: &str, change: impl FnOnce(&mut Membership)) {
+        // The commits so far must be judged by the members that the group had when they were made.
         self.finish_run();
-        let Some(index) = self.group_of(at, name) else { return };
-        let group = self.groups.at(index);
+        let Some(group_index) = self.group_to_change(at, name) else { return };
+        let group = self.groups.at(group_index);
         let series = &mut group.series;
-        let facts = |one: &Membership| (one.classic, one.is_consumer_group, one.consumers.len());
-        let before = facts(&series.membership);
+
+        let classic_before = series.membership.classic;
+        let was_consumer_group = series.membership.is_consumer_group;
+        let consumers_before = series.membership.consumers.len();
         change(&mut series.membership);
+        let has_classic_changed = series.membership.classic != classic_before;
+        let has_protocol_changed = series.membership.is_consumer_group != was_consumer_group;
+        let have_consumers_changed = series.membership.consumers.len() != consumers_before;
         series.record = at.record.or(series.record);
-        let after = facts(&series.membership);
+
+        // A group with members does not use `assign()`.
         if series.membership.members() == Members::Active {
-            (series.membership.is_self_assigned, group.streak_since) = (false, OptionalTime::NONE);
+            series.membership.is_self_assigned = false;
+            group.streak_since = OptionalTime::NONE;
         }
-        if after.0 == Some(false) && before.0 != after.0 {
+        // The retention of a classic group's offsets counts from when the group becomes empty.
+        if has_classic_changed && series.membership.classic == Some(false) {
             group.emptied = OptionalTime::some(at.time);
             series.membership.has_commit_since_empty = false;
         }
         if series.lists.is_empty() {
             series.time = series.time.max(at.time);
         }
-        for chain in series.chains.iter_mut().filter(|_| before != after) {
-            chain.unsampled_since.get_or_insert(at.time);
-            // Only a whole sample has the ids of members.
-            if before.2 != after.2 {
-                chain.length = 0;
+
+        if has_classic_changed || has_protocol_changed || have_consumers_changed {
+            for chain in &mut series.chains {
+                chain.unsampled_since.get_or_insert(at.time);
+                // Only a whole sample has the ids of members.
+                if have_consumers_changed {
+                    chain.length = 0;
+                }
             }
         }
-        self.groups.note_if_gone(index);
+        self.groups.note_if_gone(group_index);
     }
 
+    /// Notes that the commit which was just applied has a retention time of its own, and expires at `expiry`.
     fn note_own_expiry(&mut self, at: At, name: &str, expiry: Timestamp) {
-        let Some(index) = self.group_of(at, name) else { return };
-        let group = self.groups.at(index);
+        let Some(group_index) = self.group_to_change(at, name) else { return };
+        let group = self.groups.at(group_index);
         group.own_expiry_set = OptionalTime::some(group.series.time);
         group.own_expiry = OptionalTime::some(expiry);
         if !group.series.membership.has_own_expiry {
@@ -247,190 +273,237 @@ impl Applier<'_> {
     fn settle(&mut self, marker: At, pending: &Pending) {
         let Pending { written, group, place, position } = pending;
         let key = OffsetCommitKey { group, topic: &place.topic, partition: place.partition };
-        let newest = self.groups.find(group).map(|index| {
-            let last_removal = self.groups.at(index).last_removal;
-            self.slot(key).map_or(last_removal, |(slots, slot)| slots.written(slot))
-        });
-        if newest.is_none_or(|newest| newest <= *written) {
-            self.commit(marker, *written, key, position.into());
+        if let Some(group_index) = self.groups.find(group) {
+            // A removed offset leaves no slot, so the group's last tombstone stands in for its record.
+            let last_removal = self.groups.at(group_index).last_removal;
+            let last_change = self.find_slot(key).map_or(last_removal, |(slots, slot)| slots.written(slot));
+            if last_change > *written {
+                return;
+            }
         }
+        self.commit(marker, *written, key, position.into());
     }
 
-    fn slot(&mut self, key: OffsetCommitKey<'_>) -> Option<(&mut Slots, usize)> {
-        let index = self.groups.find(key.group)?;
-        let series = &mut self.groups.at(index).series;
-        let list = series.find(key.topic).ok()?;
-        let slots = &mut series.lists[list].slots;
-        let slot = slots.find(key.partition).ok()?;
-        Some((slots, slot))
+    fn find_slot(&mut self, key: OffsetCommitKey<'_>) -> Option<(&mut Slots, usize)> {
+        let group_index = self.groups.find(key.group)?;
+        let series = &mut self.groups.at(group_index).series;
+        let (list_index, slot) = series.find_slot(key.topic, key.partition)?;
+        Some((&mut series.lists[list_index].slots, slot))
     }
 
+    /// Applies a commit, and adds what it changes to the run. `written` is the offset of the commit's own record, whereas in a
+    /// transaction `at` is the marker.
     #[inline]
     pub(super) fn commit(&mut self, at: At, written: Offset, key: OffsetCommitKey<'_>, commit: Commit<'_>) {
-        let Some(index) = self.group_of(at, key.group) else {
-            // An open transaction may have an older commit.
-            return self.slot(key).into_iter().for_each(|(slots, slot)| slots.set_written(slot, written));
+        let Some(group_index) = self.group_to_change(at, key.group) else {
+            // Samples do not store where a commit was written. `settle` needs that if an open transaction has an older commit.
+            if let Some((slots, slot)) = self.find_slot(key) {
+                slots.set_written(slot, written);
+            }
+            return;
         };
-        self.continue_run(index, false, at);
-        self.keep_steps(index);
-        let Some((list, slot, is_new)) = self.find_or_add_slot(index, key, commit, at.time) else { return };
-        let series = &mut self.groups.at(index).series;
-        let list = &mut series.lists[list];
-        let before = (!is_new).then(|| list.position(slot));
-        let has_new_id = commit.topic_id.is_some() && commit.topic_id != list.topic_id;
-        (list.time, list.topic_id) = (series.time, commit.topic_id.or(list.topic_id));
-        let (slots, gap_number) = (&mut list.slots, self.source.gap_number);
-        self.source.is_uncertain &= is_new || !slots.is_after_gap(slot, gap_number);
-        let has_new_detail = !slots.has_detail(slot, commit.leader_epoch, commit.metadata);
-        let offset = slots.offset(slot);
-        let has_moved = is_new || offset != commit.offset;
+        self.continue_run(RunKey::commits(group_index), at);
+        self.turn_steps_into_changes(group_index);
+        let Some(FoundSlot { list_index, slot, is_new }) =
+            self.find_or_add_slot(group_index, key, commit, at.time)
+        else {
+            return;
+        };
+
+        // Compare the commit with the position before.
+        let series = &mut self.groups.at(group_index).series;
+        let list = &mut series.lists[list_index];
+        let before = if is_new { None } else { Some(list.position(slot)) };
+        let offset_before = list.slots.offset(slot);
+        let has_moved = is_new || offset_before != commit.offset;
+        let has_new_detail = !list.slots.has_detail(slot, commit.leader_epoch, commit.metadata);
+        let has_new_topic_id = commit.topic_id.is_some() && commit.topic_id != list.topic_id;
+
+        // The compacted part of the log has each key only once. So a second commit since the gap shows that this part has ended.
+        if !is_new && list.slots.is_after_gap(slot, self.source.gap_number) {
+            self.source.is_uncertain = false;
+        }
+
+        // An overtaken consumer first goes on with what it has fetched. The overtaking ends when it commits outside the deleted offsets.
+        let mut was_overtaken = false;
+        if has_moved && list.slots.is_overtaken(slot) {
+            let log_start = self.logs.start(key.topic, key.partition);
+            let is_still_in_deleted =
+                log_start.is_some_and(|start| (offset_before..start).contains(&commit.offset));
+            if !is_still_in_deleted {
+                was_overtaken = true;
+                list.slots.forget_overtaken(slot);
+            }
+        }
+
+        // Store the commit.
+        list.time = series.time;
+        list.topic_id = commit.topic_id.or(list.topic_id);
         if has_new_detail {
-            slots.set_detail(slot, commit.leader_epoch, commit.shared_metadata());
+            list.slots.set_detail(slot, commit.leader_epoch, commit.shared_metadata());
         }
-        // A consumer goes on with what it has fetched, and jumps only afterwards.
-        let was_overtaken = has_moved
-            && slots.is_overtaken(slot)
-            && self
-                .logs
-                .start(key.topic, key.partition)
-                .is_none_or(|start| !(offset..start).contains(&commit.offset));
-        if was_overtaken {
-            slots.forget_overtaken(slot);
-        }
-        let streak = self.run.streak_after(slots.streak(slot), commit.offset < offset);
-        slots.move_to(slot, commit.offset);
-        slots.note_commit(slot, written, gap_number, streak);
-        let moved = (has_moved || has_new_detail)
-            .then(|| Move::new(list.place(slot), before, Some(list.position(slot))));
-        if is_new || has_new_id {
+        let streak = self.run.streak_after(list.slots.streak(slot), commit.offset < offset_before);
+        list.slots.move_to(slot, commit.offset);
+        list.slots.note_commit(slot, written, self.source.gap_number, streak);
+        if is_new || has_new_topic_id {
             series.note_new_shape();
         }
-        if let Some(mut moved) = moved {
-            series.note_change();
-            // The new offset may lie before the start of the log.
-            self.logs.has_new_starts |= moved.is_backward();
-            self.add_evidence(index, at, commit, &mut moved);
-            self.run.push(Change { moved, was_overtaken });
+        if !has_moved && !has_new_detail {
+            return;
         }
+
+        series.note_change();
+        let list = &series.lists[list_index];
+        let mut moved = Move::new(list.place(slot), before, Some(list.position(slot)));
+        // After a move back, the offset may lie before the start of the log, so the next pass must compare them.
+        if moved.is_backward() {
+            self.logs.has_new_starts = true;
+        }
+        self.add_evidence(group_index, at, commit, &mut moved);
+        self.run.push(Change { moved, was_overtaken });
     }
 
-    /// Asks the driver about the offsets that a commit passes. Where a new group begins is its own choice.
-    fn add_evidence(&mut self, index: usize, at: At, commit: Commit<'_>, moved: &mut Move) {
-        let group = self.groups.at(index);
-        let since = group.since.get_or_insert(at.time);
-        let from = match &moved.before {
-            Some(before) => before.offset.max(Offset::ZERO),
-            None if since < at.time
+    /// Asks the driver whether the group was given the offsets that a commit passes, and notes the answer in the move.
+    fn add_evidence(&mut self, group_index: usize, at: At, commit: Commit<'_>, moved: &mut Move) {
+        let group = self.groups.at(group_index);
+        let group_since = group.since.get_or_insert(at.time);
+
+        let from = if let Some(before) = moved.offset_before() {
+            before.max(Offset::ZERO)
+        } else {
+            // Where a new group begins is its own choice. But a group that is older than all records of a partition should read them all.
+            let is_new_log = group_since < at.time
                 && commit.offset > Offset::ZERO
                 && !self.source.is_uncertain
-                && self.context.is_newer(&moved.place, since) =>
-            {
-                moved.is_new_log = true;
-                Offset::ZERO
+                && self.context.is_newer(&moved.place, group_since);
+            if !is_new_log {
+                return;
             }
-            None => return,
+            moved.is_new_log = true;
+            Offset::ZERO
         };
-        let Some(record) = at.record.filter(|_| from < commit.offset) else { return };
+        if commit.offset <= from {
+            return;
+        }
+        // The driver finds the committer by its record, and a poll has none.
+        let Some(record) = at.record else { return };
+
         let is_read_here = match group.series.membership.members() {
             Members::Active => true,
             Members::Empty => moved.before.is_some() && self.run.committer != Committer::SelfAssigned,
             Members::Never => false,
         };
-        let (topic, partition, topic_id) = (&moved.place.topic, moved.place.partition, commit.topic_id);
         let advance = Advance {
             group: &group.name,
-            topic,
-            topic_id,
-            partition,
+            topic: &moved.place.topic,
+            topic_id: commit.topic_id,
+            partition: moved.place.partition,
             offsets: from..commit.offset,
             record,
             is_read_here,
         };
         (moved.delivery, moved.began) = self.context.delivery(&advance);
+
+        // A group may begin late in a further topic on purpose. So a miss counts only if the group was in this topic before the records were.
         if moved.is_new_log
             && moved.delivery.is_miss()
-            && let Ok(list) = group.series.find(topic)
+            && let Ok(list_index) = group.series.find(&moved.place.topic)
         {
-            moved.is_new_log = self.context.is_newer(&moved.place, group.series.lists[list].since);
+            let in_topic_since = group.series.lists[list_index].since;
+            moved.is_new_log = self.context.is_newer(&moved.place, in_topic_since);
         }
     }
 
-    /// The indexes of the list and the slot of a commit, and whether the slot is new. `None`: there is no memory for the commit.
+    /// Finds or adds the slot of a commit, and accounts for the memory that the commit needs. Returns `None` if there is too little.
     #[inline]
     fn find_or_add_slot(
         &mut self,
-        index: usize,
+        group_index: usize,
         key: OffsetCommitKey<'_>,
         commit: Commit<'_>,
         time: Timestamp,
-    ) -> Option<(usize, usize, bool)> {
-        let series = &self.groups.at(index).series;
-        let list = series.find(key.topic);
-        let slot = list.map_or(Err(0), |list| series.lists[list].slots.find(key.partition));
-        let new_bytes = Slots::bytes_with(commit.leader_epoch, commit.metadata);
-        if let (Ok(list), Ok(slot)) = (list, slot) {
-            let old_bytes = series.lists[list].slots.bytes_of(slot);
-            if new_bytes < old_bytes {
-                self.groups.shrink(index, old_bytes - new_bytes);
+    ) -> Option<FoundSlot> {
+        let slot_bytes = Slots::bytes_with(commit.leader_epoch, commit.metadata);
+        let series = &self.groups.at(group_index).series;
+
+        let (list_index, slot) = match series.find(key.topic) {
+            Ok(list_index) => match series.lists[list_index].slots.find(key.partition) {
+                Ok(slot) => {
+                    let old_bytes = series.lists[list_index].slots.bytes_of(slot);
+                    let fits = self.groups.resize(group_index, old_bytes, slot_bytes, time);
+                    return fits.then_some(FoundSlot { list_index, slot, is_new: false });
+                }
+                // The partition is new for the group.
+                Err(slot) => {
+                    if !self.groups.grow(group_index, slot_bytes, time) {
+                        return None;
+                    }
+                    (list_index, slot)
+                }
+            },
+            // The topic is new for the group.
+            Err(list_index) => {
+                if !self.groups.grow(group_index, slot_bytes + List::bytes_with(key.topic), time) {
+                    return None;
+                }
+                let list = List::new(self.groups.use_topic(key.topic), time);
+                insert_tightly(&mut self.groups.at(group_index).series.lists, list_index, list);
+                (list_index, 0)
             }
-            let fits = new_bytes <= old_bytes || self.groups.grow(index, new_bytes - old_bytes, time);
-            return fits.then_some((list, slot, false));
-        }
-        if !self.groups.grow(
-            index,
-            new_bytes + if list.is_ok() { 0 } else { List::bytes_with(key.topic) },
-            time,
-        ) {
-            return None;
-        }
-        let list = list.unwrap_or_else(|place| {
-            let new = List::new(self.groups.use_topic(key.topic), time);
-            insert_tightly(&mut self.groups.at(index).series.lists, place, new);
-            place
-        });
-        let (Ok(slot) | Err(slot)) = slot;
-        self.groups.at(index).series.lists[list].slots.insert(slot, key.partition, commit.offset);
-        Some((list, slot, true))
+        };
+
+        self.groups.at(group_index).series.lists[list_index].slots.insert(slot, key.partition, commit.offset);
+        Some(FoundSlot { list_index, slot, is_new: true })
     }
 
+    /// Applies the tombstone of an offset, and adds the removal to the run.
     pub(super) fn remove(&mut self, at: At, key: OffsetCommitKey<'_>) {
-        let index = self.group_of(at, key.group);
-        if let (Some(index), Some(record)) = (self.groups.find(key.group), at.record) {
-            self.groups.at(index).last_removal = record.offset;
+        let group_to_change = self.group_to_change(at, key.group);
+        // `settle` needs the last tombstone, even if the restored state includes it already.
+        if let Some(group_index) = self.groups.find(key.group)
+            && let Some(record) = at.record
+        {
+            self.groups.at(group_index).last_removal = record.offset;
         }
-        let Some(index) = index else { return };
-        self.continue_run(index, true, at);
-        let group = self.groups.at(index);
-        let series = &mut group.series;
-        let found = series.find(key.topic).ok();
-        let Some((place, slot)) =
-            found.and_then(|list| Some((list, series.lists[list].slots.find(key.partition).ok()?)))
-        else {
-            // Compaction may have removed the commit, or there was no memory for it.
+        let Some(group_index) = group_to_change else { return };
+        self.continue_run(RunKey::removals(group_index), at);
+
+        let series = &mut self.groups.at(group_index).series;
+        let Some((list_index, slot)) = series.find_slot(key.topic, key.partition) else {
+            // The group may have had an offset all the same, if compaction has removed the commit, or if there was no memory for it.
             if self.source.gap_number != 0 || self.groups.has_left_out {
                 let moved = Move::new(Place::new(key.topic, key.partition), None, None);
                 self.run.push(Change { moved, was_overtaken: false });
             }
             return;
         };
-        let list = &mut series.lists[place];
-        self.source.is_uncertain &= !list.slots.is_after_gap(slot, self.source.gap_number);
-        self.run.last_commit = self.run.last_commit.max(Some(list.time));
-        let moved = Move::new(list.place(slot), Some(list.position(slot)), None);
-        let slot_bytes = list.slots.bytes_of(slot);
-        list.slots.remove(slot);
-        let is_last = list.slots.is_empty();
-        series.note_new_shape();
-        if is_last {
-            series.lists.remove(place);
-            self.groups.release_topic(key.topic);
+
+        let list = &mut series.lists[list_index];
+        // The compacted part of the log has each key only once. So a commit and a tombstone since the gap show that this part has ended.
+        if list.slots.is_after_gap(slot, self.source.gap_number) {
+            self.source.is_uncertain = false;
         }
-        self.groups.shrink(index, slot_bytes + if is_last { List::bytes_with(key.topic) } else { 0 });
+        if self.run.last_commit.is_none_or(|last_commit| last_commit < list.time) {
+            self.run.last_commit = Some(list.time);
+        }
+        let moved = Move::new(list.place(slot), Some(list.position(slot)), None);
+
+        let mut freed_bytes = list.slots.bytes_of(slot);
+        list.slots.remove(slot);
+        let was_last_in_topic = list.slots.is_empty();
+        series.note_new_shape();
+        if was_last_in_topic {
+            series.lists.remove(list_index);
+            self.groups.release_topic(key.topic);
+            freed_bytes += List::bytes_with(key.topic);
+        }
+        self.groups.shrink(group_index, freed_bytes);
         self.run.push(Change { moved, was_overtaken: false });
     }
 }
 
 impl Settings {
+    /// Whether the recorder records this group.
     #[inline]
     pub(super) fn records(&self, group: &str) -> bool {
         self.only_group.as_deref().is_none_or(|only| only == group)

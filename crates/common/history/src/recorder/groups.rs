@@ -10,13 +10,14 @@ use milepost_model::{KeyedHash, Offset, PartitionIndex, Timestamp};
 
 use super::Settings;
 use super::quotas::Quotas;
+use crate::event::{Gap, GapReason};
+use crate::format::CHUNK_BYTES_MAX;
 use crate::optional_time::OptionalTime;
 use crate::series::Series;
-use crate::{CHUNK_BYTES_MAX, Gap, GapReason};
 
 /// The most memory for the positions of one group, so that its sample fits a chunk: 180,000 partitions, or 1,500 with 4 KB of metadata.
 const GROUP_BYTES_MAX: usize = CHUNK_BYTES_MAX / 5 * 2;
-/// With its entry in the index, and the room that the table keeps.
+/// The memory of a group without positions, with its entry in the hash table and the spare room of the tables.
 const GROUP_BYTES: usize = size_of::<Group>() + Quotas::BOXED_BYTES + 64;
 
 #[derive(Debug)]
@@ -25,42 +26,47 @@ pub(super) struct Group {
     pub(super) series: Series,
     /// The memory of its lists and slots.
     pub(super) bytes: usize,
-    /// The restored state includes the records before this one.
+    /// The restored state includes the records of `__consumer_offsets` before this offset.
     pub(super) restored_end: Offset,
-    /// The last tombstone of one of its offsets.
+    /// The record of the last tombstone for one of the group's offsets.
     pub(super) last_removal: Offset,
-    /// When its classic group last became empty. Expiry counts from there.
+    /// When the classic group last became empty. Expiry counts from there.
     pub(super) emptied: OptionalTime,
-    /// The time of the last commit with a retention time of its own, and when that ends.
+    /// The time of the last commit with a retention time of its own.
     pub(super) own_expiry_set: OptionalTime,
+    /// When that commit expires.
     pub(super) own_expiry: OptionalTime,
-    /// A time at which it had an offset already.
+    /// A time at which the group had an offset already.
     pub(super) since: OptionalTime,
-    /// Whether a tool has committed since its consumers last did.
+    /// Whether a tool has committed since the group's consumers last did.
     pub(super) is_after_tool: bool,
-    /// When the current commits from outside began.
+    /// When the current streak of commits from outside began.
     pub(super) streak_since: OptionalTime,
     pub(super) quotas: Quotas,
 }
 
 #[derive(Debug)]
 pub(super) struct Groups {
+    /// A group keeps its index in this table until it is removed.
     table: Vec<Option<Group>>,
+    /// The indexes of the free places in the table.
     free: Vec<usize>,
-    /// Hashes and places in the table. An index that grows need not hash the names again.
-    index: HashTable<(u64, usize)>,
+    /// For each group, the hash of its name and its index. With the hashes at hand, growing need not hash the names again.
+    by_hash: HashTable<(u64, usize)>,
     hash: KeyedHash,
-    /// The group that was found last. The records of one request follow each other.
+    /// The index of the group that was found last. The records of one request follow each other.
     last: usize,
     /// The number of groups with offsets in each topic.
     topics: BTreeMap<Arc<str>, usize>,
     bytes: usize,
     bytes_max: usize,
-    /// The places of groups that were gone after one of their records, and the last one that [`Groups::next_surplus`] has returned.
+    /// The indexes of the groups that were gone after one of their records. Some may have come back since.
     gone: BTreeSet<usize>,
+    /// The index at which [`Groups::next_surplus`] has stopped.
     last_surplus: usize,
     /// Whether this recorder or an earlier one had no memory for a position.
     pub(super) has_left_out: bool,
+    /// The time in which there was no memory for positions, until the recorder writes it as a gap.
     pub(super) unwritten_gap: Option<Gap>,
 }
 
@@ -69,7 +75,7 @@ impl Groups {
         Self {
             table: Vec::new(),
             free: Vec::new(),
-            index: HashTable::new(),
+            by_hash: HashTable::new(),
             hash: KeyedHash::new(settings.seed),
             last: 0,
             topics: BTreeMap::new(),
@@ -89,15 +95,16 @@ impl Groups {
 
     #[inline]
     pub(super) fn find_bytes(&mut self, name: &[u8]) -> Option<usize> {
-        let is_it = |index: usize| self.get(index).is_some_and(|group| group.name.as_bytes() == name);
-        if !is_it(self.last) {
+        let has_name = |index: usize| self.get(index).is_some_and(|group| group.name.as_bytes() == name);
+        if !has_name(self.last) {
             let hash = self.hash.hash_one(name);
-            self.last = self.index.find(hash, |(other, index)| *other == hash && is_it(*index))?.1;
+            let (_, index) = self.by_hash.find(hash, |(other, index)| *other == hash && has_name(*index))?;
+            self.last = *index;
         }
         Some(self.last)
     }
 
-    /// Finds a group, or adds it. `None`: there is no memory for it.
+    /// Finds a group, or adds it. Returns `None`, and notes a gap, if there is no memory for a new group.
     #[inline]
     pub(super) fn find_or_add(&mut self, name: &str, time: Timestamp) -> Option<usize> {
         self.find(name).or_else(|| self.add(name, time))
@@ -133,7 +140,7 @@ impl Groups {
             quotas: Quotas::default(),
         });
         let hash = self.hash.hash_one(name.as_bytes());
-        self.index.insert_unique(hash, (hash, index), |(hash, _)| *hash);
+        self.by_hash.insert_unique(hash, (hash, index), |(hash, _)| *hash);
         index
     }
 
@@ -144,15 +151,18 @@ impl Groups {
         }
     }
 
-    /// The next group that is gone, in turns, while the groups take more than half of their memory. The other half is for new ones.
+    /// Returns a group that is gone, while the groups take more than half of their memory. The other half is for new groups. Each call
+    /// continues after the last one, because the caller may have to keep some of the groups.
     #[inline]
     pub(super) fn next_surplus(&mut self) -> Option<usize> {
         while self.bytes > self.bytes_max / 2 {
-            let index = *self.gone.range(self.last_surplus + 1..).next().or(self.gone.first())?;
+            let after_last = self.gone.range(self.last_surplus + 1..).next();
+            let index = *after_last.or(self.gone.first())?;
             self.last_surplus = index;
             if self.at(index).series.is_gone() {
                 return Some(index);
             }
+            // The group has come back.
             self.gone.remove(&index);
         }
         None
@@ -178,9 +188,9 @@ impl Groups {
         self.replace_series(index, Series::default());
         let group = self.table[index].take().expect("the caller has found this group");
         self.bytes -= GROUP_BYTES + group.name.len();
-        if let Ok(entry) =
-            self.index.find_entry(self.hash.hash_one(group.name.as_bytes()), |entry| entry.1 == index)
-        {
+
+        let hash = self.hash.hash_one(group.name.as_bytes());
+        if let Ok(entry) = self.by_hash.find_entry(hash, |(_, other)| *other == index) {
             entry.remove();
         }
         self.gone.remove(&index);
@@ -189,28 +199,32 @@ impl Groups {
 
     /// Gives a group another state, whatever memory that takes.
     pub(super) fn replace_series(&mut self, index: usize, mut series: Series) {
-        series.lists.iter_mut().for_each(|list| list.name = self.use_topic(&list.name));
+        for list in &mut series.lists {
+            list.name = self.use_topic(&list.name);
+        }
+
         let bytes = series.size_bytes();
         let group = self.at(index);
-        let (old, old_bytes) =
-            (std::mem::replace(&mut group.series, series), std::mem::replace(&mut group.bytes, bytes));
+        let old_series = std::mem::replace(&mut group.series, series);
+        let old_bytes = std::mem::replace(&mut group.bytes, bytes);
         self.bytes = self.bytes + bytes - old_bytes;
-        old.lists.iter().for_each(|list| self.release_topic(&list.name));
+
+        for list in &old_series.lists {
+            self.release_topic(&list.name);
+        }
     }
 
+    /// Removes the groups whose records are in this partition of `__consumer_offsets`.
     pub(super) fn forget_source(&mut self, source: PartitionIndex) {
         for index in 0..self.places() {
-            if self
-                .get(index)
-                .and_then(|group| group.series.record)
-                .is_some_and(|record| record.source == source)
-            {
+            let last_record = self.get(index).and_then(|group| group.series.record);
+            if last_record.is_some_and(|record| record.source == source) {
                 self.remove(index);
             }
         }
     }
 
-    /// Lets a group take more memory, if there is any. Otherwise a gap begins.
+    /// Lets a group take more memory. Returns false, and notes a gap, if that exceeds the limit for all groups or for one.
     pub(super) fn grow(&mut self, index: usize, bytes: usize, time: Timestamp) -> bool {
         let fits = self.bytes + bytes <= self.bytes_max && self.at(index).bytes + bytes <= GROUP_BYTES_MAX;
         if fits {
@@ -227,21 +241,37 @@ impl Groups {
         self.at(index).bytes -= bytes;
     }
 
+    /// Accounts for a position of a group whose size changes. Returns false, and notes a gap, if there is no memory for its growth.
+    #[inline]
+    pub(super) fn resize(
+        &mut self,
+        index: usize,
+        old_bytes: usize,
+        new_bytes: usize,
+        time: Timestamp,
+    ) -> bool {
+        if new_bytes > old_bytes {
+            return self.grow(index, new_bytes - old_bytes, time);
+        }
+        self.shrink(index, old_bytes - new_bytes);
+        true
+    }
+
     #[cold]
     fn note_no_memory(&mut self, time: Timestamp) {
         self.has_left_out = true;
         let new = Gap { reason: GapReason::Memory, from: Some(time), until: time, source: None, group: None };
-        let gap = self.unwritten_gap.get_or_insert(new);
-        (gap.from, gap.until) = (gap.from.min(Some(time)), gap.until.max(time));
+        self.unwritten_gap.get_or_insert(new).extend(Some(time), time);
     }
 
-    /// The shared name of a topic, for a new list.
+    /// Counts one more group with offsets in a topic, and returns the shared name of the topic.
     pub(super) fn use_topic(&mut self, name: &str) -> Arc<str> {
         let name = self.topic(name).map_or_else(|| name.into(), Arc::clone);
         *self.topics.entry(Arc::clone(&name)).or_default() += 1;
         name
     }
 
+    /// Counts one group fewer with offsets in a topic, and forgets the topic after its last group.
     pub(super) fn release_topic(&mut self, name: &str) {
         let users = self.topics.get_mut(name).expect("each list is counted");
         *users -= 1;
@@ -250,8 +280,9 @@ impl Groups {
         }
     }
 
+    /// The shared name of a topic, if any group has offsets in it.
     pub(super) fn topic(&self, name: &str) -> Option<&Arc<str>> {
-        Some(self.topics.get_key_value(name)?.0)
+        self.topics.get_key_value(name).map(|(shared_name, _)| shared_name)
     }
 
     pub(super) fn topics_after(&self, last: Option<&str>) -> impl Iterator<Item = &Arc<str>> + use<'_> {

@@ -11,6 +11,8 @@
 //! Chunks leave in an order that makes each crash harmless: an event before the samples that include it, and those before the cursor.
 //! A restart reads `__consumer_offsets` again from the cursor, and skips for each group what its samples and events already have.
 
+mod applier;
+mod classify;
 mod commits;
 mod groups;
 mod logs;
@@ -21,7 +23,7 @@ mod progress;
 mod quotas;
 mod removals;
 mod restore;
-mod runs;
+mod run;
 mod sampling;
 mod source;
 
@@ -33,17 +35,19 @@ use milepost_model::{Instant, Offset, PartitionIndex, Planted, Timestamp};
 
 use crate::acknowledgement::Acknowledgement;
 use crate::delivery::{Advance, Delivery};
+use crate::event::{Actor, Event, EventKind, Gap, GapReason, Move};
+use crate::format::Chunk;
+use crate::format::damage::Damage;
+use crate::planted_bug::PlantedBug;
+use crate::position::{LogEnds, Members, Place, Position, RecordId};
 use crate::settled::Open;
 use crate::tier::{HOUR_MS, MINUTE_MS, Rate};
-use crate::{
-    Actor, Chunk, Damage, Event, EventKind, Gap, GapReason, LogEnds, Members, Move, Place, PlantedBug,
-    Position, RecordId,
-};
-use commits::{Applier, Pending};
+use applier::Applier;
+use commits::Pending;
 use groups::Groups;
 use logs::Logs;
 use outbox::Outbox;
-use runs::Run;
+use run::Run;
 use sampling::Sampler;
 use source::{Source, Sources};
 
@@ -54,8 +58,8 @@ pub use restore::{Restore, Stored};
 pub struct Settings {
     /// The id of the cluster, which each chunk names.
     pub cluster_id: String,
-    /// The time between fine samples, at most an hour. Coarse ones have 60 times as much, and at most an hour too. With 0, each
-    /// commit is a sample.
+    /// The time between fine samples, at most an hour. The time between coarse samples is 60 times as long, and at most an hour too.
+    /// With 0, each commit is a sample.
     pub sample_interval_ms: u64,
     /// About how much memory the positions may take. Further ones are not recorded, and a gap says so.
     pub memory_bytes_max: usize,
@@ -159,11 +163,13 @@ pub struct Recorder {
     groups: Groups,
     logs: Logs,
     sources: Sources,
+    /// The commits of open transactions.
     open: Open<Pending>,
     run: Run,
-    /// By rate.
+    /// The sampler of each rate, indexed by `Rate`.
     samplers: [Sampler; 2],
     outbox: Outbox,
+    /// See [`Recorder::through`].
     through: Option<Timestamp>,
     /// An earlier recorder has polled until then, so the records before it make no events.
     polled_until: Option<Timestamp>,
@@ -196,7 +202,7 @@ impl Recorder {
         self.sources.get(source).map_or(Offset::ZERO, |source| source.next)
     }
 
-    /// The offset until which this recorder or an earlier one has seen a partition. If that ends before, it needs
+    /// The offset until which this recorder or an earlier one has seen a partition. A partition that ends before this offset needs
     /// [`Recorder::restart_source`].
     #[must_use]
     pub fn seen_until(&self, source: PartitionIndex) -> Offset {
@@ -204,7 +210,7 @@ impl Recorder {
     }
 
     /// Takes the next batch of a partition of `__consumer_offsets`, whether or not its transaction is open or aborted. A batch that
-    /// it has seen changes nothing. One that cannot be decoded becomes a gap.
+    /// the recorder has seen changes nothing. A batch that cannot be decoded becomes a gap.
     pub fn take(
         &mut self,
         source: PartitionIndex,
@@ -214,6 +220,7 @@ impl Recorder {
     ) {
         self.outbox.now = now;
         self.make_room();
+
         let Self { settings, groups, logs, sources, open, run, outbox, polled_until, .. } = self;
         let source = sources.get_or_insert(source, |source| match *polled_until {
             Some(time) => Source::restarted(source, time),
@@ -222,10 +229,12 @@ impl Recorder {
         if batch.next_offset() <= source.next {
             return;
         }
+
         source.note_batch(batch);
         let mut applier = Applier { settings, groups, logs, source, run, outbox, context };
         let is_readable = applier.apply_batch(batch, open);
         applier.finish_run();
+
         if !is_readable {
             source.note_gap(GapReason::Unreadable, batch.max_timestamp());
         }
@@ -237,6 +246,7 @@ impl Recorder {
         self.through = Some(time);
         self.outbox.now = self.outbox.now.max(time);
         for source in self.sources.values_mut() {
+            // The compacted part of a log lies before its end.
             source.is_uncertain = false;
             source.last_time = Some(time);
         }
@@ -271,17 +281,22 @@ impl Recorder {
     /// needs [`Recorder::restart_source`].
     #[must_use]
     pub fn has_read_beyond(&self, source: PartitionIndex, end: Offset) -> bool {
-        self.sources.get(source).is_some_and(|source| {
-            let has_events_there = !source.recorded_there.is_empty();
-            source.next.max(source.recorded_until.plus(i64::from(has_events_there))) > end
-        })
+        let Some(source) = self.sources.get(source) else { return false };
+        let mut recorded_end = source.recorded_until;
+        // An earlier recorder has written events for the record at `recorded_until` itself.
+        if !source.recorded_there.is_empty() {
+            recorded_end = recorded_end.plus(1);
+        }
+        source.next.max(recorded_end) > end
     }
 
     /// Continues a partition of `__consumer_offsets` at `next`, because the driver cannot read what lies before. That is a gap.
     pub fn skip_to(&mut self, source: PartitionIndex, next: Offset, now: Timestamp) {
-        let state = self.sources.get_or_insert(source, Source::new);
-        state.note_gap(GapReason::Unreadable, now);
-        (state.next, state.is_uncertain, state.gap_number) = (next, true, state.gap_number.wrapping_add(1));
+        let source = self.sources.get_or_insert(source, Source::new);
+        source.note_gap(GapReason::Unreadable, now);
+        source.next = next;
+        source.is_uncertain = true;
+        source.gap_number = source.gap_number.wrapping_add(1);
     }
 
     /// Writes a gap of which only the driver knows.
@@ -290,12 +305,15 @@ impl Recorder {
         self.outbox.push_gap(gap);
     }
 
-    /// Writes an acknowledgement. Returns false if the group has used its quota, or finds no memory.
-    pub fn acknowledge(&mut self, one: &Acknowledgement) -> bool {
-        self.outbox.now = one.time;
-        let Some(index) = self.groups.find_or_add(&one.group, one.time) else { return false };
+    /// Writes an acknowledgement. Returns false if the group has used its quota, or if there is no memory for the group.
+    pub fn acknowledge(&mut self, acknowledgement: &Acknowledgement) -> bool {
+        self.outbox.now = acknowledgement.time;
+        let Some(index) = self.groups.find_or_add(&acknowledgement.group, acknowledgement.time) else {
+            return false;
+        };
+        // The group may have been added only for its quota, and must not keep its memory for good.
         self.groups.note_if_gone(index);
-        self.outbox.push_acknowledgement(one, self.groups.at(index).quotas.of_acknowledgements())
+        self.outbox.push_acknowledgement(acknowledgement, self.groups.at(index).quotas.acknowledgements())
     }
 
     /// Writes the jump of a consumer that has no committed offset in these partitions: it had waited at the start of each range,
@@ -319,7 +337,7 @@ impl Recorder {
             ..Move::new(place.clone(), Some(Position::at(offsets.start)), Some(Position::at(offsets.end)))
         };
         let mut moves: Vec<Move> = jumps.iter().map(jump).collect();
-        moves.sort_by(|moved, other| moved.place.cmp(&other.place));
+        moves.sort_by(|left, right| left.place.cmp(&right.place));
         let event = Event {
             group: Arc::clone(&group.name),
             kind: EventKind::Jump,
@@ -332,7 +350,7 @@ impl Recorder {
             actor: Some(actor),
             moves,
         };
-        if self.outbox.push_event(&event, group.quotas.of_consumers()) {
+        if self.outbox.push_event(&event, group.quotas.consumers()) {
             context.on_event(&event);
         }
     }
@@ -346,8 +364,8 @@ impl Recorder {
     pub fn offset(&mut self, group: &str, topic: &str, partition: PartitionIndex) -> Option<Offset> {
         let index = self.groups.find(group)?;
         let series = &self.groups.at(index).series;
-        let slots = &series.lists[series.find(topic).ok()?].slots;
-        Some(slots.offset(slots.find(partition).ok()?))
+        let (list_index, slot) = series.find_slot(topic, partition)?;
+        Some(series.lists[list_index].slots.offset(slot))
     }
 
     /// Whether a group has an offset in a topic.
@@ -372,7 +390,7 @@ impl Recorder {
         self.groups.topics_after(last)
     }
 
-    /// Notes the start and the end that a log had at this time.
+    /// Notes the start and the end that a log had at this time, if a group has offsets in its topic.
     pub fn note_log(&mut self, topic: &str, partition: PartitionIndex, ends: LogEnds, time: Timestamp) {
         if let Some(name) = self.groups.topic(topic) {
             self.logs.note(name, partition, ends, time);
@@ -421,6 +439,7 @@ impl Recorder {
         self.groups.size_bytes() + self.logs.size_bytes() + self.outbox.size_bytes()
     }
 
+    /// Writes the gaps that the sources and the groups have collected.
     fn write_gaps(&mut self) {
         for source in self.sources.values_mut() {
             if let Some(gap) = source.unwritten_gap.take() {

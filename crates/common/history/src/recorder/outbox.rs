@@ -8,11 +8,11 @@ use milepost_model::{KeyedHash, Timestamp};
 use super::Settings;
 use super::quotas::{Quota, Verdict};
 use crate::acknowledgement::Acknowledgement;
+use crate::event::{Event, Gap, GapReason};
 use crate::format::cursor::Cursor;
-use crate::format::{self, Entry, Kind, events, samples};
+use crate::format::{self, Chunk, Entry, Kind, events, samples};
 use crate::series::Series;
-use crate::tier::{MINUTE_MS, Rate};
-use crate::{Chunk, Event, Gap, GapReason, Tier};
+use crate::tier::{MINUTE_MS, Rate, Tier};
 
 /// A chunk ends after this many bytes of entries. Larger ones compress hardly better, and take longer to open.
 const ENTRIES_BYTES: usize = 128 << 10;
@@ -25,12 +25,23 @@ pub(super) struct Outbox {
     pub(super) now: Timestamp,
     pub(super) gap_count: u64,
     cluster_id: String,
+    /// The random number with which this recorder marks its chunks.
     writer: u32,
-    /// By tier: the time and the entries of the next chunk.
-    open: [(Timestamp, Vec<u8>); 3],
+    /// The next chunk of each tier, indexed by `Tier`.
+    open: [OpenChunk; 3],
+    /// The finished chunks, in the order in which they must become durable.
     sealed: VecDeque<Chunk>,
     sealed_bytes: usize,
+    /// A buffer for the body of an entry, which is kept to save allocations.
     body: Vec<u8>,
+}
+
+/// A chunk that still takes entries.
+#[derive(Debug, Default)]
+struct OpenChunk {
+    /// The time of the first entry, which becomes the time of the chunk.
+    written: Timestamp,
+    entries: Vec<u8>,
 }
 
 impl Outbox {
@@ -47,33 +58,37 @@ impl Outbox {
         }
     }
 
-    /// The time of the chunk that takes the next entry, and its entries.
-    fn open(&mut self, tier: Tier) -> &mut (Timestamp, Vec<u8>) {
-        let (written, entries) = &self.open[tier as usize];
-        // Readers seek by the time of a chunk, so it must be near the times of its entries.
-        if entries.len() >= ENTRIES_BYTES || (!entries.is_empty() && self.now > written.plus_ms(MINUTE_MS)) {
+    /// Returns the chunk that takes the next entry of a tier. If the current chunk is full or old, it is sealed first.
+    fn chunk_for_entry(&mut self, tier: Tier) -> &mut OpenChunk {
+        let current = &self.open[tier as usize];
+        let is_full = current.entries.len() >= ENTRIES_BYTES;
+        // Readers seek by the time of a chunk, so that time must be near the times of its entries.
+        let is_old = !current.entries.is_empty() && self.now > current.written.plus_ms(MINUTE_MS);
+        if is_full || is_old {
             self.seal(tier);
         }
-        let open = &mut self.open[tier as usize];
-        if open.1.is_empty() {
-            open.0 = self.now;
+
+        let chunk = &mut self.open[tier as usize];
+        if chunk.entries.is_empty() {
+            chunk.written = self.now;
         }
-        open
+        chunk
     }
 
-    /// Adds the entry whose body `write` makes. It gets the time of the chunk. Returns the size of the body.
+    /// Adds an entry, and returns the size of its body. `write_body` gets the time of the chunk, and the buffer for the body.
     fn push(
         &mut self,
         tier: Tier,
         kind: Kind,
         name: &str,
-        write: impl FnOnce(Timestamp, &mut Vec<u8>),
+        write_body: impl FnOnce(Timestamp, &mut Vec<u8>),
     ) -> usize {
         let mut body = std::mem::take(&mut self.body);
-        let (written, entries) = self.open(tier);
-        write(*written, &mut body);
-        Entry { kind, name, body: &body }.put(entries);
+        let chunk = self.chunk_for_entry(tier);
+        write_body(chunk.written, &mut body);
+        Entry { kind, name, body: &body }.put(&mut chunk.entries);
         let bytes = body.len();
+
         body.clear();
         body.shrink_to(ENTRIES_BYTES);
         self.body = body;
@@ -87,49 +102,64 @@ impl Outbox {
             Verdict::Allowed => {}
             Verdict::StillBlocked => return false,
             Verdict::BlocksUntil(until) => {
-                let (reason, group) = (GapReason::NoisyGroup, Some(event.group.clone()));
-                self.push_gap(&Gap { reason, from: Some(time), until, source: None, group });
+                let group = Some(event.group.clone());
+                self.push_gap(&Gap {
+                    reason: GapReason::NoisyGroup,
+                    from: Some(time),
+                    until,
+                    source: None,
+                    group,
+                });
                 return false;
             }
         }
+
         let bytes =
             self.push(Tier::Events, Kind::Event, &event.group, |_, body| events::encode_event(event, body));
         quota.charge(bytes + event.group.len(), time);
         true
     }
 
-    /// Adds an acknowledgement, unless its group has used its quota.
-    pub(super) fn push_acknowledgement(&mut self, one: &Acknowledgement, quota: &mut Quota) -> bool {
-        let has_room = quota.has_room(one.time);
-        if has_room {
-            let bytes = self.push(Tier::Events, Kind::Note, &one.group, |_, body| {
-                format::acknowledgements::encode(one, body);
-            });
-            quota.charge(bytes + one.group.len(), one.time);
+    /// Adds an acknowledgement, unless its group has used its quota. Returns whether it added the acknowledgement.
+    pub(super) fn push_acknowledgement(
+        &mut self,
+        acknowledgement: &Acknowledgement,
+        quota: &mut Quota,
+    ) -> bool {
+        if !quota.has_room(acknowledgement.time) {
+            return false;
         }
-        has_room
+
+        let bytes = self.push(Tier::Events, Kind::Note, &acknowledgement.group, |_, body| {
+            format::acknowledgements::encode(acknowledgement, body);
+        });
+        quota.charge(bytes + acknowledgement.group.len(), acknowledgement.time);
+        true
     }
 
     pub(super) fn push_gap(&mut self, gap: &Gap) {
         self.gap_count += 1;
-        events::put_gap(gap, &mut self.open(Tier::Events).1);
+        events::put_gap(gap, &mut self.chunk_for_entry(Tier::Events).entries);
     }
 
     pub(super) fn push_sample(&mut self, rate: Rate, kind: Kind, name: &str, series: &mut Series) {
         self.push(rate.tier(), kind, name, |written, body| samples::encode(series, rate, written, body));
     }
 
-    /// Ends a pass.
+    /// Adds the cursor that ends a pass of samples, and seals its chunk.
     pub(super) fn push_cursor(&mut self, rate: Rate, cursor: &Cursor) {
         self.push(rate.tier(), Kind::Cursor, "", |_, body| cursor.encode(body));
         self.seal(rate.tier());
     }
 
+    /// Ends the open chunk of a tier, and queues it if it has entries.
     fn seal(&mut self, tier: Tier) {
+        // Events must become durable before the samples that include them.
         if tier != Tier::Events {
             self.seal(Tier::Events);
         }
-        let (written, entries) = std::mem::take(&mut self.open[tier as usize]);
+
+        let OpenChunk { written, entries } = std::mem::take(&mut self.open[tier as usize]);
         if !entries.is_empty() {
             let chunk = format::seal(tier, written, self.writer, &self.cluster_id, &entries);
             self.sealed_bytes += chunk.bytes.len();
@@ -138,13 +168,16 @@ impl Outbox {
     }
 
     pub(super) fn has_chunks(&self) -> bool {
-        !self.sealed.is_empty() || !self.open[Tier::Events as usize].1.is_empty()
+        !self.sealed.is_empty() || !self.open[Tier::Events as usize].entries.is_empty()
     }
 
+    /// Removes the first chunks of the queue, as far as they belong to one tier.
     pub(super) fn take(&mut self) -> Vec<Chunk> {
+        // Events do not wait for their chunk to fill up. But behind samples they could not leave with this call anyway.
         if self.sealed.back().is_none_or(|last| last.tier == Tier::Events) {
             self.seal(Tier::Events);
         }
+
         let count = self.sealed.iter().take_while(|chunk| chunk.tier == self.sealed[0].tier).count();
         let chunks: Vec<Chunk> = self.sealed.drain(..count).collect();
         self.sealed_bytes -= chunks.iter().map(|chunk| chunk.bytes.len()).sum::<usize>();
@@ -156,6 +189,6 @@ impl Outbox {
     }
 
     pub(super) fn size_bytes(&self) -> usize {
-        self.sealed_bytes + self.open.iter().map(|(_, entries)| entries.capacity()).sum::<usize>()
+        self.sealed_bytes + self.open.iter().map(|chunk| chunk.entries.capacity()).sum::<usize>()
     }
 }

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use milepost_model::{Offset, Timestamp};
 use milepost_records::offsets::OffsetCommitKey;
 
-use super::commits::At;
+use super::run::At;
 use super::source::Source;
 use super::{Context, NoContext, Recorder};
-use crate::{Event, Gap, GapReason, Members, Place, Position};
+use crate::event::{Event, Gap, GapReason};
+use crate::position::{Members, Place, Position};
 
 impl Recorder {
     /// The groups that have offsets.
@@ -22,8 +23,8 @@ impl Recorder {
     /// The offsets of a group.
     #[must_use]
     pub fn positions(&mut self, group: &str) -> BTreeMap<Place, Position> {
-        let known = self.groups.find(group).and_then(|index| self.groups.get(index));
-        known.iter().flat_map(|group| group.series.positions()).collect()
+        let Some(index) = self.groups.find(group) else { return BTreeMap::new() };
+        self.groups.at(index).series.positions().collect()
     }
 
     /// Takes all committed offsets that a group had at this time. A group that is gone has none, and [`Members::Never`].
@@ -38,31 +39,46 @@ impl Recorder {
         self.outbox.now = self.outbox.now.max(time);
         self.make_room();
         let mut known = self.positions(group);
-        let (at, mut source) = (At { record: None, time }, Source::polled());
+        let at = At { record: None, time };
+        let mut source = Source::polled();
         let mut applier = self.applier(&mut source, context);
-        // A member that has come or gone since the last poll may have committed.
+
+        // A member that has come or gone since the last poll may have committed. So new members count before the commits, and a
+        // departure only after them.
         if members == Members::Active {
             applier.change_members(at, group, |membership| membership.classic = Some(true));
         }
-        // The topic was created again since the last poll, and its deletion had removed these.
-        for (place, _) in known
-            .extract_if(.., |place, old| positions.get(place).is_some_and(|new| old.is_of_other_topic(new)))
-        {
-            applier.remove(At { record: None, time: time.plus_ms(-1) }, key(group, &place));
+
+        // If a topic was created again since the last poll, its deletion has removed the old offsets. That removal is an event of its
+        // own, which must sort before the new commits.
+        let just_before = At { record: None, time: time.plus_ms(-1) };
+        let is_recreated = |place: &Place, old: &mut Position| {
+            positions.get(place).is_some_and(|new| old.is_of_other_topic(new))
+        };
+        for (place, _) in known.extract_if(.., is_recreated) {
+            applier.remove(just_before, commit_key(group, &place));
         }
         applier.finish_run();
+
         for place in known.keys().filter(|place| !positions.contains_key(place)) {
-            applier.remove(at, key(group, place));
+            applier.remove(at, commit_key(group, place));
         }
-        let unnamed = |position: &Position| Position { topic_id: None, ..position.clone() };
         for (place, position) in positions {
-            if known.get(place).map(unnamed) != Some(unnamed(position)) {
-                applier.commit(at, Offset::ZERO, key(group, place), position.into());
+            let is_unchanged = known.get(place).is_some_and(|old| is_same_commit(old, position));
+            if !is_unchanged {
+                applier.commit(at, Offset::ZERO, commit_key(group, place), position.into());
             }
         }
+
+        // A poll does not show the protocol of a group, so each group counts as a classic one.
         applier.change_members(at, group, |membership| {
-            membership.classic = (members != Members::Never).then_some(members == Members::Active);
-            (membership.is_consumer_group, membership.consumers) = (false, Vec::new());
+            membership.classic = match members {
+                Members::Never => None,
+                Members::Empty => Some(false),
+                Members::Active => Some(true),
+            };
+            membership.is_consumer_group = false;
+            membership.consumers = Vec::new();
         });
     }
 
@@ -75,11 +91,17 @@ impl Recorder {
         context: &mut dyn Context,
     ) {
         self.outbox.now = self.outbox.now.max(time);
-        // The time of the removal is unknown, so it tells nothing about the cause.
+
+        // The time of the removal is unknown, so it tells nothing about the cause. An uncertain source makes no guess, and with this
+        // gap number no known commit ends the uncertainty.
         let mut source = Source::polled();
-        (source.is_uncertain, source.gap_number) = (true, u16::MAX);
+        source.is_uncertain = true;
+        source.gap_number = u16::MAX;
+
         let mut applier = self.applier(&mut source, context);
-        places.iter().for_each(|place| applier.remove(At { record: None, time }, key(group, place)));
+        for place in places {
+            applier.remove(At { record: None, time }, commit_key(group, place));
+        }
         applier.finish_run();
     }
 
@@ -89,17 +111,18 @@ impl Recorder {
             let known = self.groups.find(&event.group).and_then(|index| self.groups.get(index));
             known.is_none_or(|group| group.series.time < event.time)
         });
+
         for Event { group, time, moves, .. } in events {
             self.outbox.now = self.outbox.now.max(time);
-            let (at, mut source, mut context) =
-                (At { record: None, time }, Source::replayed(time), NoContext);
+            let at = At { record: None, time };
+            let mut source = Source::replayed(time);
+            let mut context = NoContext;
             let mut applier = self.applier(&mut source, &mut context);
-            for one in &moves {
-                match &one.after {
-                    Some(position) => {
-                        applier.commit(at, Offset::ZERO, key(&group, &one.place), position.into());
-                    }
-                    None => applier.remove(at, key(&group, &one.place)),
+            for moved in &moves {
+                let key = commit_key(&group, &moved.place);
+                match &moved.after {
+                    Some(position) => applier.commit(at, Offset::ZERO, key, position.into()),
+                    None => applier.remove(at, key),
                 }
             }
             applier.finish_run();
@@ -114,6 +137,11 @@ impl Recorder {
     }
 }
 
-fn key<'a>(group: &'a str, place: &'a Place) -> OffsetCommitKey<'a> {
+/// Whether two positions are equal apart from the id of their topic, which not every commit or poll has.
+fn is_same_commit(old: &Position, new: &Position) -> bool {
+    old.offset == new.offset && old.leader_epoch == new.leader_epoch && old.metadata == new.metadata
+}
+
+fn commit_key<'a>(group: &'a str, place: &'a Place) -> OffsetCommitKey<'a> {
     OffsetCommitKey { group, topic: &place.topic, partition: place.partition }
 }

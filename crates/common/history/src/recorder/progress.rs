@@ -1,38 +1,35 @@
-//! The short path for most records: a consumer moves an offset forward, and changes nothing else. It checks no name for UTF-8, because
-//! it only compares them with known ones, and builds no move.
+//! The short path for most records: a consumer moves an offset forward, and changes nothing else. This path checks no name for UTF-8,
+//! because it only compares names with known ones, and it builds no move.
 
 use milepost_model::Offset;
 use milepost_records::offsets::{OffsetCommitKey, OffsetCommitValue};
 
-use super::commits::{Applier, At};
-use super::runs::{Change, Committer};
+use super::applier::Applier;
+use super::run::{At, Change, Committer, RunKey, Step};
 use crate::delivery::Advance;
-use crate::{Move, Position};
-
-/// Progress of a consumer that uses `assign()`. It becomes a move if its run turns out to be a tool's.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Step {
-    list: usize,
-    slot: usize,
-    before: Offset,
-}
+use crate::event::Move;
+use crate::position::Position;
 
 impl Applier<'_> {
-    /// Applies a record if it is such progress. Otherwise it returns `None`, and the record takes the long path.
+    /// Applies a record if it is ordinary progress, and returns true. Otherwise no position changes, and the record must take the long
+    /// path. `written` is the offset of the record.
     #[inline]
-    pub(super) fn progress(&mut self, at: At, written: Offset, key: &[u8], value: &[u8]) -> Option<()> {
-        let (group, topic, partition) = OffsetCommitKey::split(key)?;
-        let index = self.groups.find_bytes(group)?;
-        if self.source.is_uncertain || written < self.groups.at(index).restored_end {
-            return None;
+    pub(super) fn apply_progress(&mut self, at: At, written: Offset, key: &[u8], value: &[u8]) -> bool {
+        let Some((group_name, topic, partition)) = OffsetCommitKey::split(key) else { return false };
+        let Some(group_index) = self.groups.find_bytes(group_name) else { return false };
+        // The long path knows when an uncertainty ends, and passes over the records that the restored state includes.
+        if self.source.is_uncertain || written < self.groups.at(group_index).restored_end {
+            return false;
         }
-        let commit = OffsetCommitValue::decode(value).ok()?;
-        self.continue_run(index, false, at);
-        let group = self.groups.at(index);
+        let Ok(commit) = OffsetCommitValue::decode(value) else { return false };
+
+        self.continue_run(RunKey::commits(group_index), at);
+        let group = self.groups.at(group_index);
         let series = &mut group.series;
-        let place = series.find_bytes(topic).ok()?;
-        let list = &mut series.lists[place];
-        let slot = list.slots.find(partition).ok()?;
+        let Ok(list_index) = series.find_bytes(topic) else { return false };
+        let list = &mut series.lists[list_index];
+        let Ok(slot) = list.slots.find(partition) else { return false };
+
         let before = list.slots.offset(slot);
         let is_progress = matches!(self.run.committer, Committer::Member | Committer::SelfAssigned)
             && (Offset::ZERO..=commit.offset).contains(&before)
@@ -41,39 +38,44 @@ impl Applier<'_> {
             && list.slots.has_detail(slot, commit.leader_epoch, commit.metadata)
             && (commit.topic_id.is_none() || commit.topic_id == list.topic_id);
         if !is_progress {
-            return None;
+            return false;
         }
+
+        // A commit that passes offsets which the group was not given is a jump, and needs an event.
         if before < commit.offset {
+            let Some(record) = at.record else { return false };
             let advance = Advance {
                 group: &group.name,
                 topic: &list.name,
                 topic_id: list.topic_id,
                 partition,
                 offsets: before..commit.offset,
-                record: at.record?,
+                record,
                 is_read_here: self.run.committer == Committer::Member,
             };
-            if self.context.delivery(&advance).0.is_miss() {
-                return None;
+            let (delivery, _) = self.context.delivery(&advance);
+            if delivery.is_miss() {
+                return false;
             }
         }
+
         list.slots.move_to(slot, commit.offset);
         list.slots.note_commit(slot, written, self.source.gap_number, 0);
         list.time = series.time;
         if before != commit.offset {
             series.note_change();
             if self.run.committer == Committer::SelfAssigned {
-                self.run.steps.push(Step { list: place, slot, before });
+                self.run.steps.push(Step { list_index, slot, before });
             }
         }
-        Some(())
+        true
     }
 
-    /// Turns the steps of the run into moves, before another kind of commit changes the group.
-    pub(super) fn keep_steps(&mut self, index: usize) {
-        let lists = &self.groups.at(index).series.lists;
-        for Step { list, slot, before } in std::mem::take(&mut self.run.steps) {
-            let list = &lists[list];
+    /// Turns the steps of the run into changes. That must happen before a commit on the long path, which can shift their indexes.
+    pub(super) fn turn_steps_into_changes(&mut self, group_index: usize) {
+        let lists = &self.groups.at(group_index).series.lists;
+        for Step { list_index, slot, before } in std::mem::take(&mut self.run.steps) {
+            let list = &lists[list_index];
             let before = Position { offset: before, ..list.position(slot) };
             let moved = Move::new(list.place(slot), Some(before), Some(list.position(slot)));
             self.run.push(Change { moved, was_overtaken: false });

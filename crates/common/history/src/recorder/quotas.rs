@@ -12,9 +12,9 @@ const BURST_MS: i64 = 4 * DAY_MS;
 /// The quotas of one group. They are separate because a consumer that rewinds all day must not hide a deletion.
 #[derive(Debug, Default)]
 pub(super) struct Quotas {
-    /// For most events.
+    /// The quota for resets, removals and first commits.
     pub(super) general: Quota,
-    /// Most groups never use these.
+    /// Most groups never use the other quotas, so those are allocated on demand.
     rare: Option<Box<RareQuotas>>,
 }
 
@@ -27,20 +27,23 @@ struct RareQuotas {
 impl Quotas {
     pub(super) const BOXED_BYTES: usize = size_of::<RareQuotas>();
 
-    pub(super) fn of_consumers(&mut self) -> &mut Quota {
+    /// The quota for what a running consumer can cause again and again: rewinds, jumps and overtakings.
+    pub(super) fn consumers(&mut self) -> &mut Quota {
         &mut self.rare.get_or_insert_default().consumers
     }
 
-    pub(super) fn of_acknowledgements(&mut self) -> &mut Quota {
+    pub(super) fn acknowledgements(&mut self) -> &mut Quota {
         &mut self.rare.get_or_insert_default().acknowledgements
     }
 }
 
-/// The bytes of events that a group has used, as the time at which they are paid off.
+/// The bytes of events that a group has used, kept as a debt that shrinks by [`BYTES_PER_DAY`]. A group may write while it owes no
+/// more than it pays off in [`BURST_MS`].
 #[derive(Debug, Default)]
 pub(super) struct Quota {
     /// The time of the last event.
     used: Timestamp,
+    /// When the debt will be paid off.
     paid_at: Timestamp,
     blocked_until: Timestamp,
 }
@@ -49,24 +52,26 @@ pub(super) struct Quota {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Verdict {
     Allowed,
-    /// This is the first event that it refuses.
+    /// This is the first event that the quota refuses. It will refuse all events until this time.
     BlocksUntil(Timestamp),
     StillBlocked,
 }
 
 impl Quota {
+    /// Decides whether an event at this time may be written.
     pub(super) fn admit(&mut self, time: Timestamp) -> Verdict {
-        // A clock that was set back must not block the group for that long.
+        // If the clock was set back, the debt would look larger by that much, and block the group.
         if time.plus_ms(HOUR_MS) < self.used {
             *self = Self::default();
         }
         self.used = time;
+
         if time < self.blocked_until {
             Verdict::StillBlocked
         } else if self.has_room(time) {
             Verdict::Allowed
         } else {
-            // An hour longer than necessary, so that the gaps are few.
+            // The block lasts an hour longer than necessary, so that the gaps are few.
             self.blocked_until = self.paid_at.plus_ms(HOUR_MS - BURST_MS);
             Verdict::BlocksUntil(self.blocked_until)
         }
@@ -76,7 +81,9 @@ impl Quota {
         self.paid_at <= time.plus_ms(BURST_MS)
     }
 
+    /// Adds the bytes of an entry that was written at this time to the debt.
     pub(super) fn charge(&mut self, bytes: usize, time: Timestamp) {
-        self.paid_at = self.paid_at.max(time).plus_ms(bytes as i64 * DAY_MS / BYTES_PER_DAY);
+        let time_to_pay_ms = bytes as i64 * DAY_MS / BYTES_PER_DAY;
+        self.paid_at = self.paid_at.max(time).plus_ms(time_to_pay_ms);
     }
 }

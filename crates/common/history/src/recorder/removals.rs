@@ -24,17 +24,22 @@ impl Removal {
             return self.was_due_by_retention(group);
         }
 
-        // A restart forgets the time.
+        // Samples do not store the time of an own expiry, so a restart forgets it.
         let own_expiry = group.own_expiry.get()?;
         let is_of_last_commit = group.own_expiry_set.get().is_some_and(|set| set >= self.last_commit);
         if is_of_last_commit {
             return Some(self.time >= own_expiry);
         }
+
         // Consumers have committed since, but a quiet partition may still have its own expiry.
         let was_due = self.was_due_by_retention(group)?;
-        (was_due || self.time < own_expiry).then_some(was_due)
+        if !was_due && self.time >= own_expiry {
+            return None;
+        }
+        Some(was_due)
     }
 
+    /// Whether the group's retention had ended. It counts from when a classic group became empty, and otherwise from the last commit.
     fn was_due_by_retention(&self, group: &Group) -> Option<bool> {
         let retention_ms = self.retention_ms?;
         let membership = &group.series.membership;
@@ -43,10 +48,14 @@ impl Removal {
             return Some(self.time >= emptied.plus_ms(retention_ms));
         }
 
-        let was_due = self.time >= self.last_commit.plus_ms(retention_ms);
+        if self.time >= self.last_commit.plus_ms(retention_ms) {
+            return Some(true);
+        }
         // After a restart, the time at which the group became empty is unknown. It may lie long before the last commit.
-        let may_be_due_earlier = is_empty_classic && membership.has_commit_since_empty;
-        (was_due || !may_be_due_earlier).then_some(was_due)
+        if is_empty_classic && membership.has_commit_since_empty {
+            return None;
+        }
+        Some(false)
     }
 
     /// Polls show neither the protocol of a group nor the exact time of a change, so only a clear case counts.
@@ -60,6 +69,6 @@ impl Removal {
         // The offsets that the first poll found may have had any age.
         let has_seen_commit = group.since.get().is_some_and(|since| since < self.last_commit);
         let is_early = self.time < self.last_commit.min(emptied).plus_ms(retention_ms / 2);
-        (has_seen_commit && is_early).then_some(false)
+        if has_seen_commit && is_early { Some(false) } else { None }
     }
 }

@@ -6,30 +6,36 @@ use std::sync::Arc;
 use milepost_model::{Budget, Offset, PartitionIndex, Timestamp};
 
 use super::groups::Groups;
-use super::source::{EventKey, Source, key_of};
+use super::source::{EventKey, Source};
 use super::{Recorder, Settings};
 use crate::acknowledgement::Acknowledgement;
-use crate::format::cursor::Cursor;
-use crate::format::{ChunkHeader, Entry, Kind, Opened, events, samples};
+use crate::event::{Event, EventKind, Gap, GapReason};
+use crate::format::cursor::{Cursor, SourceCursor};
+use crate::format::damage::Damage;
+use crate::format::{ChunkHeader, Entry, FormatError, Kind, Opened, acknowledgements, events, samples};
+use crate::optional_time::OptionalTime;
+use crate::planted_bug::PlantedBug;
 use crate::series::{Chain, Series};
-use crate::tier::{DAY_MS, HOUR_MS, MINUTE_MS, Rate};
-use crate::{Damage, Event, EventKind, FormatError, GapReason, Tier};
+use crate::tier::{DAY_MS, HOUR_MS, MINUTE_MS, Rate, Tier};
 
 /// A recorder that is being restored. The driver passes the chunks of each log from [`Restore::from`] on, in the order of
 /// [`Tier::ALL`], and then calls [`Restore::finish`] until it returns the recorder.
 #[derive(Debug)]
 pub struct Restore {
+    /// `None` once [`Restore::finish`] has returned the recorder.
     recorder: Option<Recorder>,
+    /// When the last coarse chunk was written, or earlier.
     newest: Timestamp,
-    /// By rate: the state of each group, and the last cursor.
+    /// For each rate, the state of each group in its last sample.
     states: [BTreeMap<Arc<str>, Restored>; 2],
+    /// For each rate, the last cursor.
     cursors: [Option<Cursor>; 2],
     /// When the first fine chunk was written.
     oldest_fine: Option<Timestamp>,
     /// When the last fine sample was written that is a difference from a missing one.
     last_unusable_fine: Option<Timestamp>,
-    /// The last record with events in each source, and those events.
-    recorded: BTreeMap<PartitionIndex, (Offset, BTreeSet<EventKey>)>,
+    /// The last events of each source.
+    recorded: BTreeMap<PartitionIndex, LastEvents>,
     /// When each source was last replaced.
     replaced: BTreeMap<PartitionIndex, Timestamp>,
     /// The last events from polling. No record repeats them, and samples may lack them.
@@ -42,7 +48,15 @@ pub struct Restore {
 #[derive(Debug, Default)]
 struct Restored {
     series: Series,
+    /// When the chunk with the last sample was written.
     written: Timestamp,
+}
+
+/// The last record of a source that has events, and those events.
+#[derive(Debug, Default)]
+struct LastEvents {
+    offset: Offset,
+    keys: BTreeSet<EventKey>,
 }
 
 /// An entry of the log of events.
@@ -55,7 +69,7 @@ pub enum Stored<'a> {
 }
 
 impl Restore {
-    /// `newest`: when the last chunk of [`Tier::Coarse`] was written, or any earlier time. `None` if that log is empty.
+    /// Begins a restore. `newest` is when the last chunk of [`Tier::Coarse`] was written, or any earlier time; `None` if that log is empty.
     #[must_use]
     pub fn new(settings: Settings, newest: Option<Timestamp>) -> Self {
         Self {
@@ -77,7 +91,7 @@ impl Restore {
     #[must_use]
     pub fn from(&self, tier: Tier) -> Timestamp {
         match tier {
-            // Without a usable cursor, only the events tell which of them are written.
+            // Without a usable cursor, the recorder reads all records again, and only the stored events tell which are written already.
             Tier::Events => Timestamp::default(),
             Tier::Coarse => self.newest.plus_ms(-2 * DAY_MS),
             Tier::Fine => self.newest.plus_ms(-2 * HOUR_MS - 10 * MINUTE_MS),
@@ -92,10 +106,10 @@ impl Restore {
         self.take_and_tell(chunk, &mut |_| {})
     }
 
-    /// As [`Restore::take`], and calls `tell` with each event and acknowledgement.
+    /// Does what [`Restore::take`] does, and calls `tell` with each event and acknowledgement.
     ///
     /// # Errors
-    /// Those of [`Restore::take`].
+    /// The same as for [`Restore::take`].
     pub fn take_and_tell(
         &mut self,
         chunk: &[u8],
@@ -105,8 +119,8 @@ impl Restore {
             self.take_damage(damage);
             return Ok(());
         }
-        let settings = &self.recorder.as_ref().expect("the restore is not finished").settings;
-        let opened = Opened::new(chunk, Some(&settings.cluster_id))?;
+
+        let opened = Opened::new(chunk, Some(&self.settings().cluster_id))?;
         if opened.header.tier == Tier::Fine {
             self.oldest_fine.get_or_insert(opened.header.written);
         }
@@ -116,14 +130,18 @@ impl Restore {
     fn take_damage(&mut self, damage: Damage) {
         damage.add_to(&mut self.damage);
         match damage.tier.rate() {
-            // A lost sample may have replaced any of these.
+            // A lost sample may have replaced the state of any group.
             Some(rate) => self.states[rate as usize].clear(),
-            // A gap for lack of memory may be lost.
+            // The lost events may include a gap which said that positions were left out for lack of memory.
             None => self.groups().has_left_out = true,
         }
         if damage.tier == Tier::Fine {
             self.last_unusable_fine = Some(damage.until);
         }
+    }
+
+    fn settings(&self) -> &Settings {
+        &self.recorder.as_ref().expect("the restore is not finished").settings
     }
 
     fn groups(&mut self) -> &mut Groups {
@@ -136,62 +154,86 @@ impl Restore {
         entry: Entry<'_>,
         tell: &mut dyn FnMut(Stored<'_>),
     ) -> Result<(), FormatError> {
-        let settings = &self.recorder.as_ref().expect("the restore is not finished").settings;
         match (entry.kind, chunk.tier.rate()) {
-            (Kind::GroupSample, _) if !settings.records(entry.name) => {}
             (Kind::Event, _) => {
                 let event = events::decode_event(entry)?;
                 tell(Stored::Event(&event));
-                if let Some(record) = event.record {
-                    let (last, there) = self.recorded.entry(record.source).or_default();
-                    if record.offset > *last {
-                        (*last, *there) = (record.offset, BTreeSet::new());
-                    }
-                    there.extend((record.offset == *last).then(|| key_of(&event)));
-                } else if !matches!(event.kind, EventKind::Overtaken | EventKind::Jump)
-                    && chunk.written >= self.from(Tier::Fine)
-                {
-                    self.polled.push(event);
+                self.take_event(event, chunk.written);
+            }
+            (Kind::Note, _) => {
+                if let Some(acknowledgement) = acknowledgements::decode(entry)? {
+                    tell(Stored::Acknowledgement(&acknowledgement));
                 }
             }
-            (Kind::Note, _) => crate::format::acknowledgements::decode(entry)?
-                .iter()
-                .for_each(|one| tell(Stored::Acknowledgement(one))),
-            (Kind::Gap, _) => {
-                let gap = events::decode_gap(entry)?;
-                self.groups().has_left_out |= gap.reason == GapReason::Memory;
-                if let (GapReason::Replaced, Some(source)) = (gap.reason, gap.source) {
-                    self.recorded.remove(&source);
-                    self.replaced.insert(source, gap.until);
-                }
-            }
+            (Kind::Gap, _) => self.take_gap(&events::decode_gap(entry)?),
             (Kind::Cursor, Some(rate)) => self.cursors[rate as usize] = Some(Cursor::decode(entry.body)?),
-            (Kind::GroupSample, Some(rate)) => {
-                let states = &mut self.states[rate as usize];
-                if !states.contains_key(entry.name) {
-                    states.insert(entry.name.into(), Restored::default());
-                }
-                let state = states.get_mut(entry.name).expect("it was just added");
-                if samples::apply(&mut state.series, chunk, entry.body)? {
-                    state.written = chunk.written;
-                } else if rate == Rate::Fine {
-                    self.last_unusable_fine = Some(chunk.written);
-                }
+            (Kind::GroupSample, Some(rate)) if self.settings().records(entry.name) => {
+                self.take_sample(rate, chunk, entry)?;
             }
             _ => {}
         }
         Ok(())
     }
 
-    /// Continues after the last chunk, as far as the budget allows. Returns the recorder, once.
+    /// Notes an event that an earlier recorder has `written`, so that the new recorder does not write it again.
+    fn take_event(&mut self, event: Event, written: Timestamp) {
+        let Some(record) = event.record else {
+            // An overtaking or a jump without a record changes no committed offset. All other events without one count as polled.
+            let is_polled = !matches!(event.kind, EventKind::Overtaken | EventKind::Jump);
+            if is_polled && written >= self.from(Tier::Fine) {
+                self.polled.push(event);
+            }
+            return;
+        };
+
+        let last = self.recorded.entry(record.source).or_default();
+        if record.offset > last.offset {
+            *last = LastEvents { offset: record.offset, keys: BTreeSet::new() };
+        }
+        if record.offset == last.offset {
+            last.keys.insert(EventKey::new(&event));
+        }
+    }
+
+    fn take_gap(&mut self, gap: &Gap) {
+        if gap.reason == GapReason::Memory {
+            self.groups().has_left_out = true;
+        }
+        // The offsets of the earlier events mean nothing in the log that has replaced theirs.
+        if gap.reason == GapReason::Replaced
+            && let Some(source) = gap.source
+        {
+            self.recorded.remove(&source);
+            self.replaced.insert(source, gap.until);
+        }
+    }
+
+    fn take_sample(&mut self, rate: Rate, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
+        let states = &mut self.states[rate as usize];
+        if !states.contains_key(entry.name) {
+            states.insert(entry.name.into(), Restored::default());
+        }
+
+        let state = states.get_mut(entry.name).expect("it was just added");
+        if samples::apply(&mut state.series, chunk, entry.body)? {
+            state.written = chunk.written;
+        } else if rate == Rate::Fine {
+            self.last_unusable_fine = Some(chunk.written);
+        }
+        Ok(())
+    }
+
+    /// Builds the recorder after the last chunk, as far as the budget allows. Returns the recorder once it is complete, and only once.
     pub fn finish(&mut self, budget: &mut Budget<'_>) -> Option<Recorder> {
         while let Some(name) = self.states.iter().find_map(|states| states.keys().next()).cloned() {
             if !budget.take() {
                 return None;
             }
-            let [coarse, fine] = Rate::ALL.map(|rate| self.take_state(rate, &name));
+            let coarse = self.take_state(Rate::Coarse, &name);
+            let fine = self.take_state(Rate::Fine, &name);
             self.add_group(name, coarse, fine, budget);
         }
+
         while !self.gone.is_empty() {
             if !budget.take() {
                 return None;
@@ -200,79 +242,117 @@ impl Restore {
             let index = self.groups().insert(&name);
             self.set_series(index, series);
         }
-        let mut recorder = self.recorder.take()?;
-        let resumed = self.resumed().cloned();
+
+        let recorder = self.recorder.take()?;
+        Some(self.apply_cursors(recorder))
+    }
+
+    /// Tells a recorder that has all its groups where to continue in `__consumer_offsets`, and which events are written already.
+    fn apply_cursors(&mut self, mut recorder: Recorder) -> Recorder {
+        let resumed = self.cursor_to_resume().cloned();
         recorder.damage = std::mem::take(&mut self.damage);
         let [coarse, fine] = std::mem::take(&mut self.cursors);
         let coarse = coarse.filter(|cursor| self.has_day_before(cursor));
         let latest = [&coarse, &fine].into_iter().flatten().max_by_key(|cursor| cursor.time);
         recorder.through = latest.and_then(|cursor| cursor.through);
+
+        // The last recorder polled, and this one follows the log. Polled positions belong to no record, so it reads the log from its start.
         if latest.is_some_and(|cursor| cursor.is_polled) && !recorder.settings.is_polling {
-            // Polled positions belong to no record, so they are read again from the start.
             let through = recorder.through;
             let new = Recorder::new(recorder.settings);
-            return Some(Recorder { through, polled_until: through, damage: recorder.damage, ..new });
+            return Recorder { through, polled_until: through, damage: recorder.damage, ..new };
         }
         recorder.replay_polled(std::mem::take(&mut self.polled));
-        for (cursor, is_resumed) in [(latest, false), (resumed.as_ref(), true)] {
-            let Some(cursor) = cursor else { continue };
-            for one in cursor.sources.iter().filter(|one| !self.is_replaced(one.source, cursor.time)) {
-                let source = recorder.sources.get_or_insert(one.source, Source::new);
-                source.recorded_until = source.recorded_until.max(one.next);
-                if is_resumed {
-                    source.resume(one.resume, one.is_uncertain, cursor.through);
-                }
+
+        // The latest cursor says which events are written, even if the recorder has to resume at an earlier one.
+        if let Some(cursor) = latest {
+            for position in self.unreplaced_sources(cursor) {
+                let source = recorder.sources.get_or_insert(position.source, Source::new);
+                source.recorded_until = source.recorded_until.max(position.next);
             }
         }
-        for (index, (last, there)) in std::mem::take(&mut self.recorded) {
+        if let Some(cursor) = &resumed {
+            for position in self.unreplaced_sources(cursor) {
+                let source = recorder.sources.get_or_insert(position.source, Source::new);
+                source.recorded_until = source.recorded_until.max(position.next);
+                source.resume(position.resume, position.is_uncertain, cursor.through);
+            }
+        }
+
+        // Events become durable before cursors do, so they may reach further.
+        for (index, last) in std::mem::take(&mut self.recorded) {
             let source = recorder.sources.get_or_insert(index, Source::new);
-            if last >= source.recorded_until {
-                (source.recorded_until, source.recorded_there) = (last, there);
+            if last.offset >= source.recorded_until {
+                source.recorded_until = last.offset;
+                source.recorded_there = last.keys;
             }
-            if recorder.settings.planted.is(crate::PlantedBug::ResumedAtLastEvent) {
-                source.next = source.next.max(last);
+            if recorder.settings.planted.is(PlantedBug::ResumedAtLastEvent) {
+                source.next = source.next.max(last.offset);
             }
         }
+
         for (sampler, cursor) in recorder.samplers.iter_mut().zip([coarse, fine]) {
             sampler.written = cursor.map(|cursor| cursor.sources).unwrap_or_default();
         }
-        Some(recorder)
+        recorder
     }
 
-    /// The cursor from which the recorder continues. Without one, it reads `__consumer_offsets` from its start.
-    fn resumed(&self) -> Option<&Cursor> {
-        // A cursor holds only with all samples before it: those of the last day, and the fine ones since the coarse cursor.
-        let is_whole = self.damage.iter().all(|damage| damage.tier != Tier::Coarse);
-        let coarse = self.cursors[Rate::Coarse as usize].as_ref();
-        let coarse = coarse.filter(|cursor| is_whole && self.has_day_before(cursor))?;
-        let has_fine = coarse.time.plus_ms(-HOUR_MS - 5 * MINUTE_MS) >= self.from(Tier::Fine)
+    /// Returns the cursor from which the recorder continues. Without one, it reads `__consumer_offsets` from its start.
+    ///
+    /// A cursor is usable only if the restore has all samples on which the state at that cursor rests.
+    fn cursor_to_resume(&self) -> Option<&Cursor> {
+        // The coarse tier has a whole sample of each group each day, so its cursor needs the undamaged day before it.
+        let coarse = self.cursors[Rate::Coarse as usize].as_ref()?;
+        let has_coarse_damage = self.damage.iter().any(|damage| damage.tier == Tier::Coarse);
+        if has_coarse_damage || !self.has_day_before(coarse) {
+            return None;
+        }
+
+        // A later fine cursor also needs all fine samples since the coarse cursor, and the hour of samples on which those build.
+        let has_fine_samples = coarse.time.plus_ms(-HOUR_MS - 5 * MINUTE_MS) >= self.from(Tier::Fine)
             && self.oldest_fine.is_some_and(|oldest| oldest <= coarse.time)
             && self.last_unusable_fine.is_none_or(|unusable| unusable < coarse.time.plus_ms(-MINUTE_MS));
-        let fine = self.cursors[Rate::Fine as usize].as_ref();
-        fine.filter(|fine| has_fine && fine.time >= coarse.time).or(Some(coarse))
+        match &self.cursors[Rate::Fine as usize] {
+            Some(fine) if has_fine_samples && fine.time >= coarse.time => Some(fine),
+            _ => Some(coarse),
+        }
     }
 
+    /// Whether the restore has asked for the coarse samples of the whole day before this cursor.
     fn has_day_before(&self, coarse: &Cursor) -> bool {
         coarse.time.plus_ms(-DAY_MS - HOUR_MS) >= self.from(Tier::Coarse)
     }
 
-    /// Whether the recorder gets the last changes of a group again, without the ones before them.
+    /// Whether the recorder will get the last changes of a group again, without the changes before them. It must then know the group,
+    /// so that it passes over these changes.
     fn is_replayed_in_part(&self, series: &Series) -> bool {
+        // Without a record, the changes come from polling, and the recent events from polling are replayed.
         let Some(record) = series.record else { return series.time >= self.from(Tier::Fine) };
-        let mut sources = self.resumed().into_iter().flat_map(|cursor| &cursor.sources);
-        sources.any(|one| one.source == record.source && one.resume <= record.offset)
+        let Some(cursor) = self.cursor_to_resume() else { return false };
+        cursor
+            .sources
+            .iter()
+            .any(|position| position.source == record.source && position.resume <= record.offset)
     }
 
-    fn is_replaced(&self, source: PartitionIndex, time: Timestamp) -> bool {
+    /// The positions of a cursor in the partitions of `__consumer_offsets` that have not been replaced since.
+    fn unreplaced_sources<'a>(&'a self, cursor: &'a Cursor) -> impl Iterator<Item = &'a SourceCursor> {
+        cursor.sources.iter().filter(|position| !self.is_replaced_after(position.source, cursor.time))
+    }
+
+    fn is_replaced_after(&self, source: PartitionIndex, time: Timestamp) -> bool {
         self.replaced.get(&source).is_some_and(|replaced| time < *replaced)
     }
 
+    /// Removes the state of a group at one rate. Returns it, unless it lacks a whole sample, or its source was replaced afterwards.
     fn take_state(&mut self, rate: Rate, name: &str) -> Option<Series> {
         let Restored { series, written } = self.states[rate as usize].remove(name)?;
-        let is_stale = series.record.is_some_and(|record| self.is_replaced(record.source, written));
-        (series.chains[rate as usize].begun.is_some() && !is_stale).then_some(series)
+        let has_whole_sample = series.chains[rate as usize].begun.is_some();
+        let is_stale = series.record.is_some_and(|record| self.is_replaced_after(record.source, written));
+        if has_whole_sample && !is_stale { Some(series) } else { None }
     }
 
+    /// Gives the recorder the newer of a group's two states.
     fn add_group(
         &mut self,
         name: Arc<str>,
@@ -280,20 +360,29 @@ impl Restore {
         fine: Option<Series>,
         budget: &mut Budget<'_>,
     ) {
-        let age = |series: &Option<Series>| series.as_ref().map(|series| (series.record, series.time));
-        let begun = coarse.as_ref().and_then(|series| series.chains[Rate::Coarse as usize].begun.get());
+        let coarse_begun =
+            coarse.as_ref().and_then(|series| series.chains[Rate::Coarse as usize].begun.get());
         let is_in_coarse = coarse.as_ref().is_some_and(|series| !series.is_gone());
-        let is_fine_newer = age(&fine) > age(&coarse);
-        let Some(mut series) = (if is_fine_newer { fine } else { coarse }) else { return };
-        series.chains = [Chain::default(); 2];
-        series.chains[Rate::Coarse as usize] = Chain {
-            begun: begun.into(),
-            unsampled_since: is_fine_newer.then_some(series.time).into(),
-            ..Chain::default()
+        let is_fine_newer = match (&fine, &coarse) {
+            (Some(fine), Some(coarse)) => (fine.record, fine.time) > (coarse.record, coarse.time),
+            (Some(_), None) => true,
+            (None, _) => false,
         };
-        budget.spend(series.lists.iter().map(|list| list.slots.len()).sum());
+        let newer = if is_fine_newer { fine } else { coarse };
+        let Some(mut series) = newer else { return };
+
+        // A recorder cannot continue the chains of another one, so the next samples are whole. The coarse one is due at once if only the
+        // fine tier has the latest state, and otherwise a day after the last whole one.
+        series.chains = [Chain::default(); 2];
+        let coarse_chain = &mut series.chains[Rate::Coarse as usize];
+        coarse_chain.begun = coarse_begun.into();
+        if is_fine_newer {
+            coarse_chain.unsampled_since = OptionalTime::some(series.time);
+        }
+        budget.spend(series.slot_count());
+
         if series.is_gone() {
-            // The coarse log must still learn that it is gone.
+            // If the coarse log still has the group, it must learn that the group is gone.
             if is_in_coarse || self.is_replayed_in_part(&series) {
                 self.gone.push((name, series));
             }
@@ -302,11 +391,15 @@ impl Restore {
         }
     }
 
+    /// Gives a group its restored state, and notes which records that state includes.
     fn set_series(&mut self, index: usize, series: Series) {
         let groups = self.groups();
-        groups.at(index).restored_end =
+        let group = groups.at(index);
+        group.restored_end =
             series.record.map_or(Offset::ZERO, |record| Offset(record.offset.0.saturating_add(1)));
-        groups.at(index).since = (!series.lists.is_empty()).then_some(series.time).into();
+        group.since =
+            if series.lists.is_empty() { OptionalTime::NONE } else { OptionalTime::some(series.time) };
+
         groups.replace_series(index, series);
         groups.note_if_gone(index);
     }

@@ -1,5 +1,5 @@
 //! Takes samples. In each interval, a *pass* visits all groups and logs in bounded steps, samples those that have changed, and ends with
-//! a cursor. Batches may arrive between its steps, so the cursor is that of its beginning.
+//! a cursor. Batches may arrive between the steps, so the cursor says how far the recorder had read when the pass began.
 
 use std::sync::Arc;
 
@@ -7,14 +7,15 @@ use milepost_model::{Budget, Instant, Now, Offset, Timestamp};
 
 use super::groups::Group;
 use super::{Context, Recorder};
+use crate::event::{Event, EventKind, Move};
 use crate::format::cursor::{Cursor, SourceCursor};
 use crate::format::{Kind, samples};
+use crate::position::Position;
 use crate::series::Series;
 use crate::tier::Rate;
-use crate::{Event, EventKind, Move, Position};
 
-/// How many groups that are gone, but still needed, one call of [`Recorder::make_room`] passes over.
-const NEEDED_MAX: usize = 8;
+/// One call of [`Recorder::make_room`] gives up after this many groups that are gone, but still needed.
+const STILL_NEEDED_MAX: usize = 8;
 
 #[derive(Debug)]
 pub(super) struct Sampler {
@@ -28,8 +29,11 @@ pub(super) struct Sampler {
 #[derive(Debug)]
 struct Pass {
     cursor: Cursor,
+    /// The index of the next group to visit.
     next_group: usize,
+    /// The last topic whose logs were visited.
     last_topic: Option<Arc<str>>,
+    /// Whether the pass also looks for positions that the start of their log has passed.
     compares_with_starts: bool,
     has_sampled: bool,
 }
@@ -39,6 +43,7 @@ impl Sampler {
         Self { rate, due: Instant::default(), pass: None, written: Vec::new() }
     }
 
+    /// When the sampler has work. `Instant::default()` means at once.
     pub(super) fn deadline(&self) -> Instant {
         if self.pass.is_some() { Instant::default() } else { self.due }
     }
@@ -63,10 +68,13 @@ impl Recorder {
                 }
                 None => continue,
             };
+
             if !self.continue_pass(rate, &mut pass, budget, context) {
                 self.samplers[index].pass = Some(pass);
                 return;
             }
+
+            // An idle recorder writes nothing, unless readers need to see that it runs.
             let sampler = &mut self.samplers[index];
             if pass.has_sampled || self.settings.writes_heartbeats || sampler.written != pass.cursor.sources {
                 self.outbox.push_cursor(rate, &pass.cursor);
@@ -76,28 +84,27 @@ impl Recorder {
     }
 
     fn begin_pass(&mut self, rate: Rate, time: Timestamp) -> Pass {
+        // The cursor promises that the history has each event or a gap, so the gaps must be written before it.
         self.write_gaps();
-        let sources = self.sources.iter().map(|(index, source)| SourceCursor {
-            source: *index,
-            is_uncertain: source.is_uncertain,
-            next: source.next.max(source.recorded_until),
-            resume: self.open.firsts(*index).map(|pending| pending.written).fold(source.next, Offset::min),
-        });
-        Pass {
-            cursor: Cursor {
-                time,
-                through: self.through,
-                is_polled: self.settings.is_polling,
-                sources: sources.collect(),
-            },
-            next_group: 0,
-            last_topic: None,
-            compares_with_starts: rate == Rate::Fine && std::mem::take(&mut self.logs.has_new_starts),
-            has_sampled: false,
+
+        let mut sources = Vec::new();
+        for (index, source) in self.sources.iter() {
+            // No sample has the commits of open transactions, so a restart must read them again.
+            let resume =
+                self.open.firsts(*index).map(|pending| pending.written).fold(source.next, Offset::min);
+            let next = source.next.max(source.recorded_until);
+            sources.push(SourceCursor { source: *index, next, resume, is_uncertain: source.is_uncertain });
         }
+        let cursor = Cursor { time, through: self.through, is_polled: self.settings.is_polling, sources };
+
+        let compares_with_starts = rate == Rate::Fine && self.logs.has_new_starts;
+        if compares_with_starts {
+            self.logs.has_new_starts = false;
+        }
+        Pass { cursor, next_group: 0, last_topic: None, compares_with_starts, has_sampled: false }
     }
 
-    /// Returns whether the pass is complete.
+    /// Visits the next groups, and then the next topics. Returns whether the pass is complete.
     fn continue_pass(
         &mut self,
         rate: Rate,
@@ -112,34 +119,40 @@ impl Recorder {
             let index = pass.next_group;
             pass.next_group += 1;
             let Some(group) = self.groups.get(index) else { continue };
-            if self.is_obsolete(group)
-                && !group.series.chains.iter().any(|chain| chain.unsampled_since.is_some())
-            {
+
+            // A group that is gone can be forgotten once the samples of both rates say so.
+            let has_unsampled_change =
+                group.series.chains.iter().any(|chain| chain.unsampled_since.is_some());
+            if self.is_obsolete(group) && !has_unsampled_change {
                 self.groups.remove(index);
                 continue;
             }
+
             if pass.compares_with_starts {
                 self.compare_with_starts(index, budget, context);
             }
             let group = self.groups.at(index);
             if is_due(&group.series, rate, self.outbox.now) {
-                budget.spend(slot_count(&group.series));
+                budget.spend(group.series.slot_count());
                 self.outbox.push_sample(rate, Kind::GroupSample, &group.name, &mut group.series);
                 pass.has_sampled = true;
             }
         }
+
         while let Some((name, topic)) = self.logs.next_after(pass.last_topic.as_deref()) {
             if self.outbox.is_full() || !budget.take() {
                 return false;
             }
-            let name = &*pass.last_topic.insert(Arc::clone(name));
-            if self.groups.topic(name).is_none() {
-                self.logs.remove(name);
+            let name = Arc::clone(name);
+            if self.groups.topic(&name).is_none() {
+                // No group has offsets in the topic any more.
+                self.logs.remove(&name);
             } else if is_due(&topic.series, rate, self.outbox.now) {
-                budget.spend(slot_count(&topic.series));
-                self.outbox.push_sample(rate, Kind::LogSample, name, &mut topic.series);
+                budget.spend(topic.series.slot_count());
+                self.outbox.push_sample(rate, Kind::LogSample, &name, &mut topic.series);
                 pass.has_sampled = true;
             }
+            pass.last_topic = Some(name);
         }
         true
     }
@@ -147,14 +160,15 @@ impl Recorder {
     /// If memory is short, samples and forgets the groups that are gone. They would otherwise stay until the next coarse pass.
     #[inline]
     pub(super) fn make_room(&mut self) {
-        let mut needed = 0;
-        while needed < NEEDED_MAX
+        let mut still_needed = 0;
+        while still_needed < STILL_NEEDED_MAX
             && let Some(index) = self.groups.next_surplus()
         {
             if !self.groups.get(index).is_some_and(|group| self.is_obsolete(group)) {
-                needed += 1;
+                still_needed += 1;
                 continue;
             }
+
             let group = self.groups.at(index);
             for rate in Rate::ALL {
                 if group.series.chains[rate as usize].unsampled_since.is_some() {
@@ -167,12 +181,16 @@ impl Recorder {
 
     /// Whether a group is gone, and neither a restart nor an open transaction needs to know that.
     fn is_obsolete(&self, group: &Group) -> bool {
-        let series = &group.series;
-        series.is_gone()
-            && series.record.is_none_or(|record| {
-                record.offset < self.next_offset(record.source)
-                    && self.open.firsts(record.source).all(|pending| pending.written > record.offset)
-            })
+        if !group.series.is_gone() {
+            return false;
+        }
+        let Some(last_record) = group.series.record else { return true };
+
+        // After a restart, the recorder reads some records again. It needs the group to pass over those that the group's state includes.
+        let has_read_last_record = last_record.offset < self.next_offset(last_record.source);
+        // An older commit in an open transaction must not bring back an offset that was removed after it.
+        has_read_last_record
+            && self.open.firsts(last_record.source).all(|pending| pending.written > last_record.offset)
     }
 
     /// Compares all positions with the starts of their logs, if one has moved. A driver that does not know deliveries calls this
@@ -191,34 +209,38 @@ impl Recorder {
     /// Writes an event for the positions of a group that the start of their log has passed.
     fn compare_with_starts(&mut self, index: usize, budget: &mut Budget<'_>, context: &mut dyn Context) {
         let group = self.groups.at(index);
-        budget.spend(slot_count(&group.series));
-        // The last commit may have set such a position, and its event must come first.
-        let (mut moves, mut time) = (Vec::new(), group.series.time.plus_ms(1));
+        budget.spend(group.series.slot_count());
+
+        // The last commit may have set such a position, and the event of that commit must sort first.
+        let mut time = group.series.time.plus_ms(1);
+        let mut moves = Vec::new();
         for list in &mut group.series.lists {
-            let Some((starts, since)) = self.logs.starts(&list.name) else { continue };
-            // A commit that is not read yet may have moved the group on in time.
-            if self.through < Some(since) {
+            let Some((starts, starts_since)) = self.logs.starts(&list.name) else { continue };
+            // A commit that the recorder has not read yet may have moved the group on in time. A later pass tries again.
+            if self.through.is_none_or(|through| through < starts_since) {
                 self.logs.has_new_starts = true;
                 continue;
             }
+
             for slot in 0..list.slots.len() {
-                let Ok(found) = starts.slots.find(list.slots.partition(slot)) else { continue };
-                let start = starts.slots.offset(found);
-                if !list.slots.is_overtaken(slot) && (Offset::ZERO..start).contains(&list.slots.offset(slot))
-                {
+                let Ok(start_slot) = starts.slots.find(list.slots.partition(slot)) else { continue };
+                let start = starts.slots.offset(start_slot);
+                let is_before_start = (Offset::ZERO..start).contains(&list.slots.offset(slot));
+                if is_before_start && !list.slots.is_overtaken(slot) {
                     moves.push(Move::new(
                         list.place(slot),
                         Some(list.position(slot)),
                         Some(Position::at(start)),
                     ));
                     list.slots.note_overtaken(slot);
-                    time = time.max(since);
+                    time = time.max(starts_since);
                 }
             }
         }
         if moves.is_empty() {
             return;
         }
+
         let event = Event {
             group: Arc::clone(&group.name),
             kind: EventKind::Overtaken,
@@ -231,7 +253,7 @@ impl Recorder {
             actor: None,
             moves,
         };
-        if self.outbox.push_event(&event, group.quotas.of_consumers()) {
+        if self.outbox.push_event(&event, group.quotas.consumers()) {
             context.on_event(&event);
         }
     }
@@ -241,8 +263,4 @@ impl Recorder {
 fn is_due(series: &Series, rate: Rate, now: Timestamp) -> bool {
     let chain = &series.chains[rate as usize];
     chain.unsampled_since.is_some() || (rate == Rate::Coarse && samples::is_old(chain, rate, now))
-}
-
-fn slot_count(series: &Series) -> usize {
-    series.lists.iter().map(|list| list.slots.len()).sum()
 }

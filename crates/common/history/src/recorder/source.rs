@@ -9,24 +9,27 @@ use std::sync::Arc;
 use milepost_batch::BatchView;
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
-use crate::{Event, Gap, GapReason, Place};
+use crate::event::{Event, EventKind, Gap, GapReason};
+use crate::position::Place;
 
 #[derive(Debug)]
 pub(super) struct Source {
     /// `None` if the positions come from polling.
     pub(super) index: Option<PartitionIndex>,
+    /// The offset after the last batch that the recorder has taken.
     pub(super) next: Offset,
     /// A time until which nothing is missing.
     pub(super) last_time: Option<Timestamp>,
     pub(super) is_uncertain: bool,
-    /// Counts the times of uncertainty.
+    /// How often the recorder has become uncertain. A slot notes this number, which tells whether its commit came after the last gap.
     pub(super) gap_number: u16,
+    /// The gap that may still grow, until the recorder writes it.
     pub(super) unwritten_gap: Option<Gap>,
     /// An earlier recorder has written all events before this offset.
     pub(super) recorded_until: Offset,
-    /// The events that it has written for the record at that offset. A marker can have many.
+    /// The events that an earlier recorder has written for the record at that offset. The marker of a transaction can have many.
     pub(super) recorded_there: BTreeSet<EventKey>,
-    /// Records until then are read a second time, after the log was replaced or a recorder has polled.
+    /// Records until this time are read a second time, after the log was replaced or a recorder has polled. They make no events or gaps.
     restarted: Option<Timestamp>,
 }
 
@@ -72,11 +75,22 @@ impl Sources {
 }
 
 /// Tells the events of one record apart.
-pub(super) type EventKey = (Arc<str>, bool, Option<Place>);
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct EventKey {
+    group: Arc<str>,
+    /// An overtaking has the same record and partition as the commit that ends it.
+    is_overtaking: bool,
+    first_place: Option<Place>,
+}
 
-pub(super) fn key_of(event: &Event) -> EventKey {
-    let is_commit = event.kind != crate::EventKind::Overtaken;
-    (Arc::clone(&event.group), is_commit, event.moves.first().map(|one| one.place.clone()))
+impl EventKey {
+    pub(super) fn new(event: &Event) -> Self {
+        Self {
+            group: Arc::clone(&event.group),
+            is_overtaking: event.kind == EventKind::Overtaken,
+            first_place: event.moves.first().map(|moved| moved.place.clone()),
+        }
+    }
 }
 
 impl Source {
@@ -98,25 +112,32 @@ impl Source {
         }
     }
 
+    /// A source that is read again from its start. The records before `now` make no events.
     pub(super) fn restarted(index: PartitionIndex, now: Timestamp) -> Self {
         Self { restarted: Some(now), ..Self::new(index) }
     }
 
+    /// Continues where a cursor says.
     pub(super) fn resume(&mut self, next: Offset, is_uncertain: bool, through: Option<Timestamp>) {
         self.last_time = through;
-        (self.next, self.is_uncertain, self.gap_number) = (next, is_uncertain, is_uncertain.into());
+        self.next = next;
+        self.is_uncertain = is_uncertain;
+        // The restored commits have the gap number 0. If the cursor is uncertain, they must count as older than the gap.
+        self.gap_number = u16::from(is_uncertain);
     }
 
-    /// For changes from polling whose events are written.
+    /// A source for changes from polling whose events are written already.
     pub(super) fn replayed(time: Timestamp) -> Self {
         Self { restarted: Some(time), ..Self::polled() }
     }
 
+    /// Begins a batch. If compaction has removed records before it or in it, the recorder becomes uncertain, and a gap begins.
     pub(super) fn note_batch(&mut self, batch: &BatchView<'_>) {
         // A batch keeps its last offset when the cleaner removes records from it.
         let is_thinned = batch.record_count() <= batch.last_offset_delta();
         if is_thinned || batch.base_offset() > self.next {
-            if !std::mem::replace(&mut self.is_uncertain, true) {
+            if !self.is_uncertain {
+                self.is_uncertain = true;
                 self.gap_number = self.gap_number.wrapping_add(1);
             }
             self.note_gap(GapReason::Compacted, batch.max_timestamp());
@@ -132,23 +153,32 @@ impl Source {
         self.last_time = Some(time);
     }
 
-    /// Notes a gap from the last batch on. It joins one that is not written yet.
+    /// Notes a gap from the last batch on. If an earlier gap is not written yet, that gap is extended instead.
     pub(super) fn note_gap(&mut self, reason: GapReason, until: Timestamp) {
-        if Some(until) < self.restarted {
+        if self.is_before_restart(until) {
             return;
         }
-        // The last time may come from the clock of the recorder, which may be ahead of the broker's.
-        let from = self.last_time.max(self.restarted).min(Some(until));
-        let new = Gap { reason, from, until, source: self.index, group: None };
-        let gap = self.unwritten_gap.get_or_insert(new);
-        gap.until = gap.until.max(until);
+        if let Some(gap) = &mut self.unwritten_gap {
+            gap.until = gap.until.max(until);
+            return;
+        }
+
+        let complete_until = [self.last_time, self.restarted].into_iter().flatten().max();
+        // That time may come from the clock of the recorder, which may be ahead of the broker's.
+        let from = complete_until.map(|time| time.min(until));
+        self.unwritten_gap = Some(Gap { reason, from, until, source: self.index, group: None });
     }
 
     /// Whether an earlier recorder has written this event.
     pub(super) fn has_recorded(&self, event: &Event) -> bool {
+        // An event without a record comes from polling, and is old only if this source replays it.
         let Some(record) = event.record else { return self.restarted.is_some() };
         record.offset < self.recorded_until
-            || (record.offset == self.recorded_until && self.recorded_there.contains(&key_of(event)))
-            || self.restarted.is_some_and(|restarted| event.time < restarted)
+            || (record.offset == self.recorded_until && self.recorded_there.contains(&EventKey::new(event)))
+            || self.is_before_restart(event.time)
+    }
+
+    fn is_before_restart(&self, time: Timestamp) -> bool {
+        self.restarted.is_some_and(|restarted| time < restarted)
     }
 }
