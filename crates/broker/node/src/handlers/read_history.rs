@@ -1,7 +1,7 @@
 //! ReadHistory (32002), version 0: a page of the history of positions.
 //!
-//! The first page of events waits until the history has everything from before the request, and any page for a download. It waits as a fetch
-//! does, and shares their budget.
+//! The first page of events waits until the history has everything from before the request, and any page may wait for a download. The
+//! request waits as a fetch does, and shares the budget of fetches.
 
 use std::collections::BTreeSet;
 
@@ -29,41 +29,49 @@ const WAIT_MS_MAX: u64 = 30_000;
 const COST_FACTOR: usize = 8;
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ReadHistoryRequest<'_>) -> Handled {
-    match query(request) {
+    match parse_query(request) {
         Ok(query) => {
             let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0).min(WAIT_MS_MAX);
             let policy = if wait_ms == 0 { WaitPolicy::ReadAvailable } else { WaitPolicy::UntilDeadline };
             let deadline = context.now.monotonic.plus_ms(wait_ms);
-            Box::new(Reading(query)).read_again(node, context.key.clone(), deadline, policy);
+            Box::new(Reading { query }).read_again(node, context.key.clone(), deadline, policy);
         }
         Err(why) => refuse(node, context.key, &Refusal::with_message(ErrorCode::InvalidRequest, why)),
     }
     Ok(())
 }
 
-fn query(request: &ReadHistoryRequest<'_>) -> Result<HistoryQuery, String> {
-    let tier = u8::try_from(request.tier).ok().and_then(Tier::from_number);
-    let names = |names: &Option<Vec<&str>>| match names {
-        Some(names) if names.len() > NAMES_MAX => {
-            Err(format!("the request has {} names in one list; send at most {NAMES_MAX}", names.len()))
-        }
-        _ => Ok(names
-            .as_ref()
-            .map(|names| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>())),
+fn parse_query(request: &ReadHistoryRequest<'_>) -> Result<HistoryQuery, String> {
+    let Some(tier) = u8::try_from(request.tier).ok().and_then(Tier::from_number) else {
+        return Err(format!("the history has no tier {}; ask for 0, 1 or 2", request.tier));
     };
     Ok(HistoryQuery {
-        tier: tier.ok_or_else(|| format!("the history has no tier {}; ask for 0, 1 or 2", request.tier))?,
+        tier,
         from: Timestamp(request.from_timestamp),
+        // A negative offset asks for the first page.
         offset: (request.offset >= 0).then_some(Offset(request.offset)),
-        groups: names(&request.groups)?,
-        topics: names(&request.topics)?,
+        groups: parse_names(request.groups.as_deref())?,
+        topics: parse_names(request.topics.as_deref())?,
         sweep: None,
     })
 }
 
-struct Reading(HistoryQuery);
+/// Checks the length of a list of groups or topics. A missing list stands for all.
+fn parse_names(names: Option<&[&str]>) -> Result<Option<BTreeSet<String>>, String> {
+    let Some(names) = names else { return Ok(None) };
+    if names.len() > NAMES_MAX {
+        return Err(format!("the request has {} names in one list; send at most {NAMES_MAX}", names.len()));
+    }
+    Ok(Some(names.iter().map(|name| (*name).to_owned()).collect()))
+}
+
+/// A request that has no answer yet.
+struct Reading {
+    query: HistoryQuery,
+}
 
 impl UnfinishedFetch<Node> for Reading {
+    /// A page has no minimum size, so any progress is worth another attempt.
     fn may_be_enough(&self, _: &Node, _: &LogSet, _: &RequestKey) -> bool {
         true
     }
@@ -75,30 +83,47 @@ impl UnfinishedFetch<Node> for Reading {
         deadline: Instant,
         policy: WaitPolicy,
     ) {
-        let awaited = if policy != WaitPolicy::RespondNow && node.is_fetch_budget_spent() {
-            Awaited::FirstTurn
-        } else {
-            let may_wait = policy == WaitPolicy::UntilDeadline && node.called_at() < deadline;
-            match node.read_history(&key, &mut self.0, may_wait) {
-                Ok(page) if may_wait && page.is_worth_waiting => {
-                    Awaited::Download { since: node.fetch_waits().last_wake() }
-                }
-                Ok(page) => return respond(node, &key, &self.0, &page),
-                Err(refusal) => return refuse(node, &key, &refusal),
+        // The fetches of this step have used their budget, so the request waits for its turn.
+        if policy != WaitPolicy::RespondNow && node.is_fetch_budget_spent() {
+            let awaited = Awaited::FirstTurn;
+            node.park_fetch(FetchWait {
+                key,
+                deadline,
+                awaited,
+                partitions: Vec::new(),
+                session: None,
+                fetch: self,
+            });
+            return;
+        }
+
+        let may_wait = policy == WaitPolicy::UntilDeadline && node.called_at() < deadline;
+        match node.read_history(&key, &mut self.query, may_wait) {
+            Ok(page) if may_wait && page.is_worth_waiting => {
+                let awaited = Awaited::Download { since: node.fetch_waits().last_wake() };
+                let partitions = vec![history_logs::partition(self.query.tier)];
+                node.park_fetch(FetchWait { key, deadline, awaited, partitions, session: None, fetch: self });
             }
-        };
-        let watched = (awaited != Awaited::FirstTurn).then(|| history_logs::partition(self.0.tier));
-        let partitions = Vec::from_iter(watched);
-        node.park_fetch(FetchWait { key, deadline, awaited, partitions, session: None, fetch: self });
+            Ok(page) => respond(node, &key, &self.query, &page),
+            Err(refusal) => refuse(node, &key, &refusal),
+        }
     }
 }
 
 fn respond(node: &mut Node, key: &RequestKey, query: &HistoryQuery, page: &HistoryPage) {
     node.spend_fetch_budget(page.cost_bytes * COST_FACTOR);
-    let access = node.access(key);
-    let named = query.groups.iter().flatten().filter(|_| query.offset.is_none());
-    let refused =
-        named.filter_map(|id| Some(RefusedGroup { group_id: id, error_code: access.group(id).err()? }));
+
+    // Only the first page names the groups that the client has asked for, but may not describe.
+    let mut refused_groups = Vec::new();
+    if query.offset.is_none() {
+        let access = node.access(key);
+        for group_id in query.groups.iter().flatten() {
+            if let Err(error_code) = access.group(group_id) {
+                refused_groups.push(RefusedGroup { group_id, error_code });
+            }
+        }
+    }
+
     let unchecked = page.unchecked.iter().map(|(group_id, doubt)| {
         let reason = match doubt {
             Doubt::SharedClient => SHARED_CLIENT,
@@ -114,7 +139,7 @@ fn respond(node: &mut Node, key: &RequestKey, query: &HistoryQuery, page: &Histo
         has_more: page.has_more,
         is_disk_full: page.is_disk_full,
         next_offset: page.next.map_or(-1, |next| next.0),
-        refused_groups: refused.collect(),
+        refused_groups,
         chunks: page.chunks.iter().map(Vec::as_slice).collect(),
         ..ReadHistoryResponse::default()
     };

@@ -26,19 +26,19 @@ const KINDS: [EventKind; 9] = [
 /// The figures of the history of positions. Counts begin with the ownership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HistoryCounts {
-    /// Whether the server records it, or is about to.
+    /// Whether the server records the history, or is about to.
     pub is_recording: bool,
-    /// Whether it is damaged.
+    /// Whether the history is so damaged that the server has stopped recording.
     pub is_damaged: bool,
-    /// The events, by the name of their kind.
+    /// The number of events, by the name of their kind.
     pub events: [(&'static str, u64); KINDS.len()],
-    /// The gaps.
+    /// The number of gaps.
     pub gaps: u64,
     /// The size of each log, by the name of its tier.
     pub sizes_bytes: [(&'static str, u64); 3],
-    /// About how much memory it takes.
+    /// About how much memory the history takes.
     pub memory_bytes: usize,
-    /// For how long a commit has been durable that it lacks.
+    /// For how long the oldest commit that the history lacks has been durable.
     pub behind_ms: u64,
 }
 
@@ -60,7 +60,7 @@ impl History {
         }
     }
 
-    /// Adds the records that the next group after `last` has skipped. Returns that group.
+    /// Adds to the metrics the records that the next group after `last` has skipped. Returns that group, or `None` after the last one.
     pub(crate) fn collect_skipped(
         &mut self,
         last: Option<&str>,
@@ -70,9 +70,13 @@ impl History {
     ) -> Option<Arc<str>> {
         // An event that is not restored yet may take a skip back.
         let State::Recording(recording) = &mut self.state else { return None };
-        let (group, skipped) = self.notes.recent.skipped_after(last, now, budget)?;
-        let open = skipped.into_iter().filter(|one| recording.recorder.has_offsets(&one.group, &one.topic));
-        open.for_each(|one| collected.add_skipped(one));
+        let (group, by_topic) = self.notes.recent.skipped_after(last, now, budget)?;
+        for skipped in by_topic {
+            // A skip ends when the group or the topic is gone.
+            if recording.recorder.has_offsets(&skipped.group, &skipped.topic) {
+                collected.add_skipped(skipped);
+            }
+        }
         Some(group)
     }
 }

@@ -10,13 +10,12 @@ use milepost_metadata::{HISTORY_FROM_LEVEL, HISTORY_TOPIC};
 use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex};
 
 use super::deliveries::Deliveries;
-use super::inputs::Sources;
+use super::inputs::{Known, RETRY_MS, Sources};
 use super::lines;
+use super::recorder_context::Notes;
+use super::recording::Recording;
+use super::restoring::Restoring;
 use crate::audit::notices::Notice;
-use crate::history::inputs::{Known, RETRY_MS};
-use crate::history::recording::Recording;
-use crate::history::restoring::Restoring;
-use crate::history::witness::Notes;
 use crate::request::RequestKey;
 
 /// How long new records wait until they are read, in milliseconds. Many at once cost less.
@@ -32,12 +31,13 @@ const LATE_MS: u64 = 1_000;
 const RECENT_PARTS: usize = 4;
 
 pub(super) enum State {
-    /// For the id of a new cluster, or for the format level.
+    /// The history waits for the id of a new cluster, or for the format level.
     Waiting,
+    /// The settings have switched the history off.
     Off,
     Restoring(Box<Restoring>),
     Recording(Box<Recording>),
-    /// Where and what. Nothing is written or deleted any more.
+    /// A log is unusable, and the text says which and why. Nothing is written or deleted any more.
     Damaged(String),
 }
 
@@ -53,17 +53,17 @@ pub(crate) struct History {
     due: Option<Instant>,
     /// When the budget of the last step ended, if it was too small.
     work_left_at: Option<Instant>,
-    /// The next durable records are read at once.
+    /// Whether the next durable records must be read at once.
     is_urgent: bool,
     /// Since when a durable record is not in the durable history.
     behind_since: Option<Instant>,
-    /// When a stop waits no longer.
+    /// Until when a stop of the node waits for the history.
     stop_by: Option<Instant>,
     has_stopped: bool,
 }
 
 impl History {
-    /// `seed` is a secret. Call [`History::adjust`] before the logs are cleaned or written.
+    /// `seed` must be a secret random number. Call [`History::adjust`] before the logs are cleaned or written.
     pub(crate) fn new(groups: &Coordinators<Groups>, seed: u128) -> Self {
         Self {
             state: State::Waiting,
@@ -84,55 +84,74 @@ impl History {
     pub(crate) fn adjust(&mut self, logs: &mut LogSet, known: Known<'_>, now: Now) {
         let settings = known.settings.history;
         let before = self.settings.replace(settings);
-        for tier in Tier::ALL.into_iter().filter(|_| before != Some(settings)) {
-            let id = history_logs::partition(tier);
-            if before.is_none() && settings.max_bytes == 0 && logs.log(id).is_some() {
-                tracing::warn!("deleting {}: milepost.history.max.bytes is 0", history_logs::directory(tier));
-                logs.delete_partition(id);
-            } else if !matches!(self.state, State::Damaged(_)) {
-                logs.configure(id, history_logs::KIND, history_logs::config(tier, &settings));
-            }
+        if before != Some(settings) {
+            self.configure_logs(logs, &settings, before.is_none());
         }
+
         if !matches!(self.state, State::Waiting) || self.has_stopped {
             return;
         }
-        let has_level = known.has_level(HISTORY_FROM_LEVEL);
-        match known.image.cluster_id() {
-            _ if !settings.is_enabled => self.state = State::Off,
-            Some(cluster_id) if has_level => self.begin(logs, known, cluster_id, now),
-            _ => {}
+        if !settings.is_enabled {
+            self.state = State::Off;
+        } else if let Some(cluster_id) = known.image.cluster_id()
+            && known.has_level(HISTORY_FROM_LEVEL)
+        {
+            self.begin_restore(logs, known, cluster_id, now);
         }
     }
 
-    fn begin(&mut self, logs: &mut LogSet, known: Known<'_>, cluster_id: &str, now: Now) {
+    /// Gives the three logs their retention. If the ownership begins with a size limit of 0, it deletes them instead.
+    fn configure_logs(&self, logs: &mut LogSet, settings: &HistorySettings, is_start: bool) {
+        for tier in Tier::ALL {
+            let id = history_logs::partition(tier);
+            if is_start && settings.max_bytes == 0 && logs.log(id).is_some() {
+                tracing::warn!("deleting {}: milepost.history.max.bytes is 0", history_logs::directory(tier));
+                logs.delete_partition(id);
+            } else if !matches!(self.state, State::Damaged(_)) {
+                // A damaged history gets no retention, so that its logs stay as they are.
+                logs.configure(id, history_logs::KIND, history_logs::config(tier, settings));
+            }
+        }
+    }
+
+    /// Begins to note requests and deliveries, and to restore the recorder.
+    fn begin_restore(&mut self, logs: &mut LogSet, known: Known<'_>, cluster_id: &str, now: Now) {
         let memory_bytes = known.settings.memory.history_bytes;
+        let recent_bytes = memory_bytes / RECENT_PARTS;
         let settings = Settings {
             sample_interval_ms: known.settings.history.sample_interval_ms,
-            memory_bytes_max: memory_bytes - memory_bytes / RECENT_PARTS,
+            memory_bytes_max: memory_bytes - recent_bytes,
             planted: known.settings.history.planted,
             ..Settings::new(cluster_id, self.seed)
         };
+
         let next_offsets = self.sources.all().map(|id| {
-            let of_log = logs.log(id).map(PartitionLog::log_end_offset);
-            known.groups.next_offset(id.partition).or(of_log).unwrap_or_default()
+            let log_end = logs.log(id).map(PartitionLog::log_end_offset);
+            known.groups.next_offset(id.partition).or(log_end).unwrap_or_default()
         });
-        self.notes = Notes::new(next_offsets, memory_bytes / RECENT_PARTS, now.wall);
-        let partitions = known
+        self.notes = Notes::new(next_offsets, recent_bytes, now.wall);
+
+        let log_ends = known
             .image
             .topics()
-            .flat_map(|topic| (0..).map_while(|index| crate::topics::partition(topic, index)));
-        self.notes.deliveries =
-            Deliveries::new(partitions.filter_map(|id| Some((id, logs.log(id)?.log_end_offset()))));
-        self.sources.all().for_each(|id| logs.keep_uncleaned(id, Some(Offset::ZERO)));
+            .flat_map(|topic| (0..).map_while(|index| crate::topics::partition(topic, index)))
+            .filter_map(|id| Some((id, logs.log(id)?.log_end_offset())));
+        self.notes.deliveries = Deliveries::new(log_ends);
+
+        // Until the restore shows where the recorder continues, the cleaner must leave all of `__consumer_offsets`.
+        for id in self.sources.all() {
+            logs.keep_uncleaned(id, Some(Offset::ZERO));
+        }
         self.state = State::Restoring(Box::new(Restoring::new(settings, self.sources.ends(logs))));
-        (self.due, self.behind_since) = (Some(now.monotonic), Some(now.monotonic));
+        self.due = Some(now.monotonic);
+        self.behind_since = Some(now.monotonic);
     }
 
     pub(super) fn is_running(&self) -> bool {
         matches!(self.state, State::Restoring(_) | State::Recording(_)) && !self.has_stopped
     }
 
-    /// A request has written these records.
+    /// Notes that a request has written these records to a partition of `__consumer_offsets`.
     #[inline]
     pub(crate) fn note_request(
         &mut self,
@@ -141,7 +160,7 @@ impl History {
         offsets: std::ops::Range<Offset>,
     ) {
         if self.is_running() && !offsets.is_empty() {
-            self.is_urgent |= self.notes.causes.note(key, source, offsets);
+            self.is_urgent |= self.notes.causes.note_request(key, source, offsets);
         }
     }
 
@@ -151,31 +170,29 @@ impl History {
         self.wake_at(now.monotonic.plus_ms(LATE_MS));
     }
 
-    /// Records have become durable, or have been downloaded.
+    /// Notes that records have become durable, or have been downloaded.
     #[inline]
-    pub(crate) fn note_progress(
-        &mut self,
-        progress: &Progress,
-        logs: &LogSet,
-        Now { monotonic: now, wall }: Now,
-    ) {
+    pub(crate) fn note_progress(&mut self, progress: &Progress, logs: &LogSet, now: Now) {
         for id in &progress.advanced {
             if id.topic == self.sources.topic {
-                let at = if std::mem::take(&mut self.is_urgent) { now } else { now.plus_ms(FOLLOW_MS) };
-                self.follow_at(at, now);
+                let read_at = if self.is_urgent { now.monotonic } else { now.monotonic.plus_ms(FOLLOW_MS) };
+                self.is_urgent = false;
+                self.follow_at(read_at, now.monotonic);
             } else if id.topic == HISTORY_TOPIC {
-                self.wake_at(now);
+                // The next chunks wait until the last ones are durable.
+                self.wake_at(now.monotonic);
             } else if self.is_running()
                 && let Some(log) = logs.log(*id)
             {
-                self.notes.deliveries.note_end(*id, log.high_watermark(), wall);
+                self.notes.deliveries.note_end(*id, log.high_watermark(), now.wall);
             }
         }
         if !progress.downloaded.is_empty() {
-            self.wake_at(now);
+            self.wake_at(now.monotonic);
         }
     }
 
+    /// Lets the recorder read the new records of `__consumer_offsets` at the time `at`, or earlier if that is planned already.
     #[inline]
     pub(super) fn follow_at(&mut self, at: Instant, now: Instant) {
         if let State::Recording(recording) = &mut self.state
@@ -186,6 +203,7 @@ impl History {
         }
     }
 
+    /// Makes the next step due at this time at the latest.
     pub(super) fn wake_at(&mut self, at: Instant) {
         if self.is_running() {
             self.due = Instant::earliest(&[self.due, Some(at)]);
@@ -225,6 +243,7 @@ impl History {
         } else {
             Budget::of_background(clock, waited_us)
         };
+
         self.due = match self.work(logs, known, now, &mut budget) {
             Ok(_) if budget.has_left_work() => Some(now.monotonic),
             Ok(due) => due,
@@ -233,12 +252,15 @@ impl History {
                 known.audit.log(Notice::new("the history of positions waits".to_owned(), why).warning());
                 Some(now.monotonic.plus_ms(RETRY_MS))
             }
-            Err(Unread::Damaged(why)) => return self.halt(logs, why),
+            Err(Unread::Damaged(why)) => {
+                self.halt(logs, why);
+                return;
+            }
         };
         self.work_left_at = budget.work_left_at();
     }
 
-    /// Returns when there is more to do, if the budget was enough.
+    /// Restores or records, as far as the budget allows. Returns when there is more to do, apart from work that the budget has left.
     fn work(
         &mut self,
         logs: &mut LogSet,
@@ -247,17 +269,20 @@ impl History {
         budget: &mut Budget<'_>,
     ) -> Result<Option<Instant>, Unread> {
         self.notes.deliveries.forget_deleted(known.image);
+
         if let State::Restoring(restoring) = &mut self.state {
             let was_reading_events = restoring.is_reading_events();
             let restored = restoring.step(logs, &mut self.notes.recent, now, budget);
+            // A step can finish the events and then fail on the samples, so this comes before the error is returned.
             if was_reading_events && !restoring.is_reading_events() {
                 self.find_early_returns(known);
             }
             let Some(recorder) = restored? else { return Ok(Some(now.monotonic)) };
             self.state = State::Recording(Box::new(Recording::new(recorder, self.sources, now)));
         }
+
         let State::Recording(recording) = &mut self.state else { return Ok(None) };
-        let due = recording.step(logs, &mut self.notes.witness(known, now), budget);
+        let due = recording.step(logs, &mut self.notes.recorder_context(known, now), budget);
         self.behind_since = recording.behind_since(self.behind_since);
         due
     }
@@ -266,31 +291,45 @@ impl History {
         self.behind_since.map_or(0, |since| now.ms_since(since))
     }
 
-    /// Stops for good, and leaves the logs as they are.
+    /// Stops recording for good, because a log of the history is unusable.
     pub(super) fn halt(&mut self, logs: &mut LogSet, why: String) {
-        tracing::error!("{}", lines::of_damage(&why));
-        self.sources.all().for_each(|id| logs.keep_uncleaned(id, None));
+        tracing::error!("{}", lines::unusable_history_message(&why));
+
+        // The cleaner must not wait for a recorder that reads no more.
+        for id in self.sources.all() {
+            logs.keep_uncleaned(id, None);
+        }
+        // The default settings delete nothing, so the logs stay as they are.
         for tier in Tier::ALL {
             logs.configure(history_logs::partition(tier), history_logs::KIND, PartitionConfig::default());
         }
-        (self.state, self.notes) = (State::Damaged(why), Notes::default());
-        (self.due, self.behind_since) = (None, None);
+
+        self.state = State::Damaged(why);
+        self.notes = Notes::default();
+        self.due = None;
+        self.behind_since = None;
     }
 
-    /// The node stops, and writes no further commit. Returns whether the history has all of them, or waits no longer. Otherwise the next
-    /// start would read the last ones again, and compaction may have removed some of those.
+    /// Takes the last samples, when the node stops and writes no further commit. The node calls this until it returns true: when the
+    /// history has all commits, when the time is up, or when the disk has no room. Without those samples, the next start would read the
+    /// last commits again, and compaction may have removed some of them.
     pub(crate) fn finish(&mut self, logs: &LogSet, now: Instant) -> bool {
-        if let (State::Recording(recording), false) = (&mut self.state, self.has_stopped) {
-            let stop_by = *self.stop_by.get_or_insert_with(|| {
+        if !self.has_stopped
+            && let State::Recording(recording) = &mut self.state
+        {
+            let is_first_call = self.stop_by.is_none();
+            if is_first_call {
                 recording.sample_now(now);
                 self.due = Some(now);
-                now.plus_ms(STOP_MS)
-            });
+            }
+            let stop_by = *self.stop_by.get_or_insert(now.plus_ms(STOP_MS));
             if !recording.is_idle() && now < stop_by && logs.space() == Space::Ready {
                 return false;
             }
         }
-        (self.has_stopped, self.due) = (true, None);
+
+        self.has_stopped = true;
+        self.due = None;
         true
     }
 

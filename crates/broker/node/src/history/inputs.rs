@@ -52,7 +52,7 @@ impl Sources {
         (0..self.count).map(move |index| self.get(index))
     }
 
-    /// The end of the durable records of each.
+    /// The end of the durable records of each partition.
     pub(super) fn ends(self, logs: &LogSet) -> Vec<Offset> {
         self.all().map(|id| logs.log(id).map_or(Offset::ZERO, PartitionLog::high_watermark)).collect()
     }

@@ -11,12 +11,15 @@ use crate::audit::witness::Audit;
 /// How many partitions a line names.
 const PARTITIONS_MAX: usize = 5;
 
-/// A partition whose group has lost its offset, and continues at another one.
-pub(super) type Return = (Place, Lost, Offset);
+/// A partition in which a group has lost its offset, and continues at another one.
+pub(super) struct Return {
+    pub(super) place: Place,
+    pub(super) lost: Lost,
+    pub(super) new_offset: Offset,
+}
 
-/// Writes the line of an event, if it has one. `recent` has the events before it.
+/// Writes the line of an event, if its kind has one. `recent` has the events before it.
 pub(super) fn log_event(event: &Event, recent: &Recent, audit: &Audit) {
-    let group = cut(&event.group);
     let verb = match event.kind {
         EventKind::Expiry => "have expired",
         EventKind::Deletion => "were deleted",
@@ -24,91 +27,107 @@ pub(super) fn log_event(event: &Event, recent: &Recent, audit: &Audit) {
         EventKind::TopicDeletion => "were deleted with their topic",
         EventKind::Reset => "were set from outside the group",
         EventKind::Jump => "were moved over undelivered records",
-        EventKind::Start if !event.is_own() => return log_first_commit(event, recent, audit),
+        EventKind::Start if !event.is_own() => {
+            log_first_commit(event, recent, audit);
+            return;
+        }
         _ => return,
     };
-    let offset =
-        |position: &Option<Position>| position.as_ref().map_or("none".to_owned(), |at| at.offset.to_string());
-    let moves = listed(&event.moves, |Move { place, before, after, .. }| match (before, after) {
-        (None, None) => place.to_string(),
-        (_, None) => format!("{place} was at {}", offset(before)),
-        _ => format!("{place} from {} to {}", offset(before), offset(after)),
-    });
+
+    let group = cut(&event.group);
     let what = format!("offsets of the group {group:?} {verb}");
+    let moves = list_partitions(&event.moves, describe_move);
     match &event.actor {
-        Some(actor) => audit.log(notice(Some(actor), format!("{what} by {}", described(actor)), moves)),
+        Some(actor) => {
+            audit.log(client_notice(Some(actor), format!("{what} by {}", describe_actor(actor)), moves));
+        }
         None => tracing::info!("{what}: {moves}"),
     }
 }
 
-/// Warns of a return that no Fetch has shown.
-fn log_first_commit(event: &Event, recent: &Recent, audit: &Audit) {
-    let unseen = event.moves.iter().filter(|one| one.began.is_none());
-    let returns = unseen.filter_map(|Move { place, after, .. }| {
-        Some((
-            place.clone(),
-            recent.lost(&event.group, &place.topic, place.partition)?,
-            after.as_ref()?.offset,
-        ))
-    });
-    log_return(&event.group, event.actor.as_ref(), ("commits", &returns.collect::<Vec<_>>()), audit);
+fn describe_move(Move { place, before, after, .. }: &Move) -> String {
+    let offset = |position: &Option<Position>| match position {
+        Some(position) => position.offset.to_string(),
+        None => "none".to_owned(),
+    };
+    match (before, after) {
+        (None, None) => place.to_string(),
+        (_, None) => format!("{place} was at {}", offset(before)),
+        _ => format!("{place} from {} to {}", offset(before), offset(after)),
+    }
 }
 
-/// Warns that a client is back in a group that has lost offsets, and `does` something at others.
-pub(super) fn log_return(
-    group: &str,
-    actor: Option<&Actor>,
-    (does, returns): (&str, &[Return]),
-    audit: &Audit,
-) {
-    let Some((_, lost, _)) = returns.first() else { return };
+/// Warns of a first commit in partitions whose offsets the group has lost.
+fn log_first_commit(event: &Event, recent: &Recent, audit: &Audit) {
+    let mut returns = Vec::new();
+    // If the server knows where the consumer began, it has warned at that Fetch already.
+    for Move { place, after, .. } in event.moves.iter().filter(|moved| moved.began.is_none()) {
+        if let Some(lost) = recent.lost(&event.group, &place.topic, place.partition)
+            && let Some(after) = after
+        {
+            returns.push(Return { place: place.clone(), lost, new_offset: after.offset });
+        }
+    }
+    log_return(&event.group, event.actor.as_ref(), "commits", &returns, audit);
+}
+
+/// Warns that a client is back in a group that has lost offsets, unless `returns` is empty. `verb` says what the client does at the new
+/// offsets.
+pub(super) fn log_return(group: &str, actor: Option<&Actor>, verb: &str, returns: &[Return], audit: &Audit) {
+    let Some(Return { lost, .. }) = returns.first() else { return };
     let how = match lost.kind {
         EventKind::Expiry => "expired",
         EventKind::Deletion => "were deleted",
         _ => "expired or were deleted",
     };
-    let who = actor.map_or_else(|| "a client".to_owned(), described);
+    let who = actor.map_or_else(|| "a client".to_owned(), describe_actor);
     let when = jiff::Timestamp::from_millisecond(lost.time.0).unwrap_or_default();
     let what = format!("{who} has returned to the group {:?}, whose offsets {how} at {when:.0}", cut(group));
-    let moves =
-        listed(returns, |(place, lost, now)| format!("{place} was at {}, and it {does} {now}", lost.offset));
-    audit.log(notice(actor, what, format!("{moves}; `milepost group undo` restores the offsets")).warning());
+
+    let moves = list_partitions(returns, |Return { place, lost, new_offset }| {
+        format!("{place} was at {}, and it {verb} {new_offset}", lost.offset)
+    });
+    let why = format!("{moves}; `milepost group undo` restores the offsets");
+    audit.log(client_notice(actor, what, why).warning());
 }
 
-pub(super) fn of_gap() -> Notice {
+pub(super) fn gap_notice() -> Notice {
     let why = "events may be missing; `milepost group history` shows when and why";
     Notice::new("the history of positions has a new gap".to_owned(), why.to_owned()).warning()
 }
 
-pub(super) fn of_damaged_chunks(tier: Tier) -> String {
+pub(super) fn damaged_chunks_message(tier: Tier) -> String {
     format!(
         "{} has chunks that are damaged or lost; the history of positions leaves them out and goes on; check the disk",
         milepost_history_logs::directory(tier)
     )
 }
 
-pub(super) fn of_damage(why: &str) -> String {
+pub(super) fn unusable_history_message(why: &str) -> String {
     format!(
         "the server cannot use its history of positions, and records none: {why}; restore a backup, or start once with \
          milepost.history.max.bytes=0 to delete the history"
     )
 }
 
-fn notice(actor: Option<&Actor>, what: String, why: String) -> Notice {
-    let (user, address) =
-        actor.map_or(("", ""), |actor| (actor.principal.as_deref().unwrap_or(""), &actor.host));
+fn client_notice(actor: Option<&Actor>, what: String, why: String) -> Notice {
+    let user = actor.and_then(|actor| actor.principal.as_deref()).unwrap_or("");
+    let address = actor.map_or("", |actor| &actor.host);
     Notice::of_client(user, address, what, why)
 }
 
-fn described(Actor { principal, client_id, host }: &Actor) -> String {
+fn describe_actor(Actor { principal, client_id, host }: &Actor) -> String {
     format!(
         "{} (client id {client_id:?}, host {host})",
         principal.as_deref().unwrap_or("a client").escape_debug()
     )
 }
 
-fn listed<T>(all: &[T], text: impl Fn(&T) -> String) -> String {
-    let mut texts: Vec<String> = all.iter().take(PARTITIONS_MAX).map(text).collect();
-    texts.extend((all.len() > PARTITIONS_MAX).then(|| format!("{} more", all.len() - PARTITIONS_MAX)));
+/// Describes the first [`PARTITIONS_MAX`] partitions, and counts the rest.
+fn list_partitions<T>(partitions: &[T], describe: impl Fn(&T) -> String) -> String {
+    let mut texts: Vec<String> = partitions.iter().take(PARTITIONS_MAX).map(describe).collect();
+    if partitions.len() > PARTITIONS_MAX {
+        texts.push(format!("{} more", partitions.len() - PARTITIONS_MAX));
+    }
     texts.join("; ")
 }

@@ -1,9 +1,10 @@
 //! The history of positions (`milepost-history`), kept in three logs of the journal.
 //!
-//! It is a follower of `__consumer_offsets`: it reads durable batches in bulk, in steps with a budget of their own, so no commit waits for
-//! it. The cleaner leaves what it has not read. Requests tell it only what records do not: who asked, and what consumers were given.
+//! The history follows `__consumer_offsets`: it reads durable batches in bulk, in steps with a budget of their own, so no commit waits for
+//! it. The cleaner leaves the records that the history has not read yet. Requests tell the history only what records do not: who asked
+//! (`causes`), and what consumers were given (`deliveries`, which explains the evidence of skips).
 //!
-//! `History` owns its state, and gets the rest as `Known`. `readers` has what requests do with it.
+//! `History` owns its state, and borrows the rest of the node as `Known`. `readers` has the methods that requests call.
 
 mod causes;
 pub(crate) mod counts;
@@ -14,10 +15,10 @@ mod lines;
 pub(crate) mod pages;
 mod readers;
 mod recent;
+mod recorder_context;
 mod recording;
 mod restoring;
 mod returns;
 mod starts;
 mod unchecked;
-mod witness;
 mod writing;

@@ -21,25 +21,25 @@ const CHUNK_BYTES: usize = 512;
 /// What a client asks for.
 pub(crate) struct HistoryQuery {
     pub(crate) tier: Tier,
-    /// The chunks that were written from this time on.
+    /// The client wants the chunks that were written from this time on.
     pub(crate) from: Timestamp,
-    /// Where the last page has ended.
+    /// Where the last page has ended; `None` for the first page.
     pub(crate) offset: Option<Offset>,
-    /// `None`: all.
+    /// The groups to read; `None` for all.
     pub(crate) groups: Option<BTreeSet<String>>,
-    /// The logs of these topics, and of those in which the page has positions. `None`: all.
+    /// The topics whose logs to read, beside the topics in which the page has positions; `None` for all.
     pub(crate) topics: Option<BTreeSet<String>>,
-    /// The first sweep that has all records from before the request, once it has asked for one.
+    /// The number of the first sweep that has all records from before the request. The first attempt to read the page sets it.
     pub(crate) sweep: Option<u64>,
 }
 
 #[derive(Default)]
 pub(crate) struct HistoryPage {
-    /// As on the wire.
+    /// The state of the history, as its code in the response.
     pub(crate) state: i8,
     /// On the first page of events: whether the log has each event from before the request, or a gap.
     pub(crate) is_current: bool,
-    /// The time until which it has.
+    /// On the first page of events: the time until which the log has each event, or a gap.
     pub(crate) through: Option<Timestamp>,
     pub(crate) chunks: Vec<Vec<u8>>,
     /// Where the next page begins; `None` while that is not known.
@@ -48,14 +48,15 @@ pub(crate) struct HistoryPage {
     pub(crate) is_disk_full: bool,
     /// On the first page of events: the groups that cannot be checked for skips.
     pub(crate) unchecked: Vec<(Arc<str>, Doubt)>,
-    /// The page would be better after a download, or when the history has caught up.
+    /// Whether the page would be better after a download, or when the history has caught up.
     pub(crate) is_worth_waiting: bool,
-    /// The work that it has taken.
+    /// The work that the page has taken, counted in bytes of entries.
     pub(crate) cost_bytes: usize,
 }
 
 impl History {
-    /// Reads a page, with all names. The first page of events has no chunks while it `may_wait` for the newest ones.
+    /// Reads a page, without filtering its names. With `may_wait`, the first page of events has no chunks until the history has
+    /// everything from before the request.
     pub(super) fn read(
         &mut self,
         logs: &mut LogSet,
@@ -63,40 +64,52 @@ impl History {
         may_wait: bool,
         now: Instant,
     ) -> Result<HistoryPage, Unread> {
-        let mut page = HistoryPage { next: query.offset, has_more: true, ..HistoryPage::default() };
-        let is_first = query.tier == Tier::Events && query.offset.is_none();
-        page.is_disk_full = logs.space() == Space::Full;
-        page.state = match &self.state {
+        let state = match &self.state {
             State::Damaged(why) => return Err(Unread::Damaged(why.clone())),
             State::Waiting => BELOW_FORMAT_LEVEL,
             State::Off => DISABLED,
-            State::Recording(recording) if is_first => {
-                let sweep = *query.sweep.get_or_insert(recording.next_sweep());
-                let durable = recording.durable();
-                page.is_current = durable.is_some_and(|durable| durable.number >= sweep);
-                page.through = durable.map(|durable| durable.began.wall);
-                if recording.next_sweep() == sweep {
-                    self.follow_at(now, now);
-                }
-                RECORDING
-            }
             State::Restoring(_) | State::Recording(_) => RECORDING,
         };
-        if is_first && may_wait && !page.is_current && self.is_running() && !page.is_disk_full {
+        let is_disk_full = logs.space() == Space::Full;
+        let mut page =
+            HistoryPage { state, next: query.offset, has_more: true, is_disk_full, ..HistoryPage::default() };
+
+        let is_first_of_events = query.tier == Tier::Events && query.offset.is_none();
+        if is_first_of_events && let State::Recording(recording) = &self.state {
+            // A sweep that is in progress may lack the latest commits, so the request needs the next one.
+            let needed_sweep = *query.sweep.get_or_insert(recording.next_sweep());
+            if let Some(durable) = recording.durable() {
+                page.is_current = durable.number >= needed_sweep;
+                page.through = Some(durable.began.wall);
+            }
+            if recording.next_sweep() == needed_sweep {
+                self.follow_at(now, now);
+            }
+        }
+
+        // Waiting helps only if the history runs, and has room to write.
+        if is_first_of_events && may_wait && !page.is_current && self.is_running() && !is_disk_full {
             return Ok(HistoryPage { is_worth_waiting: true, ..page });
         }
+
         match read_chunks(logs, query, &mut page) {
+            Ok(()) => {}
             Err(Unread::Downloading) => page.is_worth_waiting = page.chunks.is_empty(),
-            other => other?,
+            Err(error) => return Err(error),
         }
-        if let (State::Recording(recording), true, false) = (&self.state, is_first, page.is_worth_waiting) {
+
+        // A client that reads only events learns here what else limits the history.
+        if is_first_of_events
+            && !page.is_worth_waiting
+            && let State::Recording(recording) = &self.state
+        {
             page.chunks.extend(recording.damaged_samples().map(|damage| damage.stand_in().bytes));
             page.unchecked = self.notes.unchecked.list(now);
         }
         Ok(page)
     }
 
-    /// A number that changes when a reader may have to wait no longer.
+    /// Returns a number that changes whenever a waiting reader should try again: when a sweep becomes durable, or the state changes.
     pub(crate) fn readable(&self) -> Option<u64> {
         match &self.state {
             State::Recording(recording) => Some(recording.durable().map_or(0, |sweep| sweep.number + 1)),
@@ -106,38 +119,45 @@ impl History {
     }
 }
 
+/// Adds chunks to a page until it is full or the log ends, and notes where the next page begins.
 fn read_chunks(logs: &mut LogSet, query: &HistoryQuery, page: &mut HistoryPage) -> Result<(), Unread> {
     let next = match &mut page.next {
         Some(next) => next,
         None => page.next.insert(history_logs::offset_at(logs, query.tier, query.from)?),
     };
-    page.has_more = !history_logs::read(logs, query.tier, next, |chunk| {
+    let has_ended = history_logs::read(logs, query.tier, next, |chunk| {
         page.cost_bytes += ChunkHeader::parse(chunk)?.entries_bytes + CHUNK_BYTES;
         page.chunks.push(chunk.to_vec());
         Ok(page.cost_bytes < PAGE_BYTES)
     })?;
+    page.has_more = !has_ended;
     Ok(())
 }
 
-/// Removes what the client has not asked for, or may not see.
+/// Removes from a page what the client has not asked for, or may not see.
 pub(super) fn filter(
     page: &mut HistoryPage,
     query: &mut HistoryQuery,
     access: Access<'_, '_>,
 ) -> Result<(), Unread> {
-    let (tier, mut visible) = (query.tier, Visible { query, access });
+    let tier = query.tier;
+    let mut visible = Visible { query, access };
     page.unchecked.retain(|(group, _)| visible.keeps_group(group));
+
     for chunk in std::mem::take(&mut page.chunks) {
+        // A stand-in for damage has no entries, so the filter would drop it.
         if Damage::of_chunk(&chunk).is_some() {
             page.chunks.push(chunk);
             continue;
         }
-        let kept = extract(&chunk, &mut visible).map_err(|error| Unread::damaged(tier, error))?;
-        page.chunks.extend(kept.map(|kept| kept.bytes));
+        if let Some(kept) = extract(&chunk, &mut visible).map_err(|error| Unread::damaged(tier, error))? {
+            page.chunks.push(kept.bytes);
+        }
     }
     Ok(())
 }
 
+/// Keeps what a client has asked for and may describe.
 struct Visible<'a> {
     query: &'a mut HistoryQuery,
     access: Access<'a, 'a>,
@@ -150,7 +170,10 @@ impl Filter for Visible<'_> {
     }
 
     fn keeps_positions_in(&mut self, topic: &str) -> bool {
-        if let Some(topics) = self.query.topics.as_mut().filter(|topics| !topics.contains(topic)) {
+        // The client also gets the logs of each topic in which its groups have positions.
+        if let Some(topics) = &mut self.query.topics
+            && !topics.contains(topic)
+        {
             topics.insert(topic.to_owned());
         }
         self.access.sees_topic(topic)

@@ -12,15 +12,15 @@ use milepost_wire::ErrorCode;
 use milepost_wire::messages::fetch::FetchRequest;
 
 use super::causes::Client;
-use super::follower::State;
-use super::{lines, pages};
+use super::follower::{History, State};
+use super::inputs::Known;
+use super::lines::{self, Return};
+use super::pages::{self, HistoryPage, HistoryQuery};
 use crate::errors::Refusal;
-use crate::history::follower::History;
-use crate::history::inputs::Known;
-use crate::history::pages::{HistoryPage, HistoryQuery};
 use crate::request::RequestKey;
 use crate::topics;
 
+/// What a returning client does at its new offsets, in the words of the server's log.
 const READS_FROM: &str = "reads from";
 
 impl History {
@@ -36,22 +36,32 @@ impl History {
         query: &mut HistoryQuery,
         may_wait: bool,
     ) -> Result<HistoryPage, Refusal> {
-        let page = self.read(logs, query, may_wait, now);
-        match page.and_then(|mut page| pages::filter(&mut page, query, known.access(key)).map(|()| page)) {
+        let page = self.read(logs, query, may_wait, now).and_then(|mut page| {
+            pages::filter(&mut page, query, known.access(key))?;
+            Ok(page)
+        });
+
+        match page {
             Ok(page) => Ok(page),
             Err(Unread::Downloading) => Err(ErrorCode::KafkaStorageError.into()),
             Err(Unread::Failed(why)) => Err(Refusal::with_message(ErrorCode::KafkaStorageError, why)),
             Err(Unread::Damaged(why)) => {
-                let refusal = Refusal::with_message(ErrorCode::InvalidRecord, lines::of_damage(&why));
+                let refusal =
+                    Refusal::with_message(ErrorCode::InvalidRecord, lines::unusable_history_message(&why));
                 self.halt(logs, why);
                 Err(refusal)
             }
         }
     }
 
-    /// Adds an acknowledgement. It is durable when a page that is asked for afterwards is current.
-    pub(crate) fn acknowledge(&mut self, known: Known<'_>, one: &Acknowledgement) -> Result<(), Refusal> {
+    /// Adds an acknowledgement. It is durable once a page that is asked for afterwards is current.
+    pub(crate) fn acknowledge(
+        &mut self,
+        known: Known<'_>,
+        acknowledgement: &Acknowledgement,
+    ) -> Result<(), Refusal> {
         let refused = |why: String| Err(Refusal::with_message(ErrorCode::InvalidRequest, why));
+        // An older server that takes over would ignore the acknowledgement.
         if !known.has_level(DELIVERIES_FROM_LEVEL) {
             let level = known.image.format_level();
             return refused(format!(
@@ -67,41 +77,48 @@ impl History {
                 );
             }
         };
-        // The recorder forgets a group whose offsets are gone, but its events remain.
-        let has_history =
-            recording.recorder.knows_group(&one.group) || self.notes.recent.group(&one.group).is_some();
-        if !has_history || !recording.recorder.acknowledge(one) {
+
+        // The recorder forgets a group whose offsets are gone, but the group's events remain.
+        let group = &acknowledgement.group;
+        let has_history = recording.recorder.knows_group(group) || self.notes.recent.group(group).is_some();
+        let is_written = has_history && recording.recorder.acknowledge(acknowledgement);
+        if !is_written {
             return refused(
                 "the group has no history, or has used its share of it; check the name, or try again later"
                     .to_owned(),
             );
         }
-        self.notes.recent.acknowledge(one);
+        self.notes.recent.acknowledge(acknowledgement);
         Ok(())
     }
 
-    /// A response tells a client that this offset is out of range.
+    /// Notes that a response tells a client that this offset is out of range.
     pub(crate) fn note_out_of_range(&mut self, key: &RequestKey, id: TopicPartition, offset: Offset) {
-        let client = Client::of(key);
+        let client = Client::from_request(key);
         if client.is_tracked() {
-            self.notes.deliveries.note_out_of_range(self.notes.deliveries.name(&client), id, offset);
+            let client_hash = self.notes.deliveries.hash_client(&client);
+            self.notes.deliveries.note_out_of_range(client_hash, id, offset);
         }
     }
 
-    /// A response gives these offsets to a client.
+    /// Notes that a response gives these offsets to a client.
     pub(crate) fn note_delivered(
         &mut self,
         key: &RequestKey,
         delivered: impl Iterator<Item = (TopicPartition, Range<Offset>)>,
     ) {
-        let client = Client::of(key);
-        if self.is_running() && client.is_tracked() {
-            let name = self.notes.deliveries.name(&client);
-            delivered.for_each(|(id, offsets)| self.notes.deliveries.note(name, id, offsets, key.admitted));
+        let client = Client::from_request(key);
+        if !self.is_running() || !client.is_tracked() {
+            return;
+        }
+        let client_hash = self.notes.deliveries.hash_client(&client);
+        for (id, offsets) in delivered {
+            self.notes.deliveries.note_delivered(client_hash, id, offsets, key.admitted);
         }
     }
 
-    /// A client asks for offsets of a group, as a consumer does, and is told that these partitions have none.
+    /// Notes that a client has asked for offsets of a group, as a consumer does, and is told that these partitions have none. Its next
+    /// Fetch of those partitions shows where it begins.
     pub(crate) fn note_missing_offsets<'a>(
         &mut self,
         known: Known<'_>,
@@ -114,29 +131,36 @@ impl History {
         }
         let is_early = self.is_reading_events();
         let notes = &mut self.notes;
-        let client = Client::of(key);
-        let client_name = notes.deliveries.name(&client);
-        notes.deliveries.note_group(client_name, group);
-        // The Fetch of a client with several groups may be for any of them.
-        let has_own_id = client.is_tracked() && notes.deliveries.has_one_group(client_name);
-        let shared_name = notes.recent.group(group).cloned().or_else(|| is_early.then(|| group.into()));
+        let client = Client::from_request(key);
+        let client_hash = notes.deliveries.hash_client(&client);
+        notes.deliveries.note_group(client_hash, group);
 
-        for (name, index) in partitions {
-            let Some(id) = known.image.topic(name).and_then(|topic| topics::partition(topic, index.0)) else {
-                continue;
-            };
-            match &shared_name {
-                Some(group) if is_early => notes.returns.note_told_early(key, group, id),
-                Some(group) if notes.recent.lost(group, name, index).is_some() => {
-                    notes.returns.note_told(key, group, id);
-                }
-                _ if has_own_id => notes.starts.note_told(client_name, group, id),
-                _ => {}
+        // The Fetch of a client with several groups may be for any of them.
+        let is_only_for_group = client.is_tracked() && notes.deliveries.has_one_group(client_hash);
+        // Only a group with recent events can have lost offsets. While the restore still reads the events, that may be any group.
+        let mut shared_name = notes.recent.group(group).cloned();
+        if shared_name.is_none() && is_early {
+            shared_name = Some(group.into());
+        }
+
+        for (topic_name, index) in partitions {
+            let Some(topic) = known.image.topic(topic_name) else { continue };
+            let Some(id) = topics::partition(topic, index.0) else { continue };
+            if let Some(group) = &shared_name
+                && is_early
+            {
+                notes.returns.note_told_early(key, group, id);
+            } else if let Some(group) = &shared_name
+                && notes.recent.lost(group, topic_name, index).is_some()
+            {
+                notes.returns.note_told(key, group, id);
+            } else if is_only_for_group {
+                notes.starts.note_told(client_hash, group, id);
             }
         }
     }
 
-    /// A client fetches. It may be a consumer that starts where its group has no offset.
+    /// Notes the offsets of a Fetch. Its client may be a consumer that starts where its group has no offset.
     pub(crate) fn note_fetch_offsets(
         &mut self,
         known: Known<'_>,
@@ -152,56 +176,66 @@ impl History {
         }
     }
 
-    /// Warns of a consumer that returns to a group which has lost its offsets.
+    /// Notes where a consumer begins that returns to a group which has lost its offsets, and warns of its first Fetch.
     fn find_returns(&mut self, known: Known<'_>, key: &RequestKey, request: &FetchRequest<'_>) {
-        let mut returns: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut by_group: BTreeMap<_, Vec<Return>> = BTreeMap::new();
         let notes = &mut self.notes;
-        for (topic, id, offset) in fetched(known, key, request) {
+        for Fetched { topic, id, offset } in fetched_partitions(known, key, request) {
             notes.returns.note_fetch(key, id, offset, |group| {
-                let lost = notes.recent.lost(group, topic, id.partition);
-                let one = lost.map(|lost| (Place::new(topic, id.partition), lost, offset));
-                returns.entry(group.clone()).or_default().extend(one);
+                if let Some(lost) = notes.recent.lost(group, topic, id.partition) {
+                    let place = Place::new(topic, id.partition);
+                    by_group.entry(group.clone()).or_default().push(Return {
+                        place,
+                        lost,
+                        new_offset: offset,
+                    });
+                }
             });
         }
-        for (group, returns) in returns.into_iter().filter(|_| !self.is_reading_events()) {
-            lines::log_return(&group, Some(&Client::of(key).actor()), (READS_FROM, &returns), known.audit);
+
+        // A later event may show that the offsets are back. `find_early_returns` warns when the restore has read all events.
+        if self.is_reading_events() {
+            return;
+        }
+        for (group, returns) in by_group {
+            let actor = Client::from_request(key).actor();
+            lines::log_return(&group, Some(&actor), READS_FROM, &returns, known.audit);
         }
     }
 
     /// Writes the event of a consumer that starts later than where it had waited without a commit.
     fn find_jumps(&mut self, known: Known<'_>, key: &RequestKey, request: &FetchRequest<'_>, now: Now) {
-        let client = Client::of(key);
+        let client = Client::from_request(key);
         let notes = &mut self.notes;
-        let client_name = notes.deliveries.name(&client);
-        if !notes.deliveries.has_one_group(client_name) {
+        let client_hash = notes.deliveries.hash_client(&client);
+        // The Fetch of a client with several groups may be for any of them.
+        if !notes.deliveries.has_one_group(client_hash) {
             return;
         }
-        let mut jumps: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for (topic, id, offset) in fetched(known, key, request) {
-            let Some((group, offsets)) = notes.starts.note_fetch(client_name, id, offset) else { continue };
+
+        let mut by_group: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for Fetched { topic, id, offset } in fetched_partitions(known, key, request) {
+            let Some((group, offsets)) = notes.starts.note_fetch(client_hash, id, offset) else { continue };
             // A consumer that was given records, and never commits, starts at the end by design.
             if notes.deliveries.has_missed_all(id, &group, &offsets) {
-                jumps.entry(group).or_default().push((Place::new(topic, id.partition), offsets));
+                by_group.entry(group).or_default().push((Place::new(topic, id.partition), offsets));
             }
         }
 
         let State::Recording(recording) = &mut self.state else { return };
-        if jumps.is_empty() || !known.has_level(UNCOMMITTED_JUMPS_FROM_LEVEL) {
+        if by_group.is_empty() || !known.has_level(UNCOMMITTED_JUMPS_FROM_LEVEL) {
             return;
         }
-        for (group, jumps) in jumps {
-            recording.recorder.note_jumps(
-                &group,
-                &jumps,
-                client.actor(),
-                now.wall,
-                &mut notes.witness(known, now),
-            );
+        for (group, jumps) in by_group {
+            let mut context = notes.recorder_context(known, now);
+            recording.recorder.note_jumps(&group, &jumps, client.actor(), now.wall, &mut context);
         }
+        // The next step writes the new events.
         self.follow_at(now.monotonic, now.monotonic);
     }
 
-    /// The offset of a group before the commits that the history has yet to judge. While it loads, that may be any.
+    /// The offset of a group before the commits that the history has yet to judge. While the history is being restored, that may be any
+    /// offset, so the answer is 0.
     pub(crate) fn judged_offset(
         &mut self,
         group: &str,
@@ -231,39 +265,57 @@ impl History {
         matches!(&self.state, State::Restoring(restoring) if restoring.is_reading_events())
     }
 
-    /// The restore has read the events. Warns of the consumers that have returned meanwhile, and forgets the other clients.
+    /// Runs when the restore has read the events. Warns of the consumers that have meanwhile returned to a group with lost offsets,
+    /// and forgets the clients of all other groups.
     pub(super) fn find_early_returns(&mut self, known: Known<'_>) {
-        let mut returns: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut by_client: BTreeMap<_, Vec<Return>> = BTreeMap::new();
         let recent = &self.notes.recent;
-        self.notes.returns.retain(|group, id, client, fetched| {
+        self.notes.returns.retain(|group, id, client, lowest_fetched| {
             let Some(topic) = known.image.topic_by_id(id.topic) else { return false };
             let Some(lost) = recent.lost(group, &topic.name, id.partition) else { return false };
-            let one = fetched.map(|offset| (Place::new(&*topic.name, id.partition), lost, offset));
-            returns.entry((group.clone(), client.actor())).or_default().extend(one);
+            if let Some(new_offset) = lowest_fetched {
+                let place = Place::new(&*topic.name, id.partition);
+                by_client.entry((group.clone(), client.actor())).or_default().push(Return {
+                    place,
+                    lost,
+                    new_offset,
+                });
+            }
             true
         });
-        for ((group, actor), returns) in returns {
-            lines::log_return(&group, Some(&actor), (READS_FROM, &returns), known.audit);
+
+        for ((group, actor), returns) in by_client {
+            lines::log_return(&group, Some(&actor), READS_FROM, &returns, known.audit);
         }
     }
 }
 
-/// The partitions of a Fetch that its client may see, each with the name of its topic and the offset.
-fn fetched<'a>(
+/// A partition in a Fetch, and the offset from which the client reads it.
+struct Fetched<'a> {
+    topic: &'a str,
+    id: TopicPartition,
+    offset: Offset,
+}
+
+/// The partitions of a Fetch that exist, and that its client may see.
+fn fetched_partitions<'a>(
     known: Known<'a>,
     key: &'a RequestKey,
     request: &'a FetchRequest<'_>,
-) -> impl Iterator<Item = (&'a str, TopicPartition, Offset)> {
-    let visible = request.topics.iter().filter_map(move |asked| {
+) -> impl Iterator<Item = Fetched<'a>> {
+    let visible_topics = request.topics.iter().filter_map(move |asked| {
+        // Older versions of Fetch name a topic, and newer ones give its id.
         let topic = match asked.topic_id {
             TopicId::ZERO => known.image.topic(asked.topic)?,
             id => known.image.topic_by_id(id)?,
         };
         known.access(key).sees_topic(&topic.name).then_some((topic, &asked.partitions))
     });
-    visible.flat_map(|(topic, partitions)| {
+
+    visible_topics.flat_map(|(topic, partitions)| {
         partitions.iter().filter_map(move |asked| {
-            Some((&*topic.name, topics::partition(topic, asked.partition)?, Offset(asked.fetch_offset)))
+            let id = topics::partition(topic, asked.partition)?;
+            Some(Fetched { topic: &topic.name, id, offset: Offset(asked.fetch_offset) })
         })
     })
 }

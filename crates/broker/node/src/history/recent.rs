@@ -11,7 +11,7 @@ use milepost_history::{
 use milepost_metrics::Skipped;
 use milepost_model::{Budget, Offset, PartitionIndex, Timestamp};
 
-/// The most events of one group, and their memory. Its skips are computed in one step.
+/// The most events of one group, and their most memory. The skips of a group are computed in one step, which must stay short.
 const GROUP_EVENTS_MAX: usize = 128;
 const GROUP_BYTES_MAX: usize = 8 << 20;
 /// The memory of an event beside its moves: its places in the lists, and names.
@@ -20,33 +20,40 @@ const EVENT_BYTES: usize = size_of::<Event>() + 512;
 #[derive(Default)]
 pub(super) struct Recent {
     groups: BTreeMap<Arc<str>, Group>,
-    /// The group of each event, by its number.
+    /// The group of each event, by the number of the event. The lowest number is the oldest event.
     order: BTreeMap<u64, Arc<str>>,
-    next_number: u64,
+    last_number: u64,
     bytes: usize,
     bytes_max: usize,
 }
 
 #[derive(Default)]
 struct Group {
+    /// The events with their numbers, the oldest first.
     events: VecDeque<(u64, Event)>,
-    /// Without their texts.
+    /// The acknowledgements without their users and reasons, the oldest first.
     acknowledgements: VecDeque<Acknowledgement>,
+    /// The memory of the events.
     bytes: usize,
-    /// `None` after a change.
+    /// The skips are computed on demand, and this is `None` after each change.
     skips: Option<Skips>,
 }
 
 /// The open skips of a group.
 #[derive(Default)]
 struct Skips {
-    /// The numbers of skipped records by topic, evidence and time.
+    /// The numbers of skipped records.
     counts: BTreeMap<SkipKey, u64>,
     /// For each partition: the first offset and the time of each skip that an undo can bring back.
     starts: BTreeMap<Place, Vec<(Offset, Timestamp)>>,
 }
 
-type SkipKey = (Arc<str>, Evidence, Timestamp);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SkipKey {
+    topic: Arc<str>,
+    evidence: Evidence,
+    time: Timestamp,
+}
 
 /// An offset that has expired or was deleted.
 #[derive(Clone, Copy)]
@@ -65,95 +72,106 @@ impl Recent {
         self.bytes
     }
 
+    /// Keeps an event, and drops older ones if the group or all groups together have too many.
     pub(super) fn add(&mut self, event: &Event) {
-        let bytes = size_bytes(event);
-        // Most groups only ever start.
-        let is_plain =
+        // Most groups only ever start. Such an event matters only after another one, so it does not make a group take memory.
+        let is_harmless =
             matches!(event.kind, EventKind::Start | EventKind::SelfAssigned | EventKind::TopicDeletion)
-                && !event.moves.iter().any(|one| one.delivery.is_miss());
-        if (is_plain && !self.groups.contains_key(&event.group))
-            || bytes > GROUP_BYTES_MAX.min(self.bytes_max)
-        {
+                && !event.moves.iter().any(|moved| moved.delivery.is_miss());
+        if is_harmless && !self.groups.contains_key(&event.group) {
             return;
         }
-        self.next_number += 1;
-        self.order.insert(self.next_number, Arc::clone(&event.group));
+        let bytes = event_bytes(event);
+        if bytes > GROUP_BYTES_MAX.min(self.bytes_max) {
+            return;
+        }
+
+        self.last_number += 1;
+        self.order.insert(self.last_number, Arc::clone(&event.group));
         let group = self.groups.entry(Arc::clone(&event.group)).or_default();
-        group.events.push_back((self.next_number, event.clone()));
-        (group.bytes, group.skips, self.bytes) = (group.bytes + bytes, None, self.bytes + bytes);
-        while let Some(number) = self.groups.get(&event.group).and_then(Group::surplus) {
-            self.remove(number);
+        group.events.push_back((self.last_number, event.clone()));
+        group.skips = None;
+        group.bytes += bytes;
+        self.bytes += bytes;
+
+        while let Some(number) = self.groups.get(&event.group).and_then(Group::event_to_drop) {
+            self.remove_event(number);
         }
         self.make_room();
     }
 
-    pub(super) fn acknowledge(&mut self, one: &Acknowledgement) {
-        let Some(group) = self.groups.get_mut(&one.group).filter(|_| !one.ranges.is_empty()) else { return };
+    /// Keeps an acknowledgement, if it can end a skip of a group with recent events.
+    pub(super) fn acknowledge(&mut self, acknowledgement: &Acknowledgement) {
+        // Without ranges, it is about gaps.
+        if acknowledgement.ranges.is_empty() {
+            return;
+        }
+        let Some(group) = self.groups.get_mut(&acknowledgement.group) else { return };
+
         group.skips = None;
         group.acknowledgements.push_back(Acknowledgement {
             user: String::new(),
             reason: String::new(),
-            ..one.clone()
+            ..acknowledgement.clone()
         });
-        self.bytes += acknowledgement_bytes(one);
-        // A move has at most two skips, so further ranges are outdated. The newest acknowledgement always stays.
-        let mut room = 2 * group.events.iter().map(|(_, event)| event.moves.len()).sum::<usize>();
-        let has_room = |one: &&Acknowledgement| {
-            let left = room.saturating_sub(one.ranges.len());
-            std::mem::replace(&mut room, left) > 0
-        };
-        let surplus =
-            group.acknowledgements.len() - group.acknowledgements.iter().rev().take_while(has_room).count();
-        self.bytes -=
-            group.acknowledgements.drain(..surplus).map(|one| acknowledgement_bytes(&one)).sum::<usize>();
+        self.bytes += acknowledgement_bytes(acknowledgement);
+
+        let outdated_count = group.acknowledgements.len() - group.count_needed_acknowledgements();
+        for outdated in group.acknowledgements.drain(..outdated_count) {
+            self.bytes -= acknowledgement_bytes(&outdated);
+        }
         self.make_room();
     }
 
+    /// Drops the oldest events of all groups, until the memory is within its limit.
     fn make_room(&mut self) {
         while self.bytes > self.bytes_max
             && let Some((oldest, _)) = self.order.first_key_value()
         {
-            self.remove(*oldest);
+            self.remove_event(*oldest);
         }
     }
 
-    fn remove(&mut self, number: u64) {
+    /// Removes the event with this number, and its group if that has no further event.
+    fn remove_event(&mut self, number: u64) {
         let name = self.order.remove(&number).expect("each event has a number");
         let group = self.groups.get_mut(&name).expect("each number has an event");
         let index = group.events.partition_point(|(other, _)| *other < number);
-        let bytes = group.events.remove(index).map_or(0, |(_, event)| size_bytes(&event));
-        (group.bytes, group.skips, self.bytes) = (group.bytes - bytes, None, self.bytes - bytes);
+        let bytes = group.events.remove(index).map_or(0, |(_, event)| event_bytes(&event));
+        group.skips = None;
+        group.bytes -= bytes;
+        self.bytes -= bytes;
+
         if group.events.is_empty() {
             self.bytes -= group.acknowledgements.iter().map(acknowledgement_bytes).sum::<usize>();
             self.groups.remove(&name);
         }
     }
 
-    /// The shared name of a group that has events.
+    /// The shared name of a group, if the group has recent events.
     pub(super) fn group(&self, name: &str) -> Option<&Arc<str>> {
-        Some(self.groups.get_key_value(name)?.0)
+        self.groups.get_key_value(name).map(|(shared_name, _)| shared_name)
     }
 
     /// The offset that a group has lost in a partition, unless it has committed since.
     pub(super) fn lost(&self, group: &str, topic: &str, partition: PartitionIndex) -> Option<Lost> {
-        let events = self.groups.get(group)?.events.iter().rev().map(|(_, event)| event);
-        let (event, moved) = events.filter(|event| event.kind != EventKind::Overtaken).find_map(|event| {
-            let order = |one: &Move| (&*one.place.topic, one.place.partition).cmp(&(topic, partition));
-            Some((event, &event.moves[event.moves.binary_search_by(order).ok()?]))
-        })?;
-        let lost = Lost { kind: event.kind, time: event.time, offset: moved.before.as_ref()?.offset };
-        (event.kind.is_removal() && event.kind != EventKind::TopicDeletion).then_some(lost)
+        let (event, moved) = self.groups.get(group)?.last_change(topic, partition)?;
+        // An offset in a deleted topic is no loss.
+        if !event.kind.is_removal() || event.kind == EventKind::TopicDeletion {
+            return None;
+        }
+        Some(Lost { kind: event.kind, time: event.time, offset: moved.before.as_ref()?.offset })
     }
 
     /// The first offset that a group has skipped in a partition, while that skip is open.
     pub(super) fn first_skipped(&mut self, group: &str, place: &Place, now: Timestamp) -> Option<Offset> {
         let group = self.groups.get_mut(group)?;
-        let skips = group.skips.get_or_insert_with(|| skips(&group.events, &group.acknowledgements));
+        let skips = group.skips.get_or_insert_with(|| find_skips(&group.events, &group.acknowledgements));
         let open = skips.starts.get(place)?.iter().filter(|(_, time)| now < time.plus_ms(SKIP_LASTS_MS));
         open.map(|(offset, _)| *offset).min()
     }
 
-    /// The next group after `last`, and the records that it has skipped.
+    /// Returns the next group after `last`, and the numbers of records that it has skipped, by topic and evidence.
     pub(super) fn skipped_after(
         &mut self,
         last: Option<&str>,
@@ -162,17 +180,19 @@ impl Recent {
     ) -> Option<(Arc<str>, Vec<Skipped>)> {
         let after = last.map_or(Bound::Unbounded, Bound::Excluded);
         let (name, group) = self.groups.range_mut::<str, _>((after, Bound::Unbounded)).next()?;
-        let skips = group.skips.get_or_insert_with(|| {
-            budget.spend(group.events.iter().map(|(_, event)| event.moves.len()).sum());
-            skips(&group.events, &group.acknowledgements)
-        });
-        let mut sums: BTreeMap<_, u64> = BTreeMap::new();
-        for ((topic, evidence, _), count) in
-            skips.counts.iter().filter(|(of, _)| now < of.2.plus_ms(SKIP_LASTS_MS))
-        {
-            let sum = sums.entry((topic, *evidence)).or_default();
-            *sum = sum.saturating_add(*count);
+        if group.skips.is_none() {
+            budget.spend(group.move_count());
         }
+        let skips = group.skips.get_or_insert_with(|| find_skips(&group.events, &group.acknowledgements));
+
+        let mut sums: BTreeMap<_, u64> = BTreeMap::new();
+        for (key, count) in &skips.counts {
+            if now < key.time.plus_ms(SKIP_LASTS_MS) {
+                let sum = sums.entry((&key.topic, key.evidence)).or_default();
+                *sum = sum.saturating_add(*count);
+            }
+        }
+
         let skipped = sums.into_iter().map(|((topic, evidence), records)| Skipped {
             group: Arc::clone(name),
             topic: Arc::clone(topic),
@@ -184,32 +204,73 @@ impl Recent {
 }
 
 impl Group {
-    /// The event to drop if there are too many. A consumer that rewinds all day must not hide a deletion.
-    fn surplus(&self) -> Option<u64> {
+    fn move_count(&self) -> usize {
+        self.events.iter().map(|(_, event)| event.moves.len()).sum()
+    }
+
+    /// Returns the newest event that has changed the offset of a partition, and its move. An overtaking changes no offset.
+    fn last_change(&self, topic: &str, partition: PartitionIndex) -> Option<(&Event, &Move)> {
+        let order = |moved: &Move| (&*moved.place.topic, moved.place.partition).cmp(&(topic, partition));
+        for (_, event) in self.events.iter().rev() {
+            if event.kind != EventKind::Overtaken
+                && let Ok(index) = event.moves.binary_search_by(order)
+            {
+                return Some((event, &event.moves[index]));
+            }
+        }
+        None
+    }
+
+    /// Returns the number of an event to drop, if the group has too many. The newest event always stays.
+    fn event_to_drop(&self) -> Option<u64> {
         if self.events.len() <= GROUP_EVENTS_MAX && self.bytes <= GROUP_BYTES_MAX {
             return None;
         }
-        let older = self.events.range(..self.events.len() - 1);
-        older.min_by_key(|(_, event)| event.kind != EventKind::Rewind).map(|(number, _)| *number)
+
+        // Rewinds go first, because a consumer that rewinds all day must not hide a deletion.
+        let older = || self.events.range(..self.events.len() - 1);
+        let oldest_rewind = older().find(|(_, event)| event.kind == EventKind::Rewind);
+        let (number, _) = oldest_rewind.or(older().next())?;
+        Some(*number)
+    }
+
+    /// Counts the newest acknowledgements that are worth keeping. A move has at most two skips, so older ones are outdated once the
+    /// newer ones have twice as many ranges as the events have moves.
+    fn count_needed_acknowledgements(&self) -> usize {
+        let ranges_max = 2 * self.move_count();
+        let mut ranges = 0;
+        let mut count = 0;
+        for acknowledgement in self.acknowledgements.iter().rev() {
+            if ranges >= ranges_max {
+                break;
+            }
+            ranges += acknowledgement.ranges.len();
+            count += 1;
+        }
+        count
     }
 }
 
-fn skips(events: &VecDeque<(u64, Event)>, acknowledgements: &VecDeque<Acknowledgement>) -> Skips {
+/// Finds the certain and possible skips of one group, with the same reader as the commands use.
+fn find_skips(events: &VecDeque<(u64, Event)>, acknowledgements: &VecDeque<Acknowledgement>) -> Skips {
     let mut reader = Reader::new(Query::default());
     for (_, event) in events {
         reader.take_event(event.clone());
     }
-    acknowledgements.iter().for_each(|one| reader.take_acknowledgement(one.clone()));
+    for acknowledgement in acknowledgements {
+        reader.take_acknowledgement(acknowledgement.clone());
+    }
     let history = reader.finish();
+
+    // At time 0 no skip is too old. The result is kept for long, so each user checks the ages.
     let mut open = Skips::default();
-    for skip in history
-        .unconfirmed_skips(Timestamp(0), &[])
-        .iter()
-        .filter(|skip| skip.evidence != Evidence::Unverified)
-    {
-        let sum: &mut u64 =
-            open.counts.entry((Arc::clone(&skip.place.topic), skip.evidence, skip.time)).or_default();
-        *sum = sum.saturating_add(skip.count());
+    for skip in history.unconfirmed_skips(Timestamp(0), &[]) {
+        if skip.evidence == Evidence::Unverified {
+            continue;
+        }
+        let key = SkipKey { topic: Arc::clone(&skip.place.topic), evidence: skip.evidence, time: skip.time };
+        let count = open.counts.entry(key).or_default();
+        *count = count.saturating_add(skip.count());
         if !skip.is_deleted {
             open.starts.entry(skip.place.clone()).or_default().push((skip.offsets.start, skip.time));
         }
@@ -217,18 +278,16 @@ fn skips(events: &VecDeque<(u64, Event)>, acknowledgements: &VecDeque<Acknowledg
     open
 }
 
-fn size_bytes(event: &Event) -> usize {
-    let metadata =
-        |one: &Option<Position>| one.as_ref().and_then(|one| one.metadata.as_deref()).map_or(0, str::len);
-    let of_move = |one: &Move| size_of::<Move>() + metadata(&one.before) + metadata(&one.after);
-    EVENT_BYTES + event.group.len() + event.moves.iter().map(of_move).sum::<usize>()
+fn event_bytes(event: &Event) -> usize {
+    let metadata_bytes = |position: &Option<Position>| {
+        position.as_ref().and_then(|position| position.metadata.as_deref()).map_or(0, str::len)
+    };
+    let move_bytes =
+        |moved: &Move| size_of::<Move>() + metadata_bytes(&moved.before) + metadata_bytes(&moved.after);
+    EVENT_BYTES + event.group.len() + event.moves.iter().map(move_bytes).sum::<usize>()
 }
 
-fn acknowledgement_bytes(one: &Acknowledgement) -> usize {
-    EVENT_BYTES
-        + one
-            .ranges
-            .iter()
-            .map(|range| size_of::<AcknowledgedRange>() + range.place.topic.len())
-            .sum::<usize>()
+fn acknowledgement_bytes(acknowledgement: &Acknowledgement) -> usize {
+    let range_bytes = |range: &AcknowledgedRange| size_of::<AcknowledgedRange>() + range.place.topic.len();
+    EVENT_BYTES + acknowledgement.ranges.iter().map(range_bytes).sum::<usize>()
 }

@@ -17,7 +17,7 @@ pub(super) struct Restoring {
     /// The ends of the partitions of `__consumer_offsets` before this ownership wrote to them.
     ends: Vec<Offset>,
     restore: Option<Restore>,
-    /// The tier that is being read, and its next chunk if that is known.
+    /// The tier that is being read, and the offset of its next chunk once that is known. `None` after the last tier.
     tier: Option<(Tier, Option<Offset>)>,
 }
 
@@ -45,6 +45,7 @@ impl Restoring {
                 self.restore.insert(Restore::new(self.settings.clone(), newest))
             }
         };
+
         while let Some((tier, next)) = &mut self.tier {
             let tier = *tier;
             let next = match next {
@@ -54,7 +55,7 @@ impl Restoring {
             let has_ended = history_logs::read(logs, tier, next, |chunk| {
                 restore.take_and_tell(chunk, &mut |stored| match stored {
                     Stored::Event(event) => recent.add(event),
-                    Stored::Acknowledgement(one) => recent.acknowledge(one),
+                    Stored::Acknowledgement(acknowledgement) => recent.acknowledge(acknowledgement),
                 })?;
                 budget.spend(1 + ChunkHeader::parse(chunk)?.entries_bytes / BYTES_PER_ENTRY);
                 Ok(!budget.is_exceeded())
@@ -64,7 +65,9 @@ impl Restoring {
             }
             self.tier = Tier::from_number(tier.number() + 1).map(|tier| (tier, None));
         }
+
         let Some(mut recorder) = restore.finish(budget) else { return Ok(None) };
+        // A partition of `__consumer_offsets` that ends before what the history has of it was truncated or replaced.
         for (source, end) in (0..).map(PartitionIndex).zip(&self.ends) {
             if recorder.has_read_beyond(source, *end) {
                 recorder.restart_source(source, now.wall);
@@ -74,13 +77,19 @@ impl Restoring {
     }
 }
 
+/// Returns the offset from which to read a log, so that the restore gets all chunks from the time `from` on. For events, it also
+/// includes the last [`RECENT_BYTES`].
 fn first_offset(logs: &mut LogSet, tier: Tier, from: Timestamp) -> Result<Offset, Unread> {
-    // The search by time passes over a chunk whose time is damaged.
+    // The search by time passes over a chunk whose time is damaged, so the read begins one chunk earlier.
     let needed = history_logs::offset_at(logs, tier, from)?.plus(-1);
-    let Some(log) = logs.log(history_logs::partition(tier)).filter(|_| tier == Tier::Events) else {
+    if tier != Tier::Events {
         return Ok(needed);
-    };
-    let count = log.high_watermark().0.abs_diff(log.log_start_offset().0);
-    let recent = count.saturating_mul(RECENT_BYTES) / log.size_bytes().max(RECENT_BYTES);
-    Ok(needed.min(log.high_watermark().plus(-recent.cast_signed())))
+    }
+    let Some(log) = logs.log(history_logs::partition(tier)) else { return Ok(needed) };
+
+    // This estimate assumes that all chunks have the average size.
+    let chunk_count = log.high_watermark().0.abs_diff(log.log_start_offset().0);
+    let recent_count = chunk_count.saturating_mul(RECENT_BYTES) / log.size_bytes().max(RECENT_BYTES);
+    let first_recent = log.high_watermark().plus(-recent_count.cast_signed());
+    Ok(needed.min(first_recent))
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use milepost_model::{Offset, TopicPartition};
 
-use super::deliveries::Name;
+use super::deliveries::NameHash;
 
 /// The most starts that are kept, in all and for one partition. Further ones go unchecked.
 const STARTS_MAX: usize = 20_000;
@@ -19,18 +19,20 @@ const NAME_BYTES_MAX: usize = 255;
 
 struct Start {
     group: Arc<str>,
-    client: Name,
+    client: NameHash,
     /// The offset of the first Fetch after the client was last told "no offset".
     offset: Option<Offset>,
-    /// Whether it was told so again, and has not fetched since.
+    /// Whether the client was told so again, and has not fetched since.
     is_due: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Starts {
-    /// In each list, the latest comes last.
+    /// In each list, the latest start comes last.
     by_partition: BTreeMap<TopicPartition, Vec<Start>>,
+    /// The number of starts in all lists.
     count: usize,
+    /// The number of starts that wait for a Fetch.
     due_count: usize,
 }
 
@@ -40,8 +42,8 @@ impl Starts {
         self.due_count > 0
     }
 
-    /// A client is told that its group has no offset in a partition.
-    pub(super) fn note_told(&mut self, client: Name, group: &str, partition: TopicPartition) {
+    /// Notes that a client is told that its group has no offset in a partition. Its next Fetch there is a start.
+    pub(super) fn note_told(&mut self, client: NameHash, group: &str, partition: TopicPartition) {
         if group.len() > NAME_BYTES_MAX {
             return;
         }
@@ -50,7 +52,8 @@ impl Starts {
         if let Some(starts) = self.by_partition.get(&partition)
             && starts.len() >= STARTS_PER_PARTITION_MAX
         {
-            let (oldest_client, oldest_group) = (starts[0].client, Arc::clone(&starts[0].group));
+            let oldest_client = starts[0].client;
+            let oldest_group = Arc::clone(&starts[0].group);
             self.remove(partition, |start| start.client == oldest_client && start.group == oldest_group);
         }
         if self.count >= STARTS_MAX {
@@ -71,7 +74,7 @@ impl Starts {
     /// Notes a Fetch. If the client starts later than last time, it returns the group and the offsets between both starts.
     pub(super) fn note_fetch(
         &mut self,
-        client: Name,
+        client: NameHash,
         partition: TopicPartition,
         offset: Offset,
     ) -> Option<(Arc<str>, Range<Offset>)> {
@@ -84,15 +87,15 @@ impl Starts {
         (earlier < offset).then(|| (Arc::clone(&start.group), earlier..offset))
     }
 
-    /// The group has committed an offset for the partition, or has lost one.
+    /// Forgets the starts of a group in a partition, because the group has committed an offset there.
     pub(super) fn forget(&mut self, group: &str, partition: TopicPartition) {
         self.remove(partition, |start| *start.group == *group);
     }
 
-    /// Returns the last of the removed starts.
-    fn remove(&mut self, partition: TopicPartition, is_meant: impl Fn(&Start) -> bool) -> Option<Start> {
+    /// Removes the starts of a partition that match a predicate, and returns the last of them.
+    fn remove(&mut self, partition: TopicPartition, predicate: impl Fn(&Start) -> bool) -> Option<Start> {
         let starts = self.by_partition.get_mut(&partition)?;
-        let mut removed: Vec<Start> = starts.extract_if(.., |start| is_meant(start)).collect();
+        let mut removed: Vec<Start> = starts.extract_if(.., |start| predicate(start)).collect();
         if starts.is_empty() {
             self.by_partition.remove(&partition);
         }

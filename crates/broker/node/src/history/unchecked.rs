@@ -14,7 +14,7 @@ const DOUBT_LASTS_MS: u64 = 86_400_000;
 /// The longest name that is kept. Any client can choose it.
 const NAME_BYTES_MAX: usize = 255;
 
-/// It has as many groups as one answer can name.
+/// The last doubt about each group, and its time. There are at most as many groups as one answer can name.
 #[derive(Default)]
 pub(super) struct Unchecked(HashMap<Arc<str>, (Doubt, Instant), RandomState>);
 
@@ -27,7 +27,7 @@ impl Unchecked {
         }
     }
 
-    /// The groups in order of their names. It forgets those whose doubt is over.
+    /// Returns the groups in order of their names, and forgets the groups whose doubt is over.
     pub(super) fn list(&mut self, now: Instant) -> Vec<(Arc<str>, Doubt)> {
         self.0.retain(|_, (_, time)| now.ms_since(*time) < DOUBT_LASTS_MS);
         let mut groups: Vec<_> =

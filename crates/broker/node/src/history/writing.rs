@@ -11,19 +11,20 @@ use milepost_model::{Now, Offset, TopicPartition};
 /// One reading of all partitions of `__consumer_offsets`, up to the ends that they had when it began.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sweep {
-    /// From 1 on.
+    /// The first sweep has the number 1.
     pub(super) number: u64,
     pub(super) began: Now,
 }
 
 #[derive(Default)]
 pub(super) struct Writer {
-    /// Chunks for which the disk had no room.
-    refused: VecDeque<Chunk>,
-    /// The last chunk, until it is durable.
+    /// Chunks that are not appended yet. They stay here between two calls only if the disk has refused them.
+    waiting: VecDeque<Chunk>,
+    /// The log and the offset of the last chunk, until that chunk is durable.
     in_flight: Option<(TopicPartition, Offset)>,
-    /// The last sweep whose events are all appended, and the last one whose events are durable.
+    /// The last sweep whose events are all appended.
     appended: Option<Sweep>,
+    /// The last sweep whose events are all durable.
     pub(super) durable: Option<Sweep>,
     /// The logs whose next chunk begins a segment, because a damaged length may hide the rest of the last one.
     damaged: Vec<Tier>,
@@ -31,7 +32,7 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn new(damage: &[Damage]) -> Self {
-        Self { damaged: damage.iter().map(|one| one.tier).collect(), ..Self::default() }
+        Self { damaged: damage.iter().map(|damage| damage.tier).collect(), ..Self::default() }
     }
 
     /// Appends the next chunks if the last ones are durable. `swept` is the last complete sweep.
@@ -43,31 +44,38 @@ impl Writer {
         settings: &HistorySettings,
         now: Now,
     ) -> Result<(), Unread> {
+        // The recorder's order of chunks makes a crash harmless only if each log's chunks are durable before the next log gets any.
         if let Some((id, offset)) = self.in_flight {
             let tier = history_logs::tier_of(id).expect("a chunk went there");
-            if history_logs::offsets(logs, tier)?.end <= offset {
+            let durable_end = history_logs::offsets(logs, tier)?.end;
+            if durable_end <= offset {
                 return Ok(());
             }
-            (self.in_flight, self.durable) = (None, self.appended);
+            self.in_flight = None;
+            self.durable = self.appended;
         }
-        if self.refused.is_empty() && recorder.has_chunks() {
-            self.refused = recorder.take_chunks().into();
+
+        if self.waiting.is_empty() && recorder.has_chunks() {
+            self.waiting = recorder.take_chunks().into();
         }
-        while let Some(chunk) = self.refused.front() {
-            match history_logs::append(logs, chunk, settings, self.damaged.contains(&chunk.tier), now) {
+        while let Some(chunk) = self.waiting.front() {
+            let begins_segment = self.damaged.contains(&chunk.tier);
+            match history_logs::append(logs, chunk, settings, begins_segment, now) {
                 Ok(offset) => self.in_flight = Some((history_logs::partition(chunk.tier), offset)),
-                // The logs report these themselves.
+                // The logs report these errors themselves. The chunk waits for a later attempt.
                 Err(AppendError::DiskFull | AppendError::Fenced | AppendError::Poisoned { .. }) => {
                     return Ok(());
                 }
                 Err(error) => return Err(Unread::damaged(chunk.tier, error)),
             }
             self.damaged.retain(|tier| *tier != chunk.tier);
-            self.refused.pop_front();
+            self.waiting.pop_front();
         }
+
         if !recorder.has_chunks() {
             self.appended = swept;
         }
+        // A sweep that made no chunk has nothing to wait for.
         if self.in_flight.is_none() {
             self.durable = self.appended;
         }
@@ -76,10 +84,10 @@ impl Writer {
 
     /// Whether chunks wait for room on the disk.
     pub(super) fn is_refused(&self) -> bool {
-        !self.refused.is_empty()
+        !self.waiting.is_empty()
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.refused.is_empty() && self.in_flight.is_none()
+        self.waiting.is_empty() && self.in_flight.is_none()
     }
 }

@@ -1,4 +1,4 @@
-//! What the server knows beyond the records: the recorder asks for it when it writes an event.
+//! Answers the recorder's questions about what the server knows beyond the records, and receives the recorder's events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,10 +18,11 @@ use super::starts::Starts;
 use super::unchecked::Unchecked;
 use crate::topics;
 
-/// Events that are older than the start by this much get no line, in milliseconds. A new history finds those of weeks.
+/// Events that are older than the start by this much get no line in the server's log, in milliseconds. A new history finds the events
+/// of weeks.
 const NEWS_MS: i64 = 600_000;
 
-/// What is kept beside the recorder.
+/// What the server keeps in memory beside the recorder.
 #[derive(Default)]
 pub(super) struct Notes {
     pub(super) causes: Causes,
@@ -30,6 +31,7 @@ pub(super) struct Notes {
     pub(super) starts: Starts,
     pub(super) unchecked: Unchecked,
     pub(super) recent: Recent,
+    /// The number of events of each kind, for metrics.
     pub(super) events: BTreeMap<EventKind, u64>,
     began: Timestamp,
 }
@@ -48,10 +50,10 @@ impl Notes {
         }
     }
 
-    pub(super) fn witness<'a>(&'a mut self, known: Known<'a>, now: Now) -> Witness<'a> {
+    pub(super) fn recorder_context<'a>(&'a mut self, known: Known<'a>, now: Now) -> RecorderContext<'a> {
         let Self { causes, deliveries, returns, starts, unchecked, recent, events, began } = self;
         let deliveries = known.has_level(DELIVERIES_FROM_LEVEL).then_some(&*deliveries);
-        Witness {
+        RecorderContext {
             known,
             now,
             deliveries,
@@ -67,12 +69,14 @@ impl Notes {
     }
 }
 
-pub(super) struct Witness<'a> {
+/// The server's [`Context`] for the recorder. It borrows the [`Notes`] for one step.
+pub(super) struct RecorderContext<'a> {
     pub(super) known: Known<'a>,
     pub(super) now: Now,
     pub(super) causes: &'a mut Causes,
+    /// `None` while the format level of the cluster allows no deliveries in events.
     deliveries: Option<&'a Deliveries>,
-    /// Commits for one topic follow each other.
+    /// The topic that was looked up last, and its id. Commits for one topic follow each other.
     last_topic: Option<(Arc<str>, Option<TopicId>)>,
     returns: &'a mut Returns,
     starts: &'a mut Starts,
@@ -82,35 +86,35 @@ pub(super) struct Witness<'a> {
     news_from: Timestamp,
 }
 
-impl Witness<'_> {
+impl RecorderContext<'_> {
     #[inline]
     fn topic_id(&mut self, name: &Arc<str>) -> Option<TopicId> {
-        match &self.last_topic {
-            Some((last, id)) if Arc::ptr_eq(last, name) => *id,
-            _ => {
-                self.last_topic
-                    .insert((Arc::clone(name), self.known.image.topic(name).map(|topic| topic.id)))
-                    .1
-            }
+        if let Some((last_name, id)) = &self.last_topic
+            && Arc::ptr_eq(last_name, name)
+        {
+            return *id;
         }
+
+        let id = self.known.image.topic(name).map(|topic| topic.id);
+        self.last_topic = Some((Arc::clone(name), id));
+        id
     }
 }
 
-impl Context for Witness<'_> {
+impl Context for RecorderContext<'_> {
     fn delivery(&mut self, advance: &Advance<'_>) -> (Delivery, Option<Offset>) {
-        let (Some(deliveries), Some(topic)) =
-            (self.deliveries, advance.topic_id.or_else(|| self.topic_id(advance.topic)))
-        else {
-            return Default::default();
+        let topic = advance.topic_id.or_else(|| self.topic_id(advance.topic));
+        let (Some(deliveries), Some(topic)) = (self.deliveries, topic) else {
+            return (Delivery::Unknown, None);
         };
+
         let committer = || {
-            self.causes
-                .client(advance.record)
-                .filter(|client| client.is_tracked())
-                .map(|client| deliveries.name(client))
+            let client = self.causes.client(advance.record)?;
+            client.is_tracked().then(|| deliveries.hash_client(client))
         };
         let partition = TopicPartition { topic, partition: advance.partition };
         let judgement = deliveries.judge(partition, advance, committer).unwrap_or_default();
+
         if let Some(doubt) = judgement.doubt {
             self.unchecked.note(advance.group, doubt, self.now.monotonic);
         }
@@ -118,9 +122,9 @@ impl Context for Witness<'_> {
     }
 
     fn is_newer(&mut self, place: &Place, time: Timestamp) -> bool {
-        let id =
-            self.topic_id(&place.topic).map(|topic| TopicPartition { topic, partition: place.partition });
-        self.deliveries.zip(id).is_some_and(|(deliveries, id)| deliveries.is_newer(id, time))
+        let Some(topic) = self.topic_id(&place.topic) else { return false };
+        let Some(deliveries) = self.deliveries else { return false };
+        deliveries.is_newer(TopicPartition { topic, partition: place.partition }, time)
     }
 
     fn offsets_retention_ms(&mut self, group: &str) -> Option<i64> {
@@ -132,7 +136,7 @@ impl Context for Witness<'_> {
     }
 
     fn cause(&mut self, _group: &str, place: &Place, record: RecordId) -> Option<Cause> {
-        self.causes.of(record, &place.topic, self.known.image, self.now.monotonic)
+        self.causes.cause(record, &place.topic, self.known.image, self.now.monotonic)
     }
 
     fn is_by_tool(&mut self, record: RecordId) -> bool {
@@ -140,9 +144,11 @@ impl Context for Witness<'_> {
     }
 
     fn began_at(&mut self, group: &str, place: &Place, committer: Option<&Actor>) -> Option<Offset> {
-        let partition = topics::partition(self.known.image.topic(&place.topic)?, place.partition.0)?;
+        let topic = self.known.image.topic(&place.topic)?;
+        let partition = topics::partition(topic, place.partition.0)?;
+        // The recorder asks at the first commit. From then on commits show the group's skips, so its starts need no watching.
         self.starts.forget(group, partition);
-        self.returns.take(group, partition, committer, self.now.monotonic)
+        self.returns.take_beginning(group, partition, committer, self.now.monotonic)
     }
 
     fn on_event(&mut self, event: &Event) {
