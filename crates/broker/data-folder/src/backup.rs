@@ -91,26 +91,30 @@ pub fn backup(
     if fs::read_dir(&to).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(BackupError::Exists(to));
     }
+
     let parent = to.parent().unwrap_or(Path::new("/")).to_owned();
     fs::create_dir_all(&parent).map_err(failed("create", &parent))?;
     let mut incomplete = to.clone().into_os_string();
     incomplete.push(INCOMPLETE);
     let incomplete = PathBuf::from(incomplete);
     match create_private_folder(&incomplete) {
+        Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             return Err(BackupError::Incomplete(incomplete));
         }
-        created => created.map_err(failed("create", &incomplete))?,
+        Err(error) => return Err(failed("create", &incomplete)(error)),
     }
-    let made = copy(from, &incomplete, scratch, now, tell).and_then(|backup| {
+
+    // The copy gets its name only when it is complete. The sync of the parent makes the new name durable.
+    let outcome = copy(from, &incomplete, scratch, now, tell).and_then(|backup| {
         fs::rename(&incomplete, &to).map_err(failed("create", &to))?;
         fs::File::open(&parent).and_then(|parent| parent.sync_all()).map_err(failed("sync", &parent))?;
         Ok(backup)
     });
-    if made.is_err() && incomplete.exists() {
+    if outcome.is_err() && incomplete.exists() {
         fs::remove_dir_all(&incomplete).map_err(failed("remove", &incomplete))?;
     }
-    made
+    outcome
 }
 
 fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> BackupError {
@@ -138,6 +142,7 @@ fn copy(
         Source::Folder(from) => LocalEngine::copy(&view(from)?, &target, reader, tell)?,
         Source::Store(export) => export(NewFolder::begin(target, reader).map_err(CopyError::from)?, tell)?,
     };
+
     let opened = LocalEngine::open(Arc::new(view(to)?), settings_of_views(LossPolicy::Refuse));
     let engine = opened.map_err(CopyError::from)?;
     let (logs, report) = LogSet::open(engine, LogSettings::default(), now).map_err(|error| match error {

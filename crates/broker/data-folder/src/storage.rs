@@ -100,6 +100,7 @@ pub fn open(folder: &DataFolder) -> Result<Engine, AcquireError> {
         ..LocalSettings::default()
     };
     raise_open_files_max();
+
     let system = RealFileSystem::new(&folder.path);
     if folder.accept_loss && LocalEngine::exists(&system)? {
         for Mismatch { place, reason } in LocalEngine::backup_mismatches(&system)? {
@@ -107,6 +108,7 @@ pub fn open(folder: &DataFolder) -> Result<Engine, AcquireError> {
         }
     }
     let engine = LocalEngine::open_folder(&folder.path, settings.with_write_queue().with_early_syncs())?;
+
     let path = folder.path.display();
     match make_private(&folder.path) {
         Ok(true) => tracing::info!("other users could read the data in {path}; now only its owner can"),

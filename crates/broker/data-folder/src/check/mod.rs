@@ -71,8 +71,15 @@ pub struct Finding {
 
 impl Finding {
     fn new(rule: &'static Rule, says: impl Into<String>) -> Self {
-        let (file, position, topic, partition, offset) = (None, None, None, None, None);
-        Self { rule, says: says.into(), file, position, topic, partition, offset }
+        Self {
+            rule,
+            says: says.into(),
+            file: None,
+            position: None,
+            topic: None,
+            partition: None,
+            offset: None,
+        }
     }
 
     fn at(self, place: Place) -> Self {
@@ -109,6 +116,7 @@ pub struct Progress {
     /// The number of checked partitions.
     pub partitions: usize,
     /// The number of all partitions.
+    #[deprecated(note = "RENAME total")]
     pub of: usize,
     /// The size of their batches in bytes.
     pub bytes: u64,
@@ -163,6 +171,8 @@ pub fn check(
             check_logs(&mut logs, now, journal, &mut checked, tell);
         }
     }
+
+    // Findings name their files relative to the data folder.
     let root = folder.place("");
     for file in checked.findings.iter_mut().filter_map(|finding| finding.file.as_mut()) {
         if let Some(relative) = file.strip_prefix(&root) {
@@ -173,7 +183,8 @@ pub fn check(
     Ok(checked)
 }
 
-/// Opens the engine. If that needs `--accept-loss`, the rest is checked as such a start would find it.
+/// Opens the engine, and checks the rounds of its journal. If opening needs `--accept-loss`, the rest is checked as such a start would
+/// find it. Returns `None`, after a finding, if no start can open the folder.
 fn open_engine(
     folder: &Arc<UnchangedFolder>,
     checked: &mut Checked,
@@ -211,20 +222,30 @@ fn open_engine(
         },
         Err(error) => return Err(error.into()),
     };
-    // In an incomplete backup, no crash has cut the journal.
-    let is_cut_backup = checked.findings.first().is_some_and(|finding| *finding.rule == rules::BACKUP);
-    if let Some(torn) = engine.replay.torn_tail.take().filter(|_| !is_cut_backup) {
+
+    // If the journal of an incomplete backup is cut, that is no normal trace of a crash, and has a finding already.
+    let is_incomplete_backup = checked.findings.first().is_some_and(|finding| *finding.rule == rules::BACKUP);
+    if let Some(torn) = engine.replay.torn_tail.take()
+        && !is_incomplete_backup
+    {
         let says = format!("{} bytes after the last complete write", torn.bytes);
         checked.add(Finding::new(&rules::TORN_TAIL, says).at(torn.place));
     }
+
+    check_rounds(&mut engine, checked)?;
+    Ok(Some((engine, journal)))
+}
+
+/// Reads all rounds of the journal, and then rewinds it, so that the logs can replay it.
+fn check_rounds(engine: &mut Engine, checked: &mut Checked) -> Result<(), CheckError> {
     loop {
-        let piece = engine.replay.rounds.read()?;
-        if piece.is_empty() {
+        let rounds = engine.replay.rounds.read()?;
+        if rounds.is_empty() {
             engine.replay.rounds.rewind();
-            return Ok(Some((engine, journal)));
+            return Ok(());
         }
-        checked.rounds += piece.len() as u64;
-        for round in piece {
+        checked.rounds += rounds.len() as u64;
+        for round in rounds {
             if let FoundRound::Damaged(round) = round {
                 let says = format!("round {} is damaged (checksum mismatch)", round.number.0);
                 checked.add(Finding::new(&rules::ROUND, says).at(round.place));
@@ -251,7 +272,7 @@ fn open_logs(engine: Engine, now: Now, checked: &mut Checked) -> Result<Option<L
     }
 }
 
-/// The start has removed the segment files that nothing names.
+/// Reports the segment files that nothing names. Opening the logs has seemed to remove them, as a start would.
 fn find_unused_files(folder: &UnchangedFolder, checked: &mut Checked) {
     for file in folder.removed() {
         // Spare journal files are removed too, and created again.
@@ -262,6 +283,7 @@ fn find_unused_files(folder: &UnchangedFolder, checked: &mut Checked) {
     }
 }
 
+/// Checks the metadata, the files of each log, and the records of the coordinators.
 fn check_logs(
     logs: &mut LogSet,
     now: Now,
@@ -269,23 +291,25 @@ fn check_logs(
     checked: &mut Checked,
     tell: &mut dyn FnMut(Progress),
 ) {
-    let all: Vec<_> = logs.partitions().collect();
-    checked.partitions = all.len();
-    let metadata = load_metadata(logs, &all, checked);
-    let image = metadata.as_ref().map(MetadataLog::image);
-    for (done, id) in (1..).zip(&all) {
-        let of = Subject::new(image, *id);
+    let partitions: Vec<_> = logs.partitions().collect();
+    checked.partitions = partitions.len();
+    let metadata = load_metadata(logs, &partitions, checked);
+
+    for (done, id) in (1..).zip(&partitions) {
+        let subject = Subject::new(metadata.as_ref().map(MetadataLog::image), *id);
         if let Some(reason) = logs.log(*id).and_then(|log| log.offline()) {
-            checked.add(of.found(&rules::OFFLINE, reason));
+            checked.add(subject.found(&rules::OFFLINE, reason));
         }
-        let files = logs.check_files(*id, &mut |damage| checked.add(of.damaged(damage)));
+        let files = logs.check_files(*id, &mut |damage| checked.add(subject.damaged(damage)));
         checked.batches += files.batches;
         checked.bytes += files.bytes;
-        tell(Progress { partitions: done, of: all.len(), bytes: checked.bytes });
+        tell(Progress { partitions: done, of: partitions.len(), bytes: checked.bytes });
     }
-    let Some(image) = image else { return };
+
+    let Some(metadata) = metadata else { return };
+    // If the journal is cut, a partition without a topic need not mean that the topic was deleted.
     if journal == Journal::Complete {
-        for id in all.iter().filter(|id| metadata.as_ref().is_some_and(|metadata| metadata.is_orphan(**id))) {
+        for id in partitions.iter().filter(|id| metadata.is_orphan(**id)) {
             let folder = logs.log(*id).map(|log| log.directory().to_owned());
             checked.add(Finding {
                 file: folder,
@@ -293,34 +317,37 @@ fn check_logs(
             });
         }
     }
+
+    let offsets_topic = metadata.image().topic(OFFSETS_TOPIC);
     let new_groups = || Groups::new(GroupSettings::default(), 0);
-    check_coordinators(logs, image.topic(OFFSETS_TOPIC), now, new_groups, checked, |checked, groups| {
+    check_coordinators(logs, offsets_topic, now, new_groups, checked, |checked, groups| {
         checked.groups += groups.group_count();
         checked.committed_offsets += groups.offset_count();
     });
+
+    let transactions_topic = metadata.image().topic(TRANSACTIONS_TOPIC);
     let new_transactions = || Transactions::new(TransactionSettings::default(), LeaderEpoch(0));
-    check_coordinators(
-        logs,
-        image.topic(TRANSACTIONS_TOPIC),
-        now,
-        new_transactions,
-        checked,
-        |checked, all| {
-            checked.transactional_ids += all.transactional_id_count();
-        },
-    );
+    check_coordinators(logs, transactions_topic, now, new_transactions, checked, |checked, transactions| {
+        checked.transactional_ids += transactions.transactional_id_count();
+    });
 }
 
-fn load_metadata(logs: &mut LogSet, all: &[TopicPartition], checked: &mut Checked) -> Option<MetadataLog> {
-    if all.is_empty() {
+/// Loads the metadata log. If it is missing or damaged, adds a finding and returns `None`.
+fn load_metadata(
+    logs: &mut LogSet,
+    partitions: &[TopicPartition],
+    checked: &mut Checked,
+) -> Option<MetadataLog> {
+    if partitions.is_empty() {
         // The first start was interrupted before it wrote anything.
         return None;
     }
-    let of = Subject::new(None, METADATA_PARTITION);
-    if !all.contains(&METADATA_PARTITION) {
-        checked.add(of.found(&rules::METADATA, "the metadata log is missing"));
+    let subject = Subject::new(None, METADATA_PARTITION);
+    if !partitions.contains(&METADATA_PARTITION) {
+        checked.add(subject.found(&rules::METADATA, "the metadata log is missing"));
         return None;
     }
+
     let error = match MetadataLog::load(logs) {
         Ok(metadata) => return Some(metadata),
         Err(error) => error,
@@ -331,11 +358,12 @@ fn load_metadata(logs: &mut LogSet, all: &[TopicPartition], checked: &mut Checke
         | LoadError::Damaged { offset, .. }
         | LoadError::Invalid { offset, .. } => Some(*offset),
     };
-    checked.add(Finding { offset, ..of.found(&rules::METADATA, error.to_string()) });
+    checked.add(Finding { offset, ..subject.found(&rules::METADATA, error.to_string()) });
     None
 }
 
-/// Loads the coordinator of each partition of an internal topic, one after the other.
+/// Loads the coordinator of each partition of an internal topic, one after the other. `make` returns an empty coordinator, and `count`
+/// adds a loaded one to the totals.
 fn check_coordinators<S: Shard>(
     logs: &mut LogSet,
     topic: Option<&Arc<Topic>>,
@@ -344,7 +372,8 @@ fn check_coordinators<S: Shard>(
     checked: &mut Checked,
     count: impl Fn(&mut Checked, &S),
 ) {
-    for (id, _) in topic.into_iter().flat_map(|topic| topic.partitions()) {
+    let Some(topic) = topic else { return };
+    for (id, _) in topic.partitions() {
         // An offline partition is a finding already. A missing one has not been created yet.
         if logs.log(id).is_none_or(|log| log.offline().is_some()) {
             continue;
@@ -352,8 +381,8 @@ fn check_coordinators<S: Shard>(
         match load_shard(make(), logs, id, now) {
             Ok((shard, _)) => count(checked, &shard),
             Err(Failure { offset, reason, .. }) => {
-                let of = Subject { topic: topic.map(|topic| topic.name.clone()), partition: id.partition.0 };
-                checked.add(Finding { offset: Some(offset), ..of.found(&rules::COORDINATOR, reason) });
+                let subject = Subject { topic: Some(topic.name.clone()), partition: id.partition.0 };
+                checked.add(Finding { offset: Some(offset), ..subject.found(&rules::COORDINATOR, reason) });
             }
         }
     }

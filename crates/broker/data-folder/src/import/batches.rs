@@ -1,7 +1,7 @@
 //! The batches in the folder of a partition, segment by segment. Each is checked as it is read.
 //!
 //! This module trusts no length and no checksum, and holds at most one batch. An import stops at the first invalid one. The command line,
-//! which only shows the content of a folder, skips it.
+//! which only shows the content of a folder, skips an invalid batch.
 
 use std::collections::VecDeque;
 use std::ffi::OsStr;
@@ -55,8 +55,9 @@ struct OpenSegment {
 impl Batches {
     pub(super) fn open(partition: &SourcePartition) -> Result<Self, ImportError> {
         let mut batches = Self::of_folder(&partition.path)?;
-        batches.log_start =
-            partition.log_start.map_or(batches.log_start, |start| start.max(batches.log_start));
+        if let Some(checkpointed_start) = partition.log_start {
+            batches.log_start = batches.log_start.max(checkpointed_start);
+        }
         Ok(batches)
     }
 
@@ -64,6 +65,7 @@ impl Batches {
     ///
     /// # Errors
     /// The folder cannot be read, or its broker was interrupted while it replaced segments.
+    #[deprecated(note = "RENAME from_folder")]
     pub fn of_folder(folder: &Path) -> Result<Self, ImportError> {
         let mut segments = Vec::new();
         for entry in fs::read_dir(folder).map_err(ImportError::read(folder))? {
@@ -76,16 +78,17 @@ impl Batches {
             }
         }
         segments.sort();
-        Ok(Self::of_segments(segments))
+        Ok(Self::from_segments(segments))
     }
 
     /// The batches of one segment.
     #[must_use]
+    #[deprecated(note = "RENAME from_file")]
     pub fn of_file(path: &Path) -> Self {
-        Self::of_segments(vec![(base_offset(path).unwrap_or(Offset::ZERO), path.to_owned())])
+        Self::from_segments(vec![(base_offset(path).unwrap_or(Offset::ZERO), path.to_owned())])
     }
 
-    fn of_segments(segments: Vec<(Offset, PathBuf)>) -> Self {
+    fn from_segments(segments: Vec<(Offset, PathBuf)>) -> Self {
         let log_start = segments.first().map_or(Offset::ZERO, |(base, _)| *base);
         Self {
             segments: segments.into(),
@@ -135,6 +138,7 @@ impl Batches {
             self.open = None;
         }
         self.is_read = true;
+
         let segment = self.open.as_ref().expect("a batch was read from it");
         let position = segment.position - self.buffer.len() as u64;
         let damaged = |reason: &dyn std::fmt::Display| ImportError::damaged(&segment.path, position, reason);
@@ -150,6 +154,7 @@ impl Batches {
         Ok(Some((batch, &segment.path)))
     }
 
+    /// Opens the next segment. Returns false if there is none.
     fn open_next(&mut self) -> Result<bool, ImportError> {
         let Some((base, path)) = self.segments.pop_front() else { return Ok(false) };
         if base < self.end {
@@ -171,8 +176,10 @@ impl Batches {
         if left == 0 {
             return Ok(false);
         }
+
         let size_bytes = segment.batch_size(&mut self.buffer, left)?;
         let Some(size_bytes) = size_bytes.filter(|size_bytes| *size_bytes <= left) else {
+            // The file ends in the middle of the batch. An unclean stop explains that only in the last segment.
             let torn = TornEnd { path: segment.path.clone(), position: segment.position };
             if !self.segments.is_empty() {
                 return Err(ImportError::damaged(&torn.path, torn.position, "the last batch is incomplete"));
@@ -182,6 +189,7 @@ impl Batches {
             segment.position = segment.size_bytes;
             return Ok(false);
         };
+
         let whole = usize::try_from(size_bytes).expect("a length of 31 bits");
         self.buffer.resize(whole, 0);
         let rest = &mut self.buffer[PREFIX_BYTES..];
@@ -213,5 +221,8 @@ impl OpenSegment {
 fn base_offset(path: &Path) -> Option<Offset> {
     let name = path.file_name()?.to_str()?.strip_suffix(".log")?;
     let is_number = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit());
-    is_number.then(|| name.parse().ok().map(Offset)).flatten()
+    if !is_number {
+        return None;
+    }
+    name.parse().ok().map(Offset)
 }

@@ -16,7 +16,8 @@ use crate::check::check;
 use crate::storage::settings_of_views;
 use milepost_metadata::OFFSETS_TOPIC;
 
-/// A checkpoint that failed waits for a later time, which does not come here. Otherwise the logs are idle for a turn or two.
+/// The most turns in a row in which the logs may be idle during their stop. They are usually idle for a turn or two. But a checkpoint that
+/// has failed waits for a later time, which never comes here.
 const IDLE_TURNS_MAX: u32 = 100;
 
 /// Whether milepost wrote this folder. A part of one must not pass for the folder of a Kafka broker, which has folders of partitions too.
@@ -27,8 +28,8 @@ pub fn is_data_folder(folder: &Path) -> bool {
         .any(|name| folder.join(name).exists())
 }
 
-/// Checks the folder of a stopped server, and returns its content. `scratch` are empty files without names, for what a start would
-/// write.
+/// Checks the folder of a stopped server, and returns its content. The two files must be empty and without names. They take what the
+/// check and the start would write.
 ///
 /// # Errors
 /// [`ImportError`]. The folder never changes.
@@ -51,22 +52,32 @@ pub fn read_data_folder(
     if !checked.is_sound() {
         return Err(refused("it is damaged; milepost check shows where".to_owned()));
     }
+
     let view = Arc::new(UnchangedFolder::new(folder, scratch));
     let (found, whole) = start_and_stop(&view, now).map_err(|error| refused(error.to_string()))?;
-    let (groups, committed_offsets, bytes) = (checked.groups, checked.committed_offsets, checked.bytes);
-    Ok((Imported { groups, committed_offsets, bytes, ..found }, whole))
+    let imported = Imported {
+        groups: checked.groups,
+        committed_offsets: checked.committed_offsets,
+        bytes: checked.bytes,
+        ..found
+    };
+    Ok((imported, whole))
 }
 
+/// Starts and stops the logs on the view of a folder. Returns what the metadata says, and the checkpoint that the stop has written.
 fn start_and_stop(
     view: &Arc<UnchangedFolder>,
     now: Now,
 ) -> Result<(Imported, WholeCheckpoint), Box<dyn std::error::Error>> {
     let open = || LocalEngine::open(Arc::clone(view) as _, settings_of_views(LossPolicy::Refuse));
     let (mut logs, _) = LogSet::open(open()?, LogSettings::default(), now)?;
+
     let metadata = MetadataLog::load(&mut logs)?;
-    let mut found =
-        Imported { cluster_id: metadata.image().cluster_id().map(str::to_owned), ..Imported::default() };
-    found.format_level = metadata.image().format_level();
+    let mut found = Imported {
+        cluster_id: metadata.image().cluster_id().map(str::to_owned),
+        format_level: metadata.image().format_level(),
+        ..Imported::default()
+    };
     for topic in metadata.image().topics() {
         let partitions = topic.partitions().count();
         if topic.name == OFFSETS_TOPIC {
@@ -75,6 +86,7 @@ fn start_and_stop(
             found.topics.push((topic.name.clone(), partitions));
         }
     }
+
     // The logs do not have the settings of their topics. Their time stands still, so they delete nothing.
     logs.begin_clean_stop(now);
     let mut idle_turns = 0;
@@ -88,11 +100,13 @@ fn start_and_stop(
         }
     }
     drop(logs);
+
     let engine = open()?;
     let document = engine.checkpoint.ok_or("it has no data")?;
-    let (covered, files) =
-        read_covered(&document).zip(read_files(&document)).ok_or("its checkpoint cannot be read")?;
-    // An earlier import of the same folder has used the epochs that follow its own.
+    let (Some(covered), Some(files)) = (read_covered(&document), read_files(&document)) else {
+        return Err("its checkpoint cannot be read".into());
+    };
+    // An earlier import of the same folder may have used the epochs that follow the folder's own.
     let epoch = engine.journal.epoch().max(restore_epoch(now.wall.0));
     Ok((found, WholeCheckpoint { document, covered: covered.round, epoch, files, segments: engine.segments }))
 }

@@ -151,12 +151,12 @@ impl From<ProposeError> for ImportError {
     }
 }
 
-/// The error of an append to this partition.
-pub(super) fn of_append(place: &str) -> impl FnOnce(AppendError) -> ImportError {
+/// Returns a function that converts the error of an append to this partition of the target.
+pub(super) fn append_error(place: &str) -> impl FnOnce(AppendError) -> ImportError {
     move |error| ImportError::write(place, error)
 }
 
-/// The error of a read from this partition of the target.
-pub(super) fn of_read(place: &str) -> impl FnOnce(ReadError) -> ImportError {
+/// Returns a function that converts the error of a read from this partition of the target.
+pub(super) fn read_error(place: &str) -> impl FnOnce(ReadError) -> ImportError {
     move |error| ImportError::write(place, error)
 }

@@ -89,6 +89,7 @@ pub struct Progress {
     /// The partitions that this pass has completed.
     pub partitions: usize,
     /// The number of all partitions.
+    #[deprecated(note = "RENAME total")]
     pub of: usize,
     /// The bytes that this pass has completed.
     pub bytes: u64,
@@ -134,7 +135,9 @@ pub fn import(
 ) -> Result<Imported, ImportError> {
     let source = source::find(&import.from, import.scope, import.unclean)?;
     let survey = survey::survey(&source, tell)?;
-    if let (Unclean::Refuse, Some(torn)) = (import.unclean, survey.torn_ends.first()) {
+    if import.unclean == Unclean::Refuse
+        && let Some(torn) = survey.torn_ends.first()
+    {
         return Err(ImportError::damaged(
             &torn.path,
             torn.position,

@@ -68,6 +68,7 @@ pub(super) fn find(folder: &Path, scope: Scope, unclean: Unclean) -> Result<Sour
     if cluster_id.is_some() && unclean == Unclean::Refuse && !folder.join(".kafka_cleanshutdown").exists() {
         return Err(ImportError::Unclean(folder.to_owned()));
     }
+
     let log_starts = log_starts(folder)?;
     let mut found: BTreeMap<String, BTreeMap<i32, SourcePartition>> = BTreeMap::new();
     for entry in fs::read_dir(folder).map_err(ImportError::read(folder))? {
@@ -80,16 +81,20 @@ pub(super) fn find(folder: &Path, scope: Scope, unclean: Unclean) -> Result<Sour
             found.entry(topic.to_owned()).or_default().insert(index, partition);
         }
     }
+
     let offsets = found.remove(OFFSETS_TOPIC).ok_or_else(|| ImportError::NoOffsets(folder.to_owned()))?;
-    let offsets = topic_of(OFFSETS_TOPIC.to_owned(), offsets)?;
-    let is_left_out = |name: &str| LEFT_OUT.contains(&name);
-    let left_out = found.keys().filter(|name| is_left_out(name)).cloned().collect();
-    found.retain(|name, _| !is_left_out(name));
-    if scope == Scope::OffsetsOnly {
-        found.clear();
+    let offsets = check_topic(OFFSETS_TOPIC.to_owned(), offsets)?;
+
+    let mut topics = Vec::new();
+    let mut left_out = Vec::new();
+    for (name, partitions) in found {
+        if LEFT_OUT.contains(&name.as_str()) {
+            left_out.push(name);
+        } else if scope == Scope::Everything {
+            topics.push(check_topic(name, partitions)?);
+        }
     }
-    let topics = found.into_iter().map(|(name, partitions)| topic_of(name, partitions));
-    Ok(Source { cluster_id, offsets, topics: topics.collect::<Result<_, _>>()?, left_out })
+    Ok(Source { cluster_id, offsets, topics, left_out })
 }
 
 /// The topic and the partition of a folder such as `topic-7`. `None` for other names, also for the rest of a deletion or a move
@@ -97,16 +102,23 @@ pub(super) fn find(folder: &Path, scope: Scope, unclean: Unclean) -> Result<Sour
 fn partition_of(folder: &str) -> Option<(&str, i32)> {
     let (topic, index) = folder.rsplit_once('-')?;
     let is_number = !index.is_empty() && index.bytes().all(|byte| byte.is_ascii_digit());
-    (is_number && topics::check_name(topic).is_ok()).then_some(())?;
+    if !is_number || topics::check_name(topic).is_err() {
+        return None;
+    }
     Some((topic, index.parse().ok()?))
 }
 
-fn topic_of(name: String, found: BTreeMap<i32, SourcePartition>) -> Result<SourceTopic, ImportError> {
+/// Makes a topic of the partitions that were found. Fails if a partition is missing, or if the partitions have different topic ids.
+fn check_topic(name: String, found: BTreeMap<i32, SourcePartition>) -> Result<SourceTopic, ImportError> {
     let last = found.last_key_value().map_or(0, |(last, _)| *last);
     if let Some(missing) = (0..=last).find(|index| !found.contains_key(index)) {
-        let (missing, last) = (PartitionIndex(missing), PartitionIndex(last));
-        return Err(ImportError::MissingPartition { topic: name, missing, last });
+        return Err(ImportError::MissingPartition {
+            topic: name,
+            missing: PartitionIndex(missing),
+            last: PartitionIndex(last),
+        });
     }
+
     let partitions: Vec<_> = found.into_values().collect();
     let mut id = None;
     for (index, partition) in partitions.iter().enumerate() {
@@ -124,10 +136,13 @@ fn topic_of(name: String, found: BTreeMap<i32, SourcePartition>) -> Result<Sourc
 /// The topic id in a file `partition.metadata`. `None` if the file does not exist.
 fn topic_id(path: &Path) -> Result<Option<TopicId>, ImportError> {
     let Some(text) = read_text(path)? else { return Ok(None) };
-    let id = text.lines().find_map(|line| line.strip_prefix("topic_id:"));
-    let id = id.and_then(|id| id.trim().parse::<TopicId>().ok()).filter(|id| !id.is_zero());
-    let reason = || "the file has no topic id".to_owned();
-    id.map(Some).ok_or_else(|| ImportError::TopicId { path: path.to_owned(), reason: reason() })
+    let id_text = text.lines().find_map(|line| line.strip_prefix("topic_id:"));
+    match id_text.and_then(|text| text.trim().parse::<TopicId>().ok()) {
+        Some(id) if !id.is_zero() => Ok(Some(id)),
+        _ => {
+            Err(ImportError::TopicId { path: path.to_owned(), reason: "the file has no topic id".to_owned() })
+        }
+    }
 }
 
 /// The id of the cluster, if the folder contains it.
@@ -141,20 +156,25 @@ fn cluster_id(folder: &Path) -> Result<Option<String>, ImportError> {
 fn log_starts(folder: &Path) -> Result<BTreeMap<(String, i32), Offset>, ImportError> {
     let path = folder.join("log-start-offset-checkpoint");
     let text = read_text(&path)?.unwrap_or_default();
-    let lines = text.lines().skip(2).filter(|line| !line.trim().is_empty());
+
+    let mut starts = BTreeMap::new();
     let mut position = 0;
-    lines
-        .map(|line| {
-            position += line.len() as u64 + 1;
-            let words: Vec<&str> = line.split_whitespace().collect();
-            let [topic, index, offset] = words[..] else { return Err(line) };
-            let (Ok(index), Ok(offset)) = (index.parse(), offset.parse()) else { return Err(line) };
-            Ok(((topic.to_owned(), index), Offset(offset)))
-        })
-        .collect::<Result<_, _>>()
-        .map_err(|line| ImportError::damaged(&path, position, format!("invalid log start offset {line:?}")))
+    for line in text.lines().skip(2).filter(|line| !line.trim().is_empty()) {
+        position += line.len() as u64 + 1;
+        let words: Vec<&str> = line.split_whitespace().collect();
+        if let [topic, index, offset] = words[..]
+            && let Ok(index) = index.parse()
+            && let Ok(offset) = offset.parse()
+        {
+            starts.insert((topic.to_owned(), index), Offset(offset));
+        } else {
+            return Err(ImportError::damaged(&path, position, format!("invalid log start offset {line:?}")));
+        }
+    }
+    Ok(starts)
 }
 
+/// Returns the text of a file, or `None` if the file does not exist.
 fn read_text(path: &Path) -> Result<Option<String>, ImportError> {
     match milepost_properties::input::read_text(path, TEXT_FILE_BYTES_MAX) {
         Ok(text) => Ok(Some(text)),

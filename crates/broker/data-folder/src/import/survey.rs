@@ -10,7 +10,7 @@ use milepost_batch::{BatchBuilder, BatchOptions, BatchView, ControlType};
 use milepost_coordinator::{Failure, replay_batch};
 use milepost_groups::{CollectGroups, GroupSettings, Groups, Reply, Request, partition_for};
 use milepost_model::{LeaderEpoch, Now, Offset, PartitionIndex, ProducerId, Shard as _, Ticket};
-use milepost_records::offsets::{DONE_MAP_PREFIX, OffsetCommitValue, Record};
+use milepost_records::offsets::{DONE_MAP_PREFIX, OffsetCommitKey, OffsetCommitValue, Record};
 
 use super::batches::{Batches, TornEnd};
 use super::source::{Source, SourcePartition, SourceTopic};
@@ -28,7 +28,7 @@ pub(super) struct Survey {
     pub(super) open_transactions: usize,
     /// Topics that have committed offsets and are not imported.
     pub(super) missing_topics: BTreeSet<String>,
-    /// Batches to append to partitions of `__consumer_offsets`: see `without_map`.
+    /// Batches to append to partitions of `__consumer_offsets`: see [`without_done_map`].
     pub(super) stripped: Vec<(PartitionIndex, Vec<u8>)>,
     pub(super) torn_ends: Vec<TornEnd>,
     pub(super) partitions: usize,
@@ -38,18 +38,25 @@ pub(super) struct Survey {
 /// Reads the whole source.
 pub(super) fn survey(source: &Source, tell: &mut dyn FnMut(Progress)) -> Result<Survey, ImportError> {
     let mut survey = Survey::default();
-    let of = source.all().map(|topic| topic.partitions.len()).sum();
+    let partition_count = source.all().map(|topic| topic.partitions.len()).sum();
     for topic in source.all() {
         for (index, partition) in topic.partitions.iter().enumerate() {
             if topic.name == source.offsets.name {
-                survey.offsets_partition(topic, index)?;
+                survey.read_offsets_partition(topic, index)?;
             } else {
-                survey.partition(partition, |_, _| Ok(()))?;
+                survey.read_partition(partition, |_, _| Ok(()))?;
             }
             survey.partitions += 1;
-            tell(Progress { stage: Stage::Checking, partitions: survey.partitions, of, bytes: survey.bytes });
+            tell(Progress {
+                stage: Stage::Checking,
+                partitions: survey.partitions,
+                of: partition_count,
+                bytes: survey.bytes,
+            });
         }
     }
+
+    // So far, the list has all topics with committed offsets.
     for topic in &source.topics {
         survey.missing_topics.remove(&topic.name);
     }
@@ -57,47 +64,59 @@ pub(super) fn survey(source: &Source, tell: &mut dyn FnMut(Progress)) -> Result<
 }
 
 impl Survey {
-    /// Reads one partition, and calls `look` for each batch with its position.
-    fn partition(
+    /// Reads one partition, adds it to the totals, and calls `visit` with each batch and the path of its segment.
+    fn read_partition(
         &mut self,
         partition: &SourcePartition,
-        mut look: impl FnMut(&Path, BatchView<'_>) -> Result<(), ImportError>,
+        mut visit: impl FnMut(&Path, BatchView<'_>) -> Result<(), ImportError>,
     ) -> Result<(), ImportError> {
-        let mut open = BTreeSet::new();
+        let mut producers_in_transaction = BTreeSet::new();
         let mut batches = Batches::open(partition)?;
         while let Some((batch, path)) = batches.next_batch()? {
             self.bytes += batch.size_bytes() as u64;
-            self.highest_epoch = self.highest_epoch.max(Some(batch.leader_epoch()));
+            raise(&mut self.highest_epoch, batch.leader_epoch());
             if let Some(producer) = batch.producer() {
-                self.highest_producer = self.highest_producer.max(Some(producer.id));
-                match batch.control_type() {
-                    Ok(Some(ControlType::Marker(_))) => drop(open.remove(&producer.id)),
-                    _ if batch.is_transactional() && !batch.is_control() => drop(open.insert(producer.id)),
-                    _ => {}
+                raise(&mut self.highest_producer, producer.id);
+                if let Ok(Some(ControlType::Marker(_))) = batch.control_type() {
+                    producers_in_transaction.remove(&producer.id);
+                } else if batch.is_transactional() && !batch.is_control() {
+                    producers_in_transaction.insert(producer.id);
                 }
             }
-            look(path, batch)?;
+            visit(path, batch)?;
         }
+
         self.torn_ends.extend(batches.torn().cloned());
-        self.open_transactions += open.len();
+        self.open_transactions += producers_in_transaction.len();
         Ok(())
     }
 
-    fn offsets_partition(&mut self, topic: &SourceTopic, index: usize) -> Result<(), ImportError> {
-        let here = PartitionIndex(i32::try_from(index).expect("folders are numbered in 31 bits"));
+    /// Reads one partition of `__consumer_offsets`, and loads its groups as a server would.
+    fn read_offsets_partition(&mut self, topic: &SourceTopic, index: usize) -> Result<(), ImportError> {
+        let partition = PartitionIndex(i32::try_from(index).expect("folders are numbered in 31 bits"));
         let mut groups = Groups::new(GroupSettings::default(), 0);
-        let mut seen = Seen::default();
-        self.partition(&topic.partitions[index], |path, batch| {
+        let mut commits = Commits::default();
+        self.read_partition(&topic.partitions[index], |path, batch| {
             let place = path.display().to_string();
             replay_batch(&mut groups, &place, Offset::ZERO, batch)?;
-            seen.note(&place, batch, topic.partitions.len(), here)
+            commits.take_batch(&place, batch, topic.partitions.len(), partition)
         })?;
-        self.highest_epoch = self.highest_epoch.max(seen.highest_epoch);
-        self.stripped.extend(seen.stripped.into_values().map(|batch| (here, batch)));
+
+        if let Some(epoch) = commits.highest_epoch {
+            raise(&mut self.highest_epoch, epoch);
+        }
+        self.stripped.extend(commits.stripped.into_values().map(|batch| (partition, batch)));
         self.missing_topics.extend(committed_topics(&mut groups));
         self.groups += groups.group_count();
         self.committed_offsets += groups.offset_count();
         Ok(())
+    }
+}
+
+/// Sets `highest` to a value, unless it has a higher one already.
+fn raise<T: Ord + Copy>(highest: &mut Option<T>, value: T) {
+    if highest.is_none_or(|known| known < value) {
+        *highest = Some(value);
     }
 }
 
@@ -112,26 +131,32 @@ fn committed_topics(groups: &mut Groups) -> BTreeSet<String> {
     collected.groups.iter().flat_map(|group| &group.topics).map(|topic| topic.topic.to_string()).collect()
 }
 
-/// A batch that repeats a commit without its map of `milepost-consumer`, if it has one. The import may lack the records in it.
-fn without_map(key: &[u8], value: OffsetCommitValue<'_>) -> Option<Vec<u8>> {
-    value.metadata.starts_with(DONE_MAP_PREFIX).then(|| {
-        let (mut bytes, mut batch) = (Vec::new(), BatchBuilder::new(BatchOptions::coordinator(None)));
-        OffsetCommitValue { metadata: "", ..value }.encode(&mut bytes).expect("it was decoded");
-        batch.append(value.commit_timestamp, Some(key), Some(&bytes), &[]).expect("one commit fits");
-        batch.build(Offset::ZERO)
-    })
+/// If the metadata of a commit is a map of finished records from `milepost-consumer`, returns a batch that repeats the commit without
+/// that map. The import may lack the records that the map names.
+fn without_done_map(key: &[u8], value: OffsetCommitValue<'_>) -> Option<Vec<u8>> {
+    if !value.metadata.starts_with(DONE_MAP_PREFIX) {
+        return None;
+    }
+
+    let mut encoded = Vec::new();
+    OffsetCommitValue { metadata: "", ..value }.encode(&mut encoded).expect("it was decoded");
+    let mut batch = BatchBuilder::new(BatchOptions::coordinator(None));
+    batch.append(value.commit_timestamp, Some(key), Some(&encoded), &[]).expect("one commit fits");
+    Some(batch.build(Offset::ZERO))
 }
 
-/// The result of the records in one partition of `__consumer_offsets`.
+/// What the import needs to know about the commits in one partition of `__consumer_offsets`.
 #[derive(Default)]
-struct Seen {
-    /// By the key of each offset whose last commit has a map.
+struct Commits {
+    /// For the key of each offset whose last commit has a map of finished records: the batch that repeats the commit without it.
     stripped: BTreeMap<Vec<u8>, Vec<u8>>,
     highest_epoch: Option<LeaderEpoch>,
 }
 
-impl Seen {
-    fn note(
+impl Commits {
+    /// Notes the commits in a batch of the partition `here`, and checks that each group belongs there if the topic has this many
+    /// `partitions`. `place` names the segment in errors.
+    fn take_batch(
         &mut self,
         place: &str,
         batch: BatchView<'_>,
@@ -141,37 +166,59 @@ impl Seen {
         if batch.is_control() {
             return Ok(());
         }
+
         let failed =
             |reason: String| Failure { place: place.to_owned(), offset: batch.base_offset(), reason };
         for record in &batch.records().map_err(|error| failed(error.to_string()))? {
             let record = record.map_err(|error| failed(error.to_string()))?;
             let decoded =
                 Record::decode(record.key, record.value).map_err(|error| failed(error.to_string()))?;
-            let group = match &decoded {
+            let group = match decoded {
                 Record::OffsetCommit { key, value } => {
-                    let epoch = value.as_ref().and_then(|value| value.leader_epoch);
-                    self.highest_epoch = self.highest_epoch.max(epoch);
-                    let mut bytes = Vec::new();
-                    key.encode(&mut bytes).expect("it was decoded");
-                    // A transaction may be aborted, so its offset is never committed again.
-                    let plain = value.filter(|_| !batch.is_transactional());
-                    match plain.and_then(|value| without_map(&bytes, value)) {
-                        Some(stripped) => self.stripped.insert(bytes, stripped),
-                        None => self.stripped.remove(&bytes),
-                    };
+                    self.take_commit(key, value, batch.is_transactional());
                     key.group
                 }
                 Record::GroupMetadata { key, .. } => key.group,
                 Record::ConsumerGroup { key, .. } => key.group,
                 Record::Unknown { .. } => continue,
             };
+
+            // If the folders of the last partitions are missing, the number of partitions is wrong, and groups seem misplaced.
             let count = u32::try_from(partitions).expect("folders are numbered in 31 bits");
             let expected = partition_for(group, count);
             if expected != here {
-                let (group, place) = (group.to_owned(), place.to_owned());
-                return Err(ImportError::OtherCount { group, place, partitions, expected });
+                return Err(ImportError::OtherCount {
+                    group: group.to_owned(),
+                    place: place.to_owned(),
+                    partitions,
+                    expected,
+                });
             }
         }
         Ok(())
+    }
+
+    /// Notes a commit, or without a value its tombstone.
+    fn take_commit(
+        &mut self,
+        key: OffsetCommitKey<'_>,
+        value: Option<OffsetCommitValue<'_>>,
+        is_transactional: bool,
+    ) {
+        if let Some(epoch) = value.and_then(|value| value.leader_epoch) {
+            raise(&mut self.highest_epoch, epoch);
+        }
+
+        let mut encoded_key = Vec::new();
+        key.encode(&mut encoded_key).expect("it was decoded");
+        // A transaction may be aborted, so its offset is never committed again.
+        if !is_transactional
+            && let Some(value) = value
+            && let Some(batch) = without_done_map(&encoded_key, value)
+        {
+            self.stripped.insert(encoded_key, batch);
+        } else {
+            self.stripped.remove(&encoded_key);
+        }
     }
 }

@@ -16,7 +16,7 @@ use milepost_metadata::{MetadataLog, MetadataRecord, Topic, new_offsets_topic, o
 use milepost_model::{LeaderEpoch, Now, Offset, ProducerId, Timestamp, TopicPartition};
 
 use super::batches::Batches;
-use super::error::{of_append, of_read};
+use super::error::{append_error, read_error};
 use super::source::{Source, SourcePartition, SourceTopic};
 use super::survey::Survey;
 use super::{ImportError, Progress, Stage};
@@ -39,10 +39,12 @@ pub(super) struct ImportContext<'a> {
     pub(super) tell: &'a mut dyn FnMut(Progress),
 }
 
+/// The data folder that is being written.
 pub(super) struct Target<'a> {
     pub(super) logs: LogSet,
     pub(super) metadata: MetadataLog,
     clock: &'a dyn Fn() -> Now,
+    /// The size of the batches that were appended since the last [`Target::settle`].
     waiting_bytes: u64,
 }
 
@@ -56,10 +58,11 @@ pub(super) fn write(
 ) -> Result<(), ImportError> {
     let ImportContext { clock, random, tell } = context;
     let highest_epoch = survey.highest_epoch.and_then(|epoch| u32::try_from(epoch.0).ok());
-    // Clients may have seen epochs that wrote nothing, and those of an earlier import.
+    // Clients may have seen epochs that wrote nothing, and the epochs of an earlier import.
     let highest_epoch = highest_epoch.unwrap_or(0).max(restore_epoch(clock().wall.0));
     let mut target = Target::open(folder, highest_epoch, settings, clock)?;
-    let topics = topics(source, settings, random);
+    let topics = new_topics(source, settings, random);
+
     let mut progress = Progress { stage: Stage::Writing, partitions: 0, of: survey.partitions, bytes: 0 };
     for (from, topic) in source.all().zip(&topics) {
         for ((id, directory), partition) in topic.partitions().zip(&from.partitions) {
@@ -69,24 +72,27 @@ pub(super) fn write(
         }
     }
     target.settle("the partitions")?;
+
     for (from, topic) in source.all().zip(&topics) {
         target.advance_log_starts(from, topic)?;
     }
+    let offsets_topic = topics[0].id;
     for (partition, batch) in &survey.stripped {
-        let id = TopicPartition { topic: topics[0].id, partition: *partition };
+        let id = TopicPartition { topic: offsets_topic, partition: *partition };
         target
             .logs
             .append(id, batch, AppendOrigin::Coordinator, clock())
-            .map_err(of_append("the committed offsets"))?;
+            .map_err(append_error("the committed offsets"))?;
     }
     target.settle("the partitions")?;
+
     let cluster_id = source.cluster_id.clone().unwrap_or_else(|| random::uuid(random).to_string());
     target.make_topics(topics, cluster_id, survey.highest_producer)?;
     target.stop()
 }
 
 /// The new topics with their old ids, `__consumer_offsets` first.
-fn topics(source: &Source, settings: &BrokerSettings, random: &mut dyn Random) -> Vec<Topic> {
+fn new_topics(source: &Source, settings: &BrokerSettings, random: &mut dyn Random) -> Vec<Topic> {
     let segment_bytes = settings.values.get(broker_setting("offsets.topic.segment.bytes")).0;
     let count =
         |topic: &SourceTopic| i32::try_from(topic.partitions.len()).expect("folders are numbered in 31 bits");
@@ -141,20 +147,24 @@ impl<'a> Target<'a> {
         } else {
             (LogKind::User, PartitionConfig::default())
         };
-        self.logs.create_partition(id, directory, kind, config).map_err(of_append(directory))?;
-        let done = self.log_end(id);
+        self.logs.create_partition(id, directory, kind, config).map_err(append_error(directory))?;
+
+        // An interrupted import has written the log up to here.
+        let copied_end = self.log_end(id);
         let mut epoch = LeaderEpoch(0);
         let mut bytes = 0;
         let mut batches = Batches::open(from)?;
         while let Some((batch, _)) = batches.next_batch()? {
             bytes += batch.size_bytes() as u64;
             epoch = batch.leader_epoch().max(epoch);
-            if batch.base_offset() >= done {
+            if batch.base_offset() >= copied_end {
                 self.append(id, batch.bytes(), directory)?;
-            } else if batch.next_offset() >= done {
+            } else if batch.next_offset() >= copied_end {
                 self.check_same(id, batch, directory)?;
             }
         }
+
+        // The source can end after its last batch, for example with an empty segment. New records must not get the offsets before that end.
         let end = batches.end();
         if self.log_end(id) < end {
             self.append(id, &filler(end.plus(-1), epoch), directory)?;
@@ -162,6 +172,7 @@ impl<'a> Target<'a> {
         Ok(bytes)
     }
 
+    /// Appends a batch with the offsets that it has. Once enough bytes wait, it makes them durable. `place` names the log in errors.
     pub(super) fn append(
         &mut self,
         id: TopicPartition,
@@ -169,7 +180,7 @@ impl<'a> Target<'a> {
         place: &str,
     ) -> Result<(), ImportError> {
         let now = (self.clock)();
-        self.logs.append(id, batch, AppendOrigin::OtherBroker, now).map_err(of_append(place))?;
+        self.logs.append(id, batch, AppendOrigin::OtherBroker, now).map_err(append_error(place))?;
         self.waiting_bytes += batch.len() as u64;
         if self.waiting_bytes >= ROUND_BYTES {
             self.settle(place)?;
@@ -192,7 +203,7 @@ impl<'a> Target<'a> {
             FirstBatch::AlwaysWhole,
             IsolationLevel::ReadUncommitted,
         );
-        if present.map_err(of_read(place))?.starts_with(batch.bytes()) {
+        if present.map_err(read_error(place))?.starts_with(batch.bytes()) {
             return Ok(());
         }
         Err(ImportError::OtherData { place: place.to_owned(), offset })
@@ -202,7 +213,7 @@ impl<'a> Target<'a> {
     fn advance_log_starts(&mut self, from: &SourceTopic, topic: &Topic) -> Result<(), ImportError> {
         for ((id, directory), partition) in topic.partitions().zip(&from.partitions) {
             let start = Batches::open(partition)?.log_start().min(self.log_end(id));
-            self.logs.advance_log_start(id, start).map_err(of_read(&directory))?;
+            self.logs.advance_log_start(id, start).map_err(read_error(&directory))?;
         }
         Ok(())
     }
@@ -241,6 +252,7 @@ impl<'a> Target<'a> {
         }
     }
 
+    /// Lets the logs do their next piece of work, and fails if they have ended.
     fn turn(&mut self, place: &str) -> Result<(), ImportError> {
         let now = (self.clock)();
         self.logs.poll(now);

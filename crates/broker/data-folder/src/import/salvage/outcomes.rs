@@ -1,8 +1,8 @@
 //! Finds out how a transaction ended whose marker may be lost.
 //!
 //! Each step of a transaction waits until the one before is durable: the record `Ongoing`, the batches, the record `Prepare`, the markers,
-//! and the record `Complete`. So whatever the logs say of a producer from the round of a batch on concerns the transaction of that batch, or
-//! a later one. It concerns a later one only if the remaining steps of the first are all lost.
+//! and the record `Complete`. So whatever the logs say about a producer from the round of a batch on concerns the transaction of that batch,
+//! or a later one. It can concern a later one only if all remaining steps of the first one are lost, which takes several lost rounds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -20,34 +20,38 @@ use milepost_transactions::{
 };
 
 use super::moment::{Moment, batches_in};
-use super::{ImportError, each_record};
-use crate::import::error::{of_append, of_read};
+use super::{ImportError, for_each_record};
+use crate::import::error::{append_error, read_error};
 
-/// The marker and the record `Complete` are in different rounds, and the next transaction cannot begin before them.
+/// The end of a transaction takes at least this many rounds: its marker and the record `Complete` are in different rounds, and the next
+/// transaction cannot begin before them.
 const ROUNDS_OF_AN_END: u64 = 2;
 /// About how many bytes are read at once.
 const READ_BYTES: usize = 1 << 20;
+/// How errors name `__transaction_state`.
 const PLACE: &str = "the state of transactions";
 
 /// A transaction that is open in a partition.
-pub(super) struct Open {
+pub(super) struct OpenTransaction {
     pub(super) producer: ProducerIdentity,
-    /// From its first record to its last one so far; `None` if compaction has removed all.
+    /// The offsets from its first record to its last one so far; `None` if compaction has removed all its records.
     pub(super) offsets: Option<Range<Offset>>,
     /// The moment of its last batch.
     pub(super) at: Moment,
-    /// It began at this time or later, and is the producer's first in the partition to do so.
+    /// If known, a time that identifies the transaction: it is the producer's first one in this partition that began then or later.
     pub(super) since: Option<Timestamp>,
-    /// It needed an abort marker in a gap that had no room.
+    /// Whether the transaction needed an abort marker in a gap that had no free offset. Its next marker must then be an abort.
     pub(super) must_abort: bool,
 }
 
-/// What became of an open transaction in a gap.
+/// What became of an open transaction in a gap. The order is that in which transactions get the free offsets for their markers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Verdict {
+    /// Its marker was in the gap, and had this outcome.
     Ended(TransactionEnd),
+    /// Its marker may have been in the gap, and no log knows the outcome.
     Unknown,
-    /// It goes on behind the gap.
+    /// It goes on after the gap.
     StillOpen,
 }
 
@@ -61,30 +65,41 @@ struct Step {
 
 #[derive(Clone, Copy)]
 enum StepKind {
+    /// A record of `__transaction_state`.
     Record(TransactionState),
+    /// A marker in this log.
     Marker(TopicPartition, TransactionEnd),
 }
 
-/// What is known of a producer id.
+/// What is known about a producer id.
 #[derive(Default)]
 struct Producer {
-    /// The last step in the checkpoint, and those in the journal, in the order of their rounds.
+    /// The last step in the checkpoint, and the steps in the journal, in the order of their rounds.
     steps: Vec<Step>,
-    /// Its transactional id, and the partition of `__transaction_state` that has it.
+    /// The transactional id, and the partition of `__transaction_state` that has its records.
     home: Option<(Arc<str>, TopicPartition)>,
     /// Whether each of its transactions has an epoch of its own.
     bumps_epoch: bool,
+    /// The highest epoch in its batches.
     highest_epoch: i16,
+}
+
+/// The end of a transaction, as `__transaction_state` has it.
+#[derive(Clone, Copy)]
+struct RecordedEnd {
+    end: TransactionEnd,
+    /// The producer has begun no further transaction before this time.
+    idle_until: Timestamp,
 }
 
 /// What all logs say about transactions.
 pub(super) struct Outcomes {
-    /// It only decodes and encodes.
+    /// A coordinator that only decodes and encodes records.
     codec: Transactions,
     producers: BTreeMap<ProducerId, Producer>,
-    /// The last state of each transactional id.
+    /// The last state of each transactional id, and the partition of `__transaction_state` that has it.
     states: BTreeMap<Arc<str>, (TopicPartition, Arc<Transaction>)>,
-    /// The producers with a transaction whose outcome is unknown.
+    /// The producers with a transaction that was aborted because its outcome is unknown.
     aborted: BTreeSet<ProducerId>,
 }
 
@@ -98,15 +113,17 @@ impl Outcomes {
         }
     }
 
-    /// Takes a batch of any log in the journal, before the first verdict.
+    /// Takes a batch of any log in the journal, and notes it if it is a marker. All batches must be taken before the first verdict.
     pub(super) fn take_marker(&mut self, log: TopicPartition, batch: &BatchView<'_>, at: Moment) {
-        if let Some((producer, marker)) = batch.producer().zip(marker_in(batch)) {
+        if let Some(producer) = batch.producer()
+            && let Some(marker) = marker_in(batch)
+        {
             let step = Step { at, kind: StepKind::Marker(log, marker.end), start: None };
-            self.producers.entry(producer.id).or_default().add(step);
+            self.producers.entry(producer.id).or_default().add_step(step);
         }
     }
 
-    /// Takes the next batch of a partition of `__transaction_state`, before the first verdict.
+    /// Takes the next batch of a partition of `__transaction_state`. All batches must be taken before the first verdict.
     pub(super) fn take_states(
         &mut self,
         log: TopicPartition,
@@ -119,16 +136,20 @@ impl Outcomes {
                 continue;
             };
             let Transaction { state, start, .. } = *transaction;
-            // The end of a transaction can give the next one a new producer id.
-            let previous =
-                transaction.previous_producer_id.filter(|_| matches!(state, TransactionState::Complete(_)));
-            let producer = self.producers.entry(previous.unwrap_or(transaction.producer.id)).or_default();
+
+            // The end of a transaction can give the next one a new producer id. The record `Complete` has the new id already.
+            let producer_id = match (state, transaction.previous_producer_id) {
+                (TransactionState::Complete(_), Some(previous_id)) => previous_id,
+                _ => transaction.producer.id,
+            };
+            let producer = self.producers.entry(producer_id).or_default();
             if at == Moment::CHECKPOINT {
-                producer.steps.retain(|step| step.at != Moment::CHECKPOINT);
+                producer.forget_checkpoint_steps();
             }
-            producer.add(Step { at, kind: StepKind::Record(state), start });
+            producer.add_step(Step { at, kind: StepKind::Record(state), start });
             producer.home = Some((Arc::clone(&transactional_id), log));
-            // An abort by the coordinator has the version of the cluster.
+
+            // An abort may be the coordinator's, and then has the version of the cluster instead of the client's.
             if state == TransactionState::Ongoing || is_commit(state) {
                 producer.bumps_epoch = transaction.client_version.bumps_epoch();
             }
@@ -137,16 +158,17 @@ impl Outcomes {
         Ok(())
     }
 
-    /// The checkpoint has lost records of this partition of `__transaction_state`, so earlier ones may be out of date.
+    /// Forgets the steps so far from this partition of `__transaction_state`. The checkpoint has lost records after them, so they may be
+    /// out of date.
     pub(super) fn forget_states(&mut self, log: TopicPartition) {
         for producer in self.producers.values_mut() {
             if producer.home.as_ref().is_some_and(|(_, home)| *home == log) {
-                producer.steps.retain(|step| step.at != Moment::CHECKPOINT);
+                producer.forget_checkpoint_steps();
             }
         }
     }
 
-    /// A partition has a batch of this producer.
+    /// Notes the epoch of a producer's batch, so that the fence gets a higher one.
     pub(super) fn take_epoch(&mut self, producer: ProducerIdentity) {
         if let Some(known) = self.producers.get_mut(&producer.id) {
             known.highest_epoch = known.highest_epoch.max(producer.epoch.0);
@@ -156,36 +178,66 @@ impl Outcomes {
     /// Notes that a transaction is aborted because its outcome is unknown, and returns its transactional id.
     pub(super) fn give_up(&mut self, producer: ProducerId) -> Option<String> {
         self.aborted.insert(producer);
-        self.producers.get(&producer)?.home.as_ref().map(|(id, _)| id.to_string())
+        let (transactional_id, _) = self.producers.get(&producer)?.home.as_ref()?;
+        Some(transactional_id.to_string())
     }
 
-    /// The verdict for lost rounds of `log`. `next` is the moment of its next batch, if it has one.
-    pub(super) fn in_journal(&self, open: &Open, log: TopicPartition, next: Option<Moment>) -> Verdict {
+    /// Returns what became of an open transaction of `log` in lost rounds. `next_batch_at` is the moment at which the log continues, if
+    /// it does.
+    ///
+    /// It follows the producer's steps from the transaction's last batch on, for as long as they must belong to the same transaction.
+    pub(super) fn verdict_in_journal(
+        &self,
+        open: &OpenTransaction,
+        log: TopicPartition,
+        next_batch_at: Option<Moment>,
+    ) -> Verdict {
         let steps = self.producers.get(&open.producer.id).map_or(&[][..], |producer| &producer.steps);
-        let (before, after) =
-            steps.split_at(steps.partition_point(|step| step.at.round < open.at.round.max(1)));
-        let previous = before.iter().rfind(|step| matches!(step.kind, StepKind::Record(_)));
-        let (mut start, mut open_at) = (previous.and_then(|step| step.start), open.at);
-        let mut end = match previous.filter(|step| step.at.lost_before == open.at.lost_before) {
-            Some(Step { kind: StepKind::Record(TransactionState::Prepare(end)), .. }) => Some(*end),
-            _ => None,
-        };
-        for (index, step) in after.iter().enumerate() {
-            // Before the marker of a later transaction, the record `Prepare` must be lost too.
-            let is_first_marker = matches!(step.kind, StepKind::Marker(..)) && end.is_none();
-            let is_near =
-                step.at.lost_before < open_at.lost_before + ROUNDS_OF_AN_END + u64::from(is_first_marker);
-            let is_same =
-                is_near || (start.is_some() && after[index..].iter().any(|later| later.start == start));
+        // The step in the checkpoint, with round 0, always counts as an earlier one.
+        let first_round = open.at.round.max(1);
+        let (earlier, later) = steps.split_at(steps.partition_point(|step| step.at.round < first_round));
+
+        let previous_record = earlier.iter().rfind(|step| matches!(step.kind, StepKind::Record(_)));
+        let mut start = previous_record.and_then(|step| step.start);
+        let mut last_seen = open.at;
+        let mut end = None;
+        // The checkpoint can have both the batch and the record `Prepare`. After a lost round, that record may be an earlier transaction's.
+        if let Some(step) = previous_record
+            && let StepKind::Record(TransactionState::Prepare(prepared)) = step.kind
+            && step.at.lost_before == open.at.lost_before
+        {
+            end = Some(prepared);
+        }
+
+        for (index, step) in later.iter().enumerate() {
+            // A step can belong to a later transaction only if the whole end of this one fits into the lost rounds. If the step is a
+            // marker, and no outcome is known yet, a record `Prepare` must be lost too.
+            let mut rounds_to_hide_end = ROUNDS_OF_AN_END;
+            if matches!(step.kind, StepKind::Marker(..)) && end.is_none() {
+                rounds_to_hide_end += 1;
+            }
+            let may_hide_end = step.at.lost_before >= last_seen.lost_before + rounds_to_hide_end;
+            // Even then, a record with the same start proves that the transaction has lasted until that record.
+            let is_seen_again = || start.is_some() && later[index..].iter().any(|step| step.start == start);
+            if may_hide_end && !is_seen_again() {
+                break;
+            }
+
             match step.kind {
-                _ if !is_same => break,
-                StepKind::Marker(place, _) if place == log => return Verdict::StillOpen,
-                StepKind::Marker(_, marked) => end = end.or(Some(marked)),
+                // The log still has the marker, after the gap.
+                StepKind::Marker(marked_log, _) if marked_log == log => return Verdict::StillOpen,
+                // A marker in another log shows the outcome.
+                StepKind::Marker(_, marked_end) => end = end.or(Some(marked_end)),
+                // The producer has begun anew, so no further step belongs to the transaction.
                 StepKind::Record(TransactionState::Empty) => break,
-                StepKind::Record(TransactionState::Complete(end)) => return Verdict::Ended(end),
-                StepKind::Record(_) if next.is_some_and(|next| step.at >= next) => return Verdict::StillOpen,
+                StepKind::Record(TransactionState::Complete(completed)) => return Verdict::Ended(completed),
                 StepKind::Record(state) => {
-                    (start, open_at) = (step.start, step.at);
+                    // The transaction had no marker yet when the log continued, so its marker is not in this gap.
+                    if next_batch_at.is_some_and(|next| step.at >= next) {
+                        return Verdict::StillOpen;
+                    }
+                    start = step.start;
+                    last_seen = step.at;
                     if let TransactionState::Prepare(prepared) = state {
                         end = Some(prepared);
                     }
@@ -195,69 +247,85 @@ impl Outcomes {
         end.map_or(Verdict::Unknown, Verdict::Ended)
     }
 
-    /// The verdict for a lost part of a segment, where rounds give no order. `rest` are the batches behind the gap. This reads a whole
-    /// partition of `__transaction_state`.
-    pub(super) fn in_checkpoint(
+    /// Returns what became of an open transaction in a lost part of a segment, where no rounds give an order. `rest` are the batches
+    /// after the gap. This reads a whole partition of `__transaction_state`.
+    pub(super) fn verdict_in_checkpoint(
         &self,
-        open: &Open,
+        open: &OpenTransaction,
         partition: &TransactionPartition,
         rest: &[u8],
         logs: &mut LogSet,
     ) -> Result<Verdict, ImportError> {
-        let (id, bumped) = (open.producer.id, open.bumped());
-        let Some(Producer { home: Some((_, home)), bumps_epoch, .. }) = self.producers.get(&id) else {
+        let Some(Producer { home: Some((_, home)), bumps_epoch, .. }) = self.producers.get(&open.producer.id)
+        else {
             return Ok(Verdict::Unknown);
         };
-        let next = batches_in(rest).find(|batch| batch.producer().is_some_and(|producer| producer.id == id));
-        let is_own = |next: BatchView<'_>| {
-            next.producer() == Some(if next.is_control() { bumped } else { open.producer })
+        let later_batches = || {
+            batches_in(rest)
+                .filter(|batch| batch.producer().is_some_and(|producer| producer.id == open.producer.id))
         };
-        if *bumps_epoch && next.is_some_and(is_own) {
-            return Ok(Verdict::StillOpen);
+
+        // If each transaction has an epoch of its own, the epoch shows whether the producer's next batch belongs to this one.
+        if *bumps_epoch && let Some(next) = later_batches().next() {
+            let own_identity = if next.is_control() { open.bumped_producer() } else { open.producer };
+            if next.producer() == Some(own_identity) {
+                return Ok(Verdict::StillOpen);
+            }
         }
-        let Some((end, next_start)) = self.find_end(open, partition, *home, logs)? else {
+
+        let Some(recorded) = self.find_recorded_end(open, partition, *home, logs)? else {
             return Ok(Verdict::Unknown);
         };
-        let is_marker = |batch: &BatchView<'_>| {
-            batch.is_control() && batch.producer().is_some_and(|producer| producer.id == id)
-        };
-        let has_marker =
-            batches_in(rest).find(is_marker).is_some_and(|marker| marker.max_timestamp() <= next_start);
-        Ok(if has_marker { Verdict::StillOpen } else { Verdict::Ended(end) })
+        // If the producer's next marker is older than its next transaction, it is the marker of this one.
+        let next_marker = later_batches().find(BatchView::is_control);
+        let has_marker = next_marker.is_some_and(|marker| marker.max_timestamp() <= recorded.idle_until);
+        Ok(if has_marker { Verdict::StillOpen } else { Verdict::Ended(recorded.end) })
     }
 
-    /// The end of a transaction according to the partition `home` of `__transaction_state`, and a time until which the producer has begun
-    /// no further one.
-    fn find_end(
+    /// Searches the partition `home` of `__transaction_state` for the end of a transaction. After the end it reads on, until the producer's
+    /// next transaction begins or records are missing, to learn for how long the producer was idle.
+    fn find_recorded_end(
         &self,
-        open: &Open,
+        open: &OpenTransaction,
         partition: &TransactionPartition,
         home: TopicPartition,
         logs: &mut LogSet,
-    ) -> Result<Option<(TransactionEnd, Timestamp)>, ImportError> {
-        let (mut from, log_end) = logs
-            .log(home)
-            .map_or_else(Default::default, |log| (log.log_start_offset(), log.high_watermark()));
+    ) -> Result<Option<RecordedEnd>, ImportError> {
+        let Some(log) = logs.log(home) else { return Ok(None) };
+        let mut from = log.log_start_offset();
+        let log_end = log.high_watermark();
+
         // No record is missing from this time on.
-        let (mut whole_since, mut expected, mut found) = (Timestamp(i64::MIN), Offset::ZERO, None);
+        let mut whole_since = Timestamp(i64::MIN);
+        let mut expected_offset = Offset::ZERO;
+        let mut found: Option<RecordedEnd> = None;
         while from < log_end {
-            let read =
-                logs.read(home, from, READ_BYTES, FirstBatch::AlwaysWhole, IsolationLevel::ReadUncommitted);
-            let bytes = read.map_err(of_read(PLACE))?;
+            let bytes = logs
+                .read(home, from, READ_BYTES, FirstBatch::AlwaysWhole, IsolationLevel::ReadUncommitted)
+                .map_err(read_error(PLACE))?;
             from = batches_in(&bytes).last().map_or(log_end, |last| last.next_offset());
+
             for batch in batches_in(&bytes).filter(|batch| batch.record_count() > 0) {
-                if expected.plus(batch.record_count().into()) != batch.next_offset() {
+                // Records before this batch or in it may be lost or compacted. One of them may have begun the next transaction.
+                let are_records_missing =
+                    expected_offset.plus(batch.record_count().into()) != batch.next_offset();
+                if are_records_missing {
                     if found.is_some() {
                         return Ok(found);
                     }
                     whole_since = batch.max_timestamp();
                 }
-                expected = batch.next_offset();
+                expected_offset = batch.next_offset();
+
                 let states = self.decode(&batch)?.into_iter().filter_map(|record| record.transaction);
-                for one in states.filter(|one| one.producer.id == open.producer.id) {
-                    let end = found.map(|(end, _)| end).or_else(|| open.end_in(&one, partition, whole_since));
-                    found = end.map(|end| (end, batch.max_timestamp()));
-                    if found.is_some() && one.state == TransactionState::Ongoing {
+                for transaction in states.filter(|transaction| transaction.producer.id == open.producer.id) {
+                    let end = match found {
+                        Some(recorded) => Some(recorded.end),
+                        None => open.end_in(&transaction, partition, whole_since),
+                    };
+                    let Some(end) = end else { continue };
+                    found = Some(RecordedEnd { end, idle_until: batch.max_timestamp() });
+                    if transaction.state == TransactionState::Ongoing {
                         return Ok(found);
                     }
                 }
@@ -266,21 +334,20 @@ impl Outcomes {
         Ok(found)
     }
 
-    /// Fences the producers of all transactional ids: the lost rounds may have had a part of their transaction, so its commit must not
-    /// succeed. Those rounds may also have raised the epoch, so the fence is the last one.
+    /// Fences the producers of all transactional ids. The lost rounds may have had a part of a producer's transaction, so its commit must
+    /// not succeed. Those rounds may also have raised the epoch, so the fence takes the last possible epoch.
     pub(super) fn fence(&self, logs: &mut LogSet, now: Now) -> Result<(), ImportError> {
         for (transactional_id, (log, last)) in &self.states {
             let ProducerIdentity { id, epoch } = last.producer;
-            // The coordinator needs this state to write the remaining markers.
+            // A prepared transaction is decided, and the coordinator needs its state to write the remaining markers.
             if matches!(last.state, TransactionState::Prepare(_)) && !self.aborted.contains(&id) {
                 continue;
             }
-            let highest = self.producers.get(&id).map_or(0, |known| known.highest_epoch).max(epoch.0);
+
+            let highest_epoch = self.producers.get(&id).map_or(0, |known| known.highest_epoch).max(epoch.0);
+            let fence_epoch = ProducerEpoch(highest_epoch.saturating_add(1)).max(LAST_EPOCH);
             let fenced = Transaction {
-                producer: ProducerIdentity {
-                    id,
-                    epoch: ProducerEpoch(highest.saturating_add(1)).max(LAST_EPOCH),
-                },
+                producer: ProducerIdentity { id, epoch: fence_epoch },
                 previous_producer_id: Some(id),
                 next_producer_id: None,
                 timeout_ms: last.timeout_ms,
@@ -294,66 +361,91 @@ impl Outcomes {
                 transactional_id: Arc::clone(transactional_id),
                 transaction: Some(Arc::new(fenced)),
             };
-            let (mut encoded, mut batch) =
-                (Encoded::default(), BatchBuilder::new(BatchOptions::coordinator(None)));
-            self.codec.encode(&record, &mut encoded);
-            batch
-                .append(now.wall, Some(&encoded.key), encoded.value.as_deref(), &[])
-                .expect("one record fits");
-            logs.append(*log, &batch.build(Offset::ZERO), AppendOrigin::Coordinator, now)
-                .map_err(of_append(PLACE))?;
+            logs.append(*log, &self.encode(&record, now.wall), AppendOrigin::Coordinator, now)
+                .map_err(append_error(PLACE))?;
         }
         Ok(())
     }
 
+    /// Returns a batch of `__transaction_state` with one record.
+    fn encode(&self, record: &Record, time: Timestamp) -> Vec<u8> {
+        let mut encoded = Encoded::default();
+        self.codec.encode(record, &mut encoded);
+
+        let mut batch = BatchBuilder::new(BatchOptions::coordinator(None));
+        batch.append(time, Some(&encoded.key), encoded.value.as_deref(), &[]).expect("one record fits");
+        batch.build(Offset::ZERO)
+    }
+
+    /// Returns the records in a batch of `__transaction_state`.
     fn decode(&self, batch: &BatchView<'_>) -> Result<Vec<Record>, ImportError> {
         let mut records = Vec::new();
-        each_record(batch, |key, value| {
-            self.codec.decode(key, value).map(|record| records.extend(record)).map_err(|corrupt| corrupt.0)
+        for_each_record(batch, |key, value| match self.codec.decode(key, value) {
+            Ok(record) => {
+                records.extend(record);
+                Ok(())
+            }
+            Err(corrupt) => Err(corrupt.0),
         })?;
         Ok(records)
     }
 }
 
-impl Open {
-    /// The producer in the marker, if the end bumps the epoch.
-    fn bumped(&self) -> ProducerIdentity {
+impl OpenTransaction {
+    /// The producer with the next epoch. If the end of the transaction bumps the epoch, its marker has this identity.
+    fn bumped_producer(&self) -> ProducerIdentity {
         ProducerIdentity { epoch: ProducerEpoch(self.producer.epoch.0.saturating_add(1)), ..self.producer }
     }
 
-    /// Its end, if this state has it and no earlier one did. No state is missing since `whole_since`.
+    /// Returns the outcome of this transaction, if the record `state` of its producer shows it. The caller must have tried all earlier
+    /// records, and no record may be missing since `whole_since`.
     fn end_in(
         &self,
         state: &Transaction,
         partition: &TransactionPartition,
         whole_since: Timestamp,
     ) -> Option<TransactionEnd> {
-        if state.producer == self.bumped() && state.client_version.bumps_epoch() && is_commit(state.state) {
+        // If each transaction has an epoch of its own, a commit with the next epoch can only be that of this transaction.
+        if state.producer == self.bumped_producer()
+            && state.client_version.bumps_epoch()
+            && is_commit(state.state)
+        {
             return Some(TransactionEnd::Commit);
         }
+
+        // Otherwise the outcome is in the first record `Prepare` for this partition whose transaction began at `since` or later. If
+        // records are missing after `since`, the first one may be among them.
         let TransactionState::Prepare(end) = state.state else { return None };
-        let is_own = [self.producer, self.bumped()].contains(&state.producer)
+        let since = self.since?;
+        let is_own = (state.producer == self.producer || state.producer == self.bumped_producer())
             && state.partitions.contains(partition)
-            && self.since.is_some_and(|since| whole_since <= since && state.start >= Some(since));
+            && whole_since <= since
+            && state.start.is_some_and(|start| start >= since);
         is_own.then_some(end)
     }
 }
 
 impl Producer {
-    fn add(&mut self, step: Step) {
-        self.steps.insert(self.steps.partition_point(|earlier| earlier.at <= step.at), step);
+    /// Adds a step after all those of the same or an earlier moment.
+    fn add_step(&mut self, step: Step) {
+        let index = self.steps.partition_point(|earlier| earlier.at <= step.at);
+        self.steps.insert(index, step);
+    }
+
+    fn forget_checkpoint_steps(&mut self) {
+        self.steps.retain(|step| step.at != Moment::CHECKPOINT);
     }
 }
 
 fn is_commit(state: TransactionState) -> bool {
-    use {
-        TransactionEnd::Commit,
-        TransactionState::{Complete, Prepare},
-    };
-    matches!(state, Prepare(Commit) | Complete(Commit))
+    matches!(
+        state,
+        TransactionState::Prepare(TransactionEnd::Commit)
+            | TransactionState::Complete(TransactionEnd::Commit)
+    )
 }
 
-/// The marker in a batch. The logs also ignore a control batch that cannot be read.
+/// Returns the marker in a batch, if it has one. Like the logs, it ignores a control batch that cannot be read.
 pub(super) fn marker_in(batch: &BatchView<'_>) -> Option<Marker> {
     match batch.control_type() {
         Ok(Some(ControlType::Marker(marker))) => Some(marker),
