@@ -81,7 +81,7 @@ pub enum EventKind {
 }
 
 impl EventKind {
-    /// Its name in JSON, labels and logs.
+    /// The name of the kind in JSON, labels and logs.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -205,11 +205,11 @@ pub struct Resumed {
 /// The client that caused an event.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Actor {
-    /// Its principal, such as `User:ann`, if it is known.
+    /// The principal, such as `User:ann`, if it is known.
     pub principal: Option<String>,
-    /// Its client id.
+    /// The client id.
     pub client_id: String,
-    /// Its address; empty for a command that has changed the stored data itself.
+    /// The address; empty for a command that has changed the stored data itself.
     pub host: String,
 }
 
@@ -296,12 +296,12 @@ pub enum GapReason {
     Memory,
     /// A recorder that polls did not run, or got no answer.
     NotPolled,
-    /// Chunks of events are damaged or lost. A reader finds that; no log stores it.
+    /// Chunks of events are damaged or lost. Readers find this gap by themselves; no log stores it.
     Damaged,
 }
 
 impl GapReason {
-    /// Its name in JSON and labels.
+    /// The name of the reason in JSON and labels.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -61,11 +61,11 @@ impl Position {
 /// Whether a group has members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Members {
-    /// It never had any: only tools, or consumers that use `assign()`, have committed.
+    /// The group never had members: only tools, or consumers that use `assign()`, have committed.
     Never,
-    /// It had members, and has none now.
+    /// The group has had members, but has none.
     Empty,
-    /// It has members.
+    /// The group has members.
     Active,
 }
 
@@ -74,7 +74,7 @@ pub enum Members {
 pub struct LogEnds {
     /// The first offset that the log has.
     pub start: Offset,
-    /// Its high watermark.
+    /// The high watermark.
     pub end: Offset,
 }
 

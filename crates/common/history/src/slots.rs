@@ -222,6 +222,7 @@ impl Slots {
         }
     }
 
+    /// The leader epoch and the metadata of a partition whose slot is marked with [`HAS_DETAIL`].
     fn listed_detail(&self, partition: PartitionIndex) -> (Option<LeaderEpoch>, Option<&Arc<str>>) {
         let details = &self.extras.as_ref().expect("the slot has a detail").details;
         let detail = &details[details.partition_point(|detail| detail.partition < partition)];
@@ -369,6 +370,7 @@ impl Slots {
     }
 }
 
+/// The partition that a slot has while there is no list of partitions.
 #[inline]
 fn partition_at(index: usize) -> PartitionIndex {
     PartitionIndex(i32::try_from(index).expect("a list has fewer slots than there are partitions"))
@@ -404,7 +406,9 @@ mod tests {
         fn slots_keep_what_plain_values_would(
             steps in prop::collection::vec((0..6_u8, -1..5_i32, any::<i64>(), 0..6_usize), 0..80),
         ) {
-            let (mut slots, mut plain, mut gap_number) = (Slots::default(), BTreeMap::<i32, Plain>::new(), 0);
+            let mut slots = Slots::default();
+            let mut plain = BTreeMap::<i32, Plain>::new();
+            let mut gap_number = 0;
             for (kind, partition, offset, choice) in steps {
                 let found = slots.find(PartitionIndex(partition));
                 prop_assert_eq!(found.unwrap_or_else(|index| index), plain.range(..partition).count());
@@ -424,7 +428,8 @@ mod tests {
                         gap_number += u16::from(choice == 0);
                         slots.move_to(index, Offset(offset));
                         slots.note_commit(index, Offset::ZERO, gap_number, 0);
-                        (expected.offset, expected.gap_number) = (offset, gap_number);
+                        expected.offset = offset;
+                        expected.gap_number = gap_number;
                     }
                     (Ok(index), 3) => {
                         let epoch = [None, Some(-2), Some(0), Some(65_533), Some(65_534), Some(65_535)][choice];

@@ -19,7 +19,7 @@ impl Tier {
     /// All tiers, in the order in which a reader or a restore takes them.
     pub const ALL: [Self; 3] = [Self::Events, Self::Coarse, Self::Fine];
 
-    /// Its number in chunks, and the partition of a topic that holds it.
+    /// The number of the tier in chunks. In a topic that holds a history, it is also the partition of the tier.
     #[must_use]
     pub const fn number(self) -> u8 {
         self as u8
@@ -31,7 +31,7 @@ impl Tier {
         Self::ALL.get(usize::from(number)).copied()
     }
 
-    /// Its name in files, labels and messages.
+    /// The name of the tier in files, labels and messages.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -41,7 +41,7 @@ impl Tier {
         }
     }
 
-    /// For how long its chunks are kept by default.
+    /// For how long the tier's chunks are kept by default.
     #[must_use]
     pub const fn default_retention_ms(self) -> i64 {
         match self {
@@ -50,7 +50,7 @@ impl Tier {
         }
     }
 
-    /// Its part of the limit for the size of a history. Samples cannot push events out.
+    /// The tier's part of the limit for the size of a history. Each tier has its own part, so that samples cannot push events out.
     #[must_use]
     pub const fn share_bytes(self, history_bytes: u64) -> u64 {
         let eighths = match self {

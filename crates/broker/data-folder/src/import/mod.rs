@@ -57,9 +57,9 @@ pub enum Scope {
 /// Whether the folder of a broker that did not stop cleanly is accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unclean {
-    /// It is refused.
+    /// The folder is refused.
     Refuse,
-    /// It is accepted. The import ends each log after its last whole batch.
+    /// The folder is accepted. The import ends each log after its last whole batch.
     Accept,
 }
 

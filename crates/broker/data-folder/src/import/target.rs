@@ -105,7 +105,7 @@ fn new_topics(source: &Source, settings: &BrokerSettings, random: &mut dyn Rando
         partition_count: count(topic),
         replication_factor: 1,
         is_internal: false,
-        // These folders do not contain the settings of the topic, so nothing may be deleted by its age.
+        // The folders of partitions do not contain the settings of the topic, so nothing may be deleted by its age.
         configs: BTreeMap::from([("retention.ms".to_owned(), "-1".to_owned())]),
     }));
     topics

@@ -147,6 +147,7 @@ fn respond(node: &mut Node, key: &RequestKey, query: &HistoryQuery, page: &Histo
 }
 
 fn refuse(node: &Node, key: &RequestKey, refusal: &Refusal) {
-    let (error_code, error_message) = (refusal.code, refusal.message.as_deref());
+    let error_code = refusal.code;
+    let error_message = refusal.message.as_deref();
     node.respond(key, &ReadHistoryResponse { error_code, error_message, ..ReadHistoryResponse::default() });
 }

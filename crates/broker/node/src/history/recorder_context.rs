@@ -37,6 +37,7 @@ pub(super) struct Notes {
 }
 
 impl Notes {
+    /// `next_offsets` has the offset of the next record in each partition of `__consumer_offsets`, and `recent_bytes` limits [`Recent`].
     pub(super) fn new(
         next_offsets: impl Iterator<Item = Offset>,
         recent_bytes: usize,
@@ -153,6 +154,7 @@ impl Context for RecorderContext<'_> {
 
     fn on_event(&mut self, event: &Event) {
         *self.events.entry(event.kind).or_default() += 1;
+        // The line of a first commit names the offsets that were lost before it, so the event joins the recent ones only afterwards.
         if event.time >= self.news_from {
             lines::log_event(event, self.recent, self.known.audit);
         }

@@ -56,6 +56,7 @@ impl Starts {
             let oldest_group = Arc::clone(&starts[0].group);
             self.remove(partition, |start| start.client == oldest_client && start.group == oldest_group);
         }
+        // Forgetting all starts can hide a skip, but never invents one.
         if self.count >= STARTS_MAX {
             *self = Self::default();
         }

@@ -46,18 +46,18 @@ const KAFKA_NOTATION: u8 = 0;
 /// Why bytes are not a usable part of a history.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
-    /// They do not begin as a chunk does.
+    /// The bytes do not begin as a chunk does.
     #[error("the data is not a history of milepost")]
     Foreign,
-    /// A later version of milepost wrote them.
+    /// A later version of milepost wrote the bytes.
     #[error(
         "the history has format version {0}, and this milepost reads only version {VERSION}; update milepost"
     )]
     Newer(u8),
-    /// They were changed after they were written.
+    /// The bytes were changed after they were written.
     #[error("the history is damaged: {0}")]
     Damaged(&'static str),
-    /// They are the history of another cluster.
+    /// The bytes are the history of another cluster.
     #[error("the history belongs to the cluster {found:?}, not to {expected:?}")]
     OtherCluster {
         /// The id in the history.
@@ -74,7 +74,7 @@ pub struct Chunk {
     pub tier: Tier,
     /// When it was written. Its age counts from here.
     pub written: Timestamp,
-    /// Its bytes, with the header.
+    /// The bytes of the chunk, with the header.
     pub bytes: Vec<u8>,
 }
 
@@ -83,7 +83,7 @@ pub struct Chunk {
 pub struct ChunkHeader {
     /// The length of the whole chunk.
     pub size_bytes: usize,
-    /// Its log.
+    /// The log that holds the chunk.
     pub tier: Tier,
     /// When it was written.
     pub written: Timestamp,
@@ -97,7 +97,7 @@ impl ChunkHeader {
     /// Reads the first [`HEADER_BYTES`] of a chunk. It does not verify the checksum.
     ///
     /// # Errors
-    /// If they are not the header of a chunk of this version.
+    /// If the bytes are not the header of a chunk of this version.
     pub fn parse(bytes: &[u8]) -> Result<Self, FormatError> {
         let mut input = Input(bytes.strip_prefix(MAGIC).ok_or(FormatError::Foreign)?);
         match input.byte()? {
@@ -137,7 +137,7 @@ pub(crate) enum Kind {
     /// A gap for all groups, or those of one partition of `__consumer_offsets`. It has no name.
     Gap,
     GroupGap,
-    /// It has no name.
+    /// How far the recorder had read. The entry has no name.
     Cursor,
     GroupSample,
     LogSample,

@@ -109,6 +109,7 @@ impl Applier<'_> {
         self.run.steps.clear();
     }
 
+    /// Writes the events of the run that has just ended.
     #[cold]
     fn write_events(&mut self, RunKey { group_index, is_removal }: RunKey) {
         let changes = std::mem::take(&mut self.run.changes);
@@ -136,6 +137,7 @@ impl Applier<'_> {
         }
     }
 
+    /// Writes a run of tombstones as one event. A removal also ends the group's streak of commits from outside.
     fn write_removal(&mut self, group_index: usize, moves: Vec<Move>) {
         self.groups.note_if_gone(group_index);
         let group = self.groups.at(group_index);

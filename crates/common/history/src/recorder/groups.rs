@@ -93,6 +93,7 @@ impl Groups {
         self.find_bytes(name.as_bytes())
     }
 
+    /// Returns the index of a group, by a name that need not be UTF-8.
     #[inline]
     pub(super) fn find_bytes(&mut self, name: &[u8]) -> Option<usize> {
         let has_name = |index: usize| self.get(index).is_some_and(|group| group.name.as_bytes() == name);
@@ -184,6 +185,7 @@ impl Groups {
         self.table[index].as_mut().expect("the caller has found this group")
     }
 
+    /// Forgets a group, and frees its memory and its place.
     pub(super) fn remove(&mut self, index: usize) {
         self.replace_series(index, Series::default());
         let group = self.table[index].take().expect("the caller has found this group");
@@ -257,6 +259,7 @@ impl Groups {
         true
     }
 
+    /// Notes that a position was left out at this time, which begins or extends a gap.
     #[cold]
     fn note_no_memory(&mut self, time: Timestamp) {
         self.has_left_out = true;

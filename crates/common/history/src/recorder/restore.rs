@@ -127,6 +127,7 @@ impl Restore {
         opened.for_each(|entry| self.take_entry(&opened.header, entry, tell))
     }
 
+    /// Notes damage, and forgets what may be out of date because of it.
     fn take_damage(&mut self, damage: Damage) {
         damage.add_to(&mut self.damage);
         match damage.tier.rate() {
@@ -195,6 +196,7 @@ impl Restore {
         }
     }
 
+    /// Notes what a stored gap means for the new recorder.
     fn take_gap(&mut self, gap: &Gap) {
         if gap.reason == GapReason::Memory {
             self.groups().has_left_out = true;
@@ -208,6 +210,7 @@ impl Restore {
         }
     }
 
+    /// Applies the sample of a group to its state at this rate.
     fn take_sample(&mut self, rate: Rate, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
         let states = &mut self.states[rate as usize];
         if !states.contains_key(entry.name) {

@@ -83,6 +83,7 @@ impl Recorder {
         }
     }
 
+    /// Begins a pass, with a cursor that says how far the recorder has read by this time.
     fn begin_pass(&mut self, rate: Rate, time: Timestamp) -> Pass {
         // The cursor promises that the history has each event or a gap, so the gaps must be written before it.
         self.write_gaps();

@@ -47,11 +47,11 @@ pub(super) struct OpenTransaction {
 /// What became of an open transaction in a gap. The order is that in which transactions get the free offsets for their markers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Verdict {
-    /// Its marker was in the gap, and had this outcome.
+    /// The transaction's marker was in the gap, and had this outcome.
     Ended(TransactionEnd),
-    /// Its marker may have been in the gap, and no log knows the outcome.
+    /// The marker may have been in the gap, and no log knows the outcome.
     Unknown,
-    /// It goes on after the gap.
+    /// The transaction goes on after the gap.
     StillOpen,
 }
 
@@ -185,7 +185,7 @@ impl Outcomes {
     /// Returns what became of an open transaction of `log` in lost rounds. `next_batch_at` is the moment at which the log continues, if
     /// it does.
     ///
-    /// It follows the producer's steps from the transaction's last batch on, for as long as they must belong to the same transaction.
+    /// The search follows the producer's steps from the transaction's last batch on, for as long as they must belong to the same transaction.
     pub(super) fn verdict_in_journal(
         &self,
         open: &OpenTransaction,
