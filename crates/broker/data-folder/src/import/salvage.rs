@@ -114,7 +114,7 @@ pub struct Salvaged {
     pub aborted: Vec<AbortedTransaction>,
 }
 
-/// Writes the new data folder. It holds one segment file in memory at a time.
+/// Writes a new data folder at `to` from what is left of a store, and returns what is lost. It holds one segment file in memory at a time.
 ///
 /// # Errors
 /// [`ImportError`], also if the metadata has lost its first records.
@@ -126,6 +126,7 @@ pub fn salvage(
     tell: &mut dyn FnMut(Progress),
 ) -> Result<Salvaged, ImportError> {
     let mut partitions = read_remains(document, rounds)?;
+    // Clients may have seen epochs of which nothing remains, and they ignore an epoch that is lower than one they have seen.
     let target = Target::open(to, epoch.saturating_add(SKIPPED_EPOCHS), settings, clock)?;
     let journal = Journal::new(document, rounds);
     let mut salvager = Salvager {
@@ -140,6 +141,7 @@ pub fn salvage(
         bytes: 0,
     };
 
+    // The metadata comes first, because it names the cluster and the other partitions.
     let metadata = partitions.remove(&METADATA_PARTITION).unwrap_or_default();
     salvager.copy_log(METADATA_PARTITION, METADATA_DIRECTORY, LogKind::Internal, &metadata)?;
     salvager.target.metadata = MetadataLog::load(&mut salvager.target.logs)?;
@@ -147,6 +149,7 @@ pub fn salvage(
         salvager.target.metadata.image().cluster_id().ok_or(ImportError::NothingToSalvage)?.to_owned();
     salvager.copy_history(&mut partitions, &cluster_id, clock())?;
 
+    // The commits after a lost round show which topics existed and how far their logs reached, so they are read before the copy.
     let offsets_topic = salvager.target.metadata.image().topic(OFFSETS_TOPIC).map(|topic| topic.id);
     let offsets_partitions = partitions.iter().filter(|(id, _)| Some(id.topic) == offsets_topic);
     let commits = commits::read(journal, offsets_partitions)?;

@@ -234,8 +234,8 @@ impl History {
         self.follow_at(now.monotonic, now.monotonic);
     }
 
-    /// The offset of a group before the commits that the history has yet to judge. While the history is being restored, that may be any
-    /// offset, so the answer is 0.
+    /// Returns a group's offset after the last commit that the history has checked for skips, or `None` if it knows no such offset. A
+    /// later commit may still turn out to be a skip, so a hold keeps the records from this offset on for the undo.
     pub(crate) fn judged_offset(
         &mut self,
         group: &str,
@@ -244,6 +244,7 @@ impl History {
     ) -> Option<Offset> {
         match &mut self.state {
             State::Recording(recording) => recording.recorder.offset(group, topic, partition),
+            // Until the restore ends, any commit may be unchecked, so all records must stay.
             State::Restoring(_) => Some(Offset::ZERO),
             State::Waiting | State::Off | State::Damaged(_) => None,
         }

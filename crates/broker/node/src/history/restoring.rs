@@ -41,6 +41,8 @@ impl Restoring {
         let restore = match &mut self.restore {
             Some(restore) => restore,
             None => {
+                // The restore reads back from the newest coarse chunk. If a wrong clock has dated that chunk in the future, the samples
+                // with the right time must still be read.
                 let newest = history_logs::newest_coarse(logs)?.map(|newest| newest.min(now.wall));
                 self.restore.insert(Restore::new(self.settings.clone(), newest))
             }

@@ -5,8 +5,8 @@
 //!
 //! | commits in the row | with a sign of a tool | without one, in a group that has had members |
 //! | --- | --- | --- |
-//! | 1 or 2 | certain | possible |
-//! | 3 to 19 | possible | possible; unverified if they look like a consumer's |
+//! | 1 or 2 | certain | possible; unverified if they have leader epochs and the records were delivered |
+//! | 3 to 19 | possible | possible; unverified if they have leader epochs or the records were delivered |
 //! | 20 or more | unverified | unverified |
 
 use crate::delivery::Delivery;
@@ -93,9 +93,11 @@ impl<'a> Row<'a> {
     /// Returns what the last reset of the row proves, or `None` if nothing suggests a skip. `event` is that reset.
     pub(super) fn evidence(&self, event: &Event) -> Option<Evidence> {
         let delivery = self.last.delivery;
-        // In a group that never had members, commits from outside are how its consumers work.
+        // A commit from outside is unusual in a group whose members have left. In a group that never had members, it is how the
+        // consumers work, so it takes a sign of a tool, or records that went only to the clients of other groups.
         let is_suspect = self.is_by_tool || delivery == Delivery::ToOthers || event.members == Members::Empty;
         if !is_suspect {
+            // A dropped leader epoch hints at a tool, but `shows_tool` has found that a consumer may have dropped it.
             return if self.has_dropped_epoch { Some(Evidence::Unverified) } else { None };
         }
         // MirrorMaker 2 commits what the group has read on another cluster.

@@ -243,13 +243,14 @@ impl<'a> Track<'a> {
         let is_bound = row.is_bound;
         self.row = Some(row);
 
-        // The surer of the two kinds of evidence counts.
+        // The row can show a skip, and so can an earlier overtaking of the group's offset. The surer evidence counts, which sorts first.
         let overtaking_evidence = self.evidence_after_overtaking(offsets.start);
         let Some(mut evidence) = [row_evidence, overtaking_evidence].into_iter().flatten().min() else {
             return;
         };
 
-        // A row proves less the longer it gets, and that holds for its earlier commits too.
+        // A row proves less the longer it gets, and that holds for its earlier commits too. Each commit has weakened those before it in
+        // this way, so the search ends at the first skip that is no surer than this one.
         for earlier in self.skips[self.row_start..].iter_mut().rev() {
             let is_surer = earlier.evidence < evidence;
             if !is_surer {
@@ -258,9 +259,10 @@ impl<'a> Track<'a> {
             earlier.doubt(evidence);
         }
 
-        // After an overtaking, the offsets that the group was not given may be only the deleted ones.
-        if is_bound && let Some(weaker) = overtaking_evidence {
-            evidence = weaker;
+        // If the group was given a part of the offsets, the missing part may be only what retention had deleted. The delivery then
+        // proves no further skip, so the new skip gets only the evidence of the overtaking.
+        if is_bound && let Some(overtaking_evidence) = overtaking_evidence {
+            evidence = overtaking_evidence;
         }
         self.add(Skip::new(event, moved, offsets, evidence, is_bound));
     }

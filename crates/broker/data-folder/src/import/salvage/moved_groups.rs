@@ -61,8 +61,11 @@ pub(super) fn record(target: &mut Target<'_>, cluster_id: &str, now: Now) -> Res
 
 /// Returns a recorder with the positions in the last samples of the history.
 fn restore_from_samples(logs: &mut LogSet, settings: &Settings, now: Now) -> Result<Recorder, Unread> {
+    // The restore reads back from the newest coarse chunk. If a wrong clock has dated that chunk in the future, the samples with the right
+    // time must still be read.
     let newest = history_logs::newest_coarse(logs)?.map(|newest| newest.min(now.wall));
     let mut restore = Restore::new(settings.clone(), newest);
+
     for tier in Tier::ALL {
         let mut next = history_logs::offset_at(logs, tier, restore.from(tier))?;
         history_logs::read(logs, tier, &mut next, |chunk| {

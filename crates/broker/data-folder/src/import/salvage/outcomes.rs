@@ -339,13 +339,17 @@ impl Outcomes {
     pub(super) fn fence(&self, logs: &mut LogSet, now: Now) -> Result<(), ImportError> {
         for (transactional_id, (log, last)) in &self.states {
             let ProducerIdentity { id, epoch } = last.producer;
-            // A prepared transaction is decided, and the coordinator needs its state to write the remaining markers.
+            // A prepared transaction is decided, and the coordinator needs its state to write the remaining markers. But if
+            // the salvage has aborted records of this producer, their transaction may be a later one, which must not be committed.
             if matches!(last.state, TransactionState::Prepare(_)) && !self.aborted.contains(&id) {
                 continue;
             }
 
+            // A producer may have had `LAST_EPOCH` itself. The one epoch above it is reserved for fencing such a producer.
             let highest_epoch = self.producers.get(&id).map_or(0, |known| known.highest_epoch).max(epoch.0);
             let fence_epoch = ProducerEpoch(highest_epoch.saturating_add(1)).max(LAST_EPOCH);
+
+            // Apart from its epoch, this is the state of a transactional id that has just been created.
             let fenced = Transaction {
                 producer: ProducerIdentity { id, epoch: fence_epoch },
                 previous_producer_id: Some(id),

@@ -281,6 +281,8 @@ impl Salvager<'_, '_> {
                 }
             };
 
+            // Without a free offset, the transaction stays open until the producer's next marker, the next gap or the end of the log. If
+            // it has to be aborted, `copy_batch` turns that next marker into an abort.
             let has_free_offset = self.target.log_end(cursor.id) < gap_end;
             if !has_free_offset {
                 open.must_abort = outcome == TransactionEnd::Abort;
