@@ -28,7 +28,7 @@ impl ResourceType {
     /// The type with this number.
     #[must_use]
     pub fn from_code(code: i8) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| *one as i8 == code)
+        Self::ALL.into_iter().find(|resource_type| *resource_type as i8 == code)
     }
 }
 
@@ -45,7 +45,7 @@ impl PatternType {
     /// The pattern type with this number.
     #[must_use]
     pub fn from_code(code: i8) -> Option<Self> {
-        [Self::Literal, Self::Prefixed].into_iter().find(|one| *one as i8 == code)
+        [Self::Literal, Self::Prefixed].into_iter().find(|pattern_type| *pattern_type as i8 == code)
     }
 }
 
@@ -61,7 +61,7 @@ impl Permission {
     /// The permission with this number.
     #[must_use]
     pub fn from_code(code: i8) -> Option<Self> {
-        [Self::Deny, Self::Allow].into_iter().find(|one| *one as i8 == code)
+        [Self::Deny, Self::Allow].into_iter().find(|permission| *permission as i8 == code)
     }
 }
 

@@ -24,7 +24,7 @@ struct Rule {
 }
 
 impl Rule {
-    fn of(acl: &Acl) -> Self {
+    fn from_acl(acl: &Acl) -> Self {
         // A stored ACL was checked. If a range in it cannot be read after all, no address is in it.
         let hosts = Hosts::parse(&acl.host).unwrap_or(Hosts::Name);
         let effect = match acl.permission {
@@ -60,7 +60,7 @@ pub struct Acls {
     /// The rules of each principal. There are usually few of them, however many ACLs there are in all.
     by_principal: BTreeMap<String, Patterns<Vec<Rule>>>,
     /// How many ACLs each pattern has, whatever their principal is.
-    of_anybody: Patterns<usize>,
+    pattern_counts: Patterns<usize>,
     size_bytes: usize,
     version: u64,
 }
@@ -82,8 +82,8 @@ impl Acls {
         if !self.all.insert(Arc::clone(acl)) {
             return false;
         }
-        self.by_principal.entry(acl.principal.clone()).or_default().value_mut(acl).push(Rule::of(acl));
-        *self.of_anybody.value_mut(acl) += 1;
+        self.by_principal.entry(acl.principal.clone()).or_default().value_mut(acl).push(Rule::from_acl(acl));
+        *self.pattern_counts.value_mut(acl) += 1;
         self.size_bytes += size_bytes(acl);
         self.version += 1;
         true
@@ -97,7 +97,7 @@ impl Acls {
         if let Some(patterns) = self.by_principal.get_mut(&acl.principal) {
             let rules = patterns.value_mut(acl);
             // Rules whose hosts are written in different ways can be equal. It does not matter which of them is removed.
-            if let Some(at) = rules.iter().position(|rule| *rule == Rule::of(acl)) {
+            if let Some(at) = rules.iter().position(|rule| *rule == Rule::from_acl(acl)) {
                 rules.swap_remove(at);
             }
             if rules.is_empty() {
@@ -107,10 +107,10 @@ impl Acls {
                 self.by_principal.remove(&acl.principal);
             }
         }
-        let count = self.of_anybody.value_mut(acl);
+        let count = self.pattern_counts.value_mut(acl);
         *count -= 1;
         if *count == 0 {
-            self.of_anybody.remove(acl);
+            self.pattern_counts.remove(acl);
         }
         self.size_bytes -= size_bytes(acl);
         self.version += 1;
@@ -158,7 +158,7 @@ impl Acls {
 
     /// Whether any rule, of whatever principal, applies to a resource.
     pub(crate) fn concern(&self, resource_type: ResourceType, name: &str) -> bool {
-        self.of_anybody.applying_to(resource_type, name).next().is_some()
+        self.pattern_counts.applying_to(resource_type, name).next().is_some()
     }
 
     /// The patterns of a resource type for which the client has rules, and what these say.
@@ -167,7 +167,8 @@ impl Acls {
         client: Client<'_>,
         resource_type: ResourceType,
     ) -> impl Iterator<Item = (PatternType, &str, Effect)> {
-        let patterns = self.patterns_for(client).flat_map(move |patterns| patterns.of_type(resource_type));
+        let patterns =
+            self.patterns_for(client).flat_map(move |patterns| patterns.with_resource_type(resource_type));
         patterns.map(move |(pattern_type, name, rules)| (pattern_type, name, effect_on(rules, client.host)))
     }
 

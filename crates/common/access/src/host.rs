@@ -39,7 +39,7 @@ impl Hosts {
         let client = || host.parse::<IpAddr>().ok().map(|address| address.to_canonical());
         match self {
             Self::All => true,
-            Self::Address(one) => client() == Some(one),
+            Self::Address(address) => client() == Some(address),
             Self::Range(first, bits) => client().is_some_and(|address| has_prefix(address, first, bits)),
             Self::Name => false,
         }

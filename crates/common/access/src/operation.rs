@@ -121,6 +121,7 @@ impl Operations {
 
     /// One operation.
     #[must_use]
+    #[deprecated(note = "RENAME single")]
     pub const fn of(operation: Operation) -> Self {
         Self(1 << operation as u16)
     }

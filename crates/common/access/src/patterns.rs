@@ -29,7 +29,7 @@ impl<T> Default for Names<T> {
 }
 
 impl<T> Names<T> {
-    fn of_type(&mut self, pattern_type: PatternType) -> &mut BTreeMap<String, T> {
+    fn by_pattern_type(&mut self, pattern_type: PatternType) -> &mut BTreeMap<String, T> {
         match pattern_type {
             PatternType::Literal => &mut self.literal,
             PatternType::Prefixed => &mut self.prefixed,
@@ -40,14 +40,14 @@ impl<T> Names<T> {
 impl<T: Default> Patterns<T> {
     /// The value of the ACL's pattern, which is created if there is none.
     pub(crate) fn value_mut(&mut self, acl: &Acl) -> &mut T {
-        let names = self.0.entry(acl.resource_type).or_default().of_type(acl.pattern_type);
+        let names = self.0.entry(acl.resource_type).or_default().by_pattern_type(acl.pattern_type);
         names.entry(acl.name.clone()).or_default()
     }
 
     /// Removes the value of the ACL's pattern.
     pub(crate) fn remove(&mut self, acl: &Acl) {
         let Some(names) = self.0.get_mut(&acl.resource_type) else { return };
-        names.of_type(acl.pattern_type).remove(&acl.name);
+        names.by_pattern_type(acl.pattern_type).remove(&acl.name);
         if names.literal.is_empty() && names.prefixed.is_empty() {
             self.0.remove(&acl.resource_type);
         }
@@ -66,14 +66,15 @@ impl<T> Patterns<T> {
         name: &'a str,
     ) -> impl Iterator<Item = &'a T> {
         self.0.get(&resource_type).into_iter().flat_map(move |names| {
-            let all = names.literal.get(WILDCARD).filter(|_| name != WILDCARD);
+            // For a resource that is itself named like the wildcard, the literal lookup below finds the wildcard pattern.
+            let all = if name == WILDCARD { None } else { names.literal.get(WILDCARD) };
             let prefixed = Prefixes { names: &names.prefixed, longest: Some(name) };
             names.literal.get(name).into_iter().chain(all).chain(prefixed.map(|(_, value)| value))
         })
     }
 
     /// The values of all patterns of a resource type, with the patterns.
-    pub(crate) fn of_type(
+    pub(crate) fn with_resource_type(
         &self,
         resource_type: ResourceType,
     ) -> impl Iterator<Item = (PatternType, &str, &T)> {

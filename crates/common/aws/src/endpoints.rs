@@ -22,7 +22,9 @@ impl<'a> Endpoints<'a> {
             .map(str::to_owned)
             .or_else(|| variable("AWS_PROFILE"))
             .unwrap_or_else(|| "default".to_owned());
-        let (files, fs, env) = (files::read(variable)?, Fs::from_slice(&[]), Env::from_slice(&[]));
+        let files = files::read(variable)?;
+        let fs = Fs::from_slice(&[]);
+        let env = Env::from_slice(&[]);
         let runtime =
             tokio::runtime::Builder::new_current_thread().build().map_err(|error| error.to_string())?;
         let profiles = runtime.block_on(aws_config::profile::load(&fs, &env, &files, Some(name.into())));
@@ -50,7 +52,7 @@ impl<'a> Endpoints<'a> {
         if self.is_on("ignore_configured_endpoint_urls") {
             return None;
         }
-        let of_services = || {
+        let from_services_section = || {
             let key =
                 PropertiesKey::builder().section_key("services").section_name(self.profiles.get("services")?);
             let key = key.property_name(service).sub_property_name("endpoint_url").build().ok()?;
@@ -58,7 +60,7 @@ impl<'a> Endpoints<'a> {
         };
         (self.variable)(&format!("AWS_ENDPOINT_URL_{}", service.to_ascii_uppercase()))
             .or_else(|| (self.variable)("AWS_ENDPOINT_URL"))
-            .or_else(of_services)
+            .or_else(from_services_section)
             .or_else(|| self.profiles.get("endpoint_url").filter(|url| !url.is_empty()).map(str::to_owned))
     }
 

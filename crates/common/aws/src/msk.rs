@@ -24,8 +24,10 @@ impl Keys {
         let region =
             region.ok_or("the name of the broker does not contain its AWS region; set AWS_REGION")?;
         let mut settings = SigningSettings::default();
-        (settings.signature_location, settings.expires_in) = (SignatureLocation::QueryParams, Some(EXPIRES));
-        let (path, headers) = (format!("/?Action={ACTION}"), [("host", host)]);
+        settings.signature_location = SignatureLocation::QueryParams;
+        settings.expires_in = Some(EXPIRES);
+        let path = format!("/?Action={ACTION}");
+        let headers = [("host", host)];
         let request = SignableRequest::new("GET", path, headers.into_iter(), SignableBody::Bytes(&[]));
         let request = request.map_err(|error| explain(&error))?;
         let signed = self.sign(Scope { service: "kafka-cluster", region, time }, request, settings)?;

@@ -77,7 +77,7 @@ impl Search {
         let config = self.config(&profile, timeout);
         let credentials = match profile.credentials(&config).await? {
             Some(credentials) => credentials,
-            None => of_role(&config).await?,
+            None => role_credentials(&config).await?,
         };
         Ok(Keys { credentials, region: profile.region })
     }
@@ -86,7 +86,8 @@ impl Search {
         let named = self.profile.clone().or_else(|| variable("AWS_PROFILE"));
         let name = named.as_deref().unwrap_or("default").to_owned();
         let files = files::read(variable)?;
-        let (fs, env) = (Fs::real(), Env::real());
+        let fs = Fs::real();
+        let env = Env::real();
         let profiles = aws_config::profile::load(&fs, &env, &files, Some(name.into()));
         let profiles = profiles.await.map_err(|error| format!("a file in ~/.aws: {}", explain(&error)));
         let region = (self.region.clone())
@@ -124,7 +125,7 @@ impl Profile {
         if !has_any(profiles, &OWN_KEYS) && !has_any(profiles, &BORROWED_KEYS) {
             return Ok(None);
         }
-        let found = of_profile(profiles, self.files.clone(), config).await;
+        let found = profile_credentials(profiles, self.files.clone(), config).await;
         found.map(Some).map_err(|why| format!("the profile {name:?}: {why}"))
     }
 }
@@ -150,14 +151,16 @@ async fn provided(provider: impl ProvideCredentials) -> Result<Credentials, Stri
     provider.provide_credentials().await.map_err(|error| {
         // The outer errors only say that loading failed.
         let mut cause: &(dyn std::error::Error + 'static) = &error;
-        while let Some(inner) = cause.source().filter(|_| cause.is::<CredentialsError>()) {
+        while cause.is::<CredentialsError>()
+            && let Some(inner) = cause.source()
+        {
             cause = inner;
         }
         explain(cause)
     })
 }
 
-async fn of_profile(
+async fn profile_credentials(
     profiles: &ProfileSet,
     files: EnvConfigFiles,
     config: &ProviderConfig,
@@ -177,7 +180,7 @@ async fn of_profile(
 }
 
 /// The keys of a pod with a service account, of a container, or of a machine.
-async fn of_role(config: &ProviderConfig) -> Result<Credentials, String> {
+async fn role_credentials(config: &ProviderConfig) -> Result<Credentials, String> {
     if let (Some(role_arn), Some(path)) = (variable("AWS_ROLE_ARN"), variable("AWS_WEB_IDENTITY_TOKEN_FILE"))
     {
         let session_name = variable("AWS_ROLE_SESSION_NAME").unwrap_or_else(|| "milepost".to_owned());

@@ -39,7 +39,7 @@ impl HttpConnector for Connector {
         let client = Arc::clone(&self.0);
         let send = move || {
             let headers: Vec<(&str, &str)> = request.headers().iter().collect();
-            let body = request.body().bytes().filter(|_| request.method() != "GET");
+            let body = if request.method() == "GET" { None } else { request.body().bytes() };
             client.send(request.method(), request.uri(), &headers, body)
         };
         HttpConnectorFuture::new(async move {

@@ -21,7 +21,11 @@ pub fn aborted_batches<'a>(
     for batch in batches {
         let later = waiting.split_off(&batch.next_offset().0);
         open.extend(std::mem::replace(&mut waiting, later).into_values().flatten());
-        let Some(producer) = batch.producer().filter(|_| batch.is_transactional()) else { continue };
+        let Some(producer) = batch.producer() else { continue };
+        if !batch.is_transactional() {
+            continue;
+        }
+
         if batch.is_control() {
             // A marker ends the transaction. The list has a separate entry for the next one if it was aborted too.
             if let Ok(Some(ControlType::Marker(marker))) = batch.control_type()

@@ -112,8 +112,10 @@ impl Codec {
             }
             Self::Gzip => decompress_gzip(input, &mut out, max_bytes),
             Self::Snappy => snappy::decompress(input, &mut out, max_bytes),
-            Self::Lz4 => lz4::decompress(input, &mut out, max_bytes).map(|()| framing::of_lz4(input)),
-            Self::Zstd => zstandard::decompress(input, &mut out, max_bytes).map(|()| framing::of_zstd(input)),
+            Self::Lz4 => lz4::decompress(input, &mut out, max_bytes).map(|()| framing::classify_lz4(input)),
+            Self::Zstd => {
+                zstandard::decompress(input, &mut out, max_bytes).map(|()| framing::classify_zstd(input))
+            }
         };
         // A decoder that fails does not report how much it wrote to the buffer, nor how much of a block it decompressed.
         let spent_bytes =

@@ -34,7 +34,7 @@ impl BatchView<'_> {
     /// The content of the batch, if it is a control batch whose record was not removed.
     ///
     /// # Errors
-    /// Those of [`BatchView::records`] and its iteration; [`Malformed::Control`] for a key or value that is too short.
+    /// The errors of [`BatchView::records`] and its iteration; [`Malformed::Control`] for a key or value that is too short.
     pub fn control_type(&self) -> Result<Option<ControlType>, BatchError> {
         if !self.is_control() {
             return Ok(None);

@@ -25,7 +25,7 @@ pub enum Retained {
 /// Keeps the records for which `keep` returns true. `new_delete_horizon` is set if the batch has no horizon yet (KIP-534).
 ///
 /// # Errors
-/// Those of [`BatchView::records`] and its iteration: a batch that cannot be read completely does not change.
+/// The errors of [`BatchView::records`] and its iteration: a batch that cannot be read completely does not change.
 /// [`BatchError::DecompressesTooLarge`] for records above [`MAX_DECOMPRESSED_BYTES`], compressed or not.
 pub fn retain_records(
     batch: &BatchView<'_>,

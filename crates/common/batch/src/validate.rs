@@ -212,7 +212,7 @@ pub fn validate_client_batch(batch: &BatchView<'_>, rules: &AppendRules) -> Resu
 /// subtracted from the budget.
 ///
 /// # Errors
-/// Those of [`validate_client_batch`].
+/// The errors of [`validate_client_batch`].
 pub fn validate_client_batch_within(
     batch: &BatchView<'_>,
     rules: &AppendRules,
@@ -273,6 +273,7 @@ impl RecordsSummary {
     /// Reads the records if that takes no longer than `budget_ns`, from which the time is subtracted. Both are estimates. `None`: it
     /// would take longer, the records are invalid, or their framing is odd.
     #[must_use]
+    #[deprecated(note = "RENAME within_budget")]
     pub fn of_short(batch: &BatchView<'_>, budget_ns: &mut usize) -> Option<Self> {
         let cost = batch.opening_cost();
         let bytes_max = cost.bytes_within(*budget_ns).filter(|max| batch.usual_records_bytes() <= *max)?;
@@ -327,13 +328,15 @@ fn check_header(batch: &BatchView<'_>, rules: &AppendRules) -> Result<(), Invali
         return Err(InvalidBatch::BaseOffset(batch.base_offset()));
     }
     if batch.size_bytes() > rules.max_message_bytes {
-        let (size_bytes, max_bytes) = (batch.size_bytes(), rules.max_message_bytes);
+        let size_bytes = batch.size_bytes();
+        let max_bytes = rules.max_message_bytes;
         return Err(InvalidBatch::TooLarge { size_bytes, max_bytes });
     }
     if !batch.crc_matches() {
         return Err(InvalidBatch::Crc);
     }
-    let (record_count, last_offset_delta) = (batch.record_count(), batch.last_offset_delta());
+    let record_count = batch.record_count();
+    let last_offset_delta = batch.last_offset_delta();
     if record_count <= 0 || last_offset_delta != record_count - 1 {
         return Err(InvalidBatch::Counts { record_count, last_offset_delta });
     }

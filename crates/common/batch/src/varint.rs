@@ -54,10 +54,12 @@ fn take_unsigned(bytes: &mut &[u8], max_bytes: u32) -> Result<u64, Malformed> {
 /// Writes a signed number of either width to the beginning of `out`, which has room for it. Returns the rest.
 #[inline(always)]
 pub(crate) fn put(out: &mut [u8], value: i64) -> &mut [u8] {
-    let (mut rest, mut at) = (zigzag(value), 0);
+    let mut rest = zigzag(value);
+    let mut at = 0;
     while rest >= 0x80 {
         out[at] = rest as u8 | 0x80;
-        (rest, at) = (rest >> 7, at + 1);
+        rest >>= 7;
+        at += 1;
     }
     out[at] = rest as u8;
     &mut out[at + 1..]

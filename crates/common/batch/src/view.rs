@@ -209,7 +209,7 @@ impl<'a> BatchView<'a> {
     /// everything that was decompressed before an error.
     ///
     /// # Errors
-    /// Those of [`BatchView::records`].
+    /// The errors of [`BatchView::records`].
     pub fn records_within(&self, budget_bytes: &mut usize) -> Result<Records<'a>, BatchError> {
         Records::open(*self, budget_bytes)
     }

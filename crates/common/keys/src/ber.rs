@@ -44,23 +44,30 @@ pub(crate) fn implicit_octets(element: &[u8]) -> Option<Vec<u8>> {
 
 /// Takes one element from the bytes, and returns its tag and its content.
 fn take(bytes: &mut &[u8], depth: usize) -> Option<(u8, Vec<u8>)> {
-    let (tag, length, rest) = header(bytes).filter(|_| depth < DEPTH_MAX)?;
+    if depth >= DEPTH_MAX {
+        return None;
+    }
+    let (tag, length, rest) = header(bytes)?;
     let (mut inner, after) = rest.split_at_checked(length.unwrap_or(rest.len()))?;
     if tag & CONSTRUCTED == 0 {
         *bytes = after;
         return length.map(|_| (tag, inner.to_vec()));
     }
+
+    // BER may split an octet string into pieces, each of which is an octet string itself. The result has them joined.
     let is_in_pieces = tag == OCTET_STRING | CONSTRUCTED;
     let is_over =
         |inner: &[u8]| if length.is_some() { inner.is_empty() } else { inner.starts_with(END_OF_CONTENTS) };
     let mut content = Vec::new();
     while !is_over(inner) {
         let (tag, part) = take(&mut inner, depth + 1)?;
-        content.extend(if is_in_pieces {
-            (tag == OCTET_STRING).then_some(part)?
+        if !is_in_pieces {
+            content.extend(tagged(tag, &part)?);
+        } else if tag == OCTET_STRING {
+            content.extend(part);
         } else {
-            tagged(tag, &part)?
-        });
+            return None;
+        }
     }
     *bytes = if length.is_some() { after } else { inner.strip_prefix(END_OF_CONTENTS)? };
     Some((if is_in_pieces { OCTET_STRING } else { tag }, content))

@@ -64,7 +64,8 @@ impl<'a> Derivation<'a> {
                 let mut carry = 1;
                 for (index, byte) in number.iter_mut().enumerate().rev() {
                     let sum = u16::from(*byte) + u16::from(hash[index % hash.len()]) + carry;
-                    (*byte, carry) = (sum.to_le_bytes()[0], sum >> 8);
+                    *byte = sum.to_le_bytes()[0];
+                    carry = sum >> 8;
                 }
             }
         }

@@ -22,7 +22,8 @@ pub(crate) fn decrypt(section: &Section, password: &str) -> Result<Vec<u8>, KeyE
     };
     let (header, text) = rest.trim_start().split_once(char::is_whitespace).ok_or_else(damaged)?;
     let (cipher, vector) = header.split_once(',').ok_or_else(damaged)?;
-    let (vector, data) = (hexadecimal(vector).ok_or_else(damaged)?, decoded(text)?);
+    let vector = hexadecimal(vector).ok_or_else(damaged)?;
+    let data = decoded(text)?;
     let salt = vector.get(..SALT_BYTES).ok_or_else(damaged)?;
     let first = Md5::new().chain_update(password).chain_update(salt).finalize();
     let second = Md5::new().chain_update(first).chain_update(password).chain_update(salt).finalize();

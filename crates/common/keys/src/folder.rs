@@ -43,7 +43,7 @@ pub fn authorities_at(
         }
     }
     // `openssl rehash` gives each certificate a second name.
-    found.sort_by(|one, other| one.as_ref().cmp(other.as_ref()));
+    found.sort_by(|entry, other| entry.as_ref().cmp(other.as_ref()));
     found.dedup();
     if found.is_empty() {
         return Err(at(path, &"no file in the folder has a certificate; specify the file of the authority"));

@@ -53,8 +53,8 @@ impl ResolvesClientCert for ClientCertificates {
         let is_named = |certificate: &CertificateDer<'_>| {
             field(certificate, Field::Issuer).is_some_and(|name| authorities.contains(&name))
         };
-        let rank = |one: &&Arc<CertifiedKey>| {
-            (one.key.choose_scheme(schemes).is_none(), !one.cert.iter().any(is_named))
+        let rank = |candidate: &&Arc<CertifiedKey>| {
+            (candidate.key.choose_scheme(schemes).is_none(), !candidate.cert.iter().any(is_named))
         };
         self.0.iter().min_by_key(rank).cloned()
     }
@@ -74,6 +74,7 @@ pub struct Validity {
 impl Validity {
     /// `None` if the bytes are not a certificate.
     #[must_use]
+    #[deprecated(note = "RENAME from_certificate")]
     pub fn of(certificate: &[u8]) -> Option<Self> {
         let [start, end] = exactly(field(certificate, Field::Validity)?)?.map(|bytes| {
             let short = UtcTime::from_der(bytes).map(|time| time.to_date_time());

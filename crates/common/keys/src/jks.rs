@@ -35,7 +35,9 @@ struct Reader<'a>(&'a [u8]);
 
 impl Reader<'_> {
     fn store(&mut self) -> Option<Store> {
-        let (_magic, version, count) = (self.number()?, self.number()?, self.number()?);
+        let _magic = self.number()?;
+        let version = self.number()?;
+        let count = self.number()?;
         let mut store = Store::default();
         for _ in 0..count {
             let kind = self.number()?;

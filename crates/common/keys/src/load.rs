@@ -25,7 +25,7 @@ pub struct Passwords<'a> {
 }
 
 impl Passwords<'_> {
-    fn of_key(&self) -> &str {
+    fn key_password(&self) -> &str {
         if self.key.is_empty() { self.store } else { self.key }
     }
 }
@@ -66,11 +66,11 @@ fn without_line_end(bytes: &[u8]) -> &[u8] {
 fn certificates(
     bytes: &[u8],
     password: &str,
-    of_store: fn(Store) -> Result<Vec<Vec<u8>>, KeyError>,
+    read_store: fn(Store) -> Result<Vec<Vec<u8>>, KeyError>,
 ) -> Result<Vec<CertificateDer<'static>>, KeyError> {
     let bytes = without_line_end(bytes);
     match open(bytes, password)? {
-        Content::Store(store) => Ok(of_store(store)?.into_iter().map(Into::into).collect()),
+        Content::Store(store) => Ok(read_store(store)?.into_iter().map(Into::into).collect()),
         Content::Der if certificate_subject(bytes).is_some() => Ok(vec![bytes.to_vec().into()]),
         Content::Der => Err(PemError::NoCertificate.into()),
         Content::Pem(_) => Ok(pem::certificates(bytes)?),
@@ -99,7 +99,7 @@ pub fn chain(bytes: &[u8], password: &str) -> Result<Vec<CertificateDer<'static>
 /// [`KeyError`].
 pub fn private_key(bytes: &[u8], passwords: Passwords<'_>) -> Result<PrivateKeyDer<'static>, KeyError> {
     let bytes = without_line_end(bytes);
-    let password = passwords.of_key();
+    let password = passwords.key_password();
     let key = match open(bytes, passwords.store)? {
         Content::Store(store) => return key_of(&store.identity()?, passwords),
         // An encrypted key begins with its algorithm, and a plain one with a version.
@@ -120,7 +120,7 @@ pub fn private_key(bytes: &[u8], passwords: Passwords<'_>) -> Result<PrivateKeyD
 fn key_of(entry: &Entry, passwords: Passwords<'_>) -> Result<PrivateKeyDer<'static>, KeyError> {
     let decrypt = |password| (entry.decrypt)(&entry.key, password);
     // keytool ignores -keypass for PKCS12, and librdkafka ignores ssl.key.password for it.
-    parse_key(decrypt(passwords.of_key()).or_else(|_| decrypt(passwords.store))?)
+    parse_key(decrypt(passwords.key_password()).or_else(|_| decrypt(passwords.store))?)
 }
 
 fn parse_key(key: Vec<u8>) -> Result<PrivateKeyDer<'static>, KeyError> {

@@ -110,7 +110,8 @@ fn bag(element: &[u8]) -> Option<Bag> {
     let (kind, value) = typed(element)?;
     let value = if kind == CERTIFICATE_BAG { content(typed(value)?.1)? } else { value };
     let attributes = parts(element)?.get(2).map_or(Some(Vec::new()), |all| parts(all))?;
-    let attribute = |name| attributes.iter().filter_map(|one| typed(one)).find(|(found, _)| found == name);
+    let attribute =
+        |name| attributes.iter().filter_map(|encoded| typed(encoded)).find(|(found, _)| found == name);
     Some(Bag {
         kind,
         value: value.to_vec(),

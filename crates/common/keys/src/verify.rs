@@ -34,7 +34,7 @@ fn converted_after(error: &Error, certificate: &CertificateDer<'_>) -> Option<Co
         Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }) => true,
         _ => false,
     };
-    is_known.then(|| Converted::of(certificate))?
+    if is_known { Converted::of(certificate) } else { None }
 }
 
 /// Checks the converted certificate after an error with a known reason. Signatures are checked over the original bytes.
@@ -46,7 +46,8 @@ fn check_again(
 ) -> Result<(), Error> {
     let converted = converted_after(&error, certificate).ok_or(error)?;
     let signed: Vec<_> = algorithms.iter().map(|algorithm| converted.over_signed(*algorithm)).collect();
-    let algorithms: Vec<&dyn SignatureVerificationAlgorithm> = signed.iter().map(|one| one as _).collect();
+    let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
+        signed.iter().map(|algorithm| algorithm as _).collect();
     check(&converted.certificate, &algorithms)
 }
 
@@ -125,7 +126,9 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        check_signature(certificate, |one| verify_tls12_signature(message, one, signature, &self.algorithms))
+        check_signature(certificate, |signer| {
+            verify_tls12_signature(message, signer, signature, &self.algorithms)
+        })
     }
 
     fn verify_tls13_signature(
@@ -134,7 +137,9 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        check_signature(certificate, |one| verify_tls13_signature(message, one, signature, &self.algorithms))
+        check_signature(certificate, |signer| {
+            verify_tls13_signature(message, signer, signature, &self.algorithms)
+        })
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -168,7 +173,8 @@ impl ClientVerifier {
     }
 
     fn new(roots: RootCertStore, is_optional: bool) -> Result<Self, VerifierBuilderError> {
-        let (roots, provider) = (Arc::new(roots), Arc::new(ring::default_provider()));
+        let roots = Arc::new(roots);
+        let provider = Arc::new(ring::default_provider());
         let algorithms = provider.signature_verification_algorithms;
         let builder = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider);
         let standard = if is_optional { builder.allow_unauthenticated() } else { builder }.build()?;
@@ -193,7 +199,8 @@ impl ClientCertVerifier for ClientVerifier {
     ) -> Result<ClientCertVerified, Error> {
         // The standard verifier takes no other algorithms, so this calls webpki as it does.
         let check = |certificate: &CertificateDer<'_>, algorithms: Algorithms<'_>| {
-            let (roots, usage) = (&self.roots.roots, KeyUsage::client_auth());
+            let roots = &self.roots.roots;
+            let usage = KeyUsage::client_auth();
             let parsed = EndEntityCert::try_from(certificate).map_err(refusal)?;
             let path = parsed.verify_for_usage(algorithms, roots, intermediates, now, usage, None, None);
             path.map(drop).map_err(refusal)
@@ -210,7 +217,9 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        check_signature(certificate, |one| self.standard.verify_tls12_signature(message, one, signature))
+        check_signature(certificate, |signer| {
+            self.standard.verify_tls12_signature(message, signer, signature)
+        })
     }
 
     fn verify_tls13_signature(
@@ -219,7 +228,9 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        check_signature(certificate, |one| self.standard.verify_tls13_signature(message, one, signature))
+        check_signature(certificate, |signer| {
+            self.standard.verify_tls13_signature(message, signer, signature)
+        })
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

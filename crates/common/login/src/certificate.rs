@@ -41,6 +41,7 @@ pub struct Converted {
 
 impl Converted {
     /// Converts a certificate. `None` if that is not necessary, or if the certificate cannot be parsed.
+    #[deprecated(note = "RENAME from_certificate")]
     pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let [signed, algorithm, signature] = parts(certificate)?.try_into().ok()?;
         let converted = version_3(signed)?;
@@ -103,7 +104,8 @@ fn version_3(signed: &[u8]) -> Option<Vec<u8>> {
 /// Removes the mark as an authority from the extensions, and adds the common name as an alternative name if there is no DNS
 /// name. Java and OpenSSL use the common name in the same case.
 fn with_names(extensions: Vec<&[u8]>, subject: &[u8]) -> Option<Vec<u8>> {
-    let (mut kept, mut names) = (Vec::new(), None);
+    let mut kept = Vec::new();
+    let mut names = None;
     for extension in extensions {
         let parts = parts(extension)?;
         match *parts.first()? {
@@ -114,7 +116,8 @@ fn with_names(extensions: Vec<&[u8]>, subject: &[u8]) -> Option<Vec<u8>> {
         }
     }
     let has_dns = names.iter().flat_map(|(_, names)| names).any(|name| name.first() == Some(&DNS_NAME));
-    match (names, common_name(subject).filter(|_| !has_dns)) {
+    let name_to_add = if has_dns { None } else { common_name(subject) };
+    match (names, name_to_add) {
         (Some((extension, _)), None) => kept.extend_from_slice(extension),
         (None, None) => {}
         (names, Some(common)) => {

@@ -90,7 +90,8 @@ impl Section {
 pub fn sections(text: &[u8]) -> Result<Vec<Section>, PemError> {
     // Some users write a line end as a backslash and an n. The zeros are those of UTF-16, which PowerShell writes.
     let text = String::from_utf8_lossy(text).replace('\0', "").replace("\\n", "\n");
-    let (mut sections, mut rest) = (Vec::new(), text.as_str());
+    let mut sections = Vec::new();
+    let mut rest = text.as_str();
     while let Some((_, block)) = rest.split_once(BEGIN) {
         let parts = block.split_once(DASHES).and_then(|(label, after)| {
             let (body, after) = after.split_once(END)?;

@@ -55,7 +55,8 @@ impl PrincipalRules {
     /// # Errors
     /// What is wrong, for people.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let (mut rules, mut rest) = (Vec::new(), text.trim());
+        let mut rules = Vec::new();
+        let mut rest = text.trim();
         while !rest.is_empty() {
             let (rule, after) = parse_rule(rest)?;
             rules.push(rule);
@@ -125,7 +126,8 @@ fn up_to_slash(text: &str) -> Option<(&str, &str)> {
 
 /// The parts of a replacement. A group's number has as many digits as there are groups, as in Java.
 fn pieces(replacement: &str, groups: usize) -> Result<Vec<Piece>, String> {
-    let (mut pieces, mut text) = (Vec::new(), String::new());
+    let mut pieces = Vec::new();
+    let mut text = String::new();
     let mut letters = replacement.chars().peekable();
     while let Some(letter) = letters.next() {
         match letter {

@@ -124,9 +124,9 @@ pub struct Omitted {
 pub struct PartitionTotals {
     /// All partitions.
     pub all: usize,
-    /// Those without a leader.
+    /// The partitions without a leader.
     pub offline: usize,
-    /// Those with a replica that is not in sync.
+    /// The partitions with a replica that is not in sync.
     pub under_replicated: usize,
 }
 
@@ -147,20 +147,22 @@ pub struct Collected {
 }
 
 impl GroupTopic {
-    /// Adds the sums of some partitions.
+    /// Creates a group's entry for a topic, with the sums of the offsets and lags of its partitions.
     #[must_use]
     pub fn new(topic: Arc<str>, partitions: Vec<GroupPartition>) -> Self {
-        let sum = |of: fn(&GroupPartition) -> Option<i64>| {
-            partitions.iter().filter_map(of).fold(0_i64, i64::saturating_add)
+        let sum = |value: fn(&GroupPartition) -> Option<i64>| {
+            partitions.iter().filter_map(value).fold(0_i64, i64::saturating_add)
         };
-        let (offset_sum, lag_sum) = (sum(|one| one.offset), sum(|one| one.lag));
+        let offset_sum = sum(|partition| partition.offset);
+        let lag_sum = sum(|partition| partition.lag);
         Self { topic, offset_sum, lag_sum, expires_ms: None, partitions }
     }
 
     /// Adds when the first committed offset expires, if records wait. Otherwise that time is not worth a series.
     #[must_use]
     pub fn expiring(self, expires_ms: Option<i64>) -> Self {
-        Self { expires_ms: expires_ms.filter(|_| self.lag_sum > 0), ..self }
+        let expires_ms = if self.lag_sum > 0 { expires_ms } else { None };
+        Self { expires_ms, ..self }
     }
 }
 
@@ -184,7 +186,9 @@ impl Group {
     }
 
     fn forget_partitions(&mut self) {
-        self.topics.iter_mut().for_each(|topic| topic.partitions = Vec::new());
+        for topic in &mut self.topics {
+            topic.partitions = Vec::new();
+        }
     }
 }
 
@@ -231,17 +235,18 @@ impl Collected {
 
     /// Adds a group.
     pub fn add_group(&mut self, mut group: Group) {
-        let (own, of_partitions) = (group.own_series(), group.partition_series());
+        let own = group.own_series();
+        let partition_series = group.partition_series();
         if !self.make_room(own) {
             self.omitted.groups += own;
-            self.omitted.group_partitions += of_partitions;
+            self.omitted.group_partitions += partition_series;
             return;
         }
-        if self.series + of_partitions <= self.series_max {
-            self.series += of_partitions;
+        if self.series + partition_series <= self.series_max {
+            self.series += partition_series;
             self.detailed.push(self.groups.len());
         } else {
-            self.omitted.group_partitions += of_partitions;
+            self.omitted.group_partitions += partition_series;
             group.forget_partitions();
         }
         self.groups.push(group);
@@ -298,18 +303,18 @@ mod tests {
 
     /// A group with one topic.
     fn group(name: &str, partitions: i32) -> Group {
-        let one = |partition| GroupPartition { partition, offset: Some(10), lag: Some(1) };
+        let group_partition = |partition| GroupPartition { partition, offset: Some(10), lag: Some(1) };
         Group {
             group: name.into(),
             protocol: "classic".into(),
             state: "Stable".into(),
             members: 1,
-            topics: vec![GroupTopic::new("t".into(), (0..partitions).map(one).collect())],
+            topics: vec![GroupTopic::new("t".into(), (0..partitions).map(group_partition).collect())],
         }
     }
 
     fn topic(partitions: i32) -> Topic {
-        let one = |partition| TopicPartition {
+        let topic_partition = |partition| TopicPartition {
             partition,
             start: Some(0),
             end: Some(11),
@@ -318,7 +323,7 @@ mod tests {
             replicas: 1,
             in_sync: 1,
         };
-        Topic { topic: "t".into(), partitions: (0..partitions).map(one).collect() }
+        Topic { topic: "t".into(), partitions: (0..partitions).map(topic_partition).collect() }
     }
 
     /// The groups, and how many partitions each has.

@@ -128,9 +128,9 @@ pub fn write_kafka(page: &mut Page<'_>, collected: &Collected) -> fmt::Result {
             .map(|broker| ([broker.id.into(), broker.address.as_str().into()], Value::Whole(1))),
     )?;
     write_topics(page, collected.topics())?;
-    let skipped = collected.skipped().iter().map(|one| {
-        let evidence = if one.is_certain { "certain" } else { "possible" };
-        ([&*one.group, &*one.topic, evidence].map(Into::into), one.records.into())
+    let skipped = collected.skipped().iter().map(|skip| {
+        let evidence = if skip.is_certain { "certain" } else { "possible" };
+        ([&*skip.group, &*skip.topic, evidence].map(Into::into), skip.records.into())
     });
     page.write(&SKIPPED, skipped)?;
     let omitted = collected.omitted();
@@ -145,28 +145,32 @@ pub fn write_kafka(page: &mut Page<'_>, collected: &Collected) -> fmt::Result {
 fn write_groups(page: &mut Page<'_>, collected: &Collected) -> fmt::Result {
     let groups = collected.groups();
     let topics = || groups.iter().flat_map(|group| group.topics.iter().map(move |topic| (group, topic)));
-    let partitions = || topics().flat_map(|of| of.1.partitions.iter().map(move |one| (of, one)));
+    let partitions = || {
+        topics().flat_map(|(group, topic)| {
+            topic.partitions.iter().map(move |partition| ((group, topic), partition))
+        })
+    };
     page.write(
         &LAG,
-        partitions().filter_map(|((group, topic), one)| {
+        partitions().filter_map(|((group, topic), partition)| {
             // Without a committed offset there is no lag, and without the end of the log it is not known.
-            let lag = if one.offset.is_none() { NONE } else { one.lag?.into() };
-            Some(([(&*group.group).into(), (&*topic.topic).into(), one.partition.into()], lag))
+            let lag = if partition.offset.is_none() { NONE } else { partition.lag?.into() };
+            Some(([(&*group.group).into(), (&*topic.topic).into(), partition.partition.into()], lag))
         }),
     )?;
     page.write(
         &OFFSET,
-        partitions().map(|((group, topic), one)| {
-            let offset = one.offset.map_or(NONE, Value::from);
-            ([(&*group.group).into(), (&*topic.topic).into(), one.partition.into()], offset)
+        partitions().map(|((group, topic), partition)| {
+            let offset = partition.offset.map_or(NONE, Value::from);
+            ([(&*group.group).into(), (&*topic.topic).into(), partition.partition.into()], offset)
         }),
     )?;
-    for (metric, of) in [
+    for (metric, sum) in [
         (&LAG_SUM, (|topic| topic.lag_sum) as fn(&GroupTopic) -> i64),
         (&OFFSET_SUM, |topic| topic.offset_sum),
     ] {
         let series = topics()
-            .map(|(group, topic)| ([(&*group.group).into(), (&*topic.topic).into()], of(topic).into()));
+            .map(|(group, topic)| ([(&*group.group).into(), (&*topic.topic).into()], sum(topic).into()));
         page.write(metric, series)?;
     }
     page.write(&MEMBERS, groups.iter().map(|group| ([(&*group.group).into()], group.members.into())))?;
@@ -192,19 +196,23 @@ fn write_topics(page: &mut Page<'_>, topics: &[Topic]) -> fmt::Result {
         topics.iter().map(|topic| ([(&*topic.topic).into()], topic.partitions.len().into())),
     )?;
     let columns: [(&Metric, OfPartition); 7] = [
-        (&END, |one| one.end.map(Value::from)),
-        (&START, |one| one.start.map(Value::from)),
-        (&LEADER, |one| one.leader.map(|id| i64::from(id).into())),
-        (&PREFERRED, |one| Some((one.leader.is_some() && one.leader == one.preferred_leader).into())),
-        (&REPLICAS, |one| Some(one.replicas.into())),
-        (&IN_SYNC, |one| Some(one.in_sync.into())),
-        (&UNDER_REPLICATED, |one| Some(one.is_under_replicated().into())),
+        (&END, |partition| partition.end.map(Value::from)),
+        (&START, |partition| partition.start.map(Value::from)),
+        (&LEADER, |partition| partition.leader.map(|id| i64::from(id).into())),
+        (&PREFERRED, |partition| {
+            Some((partition.leader.is_some() && partition.leader == partition.preferred_leader).into())
+        }),
+        (&REPLICAS, |partition| Some(partition.replicas.into())),
+        (&IN_SYNC, |partition| Some(partition.in_sync.into())),
+        (&UNDER_REPLICATED, |partition| Some(partition.is_under_replicated().into())),
     ];
     for (metric, value) in columns {
-        let partitions =
-            topics.iter().flat_map(|topic| topic.partitions.iter().map(move |one| (&*topic.topic, one)));
-        let series =
-            partitions.filter_map(|(topic, one)| Some(([topic.into(), one.partition.into()], value(one)?)));
+        let partitions = topics
+            .iter()
+            .flat_map(|topic| topic.partitions.iter().map(move |partition| (&*topic.topic, partition)));
+        let series = partitions.filter_map(|(topic, partition)| {
+            Some(([topic.into(), partition.partition.into()], value(partition)?))
+        });
         page.write(metric, series)?;
     }
     Ok(())

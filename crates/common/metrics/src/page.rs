@@ -155,7 +155,8 @@ impl Page<'_> {
         let is_counter = metric.kind == Kind::Counter;
         let kind = if is_counter { MetricType::Counter } else { MetricType::Gauge };
         // The library appends the suffix of counters.
-        let name = metric.name.strip_suffix("_total").filter(|_| is_counter).unwrap_or(metric.name);
+        let name =
+            if is_counter { metric.name.strip_suffix("_total").unwrap_or(metric.name) } else { metric.name };
         let mut encoder = self.encoder.encode_descriptor(name, metric.help, None, kind)?;
         for (values, value) in series {
             let labels = Labels { names: metric.labels, values: &values };
@@ -244,8 +245,8 @@ impl Collector for Written {
 
 /// Creates a page. This may take some milliseconds for each 10,000 series, so it must not run on the thread that serves clients.
 pub fn render(write: impl Fn(&mut Page<'_>) -> fmt::Result + Send + Sync + 'static) -> String {
-    let (mut page, written) =
-        (String::new(), Written { write: Arc::new(write), only: None, names: Arc::default() });
+    let mut page = String::new();
+    let written = Written { write: Arc::new(write), only: None, names: Arc::default() };
     written.render(Registry::default(), &mut page);
     page
 }
@@ -275,9 +276,9 @@ impl Parts {
         };
         let mut writers: BTreeMap<&'static str, Vec<_>> = BTreeMap::new();
         for part in &self.0 {
-            render(part, "", &mut piece)
-                .into_iter()
-                .for_each(|name| writers.entry(name).or_default().push(part));
+            for name in render(part, "", &mut piece) {
+                writers.entry(name).or_default().push(part);
+            }
         }
         for (name, parts) in writers {
             for (index, part) in parts.into_iter().enumerate() {
@@ -332,7 +333,9 @@ mod tests {
     #[test]
     fn durations_are_seconds_and_buckets_contain_the_shorter_ones() {
         let mut latencies = Latencies::default();
-        [200, 300, 20_000_000].into_iter().for_each(|us| latencies.record_us(us));
+        for us in [200, 300, 20_000_000] {
+            latencies.record_us(us);
+        }
         let page = render(move |page| page.write_latencies(&TIME, [(["Fetch".into()], &latencies)]));
         for line in [
             "# TYPE time_seconds histogram",

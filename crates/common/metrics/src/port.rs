@@ -64,7 +64,7 @@ impl LastPage {
     /// Returns the last page if it is new, else makes another one. Others who ask meanwhile wait for it.
     ///
     /// # Errors
-    /// Those of `make`.
+    /// The errors of `make`.
     pub fn get(&self, make: impl FnOnce() -> Result<Arc<str>, String>) -> Result<Arc<str>, String> {
         // After a panic in `make`, the page is still the last complete one.
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);

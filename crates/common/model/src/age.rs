@@ -111,6 +111,7 @@ impl ClockWatch {
     /// For the data of an earlier process, perhaps on another machine. `newest` is the last timestamp that a server has written. It
     /// counts as the known time unless [`ClockWatch::resume`] gets a stored one.
     #[must_use]
+    #[deprecated(note = "RENAME for_existing_data")]
     pub fn of_old_data(now: Now, newest: Option<Timestamp>) -> Self {
         let known = newest.map(|newest| (now.monotonic, KnownTime::at(newest)));
         Self { compared: now, steady_since: Some(now.monotonic), known }
@@ -118,6 +119,7 @@ impl ClockWatch {
 
     /// For data that this process creates.
     #[must_use]
+    #[deprecated(note = "RENAME for_new_data")]
     pub const fn of_new_data(now: Now) -> Self {
         Self { compared: now, steady_since: None, known: None }
     }

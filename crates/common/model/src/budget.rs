@@ -55,17 +55,19 @@ impl<'a> Budget<'a> {
     /// `waited_us`: how long the work that the last step left has waited for requests and the disk. It gets as much time, within bounds,
     /// so that it also advances on a busy server.
     #[must_use]
+    #[deprecated(note = "RENAME for_step")]
     pub fn of_step(clock: &'a dyn Fn() -> Instant, waited_us: u64) -> Self {
-        Self::of_time(clock, waited_us.clamp(STEP_US_MIN, STEP_US_MAX))
+        Self::with_time_limit(clock, waited_us.clamp(STEP_US_MIN, STEP_US_MAX))
     }
 
-    /// Like [`Budget::of_step`], but with a quarter of the time, for a step in which no response depends on the work.
+    /// Like [`Budget::for_step`], but with a quarter of the time, for a step in which no response depends on the work.
     #[must_use]
+    #[deprecated(note = "RENAME for_background")]
     pub fn of_background(clock: &'a dyn Fn() -> Instant, waited_us: u64) -> Self {
-        Self::of_time(clock, (waited_us / BACKGROUND_PARTS).clamp(BACKGROUND_US_MIN, STEP_US_MAX))
+        Self::with_time_limit(clock, (waited_us / BACKGROUND_PARTS).clamp(BACKGROUND_US_MIN, STEP_US_MAX))
     }
 
-    fn of_time(clock: &'a dyn Fn() -> Instant, limit_us: u64) -> Self {
+    fn with_time_limit(clock: &'a dyn Fn() -> Instant, limit_us: u64) -> Self {
         Self { time: Some(TimeLimit { clock, limit_us, ends_at: None }), ..Self::new(ENTRIES_PER_STEP) }
     }
 
@@ -100,7 +102,7 @@ impl<'a> Budget<'a> {
     /// Since when work waits for the next step, if any does and the budget has a clock.
     #[must_use]
     pub fn work_left_at(&self) -> Option<Instant> {
-        self.used_at.filter(|_| self.has_left_work())
+        if self.has_left_work() { self.used_at } else { None }
     }
 
     /// Begins another kind of work. It gets a few entries even if the others have used everything, so that none waits for ever.

@@ -40,13 +40,13 @@ mod tests {
     #[test]
     fn names_that_collide_in_another_hash_do_not_collide_here() {
         let name = |first: &str| format!("{first}-------]P|\u{277}!,\u{200}.......");
-        let (one, other) = (name("JDNBOLLO"), name("HDLBMLNO"));
-        assert_eq!(one.len(), 31);
+        let (first, other) = (name("JDNBOLLO"), name("HDLBMLNO"));
+        assert_eq!(first.len(), 31);
         // The keys must differ in all their bits, as random ones do: the seeds below 20,000 give no collision in foldhash either.
         const SPREAD: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
         for key in (0..20_000).map(|number| SPREAD.wrapping_mul(number)) {
             let hash = KeyedHash::new(key);
-            assert_ne!(hash.hash_one(one.as_str()), hash.hash_one(other.as_str()), "under the key {key}");
+            assert_ne!(hash.hash_one(first.as_str()), hash.hash_one(other.as_str()), "under the key {key}");
         }
     }
 

@@ -27,7 +27,8 @@ impl Instant {
     #[must_use]
     #[inline]
     pub fn earliest(deadlines: &[Option<Self>]) -> Option<Self> {
-        let (mut earliest, mut is_set) = (u64::MAX, false);
+        let mut earliest = u64::MAX;
+        let mut is_set = false;
         for deadline in deadlines {
             earliest = earliest.min(deadline.map_or(u64::MAX, |at| at.0));
             is_set |= deadline.is_some();

@@ -79,7 +79,9 @@ mod tests {
 
     fn holding(values: &[(i64, char)]) -> UntilDurable<char> {
         let mut held = UntilDurable::default();
-        values.iter().for_each(|(offset, value)| held.hold(Offset(*offset), *value));
+        for (offset, value) in values.iter() {
+            held.hold(Offset(*offset), *value);
+        }
         held
     }
 

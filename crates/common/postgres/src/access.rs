@@ -59,7 +59,8 @@ impl PostgresAccess {
     /// # Errors
     /// Also if the role lacks `REPLICATION`, or the server has reached `max_wal_senders`.
     pub async fn connect_for_replication(&self) -> Result<PostgresConnection, PostgresRefusal> {
-        let (login, host) = (&self.login, self.host().await?);
+        let login = &self.login;
+        let host = self.host().await?;
         let open = |config| replication::connect(config, &host, &login.tls);
         self.opened(&host, login.connect_by(&host, open)).await
     }

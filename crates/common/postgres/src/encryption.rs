@@ -20,7 +20,8 @@ pub(crate) fn read(
         let why = format!("{mode:?} is not supported. Use disable or prefer, and encrypt with sslmode");
         return Err(OpenError::Setting { name: "gssencmode", why });
     }
-    let (mode, root) = (parameters.take("sslmode"), parameters.take("sslrootcert"));
+    let mode = parameters.take("sslmode");
+    let root = parameters.take("sslrootcert");
     let identity = identity(parameters);
     let modes: &[SslMode] = match (mode.as_deref(), root.as_deref()) {
         (None | Some("verify-full"), Some("system")) => &[SslMode::Require],

@@ -66,7 +66,9 @@ impl Login {
         host: &Host,
         open: impl Fn(Config) -> F,
     ) -> Result<T, PostgresRefusal> {
-        let (mut config, mut reasons, mut code) = (self.config.clone(), Vec::new(), None);
+        let mut config = self.config.clone();
+        let mut reasons = Vec::new();
+        let mut code = None;
         config.host(&host.name).port(host.port);
         if let Some(address) = host.address {
             config.hostaddr(address);

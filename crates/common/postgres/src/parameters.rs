@@ -40,13 +40,13 @@ pub(crate) struct Parameters {
 impl Parameters {
     pub(crate) fn find(address: &str, variables: &BTreeMap<String, String>) -> Result<Self, OpenError> {
         let variable = |name: &str| variables.get(name).filter(|value| !value.is_empty()).cloned();
-        let mut found = Self { values: of_address(address)?, home: variable("HOME").map(PathBuf::from) };
+        let mut found = Self { values: parse_address(address)?, home: variable("HOME").map(PathBuf::from) };
         let mut more = Vec::new();
         if let Some(service) = found.take("service").or_else(|| variable("PGSERVICE")) {
             let own =
                 variable("PGSERVICEFILE").map(PathBuf::from).or_else(|| found.in_home(".pg_service.conf"));
             let shared = variable("PGSYSCONFDIR").map(|folder| Path::new(&folder).join("pg_service.conf"));
-            more = of_service(&service, own.into_iter().chain(shared))?;
+            more = service_parameters(&service, own.into_iter().chain(shared))?;
         }
         more.extend(
             VARIABLES.iter().filter_map(|(name, source)| Some(((*name).to_owned(), variable(source)?))),
@@ -82,7 +82,7 @@ fn decoded(text: &str) -> Result<String, OpenError> {
     percent_decode_str(text).decode_utf8().map(Into::into).map_err(|_| invalid("a part of it is not UTF-8"))
 }
 
-fn of_address(address: &str) -> Result<BTreeMap<String, String>, OpenError> {
+fn parse_address(address: &str) -> Result<BTreeMap<String, String>, OpenError> {
     let (_, rest) = address.split_once("://").unwrap_or_default();
     // A password may have a slash. Any other @ after a slash belongs to the database or to a parameter.
     let are_credentials = |before: &str| {
@@ -97,7 +97,8 @@ fn of_address(address: &str) -> Result<BTreeMap<String, String>, OpenError> {
     }
     let (hosts, database) = rest.split_once('/').unwrap_or((rest, ""));
     let (names, ports): (Vec<_>, Vec<_>) = hosts.split(',').map(name_and_port).collect::<Result<_, _>>()?;
-    let (names, ports) = (names.join(","), ports.join(","));
+    let names = names.join(",");
+    let ports = ports.join(",");
     let mut values = BTreeMap::new();
     for (name, value) in
         [("user", user), ("password", password), ("host", &names), ("port", &ports), ("dbname", database)]
@@ -127,7 +128,7 @@ fn name_and_port(host: &str) -> Result<(&str, &str), OpenError> {
 }
 
 /// The parameters of a service, from the first file that has it.
-fn of_service(
+fn service_parameters(
     service: &str,
     files: impl Iterator<Item = PathBuf>,
 ) -> Result<Vec<(String, String)>, OpenError> {

@@ -47,7 +47,9 @@ fn find_in(text: &str, host: &Host, database: &str, user: &str) -> Option<String
 
 /// Splits at each colon without a backslash before it.
 fn fields(line: &str) -> Vec<&str> {
-    let (mut fields, mut start, mut is_escaped) = (Vec::new(), 0, false);
+    let mut fields = Vec::new();
+    let mut start = 0;
+    let mut is_escaped = false;
     for (at, character) in line.char_indices() {
         if character == ':' && !is_escaped {
             fields.push(&line[start..at]);
@@ -60,7 +62,8 @@ fn fields(line: &str) -> Vec<&str> {
 }
 
 fn unescaped(field: &str) -> String {
-    let (mut text, mut characters) = (String::new(), field.chars());
+    let mut text = String::new();
+    let mut characters = field.chars();
     while let Some(character) = characters.next() {
         text.push(if character == '\\' { characters.next().unwrap_or(character) } else { character });
     }

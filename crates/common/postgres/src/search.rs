@@ -58,7 +58,9 @@ impl Search<'_> {
         let mut unheard: BTreeSet<Host> = self.login.hosts.iter().cloned().collect();
         let mut steps: FuturesUnordered<Step<'_>> =
             unheard.iter().map(|host| self.look_up(host.clone())).collect();
-        let (mut primaries, mut reasons, mut deadline) = (Vec::new(), BTreeMap::new(), None);
+        let mut primaries = Vec::new();
+        let mut reasons = BTreeMap::new();
+        let mut deadline = None;
         while !unheard.is_empty() {
             let next = match deadline {
                 Some(deadline) => timeout_at(deadline, steps.next()).await.unwrap_or(None),
@@ -120,10 +122,12 @@ impl Search<'_> {
         let timeline = session.timeline().await?;
         // The same host may begin anew, after `pg_upgrade` for example.
         if let Some(last) = self.last.filter(|last| last.host.number != host.number)
-            && let Some((its, newer)) = timeline.zip(last.timeline).filter(|(its, newer)| its < newer)
+            && let Some(own) = timeline
+            && let Some(newer) = last.timeline
+            && own < newer
         {
             return Err(failed(format!(
-                "it is an old primary, with timeline {its} while {} had {newer}. Stop it, or make it a standby",
+                "it is an old primary, with timeline {own} while {} had {newer}. Stop it, or make it a standby",
                 last.host
             )));
         }

@@ -42,7 +42,7 @@ pub fn read(address: &str, variables: &BTreeMap<String, String>) -> Result<Login
     config.connect_timeout(timeout.unwrap_or(CONNECT_TIME_MAX));
     config.application_name(name.as_deref().unwrap_or("milepost"));
     config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-    let password_file = file.filter(|_| config.get_password().is_none());
+    let password_file = if config.get_password().is_some() { None } else { file };
     Ok(Login {
         hosts,
         config,

@@ -10,7 +10,7 @@ pub const FILE_BYTES_MAX: u64 = 16 << 20;
 /// Reads a whole file of at most `max_bytes`.
 ///
 /// # Errors
-/// Those of the system, and one that names the limit.
+/// The errors of the operating system, and one that names the limit.
 pub fn read(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(max_bytes + 1).read_to_end(&mut bytes)?;
@@ -24,7 +24,7 @@ pub fn read(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
 /// As [`read`], for UTF-8.
 ///
 /// # Errors
-/// Those of [`read`], and if the file is no such text.
+/// The errors of [`read`], and if the file is no such text.
 pub fn read_text(path: &Path, max_bytes: u64) -> io::Result<String> {
     String::from_utf8(read(path, max_bytes)?)
         .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "the file is not valid UTF-8"))

@@ -123,7 +123,7 @@ impl Iterator for Tokens<'_> {
                 '\0'..=' ' => {}
                 '/' => self.skip_comment(),
                 '"' | '\'' => return Some(Token::Word(self.quoted(letter, is_end_of_line))),
-                _ if begins_word(letter) => {
+                first if begins_word(first) => {
                     let mut word = letter.to_string();
                     while let Some(next) = self.0.next_if(|next| begins_word(*next) || is_in_number(*next)) {
                         word.push(next);
@@ -158,12 +158,12 @@ impl Tokens<'_> {
                     return Err(format!("unexpected character between options; {QUOTES}"));
                 }
             };
-            match (self.next(), self.next()) {
-                (Some(Token::Sign('=')), Some(Token::Word(value))) => drop(options.insert(name, value)),
-                _ if OPTIONS.contains(&name.as_str()) => {
-                    return Err(format!("expected a value for {name}; {QUOTES}"));
-                }
-                _ => return Err(format!("expected NAME=\"VALUE\" for each option; {QUOTES}")),
+            if let (Some(Token::Sign('=')), Some(Token::Word(value))) = (self.next(), self.next()) {
+                options.insert(name, value);
+            } else if OPTIONS.contains(&name.as_str()) {
+                return Err(format!("expected a value for {name}; {QUOTES}"));
+            } else {
+                return Err(format!("expected NAME=\"VALUE\" for each option; {QUOTES}"));
             }
         }
     }
@@ -187,10 +187,13 @@ impl Tokens<'_> {
     fn quoted(&mut self, quote: char, ends: fn(char) -> bool) -> String {
         let mut text = String::new();
         while let Some(letter) = self.0.next_if(|letter| !ends(*letter)) {
-            match letter {
-                _ if letter == quote => break,
-                '\\' => text.extend(self.escaped()),
-                _ => text.push(letter),
+            if letter == quote {
+                break;
+            }
+            if letter == '\\' {
+                text.extend(self.escaped());
+            } else {
+                text.push(letter);
             }
         }
         text

@@ -25,7 +25,11 @@ pub(crate) fn split_first(text: &str) -> Option<(&str, Placeholder<'_>, &str)> {
     closed.match_indices("${").find_map(|(begin, opening)| {
         let inner = &text[begin + opening.len()..];
         let (provider, rest) = inner.split_at(inner.find(|letter| !is_of_name(letter))?);
-        let (place, after) = rest.strip_prefix(':').filter(|_| !provider.is_empty())?.split_once('}')?;
+        if provider.is_empty() {
+            return None;
+        }
+
+        let (place, after) = rest.strip_prefix(':')?.split_once('}')?;
         let (path, key) = place.split_once(':').unwrap_or(("", place));
         let whole = &text[begin..text.len() - after.len()];
         Some((&text[..begin], Placeholder { text: whole, provider, path, key }, after))

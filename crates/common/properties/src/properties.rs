@@ -72,8 +72,10 @@ fn unescape(text: &str) -> Result<String, String> {
                 Some('u') => {
                     let digits: String = letters.by_ref().take(4).collect();
                     let is_whole = digits.len() == 4 && digits.chars().all(|digit| digit.is_ascii_hexdigit());
-                    let unit = u16::from_str_radix(&digits, 16).ok().filter(|_| is_whole);
-                    units.push(unit.ok_or("expected four hexadecimal digits after \\u")?);
+                    match u16::from_str_radix(&digits, 16) {
+                        Ok(unit) if is_whole => units.push(unit),
+                        _ => return Err("expected four hexadecimal digits after \\u".to_owned()),
+                    }
                     continue;
                 }
                 Some('t') => '\t',

@@ -36,7 +36,8 @@ impl Providers {
     /// # Errors
     /// Why a placeholder has no value, for people. It contains neither a value nor the text around the placeholder.
     pub fn resolve(&mut self, text: &str) -> Result<String, String> {
-        let (mut resolved, mut rest) = (String::new(), text);
+        let mut resolved = String::new();
+        let mut rest = text;
         while let Some((before, placeholder, after)) = split_first(rest) {
             let value = Provider::declared(placeholder.provider, &self.settings)?
                 .get(placeholder.path, placeholder.key)
@@ -56,7 +57,8 @@ impl Providers {
     pub fn hide(&self, message: &str) -> String {
         let mut forms: Vec<(String, &str)> = Vec::new();
         for (placeholder, value) in &self.given {
-            let (value, quoted) = (value.trim(), format!("{:?}", value.trim()));
+            let value = value.trim();
+            let quoted = format!("{value:?}");
             if value.len() >= HIDDEN_BYTES_MIN {
                 let escaped = &quoted[1..quoted.len() - 1];
                 forms.extend([value, escaped].map(|form| (form.to_owned(), placeholder.as_str())));
@@ -64,7 +66,8 @@ impl Providers {
         }
         // One value may begin with another.
         forms.sort_by_key(|(form, _)| std::cmp::Reverse(form.len()));
-        let (mut hidden, mut rest) = (String::new(), message);
+        let mut hidden = String::new();
+        let mut rest = message;
         while let Some(letter) = rest.chars().next() {
             let (length, shown) = match forms.iter().find(|(form, _)| rest.starts_with(form.as_str())) {
                 Some((form, placeholder)) => (form.len(), *placeholder),

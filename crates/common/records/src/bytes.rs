@@ -253,7 +253,8 @@ pub(crate) fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
 /// Writes neighbouring fields that have `BYTES` bytes together. That is quicker than one after the other.
 #[inline(always)]
 pub(crate) fn put_all<const BYTES: usize>(out: &mut Vec<u8>, fields: &[&[u8]]) {
-    let (mut all, mut at) = ([0; BYTES], 0);
+    let mut all = [0; BYTES];
+    let mut at = 0;
     for field in fields {
         all[at..at + field.len()].copy_from_slice(field);
         at += field.len();

@@ -111,14 +111,14 @@ impl<'a> ConnectorWork<'a> {
         let mut all = Vec::new();
         for _ in 0..reader.nullable_array_length(Format::Plain, field)?.unwrap_or(0) {
             let connector = reader.string(Format::Plain, "connector")?;
-            let mut one = Self { connector, runs_connector: false, tasks: Vec::new() };
+            let mut assigned = Self { connector, runs_connector: false, tasks: Vec::new() };
             for _ in 0..reader.array_length(Format::Plain, "tasks")? {
                 match reader.i32("tasks")? {
-                    CONNECTOR => one.runs_connector = true,
-                    task => one.tasks.push(task),
+                    CONNECTOR => assigned.runs_connector = true,
+                    task => assigned.tasks.push(task),
                 }
             }
-            all.push(one);
+            all.push(assigned);
         }
         Ok(all)
     }

@@ -71,7 +71,8 @@ impl Limits {
     /// # Errors
     /// Only if it is late.
     pub async fn within<T>(&self, bytes: u64, answer: impl Future<Output = T>) -> Result<T, Failure> {
-        let (first, begun) = (self.time_for(bytes), Instant::now());
+        let first = self.time_for(bytes);
+        let begun = Instant::now();
         let limit = first * (1 << self.growth().doublings(begun));
         let result = timeout(limit, answer).await;
         self.growth().note(Instant::now(), first, begun.elapsed().min(limit));

@@ -20,7 +20,8 @@ impl Authorities {
         Self(RootCertStore::empty())
     }
 
-    /// Those of the operating system.
+    /// The certificate authorities that the operating system trusts.
+    #[deprecated(note = "RENAME from_system")]
     pub fn of_system() -> Self {
         let mut trusted = RootCertStore::empty();
         trusted.add_parsable_certificates(milepost_keys::system_authorities());

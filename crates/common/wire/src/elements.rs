@@ -24,7 +24,7 @@ macro_rules! ends_with_array {
     ($($response:ident.$array:ident),+) => {$(
         impl<'a> EndsWithArray<'a> for $response<'a> {
             fn encode_elements(&self, out: &mut Vec<u8>, version: i16) -> Result<usize, EncodeError> {
-                let shape = Shape::of(<Self as crate::schema::Message<'a>>::API, version);
+                let shape = Shape::outermost(<Self as crate::schema::Message<'a>>::API, version);
                 self.$array.iter().try_for_each(|element| element.write(out, shape))?;
                 Ok(self.$array.len())
             }
@@ -44,7 +44,7 @@ ends_with_array!(
 /// Returns the bytes of a frame before and after `count` elements that take `elements_bytes`. The array in `response` is empty.
 ///
 /// # Errors
-/// Those of [`encode_response`].
+/// The errors of [`encode_response`].
 pub fn encode_around_elements<'a, R: EndsWithArray<'a>>(
     response: &R,
     count: usize,
@@ -53,7 +53,7 @@ pub fn encode_around_elements<'a, R: EndsWithArray<'a>>(
     correlation_id: i32,
 ) -> Result<[Vec<u8>; 2], EncodeError> {
     const SIZE_BYTES: usize = size_of::<i32>();
-    let shape = Shape::of(R::API, version);
+    let shape = Shape::outermost(R::API, version);
     let mut before = Vec::new();
     encode_response(&mut before, response, version, correlation_id)?;
     // Only the empty section of tagged fields follows the array.

@@ -27,7 +27,7 @@ pub(crate) struct Shape {
 
 impl Shape {
     /// The shape of the outermost structure.
-    pub(crate) fn of(api: ApiKey, version: i16) -> Self {
+    pub(crate) fn outermost(api: ApiKey, version: i16) -> Self {
         Self { version, flexible: api.is_flexible(version), nullable: false }
     }
 
@@ -426,7 +426,9 @@ impl<'a, T: Field<'a>> Field<'a> for Vec<T> {
     }
 
     fn for_each_error(&self, visit: &mut dyn FnMut(ErrorCode)) {
-        self.iter().for_each(|element| element.for_each_error(visit));
+        for element in self.iter() {
+            element.for_each_error(visit);
+        }
     }
 
     #[cfg(test)]

@@ -72,7 +72,7 @@ pub fn decode_request_within(
 /// Appends a whole response to `out`: size, header and body.
 ///
 /// # Errors
-/// Those of [`Message::encode`]. `out` does not change then.
+/// The errors of [`Message::encode`]. `out` does not change then.
 pub fn encode_response<'a>(
     out: &mut Vec<u8>,
     response: &impl Response<'a>,
@@ -94,7 +94,7 @@ pub fn encode_response<'a>(
 /// the records of each partition that has any, and then the rest.
 ///
 /// # Errors
-/// Those of [`Message::encode`].
+/// The errors of [`Message::encode`].
 ///
 /// # Panics
 /// If a partition in `response` has records, or null.
@@ -112,7 +112,8 @@ pub fn encode_around_records(
         decode_response(&frame[SIZE_BYTES..], version).expect("what was encoded can be decoded");
     let flexible = ApiKey::Fetch.response_header_version(version) >= 1;
     let shape = Shape { version, flexible, nullable: true };
-    let (mut parts, mut copied) = (Vec::new(), 0);
+    let mut parts = Vec::new();
+    let mut copied = 0;
     let partitions = decoded.responses.iter().flat_map(|topic| &topic.partitions);
     for (partition, size) in partitions.zip(sizes).filter(|(_, size)| **size > 0) {
         let records = partition.records.filter(|records| records.is_empty()).expect("the records are empty");
@@ -132,7 +133,7 @@ pub fn encode_around_records(
 /// Appends a whole request to `out`: size, header and body.
 ///
 /// # Errors
-/// Those of [`Message::check`] and [`Message::encode`]. `out` does not change then.
+/// The errors of [`Message::check`] and [`Message::encode`]. `out` does not change then.
 pub fn encode_request<'a>(
     out: &mut Vec<u8>,
     request: &impl Request<'a>,

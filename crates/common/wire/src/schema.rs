@@ -276,18 +276,18 @@ macro_rules! message {
                 if !Self::API.serves(version) {
                     return Err($crate::errors::DecodeError::UnsupportedVersion);
                 }
-                $crate::field::Field::read(reader, $crate::field::Shape::of(Self::API, version))
+                $crate::field::Field::read(reader, $crate::field::Shape::outermost(Self::API, version))
             }
 
             fn encode(&self, out: &mut Vec<u8>, version: i16) -> Result<(), $crate::errors::EncodeError> {
                 if !Self::API.serves(version) {
                     return Err($crate::errors::EncodeError::UnsupportedVersion);
                 }
-                $crate::field::Field::write(self, out, $crate::field::Shape::of(Self::API, version))
+                $crate::field::Field::write(self, out, $crate::field::Shape::outermost(Self::API, version))
             }
 
             fn check(&self, version: i16) -> Result<(), $crate::errors::EncodeError> {
-                let shape = $crate::field::Shape::of(Self::API, version);
+                let shape = $crate::field::Shape::outermost(Self::API, version);
                 match $crate::field::Field::lost_field(self, "message", shape) {
                     Some(field) => Err($crate::errors::EncodeError::NotInVersion(field)),
                     None => Ok(()),

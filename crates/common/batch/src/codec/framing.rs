@@ -17,7 +17,7 @@ pub enum Framing {
 }
 
 /// The framing of an LZ4 stream.
-pub(super) fn of_lz4(input: &[u8]) -> Framing {
+pub(super) fn classify_lz4(input: &[u8]) -> Framing {
     if behind_lz4_frame(input).is_some_and(<[u8]>::is_empty) { Framing::Usual } else { Framing::Odd }
 }
 
@@ -25,8 +25,10 @@ pub(super) fn of_lz4(input: &[u8]) -> Framing {
 fn behind_lz4_frame(input: &[u8]) -> Option<&[u8]> {
     let flags = *input.get(4)?;
     let bytes_if = |bit: u8, bytes: usize| if flags & (1 << bit) == 0 { 0 } else { bytes };
-    let (block_checksum, content_size, content_checksum, dictionary) =
-        (bytes_if(4, 4), bytes_if(3, 8), bytes_if(2, 4), bytes_if(0, 4));
+    let block_checksum = bytes_if(4, 4);
+    let content_size = bytes_if(3, 8);
+    let content_checksum = bytes_if(2, 4);
+    let dictionary = bytes_if(0, 4);
     let mut rest = input.get(7 + content_size + dictionary..)?;
     loop {
         let (header, behind) = rest.split_first_chunk()?;
@@ -44,9 +46,10 @@ fn behind_lz4_frame(input: &[u8]) -> Option<&[u8]> {
 }
 
 /// The framing of a Zstandard stream.
-pub(super) fn of_zstd(input: &[u8]) -> Framing {
-    let first = zstd_frame(input).filter(|_| input.starts_with(&ZSTD_MAGIC));
-    if first.is_some_and(|frame| frame.behind.is_empty()) { Framing::Usual } else { Framing::Odd }
+pub(super) fn classify_zstd(input: &[u8]) -> Framing {
+    let is_single_frame =
+        input.starts_with(&ZSTD_MAGIC) && zstd_frame(input).is_some_and(|frame| frame.behind.is_empty());
+    if is_single_frame { Framing::Usual } else { Framing::Odd }
 }
 
 /// The window of the first frame of a Zstandard stream that asks for more than Kafka allows.

@@ -40,6 +40,6 @@ pub(super) fn decompress(input: &[u8], out: &mut Vec<u8>, max_bytes: usize) -> R
 fn in_one_step(input: &[u8], out: &mut Vec<u8>, room: usize) -> bool {
     out.reserve_exact(room);
     DECOMPRESSOR.with_borrow_mut(|decompressor| {
-        decompressor.as_mut().is_some_and(|one| one.decompress_to_buffer(input, out).is_ok())
+        decompressor.as_mut().is_some_and(|context| context.decompress_to_buffer(input, out).is_ok())
     })
 }

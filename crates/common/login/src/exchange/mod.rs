@@ -47,7 +47,7 @@ pub struct Policy {
 
 /// The stored credentials.
 pub trait Users {
-    /// The credential of a user for SCRAM; for an unknown user [`Credential::of_nobody`].
+    /// The credential of a user for SCRAM; for an unknown user [`Credential::decoy`].
     fn credential(&self, hash: Hash, user: &str) -> Credential;
 }
 

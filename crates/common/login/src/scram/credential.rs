@@ -77,6 +77,7 @@ impl fmt::Debug for Credential {
 impl Credential {
     /// The credential of a password. This takes some milliseconds.
     #[must_use]
+    #[deprecated(note = "RENAME from_password")]
     pub fn of_password(hash: Hash, password: &str, salt: Vec<u8>, iterations: Iterations) -> Self {
         let salted_password = hash.salt_password(password.as_bytes(), &salt, iterations.0);
         Self::of_salted_password(hash, &salted_password, salt, iterations)
@@ -84,6 +85,7 @@ impl Credential {
 
     /// The credential of a password that was hashed before.
     #[must_use]
+    #[deprecated(note = "RENAME from_salted_password")]
     pub fn of_salted_password(
         hash: Hash,
         salted_password: &Secret,
@@ -103,6 +105,7 @@ impl Credential {
     /// A credential for a user who does not exist. No password fits it, and clients cannot tell it from others: a name always has the
     /// same salt while `secret` stays the same, and the salt looks like that of `example`, a user who exists.
     #[must_use]
+    #[deprecated(note = "RENAME decoy")]
     pub fn of_nobody(hash: Hash, secret: &Secret, user: &str, example: Example<'_>) -> Self {
         let derive = |purpose: &str| hash.sign(secret.expose(), format!("{purpose} {user}").as_bytes());
         Self {

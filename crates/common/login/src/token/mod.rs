@@ -152,7 +152,7 @@ impl TokenRules {
         let audience = claims.get("aud").unwrap_or(&Value::Null);
         let named = audience.as_array().map_or(std::slice::from_ref(audience), Vec::as_slice);
         if let Audience::OneOf(expected) = &self.audience
-            && !expected.iter().any(|name| named.iter().any(|one| one.as_str() == Some(name)))
+            && !expected.iter().any(|name| named.iter().any(|audience| audience.as_str() == Some(name)))
         {
             return Err(TokenError::Audience(shortened(&audience.to_string())));
         }

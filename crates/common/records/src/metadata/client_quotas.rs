@@ -22,7 +22,7 @@ pub struct ClientEntity<'a> {
 pub enum EntityName<'a> {
     /// Everybody without limits of their own.
     Default,
-    /// The one with this name.
+    /// The user, client id or address with this name.
     Named(&'a str),
 }
 

@@ -44,7 +44,8 @@ impl fmt::Debug for ScramCredential<'_> {
 
 impl<'a> ScramUser<'a> {
     pub(super) fn decode(key: &mut Reader<'a>) -> Result<Self, DecodeError> {
-        let (user, mechanism) = (key.string(Format::Flexible, "user")?, key.i8("mechanism")?);
+        let user = key.string(Format::Flexible, "user")?;
+        let mechanism = key.i8("mechanism")?;
         if !MECHANISMS.contains(&mechanism) {
             return Err(DecodeError::InvalidValue("mechanism"));
         }

@@ -116,7 +116,7 @@ impl<'a> Record<'a> {
     /// As [`Record::decode`], for tools that read another broker's log. It also decodes a group in Redpanda's layout.
     ///
     /// # Errors
-    /// Those of [`Record::decode`].
+    /// The errors of [`Record::decode`].
     pub fn decode_from_any_broker(
         key: Option<&'a [u8]>,
         value: Option<&'a [u8]>,

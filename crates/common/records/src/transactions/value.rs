@@ -239,7 +239,9 @@ impl TopicPartitions<'_> {
     fn put(&self, format: Format, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_string(out, format, self.topic, "topic")?;
         put_length(out, format, Some(self.partitions.len()), "partitionIds")?;
-        self.partitions.iter().for_each(|partition| put_i32(out, partition.0));
+        for partition in &self.partitions {
+            put_i32(out, partition.0);
+        }
         if format == Format::Flexible {
             put_unsigned_varint(out, 0);
         }

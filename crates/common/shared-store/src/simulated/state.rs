@@ -89,9 +89,9 @@ impl State {
 
     pub(super) fn begin(&mut self, user: u64, request: Request) -> RequestId {
         self.requests += 1;
-        let of_user = self.user(user);
-        of_user.last_request += 1;
-        let id = RequestId(of_user.last_request);
+        let user_state = self.user(user);
+        user_state.last_request += 1;
+        let id = RequestId(user_state.last_request);
         let duration = self.duration();
         let ends_at = self.now + duration;
         let failed = |reason: &str| Err(Failure { reason: reason.to_owned() });

@@ -52,7 +52,7 @@ macro_rules! cases {
             is_request: $is_request,
             arbitrary: |random, version| {
                 use crate::field::{Field, Shape};
-                let message = <$name>::arbitrary(random, Shape::of(<$name as crate::Message>::API, version));
+                let message = <$name>::arbitrary(random, Shape::outermost(<$name as crate::Message>::API, version));
                 let mut body = Vec::new();
                 crate::Message::encode(&message, &mut body, version).expect("arbitrary values have bytes");
                 crate::Message::check(&message, version).expect("arbitrary values fit their version");
@@ -60,7 +60,7 @@ macro_rules! cases {
             },
             throttled: |random, version, throttle_time_ms| {
                 use crate::field::{Field, Shape};
-                let shape = Shape::of(<$name as crate::Message>::API, version);
+                let shape = Shape::outermost(<$name as crate::Message>::API, version);
                 let mut message = <$name>::arbitrary(random, shape);
                 message.set_throttle_time_ms(throttle_time_ms);
                 let mut body = Vec::new();

@@ -55,7 +55,7 @@ pub(super) fn put_list<T>(
     mut element: impl FnMut(&mut Vec<u8>, &T) -> Result<(), EncodeError>,
 ) -> Result<(), EncodeError> {
     put_length(out, Format::Flexible, Some(list.len()), field)?;
-    list.iter().try_for_each(|one| element(out, one))
+    list.iter().try_for_each(|item| element(out, item))
 }
 
 pub(super) fn put_numbers(
@@ -64,6 +64,8 @@ pub(super) fn put_numbers(
     field: &'static str,
 ) -> Result<(), EncodeError> {
     put_length(out, Format::Flexible, Some(numbers.len()), field)?;
-    numbers.for_each(|number| put_i32(out, number));
+    for number in numbers {
+        put_i32(out, number);
+    }
     Ok(())
 }

@@ -55,15 +55,17 @@ impl<'a> DescribedRecord<'a> {
         let mut reader = Reader::new(key);
         let code = reader.i16("the record type")?;
         let all = share_group::TYPES.iter().chain(streams_group::TYPES);
-        let Some(of_type) = all.into_iter().find(|one| one.code == code) else { return Ok(None) };
+        let Some(record_type) = all.into_iter().find(|known| known.code == code) else {
+            return Ok(None);
+        };
         let group = reader.string(Format::Plain, "groupId")?;
-        let member = match of_type.about {
+        let member = match record_type.about {
             About::Group => None,
             About::Member => Some(reader.string(Format::Plain, "memberId")?),
         };
         reader.finish()?;
-        let value = value.map(|value| of_type.decode_value(value)).transpose()?;
-        Ok(Some(Self { name: of_type.name, group, member, value }))
+        let value = value.map(|value| record_type.decode_value(value)).transpose()?;
+        Ok(Some(Self { name: record_type.name, group, member, value }))
     }
 }
 

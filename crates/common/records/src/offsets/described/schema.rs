@@ -75,20 +75,20 @@ pub enum Value<'a> {
 /// Reads a structure.
 pub(super) fn read_fields<'a>(reader: &mut Reader<'a>, schema: Schema) -> Result<Fields<'a>, DecodeError> {
     let mut fields = Vec::new();
-    for one in schema {
-        if matches!(one.place, Place::InOrder) {
-            fields.push((one.name, read(reader, one.name, &one.kind)?));
+    for field in schema {
+        if matches!(field.place, Place::InOrder) {
+            fields.push((field.name, read(reader, field.name, &field.kind)?));
         }
     }
     reader.tagged_fields(|found, reader| {
-        let known = schema.iter().find_map(|one| match one.place {
-            Place::Tagged { tag, default } if tag == found => Some((one, default)),
+        let known = schema.iter().find_map(|field| match field.place {
+            Place::Tagged { tag, default } if tag == found => Some((field, default)),
             _ => None,
         });
-        let Some((one, default)) = known else { return Ok(Tag::Unknown) };
-        let value = read(reader, one.name, &one.kind)?;
+        let Some((field, default)) = known else { return Ok(Tag::Unknown) };
+        let value = read(reader, field.name, &field.kind)?;
         if value != default.map_or(Value::Null, Value::Number) {
-            fields.push((one.name, value));
+            fields.push((field.name, value));
         }
         Ok(Tag::Known)
     })?;
