@@ -49,7 +49,7 @@ struct Expected {
 }
 
 impl Expected {
-    fn of(settings: &JoinSettings) -> Result<Option<Self>, JoinError> {
+    fn from_settings(settings: &JoinSettings) -> Result<Option<Self>, JoinError> {
         let folder = &settings.cache_folder;
         let cached = read_cached(folder).map_err(|error| cache_failed(folder, error))?;
         match (settings.cluster_id.clone(), cached) {
@@ -91,7 +91,7 @@ impl Identity {
         settings: &JoinSettings,
         check: impl FnOnce() -> Result<(), JoinError>,
     ) -> Result<Self, JoinError> {
-        let expected = Expected::of(settings)?;
+        let expected = Expected::from_settings(settings)?;
         // If the store fails, the check says better why.
         if expected.is_some()
             && let Ok(named) = read(&mut *connect(), IDENTITY)
@@ -206,7 +206,9 @@ pub(crate) fn learn(shared: &Arc<Shared>) -> io::Result<()> {
 }
 
 fn wait_for_id(shared: &Shared) {
-    let (identity, mut store, mut pause) = (&shared.identity, (shared.connect)(), PAUSE_MIN);
+    let identity = &shared.identity;
+    let mut store = (shared.connect)();
+    let mut pause = PAUSE_MIN;
     let id = loop {
         let version = shared.version();
         match identity.look(&mut *store) {
@@ -238,7 +240,8 @@ pub(crate) fn find_owner(
     shared: &Shared,
     find: impl FnOnce() -> Result<Option<Owner>, AcquireError>,
 ) -> Result<Option<Owner>, AcquireError> {
-    let (identity, mut store) = (&shared.identity, (shared.connect)());
+    let identity = &shared.identity;
+    let mut store = (shared.connect)();
     // Clients wait during a takeover, so this costs no round trip of its own.
     store.begin(get(SECRET));
     let owner = find();
@@ -266,7 +269,10 @@ pub(crate) fn find_owner(
 }
 
 fn expel(shared: &Shared, why: String) {
-    shared.change(|state| (state.expulsion, state.is_leaving) = (Some(why), true));
+    shared.change(|state| {
+        state.expulsion = Some(why);
+        state.is_leaving = true;
+    });
 }
 
 fn get(key: &str) -> Request {
@@ -300,7 +306,8 @@ fn write_cached(shared: &Shared, id: &str) -> io::Result<()> {
     if read_cached(&shared.cache_folder)?.as_deref() == Some(id) {
         return Ok(());
     }
-    let (folder, line) = (RealFileSystem::new(&shared.cache_folder), format!("{id}\n"));
+    let folder = RealFileSystem::new(&shared.cache_folder);
+    let line = format!("{id}\n");
     folder.create_directory("")?;
     let file = folder.open(ID_FILE, OpenMode::Emptied)?;
     if file.write_at(line.as_bytes(), 0)? < line.len() {

@@ -215,7 +215,7 @@ impl Cluster {
     /// Waits until the journal has no owner that answers, then takes it over and opens it.
     ///
     /// # Errors
-    /// Those of [`milepost_engine_shared::take_over`], except for [`AcquireError::Owned`]: then this waits for the next occasion.
+    /// The errors of [`milepost_engine_shared::take_over`], except for [`AcquireError::Owned`]: then this waits for the next occasion.
     pub fn open_engine(&self) -> Result<Engine, AcquireError> {
         succession::open_engine(&self.0)
     }
@@ -272,7 +272,10 @@ impl Cluster {
 
     /// Asks the standbys to test the store, until [`Cluster::end_probe`]; see [`Standby::reaches_store`].
     pub fn begin_probe(&self) {
-        self.0.change(|state| (state.probes, state.is_probing) = (state.probes + 1, true));
+        self.0.change(|state| {
+            state.probes += 1;
+            state.is_probing = true;
+        });
     }
 
     /// Ends the tests of the store.
@@ -280,14 +283,17 @@ impl Cluster {
         self.0.change(|state| state.is_probing = false);
     }
 
-    /// This server writes no more. Tells the successor to take over at once, and the others to wait for it.
+    /// Tells the successor to take over at once, and the other standbys to wait for it. This server must have stopped writing.
     pub fn hand_over(&self, successor: &Member) {
         self.0.change(|state| {
             let mut line = state.line(&self.0.me);
+            // The successor moves to the front. The sort is stable, so the other standbys keep their order.
             line.sort_by_key(|member| member.run != successor.run);
-            (state.handed_to, state.handed_at) = (Some(line.clone()), state.progress.end());
+            state.handed_to = Some(line.clone());
+            state.handed_at = state.progress.end();
             state.successor = line.first().cloned();
-            (state.role, state.successors) = (Role::Waiting, Some(line));
+            state.role = Role::Waiting;
+            state.successors = Some(line);
         });
     }
 
@@ -306,7 +312,7 @@ pub fn receive_any(bytes: &[u8]) {
         std::iter::from_fn(move || channel::read_message(|into| io::Read::read_exact(&mut bytes, into)).ok())
     }
     let watchers =
-        all(bytes).filter_map(|hello| if let Hello::Watch(one) = hello { Some(one) } else { None });
+        all(bytes).filter_map(|hello| if let Hello::Watch(watch) = hello { Some(watch) } else { None });
     let members: Vec<_> = watchers.chain(all(bytes).flat_map(|beat: messages::Beat| beat.line)).collect();
     let report = all(bytes).last().unwrap_or(messages::Report {
         is_warm: true,
@@ -320,7 +326,7 @@ pub fn receive_any(bytes: &[u8]) {
         state.note_report(link, member, report);
     }
     if let Some(me) = members.first() {
-        assert!(state.beat(me).line.iter().all(|one| one.name != me.name));
+        assert!(state.beat(me).line.iter().all(|member| member.name != me.name));
     }
 }
 
@@ -369,7 +375,8 @@ impl Shared {
         self.change(|state| {
             state.role = role;
             if role != Role::Waiting {
-                (state.successors, state.handed_to) = (None, None);
+                state.successors = None;
+                state.handed_to = None;
                 state.lose_owner();
             }
         });

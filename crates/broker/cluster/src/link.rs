@@ -69,7 +69,8 @@ fn serve(shared: &Shared, socket: TcpStream, number: u64) -> io::Result<()> {
 }
 
 fn beat(shared: &Shared, mut channel: Channel, member: &Member, number: u64) -> io::Result<()> {
-    let (mut last, mut told) = (None, Role::Waiting);
+    let mut last = None;
+    let mut told = Role::Waiting;
     loop {
         let version = shared.version();
         let beat = shared.state().beat_after(told, &shared.me);

@@ -22,7 +22,11 @@ pub(crate) struct Litter(SyncSender<(Instant, Key)>);
 impl Litter {
     pub(crate) fn start(mut store: Box<dyn Store>) -> io::Result<Self> {
         let (sender, waiting) = sync_channel(WAITING_MAX);
-        let sweep = move || waiting.into_iter().for_each(|(since, key)| delete(&mut *store, since, &key));
+        let sweep = move || {
+            for (since, key) in waiting {
+                delete(&mut *store, since, &key);
+            }
+        };
         thread::Builder::new().name("milepost-litter".into()).spawn(sweep)?;
         Ok(Self(sender))
     }

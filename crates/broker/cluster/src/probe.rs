@@ -124,8 +124,10 @@ pub(crate) fn is_answered(
     run: Run,
     base_timeout: Duration,
 ) -> Result<bool, Failure> {
-    let (mut store, mut second) = (connect(), connect());
-    let (key, begun) = (key("knock", run.0), Instant::now());
+    let mut store = connect();
+    let mut second = connect();
+    let key = key("knock", run.0);
+    let begun = Instant::now();
     let own = Bytes::from(random()?.to_string());
     let created = ask(&mut *store, Request::Create { key: key.clone(), bytes: own.clone() })?;
     let took = begun.elapsed();

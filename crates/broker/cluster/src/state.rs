@@ -128,7 +128,8 @@ impl State {
     pub(crate) fn standbys(&self, me: &Member) -> Vec<Standby> {
         let mut line: Vec<Standby> = Vec::new();
         for (member, report) in self.links.values().filter(|(_, report)| !report.is_leaving) {
-            let is_new = member.name != me.name && line.iter().all(|one| one.member.name != member.name);
+            let is_new =
+                member.name != me.name && line.iter().all(|standby| standby.member.name != member.name);
             let is_fit = self.required.objection(member.lacking).is_none();
             if is_new && is_fit && self.format_level.is_none_or(|level| level <= member.format_level_max) {
                 let reaches_store = self.is_probing && report.probed == self.probes;
@@ -141,7 +142,7 @@ impl State {
                 });
             }
         }
-        line.sort_by_key(|one| (!one.is_warm, one.member.id < me.id, one.member.id));
+        line.sort_by_key(|standby| (!standby.is_warm, standby.member.id < me.id, standby.member.id));
         line
     }
 

@@ -33,7 +33,7 @@ pub(crate) fn open_engine(shared: &Shared) -> Result<Engine, AcquireError> {
         tried: None,
     };
     if shared.state().is_leaving {
-        // It needs no copies, and their download would slow the store while clients wait for the successor.
+        // A server that leaves needs no copies, and their download would slow the store while clients wait for the successor.
         turn.watch_those_ahead();
     }
     let warm = Warm::start(shared)?;
@@ -43,7 +43,9 @@ pub(crate) fn open_engine(shared: &Shared) -> Result<Engine, AcquireError> {
         match taken {
             Ok((engine, progress)) => {
                 let level = shared.state().format_level;
-                level.into_iter().for_each(|level| progress.set_format_level(level));
+                if let Some(level) = level {
+                    progress.set_format_level(level);
+                }
                 shared.state().progress = progress;
                 shared.identity.note_takeover(engine.journal.epoch());
                 tracing::info!("took the journal over, with epoch {}", engine.journal.epoch());
@@ -123,7 +125,7 @@ impl Turn<'_> {
                 owner => owner?,
             };
             let member = owner.as_ref().and_then(|owner| Member::decode(&owner.about));
-            match member.filter(|one| one.run != shared.me.run && !self.gone.contains(&one.run)) {
+            match member.filter(|owner| owner.run != shared.me.run && !self.gone.contains(&owner.run)) {
                 Some(member) => {
                     shared.set_role(Role::Waiting);
                     self.watch(&member, Claim::Named);
@@ -138,7 +140,10 @@ impl Turn<'_> {
     }
 
     fn begin_takeover(&self, predecessor: Option<String>) {
-        self.shared.change(|state| (state.cause, state.predecessor) = (self.cause, predecessor));
+        self.shared.change(|state| {
+            state.cause = self.cause;
+            state.predecessor = predecessor;
+        });
         self.shared.set_role(Role::TakingOver);
     }
 
@@ -168,11 +173,20 @@ impl Turn<'_> {
                 Err(failure) => tracing::debug!("cannot ask whether {} lives: {failure}", member.name),
             }
         };
+
         let is_planned = matches!(end, End::HandedOver(_));
-        if let End::HandedOver(told) = end {
-            let other = watch.line.iter().flatten().next().filter(|first| first.run != shared.me.run);
-            self.told = told.filter(|_| other.is_none()).map(|end| (member.name.clone(), end));
-            shared.change(|state| (state.owner, state.successor) = (None, other.cloned()));
+        if let End::HandedOver(journal_end) = end {
+            let first_in_line = watch.line.as_ref().and_then(|line| line.first());
+            let other_successor = first_in_line.filter(|first| first.run != shared.me.run);
+            // The end of the journal that the owner has named is of use only to the server that takes over next.
+            self.told = match other_successor {
+                Some(_) => None,
+                None => journal_end.map(|end| (member.name.clone(), end)),
+            };
+            shared.change(|state| {
+                state.owner = None;
+                state.successor = other_successor.cloned();
+            });
         } else {
             shared.change(State::lose_owner);
         }
@@ -181,7 +195,7 @@ impl Turn<'_> {
                 tracing::warn!("the server {} does not answer as the owner any more", member.name);
             }
             self.cause = if is_planned { Cause::HandOver } else { Cause::Failure };
-            self.ahead = line.into_iter().take_while(|one| one.run != shared.me.run).collect();
+            self.ahead = line.into_iter().take_while(|standby| standby.run != shared.me.run).collect();
             self.gone.clear();
         }
         self.gone.push(member.run);

@@ -20,7 +20,11 @@ pub(crate) fn start(shared: &Arc<Shared>) -> io::Result<()> {
             let progress = shared.state().progress.clone();
             match progress.loss() {
                 Some(loss) => {
-                    return shared.change(|state| (state.expulsion, state.is_leaving) = (Some(loss), true));
+                    shared.change(|state| {
+                        state.expulsion = Some(loss);
+                        state.is_leaving = true;
+                    });
+                    return;
                 }
                 None => progress.verify(),
             }

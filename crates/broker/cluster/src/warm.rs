@@ -43,7 +43,8 @@ impl Warm {
         let (until_dropped, dropped) = channel();
         let is_warm = Arc::new(AtomicBool::new(false));
         shared.state().is_warm = Arc::clone(&is_warm);
-        let (copies, mut store) = (Arc::clone(&standby), (shared.connect)());
+        let copies = Arc::clone(&standby);
+        let mut store = (shared.connect)();
         thread::Builder::new()
             .name("milepost-copies".into())
             .spawn(move || follow(&copies, &mut *store, &is_warm, &dropped))
@@ -66,16 +67,19 @@ impl Warm {
     }
 }
 
+/// Keeps the copies of `standby` up to date until the sender of `dropped` is dropped. Sets `is_warm` while they are fit for a takeover.
 fn follow(standby: &Standby, store: &mut dyn Store, is_warm: &AtomicBool, dropped: &Receiver<()>) {
-    let (mut pause, mut failures) = (Duration::ZERO, 0_u32);
-    let (mut verified_at, mut is_ahead) = (Instant::now(), false);
+    let mut pause = Duration::ZERO;
+    let mut failures = 0_u32;
+    let mut verified_at = Instant::now();
+    let mut is_ahead = false;
     while dropped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
         if (is_ahead || verified_at.elapsed() >= VERIFY_INTERVAL)
             // A store that fails is reported below.
             && let Ok(loss) = standby.verify(store)
         {
             verified_at = Instant::now();
-            if let Some(loss) = loss.as_ref().filter(|_| !is_ahead) {
+            if !is_ahead && let Some(loss) = &loss {
                 is_warm.store(false, Ordering::Relaxed);
                 tracing::error!(
                     "this server knows more than the store {}, which has lost data: {loss}",
@@ -126,7 +130,8 @@ fn create_cache(shared: &Shared) -> Result<Box<dyn SegmentStore>, AcquireError> 
     RealFileSystem::new(parent).create_directory("").map_err(failed)?;
     let last = shared.state().cache.take();
     for entry in std::fs::read_dir(parent).map_err(failed)?.flatten() {
-        let (name, path) = (entry.file_name(), entry.path());
+        let name = entry.file_name();
+        let path = entry.path();
         // Files of the ownership before may still be open, and stay usable until they are closed. Another server on this machine still
         // creates files in its folder.
         let is_ours = || last.as_ref() == Some(&path) || !is_in_use(&path);

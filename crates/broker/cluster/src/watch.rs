@@ -64,9 +64,10 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Keeps a link as long as the server owns the journal. It has the time `grace` to begin its takeover.
+    /// Keeps a link to the watched server as long as that server owns the journal. The server has the time `grace` to begin its takeover.
     pub(crate) fn run(&mut self, grace: Duration) -> End {
-        let (expected_until, mut attempts) = (Instant::now() + grace, 0);
+        let expected_until = Instant::now() + grace;
+        let mut attempts = 0;
         loop {
             let followed = open(self.shared, self.member, &Hello::Watch(self.shared.me.clone()));
             let error = match followed.and_then(|(channel, beat)| self.follow(channel, beat, expected_until))
@@ -117,19 +118,25 @@ impl<'a> Watch<'a> {
     }
 
     fn note(&mut self, beat: &Beat) {
-        let (shared, member) = (self.shared, self.member);
+        let shared = self.shared;
+        let member = self.member;
         if let Err(error) = check_place(shared, member, beat, &mut self.namesake) {
-            shared.change(|state| (state.expulsion, state.is_leaving) = (Some(error.to_string()), true));
+            shared.change(|state| {
+                state.expulsion = Some(error.to_string());
+                state.is_leaving = true;
+            });
         }
         if self.line.as_ref() != Some(&beat.line) {
-            let names = beat.line.iter().chain([member]).map(|one| (one.id, one.name.clone()));
+            let names = beat.line.iter().chain([member]).map(|server| (server.id, server.name.clone()));
             shared.change(|state| state.names.extend(names));
             self.line = Some(beat.line.clone());
         }
         if beat.role == Role::Owner && shared.state().owner.as_ref() != Some(member) {
             tracing::info!("the server {} owns the journal; ready to take over from it", member.name);
             shared.change(|state| {
-                (state.owner, state.successor, state.successors) = (Some(member.clone()), None, None);
+                state.owner = Some(member.clone());
+                state.successor = None;
+                state.successors = None;
                 state.lost.take_if(|lost| *lost == member.run);
             });
         }
@@ -138,25 +145,30 @@ impl<'a> Watch<'a> {
     /// Tests the store on another thread, because the owner expects its reports meanwhile.
     fn begin_probe(&mut self, number: u64) -> io::Result<()> {
         let is_idle = self.probe.as_ref().is_none_or(JoinHandle::is_finished);
-        if is_idle && self.probed.load(Ordering::Relaxed) != number {
-            let (mut store, probed) = ((self.shared.connect)(), Arc::clone(&self.probed));
-            let (litter, identity) = (self.shared.litter.clone(), Arc::clone(&self.shared.identity));
-            let (disk, lacks_space) =
-                (RealFileSystem::new(&self.shared.cache_folder), Arc::clone(&self.lacks_space));
-            // A successor that is told the end of the journal does not look at the store again.
-            let probe = move || match identity
-                .confirm(&mut *store)
-                .and_then(|()| probe::probe_store(&mut *store, &litter))
-            {
+        if !is_idle || self.probed.load(Ordering::Relaxed) == number {
+            return Ok(());
+        }
+
+        let mut store = (self.shared.connect)();
+        let probed = Arc::clone(&self.probed);
+        let litter = self.shared.litter.clone();
+        let identity = Arc::clone(&self.shared.identity);
+        let disk = RealFileSystem::new(&self.shared.cache_folder);
+        let lacks_space = Arc::clone(&self.lacks_space);
+        let probe = move || {
+            // The probe also confirms the store's identity, because a successor that is told the end of the journal does not look again.
+            let result =
+                identity.confirm(&mut *store).and_then(|()| probe::probe_store(&mut *store, &litter));
+            match result {
                 Ok(()) => {
-                    lacks_space
-                        .store(disk.free_bytes().is_ok_and(|free| free < SPACE_BYTES_MIN), Ordering::Relaxed);
+                    let is_disk_short = disk.free_bytes().is_ok_and(|free| free < SPACE_BYTES_MIN);
+                    lacks_space.store(is_disk_short, Ordering::Relaxed);
                     probed.store(number, Ordering::Release);
                 }
                 Err(failure) => tracing::debug!("cannot write to the store: {failure}"),
-            };
-            self.probe = Some(thread::Builder::new().name("milepost-probe".into()).spawn(probe)?);
-        }
+            }
+        };
+        self.probe = Some(thread::Builder::new().name("milepost-probe".into()).spawn(probe)?);
         Ok(())
     }
 }

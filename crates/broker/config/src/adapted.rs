@@ -123,10 +123,10 @@ fn number(name: &str, min: i64, max: i64, given: &str) -> Result<Adapted, String
         }
         _ => {}
     }
-    let Some((_, of_kafka)) = WIDER.iter().find(|(wider, _)| *wider == name) else {
+    let Some((_, kafka_kind)) = WIDER.iter().find(|(wider, _)| *wider == name) else {
         return Ok(Adapted::same(given));
     };
-    of_kafka.check(given)?;
+    kafka_kind.check(given)?;
     let why = "that is the nearest value that the server supports".to_owned();
     Ok(Adapted { value: Some(number.clamp(min, max).to_string()), why: Some(why) })
 }

@@ -35,6 +35,7 @@ impl ConnectionLimits {
 
     /// How many connections one address can have; `None` for no limit.
     #[must_use]
+    #[deprecated(note = "RENAME max_for_address")]
     pub fn of(&self, address: IpAddr) -> Option<usize> {
         const NO_LIMIT: usize = i32::MAX as usize;
         let max = self.overrides.get(&address).copied().unwrap_or(self.max_per_address);
@@ -44,7 +45,7 @@ impl ConnectionLimits {
 
 /// A limit per second. The largest number means that there is none.
 pub(super) fn limit(number: i32) -> Option<u32> {
-    u32::try_from(number).ok().filter(|_| number != i32::MAX)
+    if number == i32::MAX { None } else { u32::try_from(number).ok() }
 }
 
 /// The overrides with all addresses of each host in the place of its name. It waits for the resolver, so it runs only at the start.

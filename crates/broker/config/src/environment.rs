@@ -14,7 +14,11 @@ pub(super) fn kafka_name(variable: &str) -> Option<String> {
 
 /// The JAAS file, if the variable has options of the JVM that name one. As in Java, the last option counts.
 pub(super) fn jaas_file<'a>(variable: &str, value: &'a str) -> Option<&'a str> {
-    let options = value.split_whitespace().filter(|_| variable == "KAFKA_OPTS");
+    if variable != "KAFKA_OPTS" {
+        return None;
+    }
+
+    let options = value.split_whitespace();
     let mut paths =
         options.filter_map(|option| option.strip_prefix("-D")?.strip_prefix(JAAS_FILE)?.strip_prefix('='));
     // Java also takes a second equals sign, and a URL.

@@ -26,8 +26,8 @@ pub(super) fn plain_options(path: &str, listener: &str) -> Result<BTreeMap<Strin
     let modules = sections.remove(&own).or_else(|| sections.remove(SECTION));
     let modules = modules.ok_or_else(|| format!("the file has no section {SECTION} or {own}; add one"))?;
     // As in Kafka, the first module that has a user decides the password.
-    let of_plain = modules.into_iter().rev().filter(|module| module.class == PLAIN_MODULE);
-    let users: BTreeMap<_, _> = of_plain
+    let plain_modules = modules.into_iter().rev().filter(|module| module.class == PLAIN_MODULE);
+    let users: BTreeMap<_, _> = plain_modules
         .flat_map(|module| module.options)
         .filter(|(name, _)| name.starts_with(USER_PREFIX))
         .collect();

@@ -24,7 +24,7 @@ impl Settings<'_> {
     }
 
     /// The value for one mechanism.
-    pub(super) fn of_mechanism(&self, name: &str, mechanism: Mechanism) -> &str {
+    pub(super) fn for_mechanism(&self, name: &str, mechanism: Mechanism) -> &str {
         self.values.for_listener(listener_setting(name), self.listener, Some(mechanism.name())).trim()
     }
 
@@ -37,7 +37,8 @@ impl Settings<'_> {
     pub(super) fn login_module(&self, mechanism: Mechanism) -> Result<Option<Module>, ConfigError> {
         // As in Kafka, a value for a whole listener or for all of them does not count.
         let scope = format!("{}.{}", self.listener, mechanism.name());
-        let line = self.values.of_listener(listener_setting(JAAS_CONFIG), &scope).unwrap_or_default().trim();
+        let line =
+            self.values.listener_override(listener_setting(JAAS_CONFIG), &scope).unwrap_or_default().trim();
         if line.is_empty() {
             return Ok(None);
         }

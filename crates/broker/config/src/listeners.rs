@@ -83,7 +83,9 @@ impl Listeners {
             value: text(name).to_owned(),
             why,
         })?;
-        let (mut all, mut notices, mut errors) = (Vec::new(), parsed.notices, Vec::new());
+        let mut all = Vec::new();
+        let mut notices = parsed.notices;
+        let mut errors = Vec::new();
         for (name, scope) in values.scopes() {
             match check_scope(values, name, scope, &parsed.all) {
                 Ok(notice) => notices.extend(notice),
@@ -154,12 +156,12 @@ fn check_scope(
     let without_effect = |why: &str| Ok(Some(format!("{shown} has no effect: {why}")));
     let is_mechanism =
         |listener: &str, mechanism: &str| scope == plain_scope(&format!("{listener}.{mechanism}"));
-    let of_mechanism = |listener: &str| {
+    let for_mechanism = |listener: &str| {
         Mechanism::ALL.iter().any(|known| is_mechanism(listener, known.name()))
             || is_mechanism(listener, "GSSAPI")
     };
     let mut controllers = words(values.get(broker_setting(CONTROLLERS)).0);
-    if controllers.any(|listener| scope == plain_scope(listener) || of_mechanism(listener)) {
+    if controllers.any(|listener| scope == plain_scope(listener) || for_mechanism(listener)) {
         return without_effect("the server does not open listeners of controllers");
     }
     if name == JAAS_CONFIG {
@@ -173,7 +175,7 @@ fn check_scope(
         return if is_used { Ok(None) } else { without_effect(&why) };
     }
     let fits = |listener: &&str| {
-        scope == plain_scope(listener) || (is_for_mechanisms(name) && of_mechanism(listener))
+        scope == plain_scope(listener) || (is_for_mechanisms(name) && for_mechanism(listener))
     };
     if scope.is_empty() || names.iter().any(fits) {
         return Ok(None);
@@ -202,7 +204,8 @@ fn parse(texts: Texts<'_>, host_name: impl FnOnce() -> String) -> Result<Parsed,
             format!("there is no listener {name}; add {name}://HOST:PORT to listeners"),
         ));
     }
-    let (mut all, mut notices) = (Vec::with_capacity(addresses.len()), Vec::new());
+    let mut all = Vec::with_capacity(addresses.len());
+    let mut notices = Vec::new();
     for (name, address) in addresses {
         if controllers.contains(&name) {
             notices.push(format!(

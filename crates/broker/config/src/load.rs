@@ -32,7 +32,7 @@ pub struct Loader {
     /// Values that follow from other settings, in the order of those settings' names.
     indirect: BTreeMap<(&'static str, Source), (&'static Setting, String)>,
     /// The settings of single providers, and their sources.
-    of_providers: BTreeMap<String, (String, Source)>,
+    provider_settings: BTreeMap<String, (String, Source)>,
     /// Reported settings whose values have placeholders, with the value and the place.
     unresolved: BTreeMap<(&'static str, Source), (&'static ReportedSetting, String, String)>,
     /// Settings that were given and have no effect, for people.
@@ -80,7 +80,8 @@ impl Loader {
         pairs: impl IntoIterator<Item = (String, String)>,
     ) -> Result<(), ConfigError> {
         let place = format!("in {}", path.display());
-        let (mut errors, mut strays) = (Vec::new(), 0);
+        let mut errors = Vec::new();
+        let mut strays = 0;
         for (name, value) in pairs {
             // A key or a password that was wrapped onto lines of its own must not reach the log.
             let is_stray = !name.contains('.') || value.is_empty();
@@ -111,8 +112,8 @@ impl Loader {
         let mut errors = Vec::new();
         for (variable, value) in variables {
             let Some(rest) = variable.strip_prefix(OWN_PREFIX) else { continue };
-            let (name, is_link) =
-                (rest.to_ascii_lowercase().replace('_', "."), is_service_link(&variable, &value));
+            let name = rest.to_ascii_lowercase().replace('_', ".");
+            let is_link = is_service_link(&variable, &value);
             let place = format!("from the environment variable {variable}");
             match self.set(&name, value, Source::Environment, &place) {
                 Err(ConfigError::Unknown { .. }) if is_link => {}
@@ -135,7 +136,8 @@ impl Loader {
         let mut variables: Vec<_> = variables.filter(|(name, value)| !is_service_link(name, value)).collect();
         // KAFKA_CFG_LISTENERS comes last, and so overrides the KAFKA_LISTENERS that the image has.
         variables.sort_by_cached_key(|(name, _)| (name.starts_with("KAFKA_CFG_"), name.clone()));
-        let (mut ignored, mut errors) = (Vec::new(), Vec::new());
+        let mut ignored = Vec::new();
+        let mut errors = Vec::new();
         for (variable, value) in variables {
             let Some(name) = kafka_name(&variable) else { continue };
             let (name, value) = match jaas_file(&variable, &value) {
@@ -176,8 +178,9 @@ impl Loader {
     /// [`ConfigError`].
     pub fn listen(&mut self, address: &str) -> Result<(), ConfigError> {
         let before = self.values.get(broker_setting(LISTENERS)).0;
-        let is_named =
-            |one: &str| one.contains("://") && !one.trim().to_ascii_uppercase().starts_with("PLAINTEXT:");
+        let is_named = |listener: &str| {
+            listener.contains("://") && !listener.trim().to_ascii_uppercase().starts_with("PLAINTEXT:")
+        };
         if before.split(',').any(is_named) && !address.contains("://") {
             self.notices.push(format!("--listen replaces {LISTENERS}={before} by a listener without TLS or logins; leave it out to keep them"));
         }
@@ -203,14 +206,15 @@ impl Loader {
     /// As [`Loader::finish`], after earlier steps that may have failed.
     ///
     /// # Errors
-    /// Those of the steps and all further ones, as one.
+    /// The errors of the steps and those that finishing finds, combined into one error.
     pub fn finish_after(
         mut self,
         steps: impl IntoIterator<Item = Result<(), ConfigError>>,
     ) -> Result<BrokerSettings, ConfigError> {
-        let of_single = self.of_providers.iter().map(|(name, (value, _))| (name.as_str(), value.as_str()));
+        let provider_settings =
+            self.provider_settings.iter().map(|(name, (value, _))| (name.as_str(), value.as_str()));
         let names = (PROVIDERS, self.values.get(broker_setting(PROVIDERS)).0);
-        let mut providers = Providers::new(of_single.chain([names]));
+        let mut providers = Providers::new(provider_settings.chain([names]));
         let mut errors: Vec<_> =
             steps.into_iter().filter_map(Result::err).flat_map(ConfigError::into_parts).collect();
         errors.extend(self.resolve(&mut providers));
@@ -243,18 +247,27 @@ impl Loader {
         let mut resolve = |name: &str, text: &str| {
             providers.resolve(text).map_err(|why| ConfigError::Placeholder { name: name.to_owned(), why })
         };
-        let (mut values, mut errors) = (std::mem::take(&mut self.values), Vec::new());
+        let mut values = std::mem::take(&mut self.values);
+        let mut errors = Vec::new();
         let listeners = known_names(&values);
         values.resolve(|bare_name, scope, text| {
             let name = scoped_name(scope, bare_name, &listeners);
             let setting = find(scope, bare_name).expect("only known settings have values");
-            let value = resolve(&name, text).and_then(|value| self.usable(&name, setting, &value));
-            value.map_err(|error| errors.push(error)).ok().flatten()
+            match resolve(&name, text).and_then(|value| self.usable(&name, setting, &value)) {
+                Ok(value) => value,
+                Err(error) => {
+                    errors.push(error);
+                    None
+                }
+            }
         });
         self.values = values;
         for ((name, source), (reported, text, place)) in std::mem::take(&mut self.unresolved) {
-            let value = resolve(name, &text);
-            errors.extend(value.and_then(|value| self.set_reported(reported, &value, source, &place)).err());
+            let result =
+                resolve(name, &text).and_then(|value| self.set_reported(reported, &value, source, &place));
+            if let Err(error) = result {
+                errors.push(error);
+            }
         }
         errors
     }
@@ -265,7 +278,9 @@ impl Loader {
         for ((_, source), (setting, value)) in std::mem::take(&mut self.indirect).into_iter().rev() {
             self.values.set_indirectly(setting, value, source);
         }
-        if let Some(listeners) = derived(&self.values).filter(|_| self.is_in_image) {
+        if self.is_in_image
+            && let Some(listeners) = derived(&self.values)
+        {
             self.notices
                 .push(format!("using {LISTENERS}={listeners}, which follows from advertised.listeners"));
             self.values.set(broker_setting(LISTENERS), "", listeners, Source::Environment);
@@ -292,8 +307,8 @@ impl Loader {
 
     fn set(&mut self, name: &str, value: String, source: Source, place: &str) -> Result<(), ConfigError> {
         if is_provider_setting(name) {
-            if self.of_providers.get(name).is_none_or(|(_, other)| *other <= source) {
-                self.of_providers.insert(name.to_owned(), (value, source));
+            if self.provider_settings.get(name).is_none_or(|(_, other)| *other <= source) {
+                self.provider_settings.insert(name.to_owned(), (value, source));
             }
             return Ok(());
         }
@@ -307,7 +322,8 @@ impl Loader {
         }
         let (scope, bare_name) = split_scope(name);
         if let Some(entry) = unserved(bare_name) {
-            let (name, place) = (name.to_owned(), place.to_owned());
+            let name = name.to_owned();
+            let place = place.to_owned();
             if entry.treatment == Unserved::Refused && !value.trim().is_empty() {
                 return Err(ConfigError::Refused { name, place, why: entry.why });
             }
@@ -371,8 +387,9 @@ fn split_scope(name: &str) -> (&str, &str) {
 }
 
 fn find(scope: &str, name: &str) -> Option<&'static Setting> {
-    let for_all = BROKER_SETTINGS.iter().filter(|_| scope.is_empty());
-    for_all.chain(LISTENER_SETTINGS).find(|setting| setting.name == name)
+    // With a scope, a name can only mean a setting that a listener may have.
+    let broker_settings: &[Setting] = if scope.is_empty() { BROKER_SETTINGS } else { &[] };
+    broker_settings.iter().chain(LISTENER_SETTINGS).find(|setting| setting.name == name)
 }
 
 /// The known name that reads most like `name`, if any comes near.

@@ -60,8 +60,8 @@ impl MemoryLimits {
     /// Reads the limits out of checked values. The state, its history and a store get at least a quarter of the ceiling, whatever the other settings are.
     pub(super) fn read(values: &Values) -> Self {
         // The last quarter of the machine is for what is not counted: the program, connections, indexes, and gaps in the heap.
-        let of_machine = values.machine_bytes.map(|bytes| (bytes / 4 * 3).max(CEILING_BYTES_MIN));
-        let Some(ceiling) = bytes(values, CEILING).or(of_machine) else {
+        let machine_ceiling = values.machine_bytes.map(|bytes| (bytes / 4 * 3).max(CEILING_BYTES_MIN));
+        let Some(ceiling) = bytes(values, CEILING).or(machine_ceiling) else {
             return Self::buffers(values, |bytes| bytes);
         };
         // With their defaults, the buffers take at most half of the ceiling.
@@ -112,6 +112,7 @@ impl MemoryLimits {
     }
 
     /// The names and limits of all parts but the state, its history and a store.
+    #[deprecated(note = "RENAME buffer_limits")]
     pub fn of_buffers(&self) -> [(&'static str, usize); 5] {
         [
             ("requests", self.requests_bytes),

@@ -28,7 +28,8 @@ impl BrokerSettings {
 
     /// The checks that the operator has declared unnecessary.
     pub fn waived_protection(&self) -> Protection {
-        let has = |word| words(self.values.get(broker_setting(IGNORE_SETTING)).0).any(|one| one == word);
+        let has =
+            |word| words(self.values.get(broker_setting(IGNORE_SETTING)).0).any(|listed| listed == word);
         Protection { authorizer: has("acls"), logins: has("users") }
     }
 }

@@ -141,13 +141,18 @@ impl ReportedSetting {
         }
     }
 
-    /// Its value and where that comes from. `data_folder` is the folder's path.
+    /// Returns the setting's value and where the value comes from. `data_folder` is the folder's path.
     #[must_use]
     pub fn value(&self, settings: &BrokerSettings, data_folder: &str) -> (Option<String>, Source) {
-        let of = |name| settings.values.get(broker_setting(name));
         match self.origin {
-            Origin::Same(name) => (Some(of(name).0.to_owned()), of(name).1),
-            Origin::Units(name, unit_ms) => (in_units(of(name).0, unit_ms), of(name).1),
+            Origin::Same(name) => {
+                let (value, source) = settings.values.get(broker_setting(name));
+                (Some(value.to_owned()), source)
+            }
+            Origin::Units(name, unit_ms) => {
+                let (value, source) = settings.values.get(broker_setting(name));
+                (in_units(value, unit_ms), source)
+            }
             Origin::DataFolder => (Some(data_folder.to_owned()), Source::Flag),
             Origin::Always(value) | Origin::Only(value) => (Some(value.to_owned()), Source::Default),
             Origin::Never => (None, Source::Default),

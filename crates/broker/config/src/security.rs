@@ -129,7 +129,7 @@ impl Security {
         let tls = match protocol {
             SecurityProtocol::Ssl => Some(settings.tls(settings.text(CLIENT_AUTH))),
             SecurityProtocol::SaslSsl => {
-                let own = values.of_listener(listener_setting(CLIENT_AUTH), listener);
+                let own = values.listener_override(listener_setting(CLIENT_AUTH), listener);
                 // The login decides who the client is, whatever its certificate says.
                 let tls = settings.tls(own.map_or("none", str::trim));
                 Some(tls.map(|tls| TlsSettings { principal_rules: PrincipalRules::default(), ..tls }))
@@ -216,11 +216,12 @@ impl Settings<'_> {
         }
         let passwords = mechanisms.contains(&Mechanism::Plain).then(|| self.passwords()).transpose();
         let tokens = mechanisms.contains(&Mechanism::OauthBearer).then(|| self.tokens()).transpose();
-        let of_scram = mechanisms.iter().filter(|mechanism| mechanism.hash().is_some());
-        let scram = ConfigError::all(of_scram.filter_map(|mechanism| self.login_module(*mechanism).err()));
+        let scram_mechanisms = mechanisms.iter().filter(|mechanism| mechanism.hash().is_some());
+        let scram =
+            ConfigError::all(scram_mechanisms.filter_map(|mechanism| self.login_module(*mechanism).err()));
         let ((passwords, tokens), ()) = ConfigError::both(ConfigError::both(passwords, tokens), scram)?;
         let passwords = passwords.unwrap_or_default();
-        let lifetime_ms = |mechanism| LifetimeMs::new(number(self.of_mechanism(MAX_REAUTH_MS, mechanism)));
+        let lifetime_ms = |mechanism| LifetimeMs::new(number(self.for_mechanism(MAX_REAUTH_MS, mechanism)));
         let offer = |mechanism| Offer { mechanism, lifetime_ms: lifetime_ms(mechanism) };
         let offers = mechanisms.into_iter().map(offer).collect();
         Ok(LoginSettings {

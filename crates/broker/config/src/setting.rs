@@ -32,7 +32,8 @@ pub(super) const fn joined<const ROWS: usize>(mut parts: &[&[Setting]]) -> [Sett
     while let [part, later @ ..] = parts {
         let (rows, after) = rest.split_at_mut(part.len());
         rows.copy_from_slice(part);
-        (rest, parts) = (after, later);
+        rest = after;
+        parts = later;
     }
     assert!(rest.is_empty(), "the parts have fewer rows");
     all

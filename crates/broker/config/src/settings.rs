@@ -15,7 +15,7 @@ pub const BROKER_SETTINGS: &[Setting] =
 const ROWS: usize =
     FIRST.len() + HISTORY_SETTINGS.len() + OWN_SETTINGS.len() + LATER.len() + TRANSACTION_SETTINGS.len();
 
-/// Those before the settings of the history.
+/// The settings that are listed before the settings of the history.
 const FIRST: &[Setting] = &[
     setting(
         "advertised.listeners",
@@ -365,7 +365,7 @@ const FIRST: &[Setting] = &[
     ),
 ];
 
-/// Those between milepost's own settings and those of transactions.
+/// The settings that are listed between milepost's own settings and the settings of transactions.
 const LATER: &[Setting] = &[
     setting("node.id", Kind::Int { min: 0, max: INT_MAX }, "1", "ID of this broker."),
     setting(

@@ -161,7 +161,9 @@ fn the_finer_unit_of_a_time_wins_as_in_kafka() {
         (&["log.retention.hours=-1"], "-1"),
     ] {
         let mut loader = Loader::default();
-        said.iter().for_each(|said| loader.flag(said).unwrap());
+        for said in said.iter() {
+            loader.flag(said).unwrap();
+        }
         let settings = loader.finish().unwrap();
         assert_eq!(settings.values.get(broker_setting("log.retention.ms")).0, expected_ms, "{said:?}");
     }

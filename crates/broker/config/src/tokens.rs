@@ -44,7 +44,7 @@ pub struct TokenSettings {
 
 impl Settings<'_> {
     pub(super) fn tokens(&self) -> Result<TokenSettings, ConfigError> {
-        let text = |name| self.of_mechanism(name, Mechanism::OauthBearer);
+        let text = |name| self.for_mechanism(name, Mechanism::OauthBearer);
         let unverified = |name, unless| match text(unless) {
             "true" => Ok(()),
             _ => Err(self.error(name, text(name), format!("OAUTHBEARER needs it, or {unless}=true"))),
@@ -84,11 +84,13 @@ impl Settings<'_> {
 }
 
 fn key_source(url: &str) -> Result<KeySource, String> {
+    if url.is_empty() {
+        return Err("OAUTHBEARER needs the public keys of the identity provider".to_owned());
+    }
     match url.split_once(':') {
         Some(("https" | "http", _)) => Ok(KeySource::Address(url.to_owned())),
         // Java writes such addresses with one slash or three.
         Some(("file", path)) => Ok(KeySource::File(path.strip_prefix("//").unwrap_or(path).into())),
-        _ if url.is_empty() => Err("OAUTHBEARER needs the public keys of the identity provider".to_owned()),
         _ => Err("expected https://…, http://… or file:///…".to_owned()),
     }
 }

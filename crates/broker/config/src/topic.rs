@@ -261,7 +261,8 @@ pub fn check_topic_configs(
         check_topic_config(name, value)?;
     }
     let settings = TopicSettings::new(own, broker);
-    let (min, max) = (settings.number("min.compaction.lag.ms"), settings.number("max.compaction.lag.ms"));
+    let min = settings.number("min.compaction.lag.ms");
+    let max = settings.number("max.compaction.lag.ms");
     if min > max {
         return Err(InvalidTopicConfig(format!(
             "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})"

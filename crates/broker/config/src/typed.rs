@@ -229,7 +229,8 @@ impl BrokerSettings {
 fn check(values: &Values) -> Result<(), ConfigError> {
     let text = |name: &str| values.get(broker_setting(name)).0.trim().to_owned();
     let int = |name: &str| text(name).parse::<i32>().expect("the value was checked against its kind");
-    let (shortest, longest) = (int("group.min.session.timeout.ms"), int("group.max.session.timeout.ms"));
+    let shortest = int("group.min.session.timeout.ms");
+    let longest = int("group.max.session.timeout.ms");
     let errors = [
         (shortest > longest).then(|| ConfigError::Value {
             name: "group.min.session.timeout.ms".to_owned(),
@@ -271,8 +272,8 @@ fn check_consumer_groups(int: &impl Fn(&str) -> i32) -> Result<(), ConfigError> 
     for what in ["session.timeout.ms", "heartbeat.interval.ms", "assignment.interval.ms"] {
         let name = format!("group.consumer.{what}");
         let value = int(&name);
-        let (min, max) =
-            (int(&format!("group.consumer.min.{what}")), int(&format!("group.consumer.max.{what}")));
+        let min = int(&format!("group.consumer.min.{what}"));
+        let max = int(&format!("group.consumer.max.{what}"));
         if !(min..=max).contains(&value) {
             let why = format!(
                 "it must be between group.consumer.min.{what} ({min}) and group.consumer.max.{what} ({max})"
@@ -280,8 +281,8 @@ fn check_consumer_groups(int: &impl Fn(&str) -> i32) -> Result<(), ConfigError> 
             refuse(name, value, why);
         }
     }
-    let (session_ms, beat_ms) =
-        (int("group.consumer.session.timeout.ms"), int("group.consumer.heartbeat.interval.ms"));
+    let session_ms = int("group.consumer.session.timeout.ms");
+    let beat_ms = int("group.consumer.heartbeat.interval.ms");
     if beat_ms >= session_ms {
         let why = format!("it must be less than group.consumer.session.timeout.ms ({session_ms})");
         refuse("group.consumer.heartbeat.interval.ms".to_owned(), beat_ms, why);

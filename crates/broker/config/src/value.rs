@@ -150,15 +150,15 @@ impl Values {
     }
 
     /// The value that was set for a listener alone.
-    pub(super) fn of_listener(&self, setting: &Setting, listener: &str) -> Option<&str> {
+    pub(super) fn listener_override(&self, setting: &Setting, listener: &str) -> Option<&str> {
         self.in_scope(setting, &plain_scope(listener)).map(|(value, _)| value)
     }
 
     /// The value that counts for a listener, or for one of its mechanisms.
     pub(super) fn for_listener(&self, setting: &Setting, listener: &str, mechanism: Option<&str>) -> &str {
-        let own =
-            mechanism.and_then(|mechanism| self.of_listener(setting, &format!("{listener}.{mechanism}")));
-        let value = own.or_else(|| self.of_listener(setting, listener));
+        let own = mechanism
+            .and_then(|mechanism| self.listener_override(setting, &format!("{listener}.{mechanism}")));
+        let value = own.or_else(|| self.listener_override(setting, listener));
         value.unwrap_or_else(|| self.get(setting).0)
     }
 

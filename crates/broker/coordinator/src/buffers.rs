@@ -31,7 +31,7 @@ impl Buffers {
     pub(crate) fn release(&mut self) {
         self.all.truncate(KEPT_BUFFERS);
         let used = self.all.iter_mut().take(std::mem::take(&mut self.used));
-        for large in used.filter(|one| one.room_bytes() > KEPT_BUFFER_BYTES) {
+        for large in used.filter(|buffer| buffer.room_bytes() > KEPT_BUFFER_BYTES) {
             *large = Encoded::default();
         }
     }

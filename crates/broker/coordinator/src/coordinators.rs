@@ -158,7 +158,9 @@ impl<S: Shard> Coordinators<S> {
     pub fn set_room(&mut self, room: Room) {
         if std::mem::replace(&mut self.room, room) != room {
             // An idle shard must also learn that a shortage has ended, or it would apply its old margins to the next one.
-            self.shards.iter_mut().for_each(|shard| shard.set_room(room));
+            for shard in &mut self.shards {
+                shard.set_room(room);
+            }
         }
     }
 
@@ -307,7 +309,7 @@ impl<S: Shard> Coordinators<S> {
     /// when that is durable.
     ///
     /// # Errors
-    /// Those of the log. Then nothing has changed.
+    /// The errors of the log. Then nothing has changed.
     pub fn append_marker(
         &mut self,
         logs: &mut LogSet,
@@ -405,7 +407,8 @@ impl<S: Shard> Coordinators<S> {
     /// Does what is due in all shards, as far as the budget allows.
     pub fn on_deadline(&mut self, logs: &mut LogSet, now: Now, budget: &mut Budget<'_>) {
         budget.begin_next_work();
-        let (first, count) = (self.first_due, self.shards.len());
+        let first = self.first_due;
+        let count = self.shards.len();
         for index in (first..count).chain(0..first) {
             if self.deadlines[index].is_some_and(|deadline| deadline <= now.monotonic) {
                 self.shards[index].set_room(self.room);

@@ -61,7 +61,7 @@ impl Deletions {
 
     /// Forgets topics whose records are below the high watermark.
     pub(crate) fn on_durable(&mut self, high_watermark: Offset) {
-        self.written.release(high_watermark).for_each(drop);
+        for _durable in self.written.release(high_watermark) {}
     }
 
     /// The shard is loaded again, and its last records may be lost: it deals with the topics once more.

@@ -194,7 +194,8 @@ impl<S: Shard> Load<S> {
                 let plain = plain.map_err(|error| failure(&place, next, error))?;
                 self.replay_part(&place, next, plain, position)?
             } else {
-                let (max_bytes, isolation) = (left_bytes.min(READ_BYTES), IsolationLevel::ReadUncommitted);
+                let max_bytes = left_bytes.min(READ_BYTES);
+                let isolation = IsolationLevel::ReadUncommitted;
                 let bytes = match logs.read(id, next, max_bytes, FirstBatch::AlwaysWhole, isolation) {
                     Err(ReadError::NotLocal) => return Ok(LoadProgress::WaitingForDownload),
                     read => read.map_err(|error| failure(&place, next, error))?,
@@ -209,7 +210,8 @@ impl<S: Shard> Load<S> {
 
     /// Replays batches until they have about [`READ_BYTES`] without compression, and returns that size. The load reads the others again.
     fn replay_batches(&mut self, place: &str, from: Offset, mut bytes: &[u8]) -> Result<usize, Failure> {
-        let (mut next, mut plain_bytes) = (from, 0);
+        let mut next = from;
+        let mut plain_bytes = 0;
         while !bytes.is_empty() && plain_bytes < READ_BYTES {
             let (batch, rest) = BatchView::parse(bytes).map_err(|error| failure(place, next, error))?;
             self.loaded.bytes += batch.size_bytes() as u64;

@@ -411,7 +411,9 @@ impl<S: Shard> ShardRuntime<S> {
             }
             return Applied::Written(None);
         };
-        outcome.effects.into_iter().for_each(|effect| self.effects.hold(last, effect));
+        for effect in outcome.effects {
+            self.effects.hold(last, effect);
+        }
         if !outcome.counts.is_empty() {
             self.counts.hold(last, outcome.counts);
         }
@@ -464,7 +466,9 @@ impl<S: Shard> ShardRuntime<S> {
         let high_watermark = log.high_watermark();
         self.tickets.release(high_watermark, &mut out.answers);
         out.effects.extend(self.effects.release(high_watermark));
-        self.counts.release(high_watermark).for_each(|counts| out.counts.add(counts));
+        for counts in self.counts.release(high_watermark) {
+            out.counts.add(counts);
+        }
         self.deletions.on_durable(high_watermark);
     }
 

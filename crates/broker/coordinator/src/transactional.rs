@@ -30,7 +30,7 @@ impl<S: Shard> ShardRuntime<S> {
     /// Returns its offset; it counts when that is durable.
     ///
     /// # Errors
-    /// Those of the log. Then nothing has changed.
+    /// The errors of the log. Then nothing has changed.
     pub(crate) fn append_marker(
         &mut self,
         out: &mut Output<S>,

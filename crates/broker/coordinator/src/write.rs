@@ -199,7 +199,8 @@ impl<S: Shard> Active<S> {
             .map_err(|error| Unwritten::Broken(format!("cannot append the batch at {base}: {error}")))?;
         let last = self.batch.base().plus(-1);
         if appended.base_offset != base || appended.last_offset != last {
-            let (base_found, last_found) = (appended.base_offset, appended.last_offset);
+            let base_found = appended.base_offset;
+            let last_found = appended.last_offset;
             return Err(Unwritten::Broken(format!(
                 "a batch for {base} to {last} was appended at {base_found} to {last_found}"
             )));

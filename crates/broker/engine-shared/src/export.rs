@@ -94,12 +94,13 @@ impl Export<'_> {
         self.written.retain(|piece| wanted.contains(piece));
         let missing: Vec<Piece> = wanted.difference(&self.written).cloned().collect();
         // The newest objects come first, because most objects are deleted young.
-        let objects = missing.chunk_by(|one, next| one.object == next.object).rev();
+        let objects = missing.chunk_by(|previous, next| previous.object == next.object).rev();
         let last_of_file: BTreeMap<_, _> =
             objects.clone().flatten().map(|piece| (&piece.file, piece)).collect();
-        let (of, bytes) =
-            (manifest.files().all().len() + 1, self.written.iter().map(|piece| piece.length).sum());
-        let mut progress = Copied { files: manifest.files().all().len() - last_of_file.len(), of, bytes };
+        let total_files = manifest.files().all().len() + 1;
+        let bytes = self.written.iter().map(|piece| piece.length).sum();
+        let mut progress =
+            Copied { files: manifest.files().all().len() - last_of_file.len(), of: total_files, bytes };
         let mut result = Ok(());
         for pieces in objects {
             let key = keys::part(pieces[0].object);
@@ -115,7 +116,9 @@ impl Export<'_> {
                 self.to.write(&piece.file, piece.in_file, bytes)?;
                 self.written.insert(piece.clone());
                 progress.bytes += piece.length;
-                progress.files += usize::from(last_of_file[&piece.file] == piece);
+                if last_of_file[&piece.file] == piece {
+                    progress.files += 1;
+                }
             }
             (self.tell)(progress);
         }
@@ -128,7 +131,9 @@ fn pieces(manifest: &Manifest) -> BTreeSet<Piece> {
     for (name, file) in manifest.files().all() {
         let mut in_file = 0;
         for extent in file.extents() {
-            let (object, in_object, length) = (extent.object, extent.at, extent.length);
+            let object = extent.object;
+            let in_object = extent.at;
+            let length = extent.length;
             pieces.insert(Piece { object, in_object, length, file: name.clone(), in_file });
             in_file = in_file.saturating_add(length);
         }

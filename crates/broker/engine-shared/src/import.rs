@@ -145,7 +145,8 @@ impl Parts<'_> {
         length_bytes: u64,
     ) -> Result<Vec<Extent>, ImportError> {
         let file = from.segments.open(name, length_bytes)?;
-        let (mut extents, mut done) = (Vec::new(), 0);
+        let mut extents = Vec::new();
+        let mut done = 0;
         while done < length_bytes {
             let at = self.bytes.len();
             let length = (length_bytes - done).min((self.bytes_max - at) as u64);

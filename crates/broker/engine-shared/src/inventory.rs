@@ -36,8 +36,9 @@ impl Inventory {
     /// Looks for the objects in `wanted`, and reads the start of those in `read`.
     pub(crate) fn begin(store: &mut dyn Store, wanted: &BTreeSet<Key>, mut read: BTreeSet<Key>) -> Self {
         let wanted: Vec<Key> = wanted.difference(&read).cloned().collect();
-        let (mut waiting, mut unseen) = (VecDeque::new(), BTreeSet::new());
-        for folder in wanted.chunk_by(|one, next| keys::folder(one) == keys::folder(next)) {
+        let mut waiting = VecDeque::new();
+        let mut unseen = BTreeSet::new();
+        for folder in wanted.chunk_by(|previous, next| keys::folder(previous) == keys::folder(next)) {
             if folder.len() <= READS_MAX {
                 read.extend(folder.iter().cloned());
                 continue;
@@ -70,7 +71,11 @@ impl Inventory {
     pub(crate) fn answered(&mut self, store: &mut dyn Store, ended: &Ended) -> bool {
         let Some(request) = self.in_flight.remove(&ended.id) else { return false };
         match (request, &ended.result) {
-            (_, Ok(Reply::Listed(found))) => found.iter().for_each(|key| _ = self.unseen.remove(key)),
+            (_, Ok(Reply::Listed(found))) => {
+                for key in found {
+                    self.unseen.remove(key);
+                }
+            }
             (Request::Get { key, .. }, Ok(Reply::Found(start))) => {
                 self.findings.starts.push((key, start.clone()));
             }

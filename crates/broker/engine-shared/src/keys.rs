@@ -48,18 +48,21 @@ pub(crate) fn object(volume: u64, number: u64) -> Key {
 }
 
 /// A key that comes before all objects of a volume from this number on, and behind all others.
-pub(crate) fn before_object(of: u64, number: u64) -> Key {
-    number.checked_sub(1).map_or_else(|| volume(of), |before| object(of, before))
+pub(crate) fn before_object(volume_number: u64, number: u64) -> Key {
+    match number.checked_sub(1) {
+        Some(previous) => object(volume_number, previous),
+        None => volume(volume_number),
+    }
 }
 
 /// The folder of a key.
-pub(crate) fn folder(of: &Key) -> Key {
-    key(of.as_str().trim_end_matches(|digit| digit != '/'))
+pub(crate) fn folder(object_key: &Key) -> Key {
+    key(object_key.as_str().trim_end_matches(|digit| digit != '/'))
 }
 
 /// A key that comes before this one, and behind all others but nine.
-pub(crate) fn shortly_before(of: &Key) -> Key {
-    key(&of.as_str()[..of.as_str().len() - 1])
+pub(crate) fn shortly_before(object_key: &Key) -> Key {
+    key(&object_key.as_str()[..object_key.as_str().len() - 1])
 }
 
 /// The volume and the number in a key.
@@ -69,18 +72,18 @@ pub(crate) fn parse(key: &Key) -> Option<(u64, u64)> {
 }
 
 /// A manifest.
-pub(crate) fn manifest(of: ObjectRef) -> Key {
-    key(&format!("checkpoint/0/{:020}-{:012}", of.volume, of.count))
+pub(crate) fn manifest(name: ObjectRef) -> Key {
+    key(&format!("checkpoint/0/{:020}-{:012}", name.volume, name.count))
 }
 
 /// A piece of a manifest.
-pub(crate) fn piece(of: ObjectRef) -> Key {
-    key(&format!("piece/0/{:020}-{:012}", of.volume, of.count))
+pub(crate) fn piece(name: ObjectRef) -> Key {
+    key(&format!("piece/0/{:020}-{:012}", name.volume, name.count))
 }
 
 /// Parts of segment files.
-pub(crate) fn part(of: ObjectRef) -> Key {
-    key(&format!("segment/0/{:020}-{:012}", of.volume, of.count))
+pub(crate) fn part(name: ObjectRef) -> Key {
+    key(&format!("segment/0/{:020}-{:012}", name.volume, name.count))
 }
 
 /// The beginnings of the keys of all manifests, pieces and parts.

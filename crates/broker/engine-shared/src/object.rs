@@ -83,7 +83,9 @@ impl Object {
         let checkpoint = self.checkpoint.unwrap_or(ObjectRef { volume: 0, count: 0 });
         out.put_u64_le(checkpoint.volume);
         out.put_u64_le(checkpoint.count);
-        self.settled_below.into_iter().for_each(|place| out.put_u64_le(place));
+        if let Some(place) = self.settled_below {
+            out.put_u64_le(place);
+        }
         match &self.body {
             Body::Opening { node, about } | Body::Seal { node, about } => {
                 put_bytes(&mut out, node.as_bytes());
@@ -102,7 +104,8 @@ impl Object {
         let kind = rest.try_get_u8().map_err(|_| Invalid::Damaged)?;
         let attempt = rest.try_get_u128_le().map_err(|_| Invalid::Damaged)?;
         let epoch = rest.try_get_u32_le().map_err(|_| Invalid::Damaged)?;
-        let (round, trimmed_below) = (get_round(&mut rest)?, get_round(&mut rest)?);
+        let round = get_round(&mut rest)?;
+        let trimmed_below = get_round(&mut rest)?;
         let checkpoint = ObjectRef { volume: get_u64(&mut rest)?, count: get_u64(&mut rest)? };
         let settled_below = (version == Version::Two).then(|| get_u64(&mut rest)).transpose()?;
         let body = match kind {
@@ -172,7 +175,8 @@ fn get_entries(rest: &mut Bytes) -> Result<Vec<Entry>, Invalid> {
     for _ in 0..count {
         let mut stream = [0; 20];
         table.copy_to_slice(&mut stream);
-        let (tag, length) = (table.get_u8(), table.get_u32_le() as usize);
+        let tag = table.get_u8();
+        let length = table.get_u32_le() as usize;
         if rest.len() < length {
             return Err(Invalid::Damaged);
         }

@@ -106,7 +106,7 @@ impl Requests<'_> {
         Ok(found.into_iter().flatten().collect())
     }
 
-    /// Those of these objects that the store lacks. Copies do not count.
+    /// Returns the keys among `keys` whose objects the store lacks. Local copies do not count.
     pub(crate) fn missing(&mut self, keys: &BTreeSet<Key>) -> Result<BTreeSet<Key>, AcquireError> {
         let inventory = Inventory::begin(self.0, keys, BTreeSet::new());
         self.finish(inventory)
@@ -148,7 +148,8 @@ impl Requests<'_> {
 
     /// Sends two requests at once, in this order, and repeats neither. Returns their replies if both succeed.
     pub(crate) fn try_both(&mut self, requests: [Request; 2]) -> Option<[Reply; 2]> {
-        let (ids, mut results) = (requests.map(|request| self.0.begin(request)), BTreeMap::new());
+        let ids = requests.map(|request| self.0.begin(request));
+        let mut results = BTreeMap::new();
         while !ids.iter().all(|id| results.contains_key(id)) {
             self.0.wait(WAIT);
             results.extend(self.0.take_ended().into_iter().map(|ended| (ended.id, ended.result)));
@@ -166,8 +167,10 @@ impl Requests<'_> {
 
     /// The bytes that each of these reads finds. Sends several at the same time, and gives up when many in a row have failed.
     pub(crate) fn read_all(&mut self, reads: &[Request]) -> Result<Vec<Option<Bytes>>, AcquireError> {
-        let (mut found, mut in_flight) = (vec![None; reads.len()], BTreeMap::new());
-        let (mut next, mut failures) = (0, 0);
+        let mut found = vec![None; reads.len()];
+        let mut in_flight = BTreeMap::new();
+        let mut next = 0;
+        let mut failures = 0;
         while next < reads.len() || !in_flight.is_empty() {
             while in_flight.len() < READS_IN_FLIGHT && next < reads.len() {
                 in_flight.insert(self.0.begin(reads[next].clone()), next);

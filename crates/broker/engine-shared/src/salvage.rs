@@ -31,14 +31,15 @@ const OBJECTS_PER_STEP: usize = 64;
 /// # Errors
 /// [`AcquireError::Io`] while the store does not answer; [`AcquireError::NotDataFolder`] if no cluster has used it.
 pub fn find_missing(store: &mut dyn Store) -> Result<Option<String>, AcquireError> {
-    let (mut requests, mut missed) = (Requests(store), None);
+    let mut requests = Requests(store);
+    let mut missed = None;
     for _ in 0..ATTEMPTS_MAX {
         let whole = requests.find_head().and_then(|head| match head {
             Some(head) => requests.require_whole(&head),
             None => Err(requests.without_journal()),
         });
         match whole {
-            // No later moment needs an object that the owner has deleted. So one that is missed twice is lost.
+            // The owner deletes only objects that are never needed again. So an object that two attempts in a row miss is lost.
             Err(AcquireError::Corrupt { place, .. }) if missed.as_ref() == Some(&place) => {
                 return Ok(Some(place.path));
             }
@@ -116,7 +117,8 @@ impl Remains {
             }
         }
         let lost_parts = requests.missing(&manifest.part_keys())?.iter().map(Key::to_string).collect();
-        let (lost_rounds, epoch) = (journal.gaps(), journal.epoch);
+        let lost_rounds = journal.gaps();
+        let epoch = journal.epoch;
         let rounds = journal.rounds.into_values().collect();
         let named = document.as_deref().and_then(reader.files).unwrap_or_default();
         let is_hidden = |(name, length): &(FileName, u64)| {
@@ -183,22 +185,25 @@ struct Journal {
 }
 
 impl Journal {
-    /// Returns whether earlier volumes have nothing to add.
+    /// Collects the rounds of a volume, from its end backwards. Returns `true` if earlier volumes have nothing to add.
     fn read_volume(
         &mut self,
         requests: &mut Requests<'_>,
         volume: u64,
         numbers: &[u64],
     ) -> Result<bool, AcquireError> {
-        let (mut first_round, mut taken_below, mut damaged_below, mut is_import) = (None, 0, 0, false);
+        let mut first_round = None;
+        let mut taken_below = 0;
+        let mut damaged_below = 0;
+        let mut is_import = false;
         for step in numbers.rchunks(OBJECTS_PER_STEP) {
             let intact = requests.read_intact(volume, step)?;
             let damaged = step.iter().rfind(|number| !intact.contains_key(number));
             damaged_below = damaged.map_or(0, |number| number + 1).max(damaged_below);
             for (number, object) in intact {
                 let Object { round: RoundNumber(round), epoch, .. } = object;
-                (self.epoch, taken_below) =
-                    (self.epoch.max(epoch), taken_below.max(object.proves_taken_below(number)));
+                self.epoch = self.epoch.max(epoch);
+                taken_below = taken_below.max(object.proves_taken_below(number));
                 if ![UNSETTLED, NOT_READ].contains(&object.round) {
                     first_round = Some(round.saturating_sub(number.saturating_sub(1)));
                 }
@@ -225,8 +230,10 @@ impl Journal {
         Ok(first <= self.from || is_import)
     }
 
+    /// The ranges of rounds between `from` and `end` that were not found.
     fn gaps(&self) -> Vec<RangeInclusive<u64>> {
-        let (mut gaps, mut next) = (Vec::new(), self.from);
+        let mut gaps = Vec::new();
+        let mut next = self.from;
         for found in self.rounds.keys().copied().chain([self.end]) {
             if found > next {
                 gaps.push(next..=found - 1);
@@ -270,20 +277,26 @@ impl Requests<'_> {
         let manifests: BTreeSet<ObjectRef> =
             self.list_all(&folder)?.iter().filter_map(keys::parse_checkpoint).collect();
         // The manifest of an import is the oldest one of its volume, and counts only if the opening names it.
-        let mut manifests: Vec<_> = manifests.into_iter().filter(|of| of.volume <= newest_volume).collect();
-        manifests.sort_by_key(|of| (of.volume, !is_imported(*of)));
-        for of in manifests.into_iter().rev() {
-            let Some((root, document)) = unless_lost(self.read_checkpoint(of))? else { continue };
+        let mut manifests: Vec<_> =
+            manifests.into_iter().filter(|manifest| manifest.volume <= newest_volume).collect();
+        manifests.sort_by_key(|manifest| (manifest.volume, !is_imported(*manifest)));
+
+        for manifest in manifests.into_iter().rev() {
+            let Some((root, document)) = unless_lost(self.read_checkpoint(manifest))? else { continue };
             let mut openings = Vec::new();
-            for volume in of.volume..=newest_volume {
+            for volume in manifest.volume..=newest_volume {
                 openings.extend(self.read_intact(volume, &[0])?.remove(&0));
             }
-            let is_import = |opening: &&Object| matches!(&opening.body, Body::Opening { node, about } if node == IMPORTER && about.is_empty());
-            // An import begins a history of its own.
+
+            let is_import = |opening: &&Object| match &opening.body {
+                Body::Opening { node, about } => node == IMPORTER && about.is_empty(),
+                Body::Round(_) | Body::Seal { .. } => false,
+            };
+            // An import begins a history of its own, so a manifest from before an import does not count.
             let is_earlier =
-                |import: &Object| import.checkpoint.is_some_and(|first| of.volume < first.volume);
+                |import: &Object| import.checkpoint.is_some_and(|first| manifest.volume < first.volume);
             let is_unfinished =
-                is_imported(of) && openings.iter().all(|opening| opening.checkpoint != Some(of));
+                is_imported(manifest) && openings.iter().all(|opening| opening.checkpoint != Some(manifest));
             if is_unfinished || openings.iter().filter(is_import).any(is_earlier) {
                 continue;
             }

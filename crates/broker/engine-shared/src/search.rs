@@ -57,7 +57,8 @@ impl Requests<'_> {
         behind: impl Fn(u64) -> Key,
         number: impl Fn(&Key) -> Option<u64>,
     ) -> Result<Option<u64>, AcquireError> {
-        let (mut last, mut step) = (None, 1);
+        let mut last = None;
+        let mut step = 1;
         // First in growing steps, until there is nothing any more.
         let mut nothing_from = loop {
             let from = last.map_or(0, |last: u64| last.saturating_add(step));

@@ -123,8 +123,13 @@ impl Standby {
             let mut position = locked(&self.position);
             (position.head.clone(), position.loss.take())
         };
-        let Some(known) = known.filter(|_| loss.is_none()) else { return Ok(loss) };
-        let (mut requests, last) = (Requests(store), keys::object(known.volume, known.written().max(1) - 1));
+        if loss.is_some() {
+            return Ok(loss);
+        }
+        let Some(known) = known else { return Ok(None) };
+
+        let mut requests = Requests(store);
+        let last = keys::object(known.volume, known.written().max(1) - 1);
         if requests.missing(&[last.clone()].into())?.is_empty() {
             return Ok(None);
         }
@@ -140,7 +145,7 @@ impl Standby {
     /// As [`crate::find_owner`], usually in one round trip.
     ///
     /// # Errors
-    /// Those of [`crate::find_owner`].
+    /// The errors of [`crate::find_owner`].
     pub fn find_owner(&self, store: &mut dyn Store) -> Result<Option<Owner>, AcquireError> {
         let places = locked(&self.position).pace.max(URGENT_PLACES);
         let Some((head, _)) = self.catch_up(store, places)? else { return Ok(None) };
@@ -151,7 +156,7 @@ impl Standby {
     /// the end, so call [`Standby::find_owner`] just before.
     ///
     /// # Errors
-    /// Those of [`crate::take_over`]. The standby keeps its copies then.
+    /// The errors of [`crate::take_over`]. The standby keeps its copies then.
     ///
     /// # Panics
     /// If it has succeeded before.
@@ -284,9 +289,10 @@ impl Standby {
     /// After a checkpoint, reads everything that a takeover would read, and forgets all other objects.
     fn complete_objects(&self, store: &mut dyn Store, head: &Head) -> Result<(), AcquireError> {
         let (End::Open { free: objects } | End::Closed { objects, .. }) = head.end;
-        // Somebody is taking over. Its opening will tell.
+        // A volume without objects means that a server is taking over. Its opening will show what a takeover needs.
         let Some(last) = objects.checked_sub(1) else { return Ok(()) };
-        let (volume, last_key) = (head.volume, keys::object(head.volume, last));
+        let volume = head.volume;
+        let last_key = keys::object(head.volume, last);
         let mut copying = Copying::new(store, &self.objects);
         let last = Requests(&mut copying).get(&last_key)?;
         let needs = Needs { volume, checkpoint: last.checkpoint, trimmed_below: last.trimmed_below };
@@ -312,9 +318,12 @@ impl Standby {
         let mut position = locked(&self.position);
         position.completed = Some(needs);
         position.next_round = taken.next_round;
-        if let Some(opened) = taken.closed.last().filter(|opened| is_next_volume && opened.first_round < seen)
+        if is_next_volume
+            && let Some(opened) = taken.closed.last()
+            && opened.first_round < seen
         {
-            let (first, last) = (opened.first_round.0, seen.0 - 1);
+            let first = opened.first_round.0;
+            let last = seen.0 - 1;
             position.loss = Some(format!(
                 "it has had the rounds {first} to {last}, and a new owner went on without them"
             ));
@@ -338,7 +347,9 @@ impl Standby {
             drop(shared);
 
             let links = requests.read_links_after(root, known)?;
-            if let Some((manifest, links)) = locked(&self.manifest).as_mut().zip(links) {
+            if let Some(manifest) = locked(&self.manifest).as_mut()
+                && let Some(links) = links
+            {
                 manifest.apply_links(links);
             }
         }
@@ -372,11 +383,14 @@ fn look(requests: &mut Requests<'_>, head: &mut Head, places: u64) -> Result<u64
     let taken_below = takeover::taken_below(&objects);
     // Rounds behind a free place or a seal do not count, unless one of them proves that the place was that of a round.
     while let End::Open { free } = head.end {
-        head.end = match objects.remove(&free) {
-            _ if free < taken_below => End::Open { free: free + 1 },
-            Some(object) => behind(free, object.body),
-            None => break,
-        };
+        let object = objects.remove(&free);
+        if free < taken_below {
+            head.end = End::Open { free: free + 1 };
+        } else if let Some(object) = object {
+            head.end = behind(free, object.body);
+        } else {
+            break;
+        }
         found += 1;
     }
     if let Some(first) = next_volume {

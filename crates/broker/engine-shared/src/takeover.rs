@@ -38,7 +38,7 @@ pub(crate) struct ClosedVolume {
 }
 
 impl ClosedVolume {
-    /// Those of its rounds that are in this range, with their keys.
+    /// Returns the rounds of this volume that are in the range, with their keys.
     pub(crate) fn rounds_in(
         self,
         wanted: &Range<RoundNumber>,
@@ -213,7 +213,8 @@ impl Requests<'_> {
 
     /// The server that closed the newest volume, or else the one that opened it.
     pub(crate) fn owner(&mut self, head: Head) -> Result<Owner, AcquireError> {
-        let (volume, written) = (head.volume, head.written());
+        let volume = head.volume;
+        let written = head.written();
         let first = keys::object(volume, 0);
         let (node, about) = match head.end {
             End::Closed { node, about, .. } => (node, about),
@@ -243,7 +244,8 @@ impl Requests<'_> {
         if _settings.has_bug(crate::Bug::SealedBehindLast) && volume == newest {
             number = self.last_number(newest)?.map_or(0, |last| last + 1);
         }
-        let (seal, first) = (seal_of(contender, NOT_READ), number);
+        let seal = seal_of(contender, NOT_READ);
+        let first = number;
         let must_list = source == Source::Seen && number > 0;
         #[cfg(test)]
         let must_list = must_list && !_settings.has_bug(crate::Bug::GapIsEnd);
@@ -317,7 +319,9 @@ impl Requests<'_> {
             );
         }
         let next_round = last.next_round();
-        let (mut closed, mut end, mut attempts) = (Vec::new(), next_round, BTreeMap::new());
+        let mut closed = Vec::new();
+        let mut end = next_round;
+        let mut attempts = BTreeMap::new();
         let last_volume = volume;
         loop {
             let opening = self.get(&keys::object(volume, 0))?;
@@ -378,7 +382,8 @@ impl Requests<'_> {
         Ok(numbers.iter().copied().zip(self.get_all(&keys)?).collect())
     }
 
-    /// `attempts` has that of the owner of each volume.
+    /// Reads the `wanted` rounds from the closed volumes. `attempts` maps each volume to the attempt of its owner, which every object
+    /// of the volume must carry.
     fn read_rounds(
         &mut self,
         closed: &[ClosedVolume],
@@ -388,19 +393,21 @@ impl Requests<'_> {
         let (numbers, keys): (Vec<_>, Vec<_>) =
             closed.iter().flat_map(|volume| volume.rounds_in(wanted)).unzip();
         let objects = self.get_all(&keys)?;
-        let found =
-            numbers.into_iter().zip(keys).zip(objects).map(|((number, key), object)| match object.body {
-                _ if keys::parse(&key).and_then(|(volume, _)| attempts.get(&volume))
-                    != Some(&object.attempt) =>
-                {
-                    Err(self.corrupt(&key, OF_OTHER_OWNER))
-                }
+
+        let mut found = Vec::new();
+        for ((number, key), object) in numbers.into_iter().zip(keys).zip(objects) {
+            let owner_attempt = keys::parse(&key).and_then(|(volume, _)| attempts.get(&volume));
+            if owner_attempt != Some(&object.attempt) {
+                return Err(self.corrupt(&key, OF_OTHER_OWNER));
+            }
+            match object.body {
                 Body::Round(entries) if object.round == number => {
-                    Ok(FoundRound::Intact(RecoveredRound { number, epoch: object.epoch, entries }))
+                    found.push(FoundRound::Intact(RecoveredRound { number, epoch: object.epoch, entries }));
                 }
-                _ => Err(self.corrupt(&key, "it is not the expected round")),
-            });
-        found.collect()
+                _ => return Err(self.corrupt(&key, "it is not the expected round")),
+            }
+        }
+        Ok(found)
     }
 
     /// Opens the next volume, which makes the server the owner.

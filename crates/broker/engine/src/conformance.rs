@@ -42,7 +42,7 @@ pub trait TestStorage {
     /// Opens the engine.
     ///
     /// # Errors
-    /// Those of the engine.
+    /// The errors of the engine.
     fn open(&mut self) -> Result<Engine, AcquireError>;
 
     /// Lets a short time pass, in which requests make progress. Storage with a simulated clock advances it here.
@@ -188,7 +188,7 @@ impl Opened {
     /// Reads the rounds. This happens twice, because `log` does so too.
     ///
     /// # Errors
-    /// Those of [`crate::RoundReader::read`].
+    /// The errors of [`crate::RoundReader::read`].
     ///
     /// # Panics
     /// If the second reading differs from the first.

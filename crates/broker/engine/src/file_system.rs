@@ -46,32 +46,32 @@ pub trait File: Send + Sync {
     /// Writes some of the bytes at `at` and returns how many. The engine writes the rest with further calls.
     ///
     /// # Errors
-    /// Those of the system, `Interrupted` included.
+    /// The errors of the operating system, `Interrupted` included.
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<usize>;
 
     /// Reads some bytes at `at` and returns how many; 0 at the end of the file. The engine reads the rest with further
     /// calls.
     ///
     /// # Errors
-    /// Those of the system, `Interrupted` included.
+    /// The errors of the operating system, `Interrupted` included.
     fn read_at(&self, into: &mut [u8], at: u64) -> io::Result<usize>;
 
     /// Makes the content and the length durable.
     ///
     /// # Errors
-    /// Those of the system. What was written before may then be lost, even if a later sync succeeds.
+    /// The errors of the operating system. What was written before may then be lost, even if a later sync succeeds.
     fn sync_data(&self) -> io::Result<()>;
 
     /// The length in bytes.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The errors of the operating system.
     fn length(&self) -> io::Result<u64>;
 
     /// Truncates the file, or extends it with zeros.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The errors of the operating system.
     fn set_length(&self, length_bytes: u64) -> io::Result<()>;
 }
 
@@ -86,69 +86,69 @@ pub trait FileSystem: Send + Sync {
     /// Opens a file for reading and writing.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The errors of the operating system.
     fn open(&self, path: &str, mode: OpenMode) -> io::Result<FileHandle>;
 
     /// Renames a file within its folder and replaces a file that has the new name. Durable after
     /// [`FileSystem::sync_directory`].
     ///
     /// # Errors
-    /// Those of the system.
+    /// The errors of the operating system.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
     /// Removes a file. Durable after [`FileSystem::sync_directory`].
     ///
     /// # Errors
-    /// Those of the system; `NotFound` if the file does not exist.
+    /// The errors of the operating system; `NotFound` if the file does not exist.
     fn remove(&self, path: &str) -> io::Result<()>;
 
     /// Creates a folder, and for the empty path also the folders above it. An existing folder is not an error.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The errors of the operating system.
     fn create_directory(&self, path: &str) -> io::Result<()>;
 
     /// Removes an empty folder.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The errors of the operating system.
     fn remove_directory(&self, path: &str) -> io::Result<()>;
 
     /// The entries of a folder, ordered by name.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The errors of the operating system.
     fn list(&self, path: &str) -> io::Result<Vec<Listed>>;
 
     /// Makes the names durable that were created, changed or removed in a folder.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The errors of the operating system.
     fn sync_directory(&self, path: &str) -> io::Result<()>;
 
     /// Takes an exclusive lock on a file, which is created if it does not exist. `None` if another process holds the
     /// lock.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The errors of the operating system.
     fn lock(&self, path: &str) -> io::Result<Option<LockGuard>>;
 
     /// Whether anybody holds a lock on a file.
     ///
     /// # Errors
-    /// Those of the system; `NotFound` if the file does not exist.
+    /// The errors of the operating system; `NotFound` if the file does not exist.
     fn is_locked(&self, path: &str) -> io::Result<bool>;
 
     /// The number of bytes that can still be written.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The errors of the operating system.
     fn free_bytes(&self) -> io::Result<u64>;
 
     /// The size of the device in bytes.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The errors of the operating system.
     fn total_bytes(&self) -> io::Result<u64>;
 
     /// The number of files that the process may have open at once, sockets included; `None` without a limit.
@@ -200,7 +200,7 @@ pub(crate) fn read_full(file: &dyn File, into: &mut [u8], at: u64) -> io::Result
 /// Reads a whole file of at most `limit_bytes`.
 ///
 /// # Errors
-/// Those of the system; `FileTooLarge` above the limit.
+/// The errors of the operating system; `FileTooLarge` above the limit.
 pub(crate) fn read_whole(file: &dyn File, limit_bytes: u64) -> io::Result<Vec<u8>> {
     let length = file.length()?;
     if length > limit_bytes {
@@ -222,7 +222,7 @@ const ZERO_WRITE_BYTES: u64 = 64 << 10;
 /// content change no metadata.
 ///
 /// # Errors
-/// Those of the system, above all that the device is full.
+/// The errors of the operating system, above all that the device is full.
 pub(crate) fn fill_with_zeros(file: &dyn File, length_bytes: u64) -> io::Result<()> {
     let zeros = vec![0; usize::try_from(ZERO_WRITE_BYTES.min(length_bytes)).expect("below a megabyte")];
     let mut at = 0;

@@ -75,7 +75,7 @@ impl LocalEngine {
     /// Opens the data folder at this path, and creates it if it does not exist.
     ///
     /// # Errors
-    /// Those of [`LocalEngine::open`].
+    /// The errors of [`LocalEngine::open`].
     pub fn open_folder(path: &Path, settings: LocalSettings) -> Result<Engine, AcquireError> {
         let system = RealFileSystem::new(path);
         folder::refuse_others(&system)?;
@@ -93,7 +93,7 @@ impl LocalEngine {
     /// Whether a process uses this data folder.
     ///
     /// # Errors
-    /// Those of the file system, also if it is not a data folder.
+    /// The errors of the file system, also if it is not a data folder.
     pub fn is_in_use(system: &dyn FileSystem) -> io::Result<bool> {
         system.is_locked(LOCK)
     }

@@ -186,7 +186,9 @@ impl MemoryDisk {
             inner.downloads.complete();
             inner.store_waker.clone()
         };
-        waker.into_iter().for_each(|waker| waker());
+        if let Some(waker) = waker {
+            waker();
+        }
     }
 
     /// Completes the round in flight, the running checkpoint and all downloads, and calls the wakers.
@@ -199,7 +201,9 @@ impl MemoryDisk {
             inner.downloads.complete();
             [inner.journal_waker.clone(), inner.store_waker.clone()]
         };
-        wakers.into_iter().flatten().for_each(|waker| waker());
+        for waker in wakers.into_iter().flatten() {
+            waker();
+        }
     }
 
     /// Fails the round in flight and every later one of this engine.
@@ -347,8 +351,9 @@ impl Journal for MemoryJournal {
     }
 
     fn untrimmed_bytes(&self) -> u64 {
-        let of_all = |inner: &Inner| inner.rounds.iter().map(|round| size_bytes(&round.entries)).sum();
-        self.lease.owned().map_or(0, |inner| of_all(&inner))
+        let all_rounds_bytes =
+            |inner: &Inner| inner.rounds.iter().map(|round| size_bytes(&round.entries)).sum();
+        self.lease.owned().map_or(0, |inner| all_rounds_bytes(&inner))
     }
 
     fn set_waker(&mut self, waker: Waker) {
@@ -441,7 +446,9 @@ impl SegmentStore for MemorySegments {
                 inner.downloads.complete();
                 let waker = inner.store_waker.clone();
                 drop(inner);
-                waker.into_iter().for_each(|waker| waker());
+                if let Some(waker) = waker {
+                    waker();
+                }
             }
             return Err(StoreError::NotLocal(download));
         }
@@ -488,9 +495,10 @@ impl SegmentStore for MemorySegments {
     fn begin_checkpoint(&mut self, files: &[FileId], document: Vec<u8>) {
         let Some(mut inner) = self.lease.owned() else { return };
         assert!(inner.running_checkpoint.is_none(), "one checkpoint runs at a time");
-        let files = files
+        // The copies of the files are only needed to simulate a crash.
+        let files_to_copy = if inner.never_crashes { &[] } else { files };
+        let files = files_to_copy
             .iter()
-            .filter(|_| !inner.never_crashes)
             .map(|file| self.name(*file))
             .filter_map(|name| inner.files.get(name).map(|bytes| (name.clone(), bytes.clone())))
             .collect();

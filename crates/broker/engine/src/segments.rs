@@ -125,7 +125,7 @@ pub trait SegmentStore: Send {
     /// As [`SegmentStore::write`]. An engine that keeps the bytes in memory need not copy them.
     ///
     /// # Errors
-    /// Those of [`SegmentStore::write`].
+    /// The errors of [`SegmentStore::write`].
     fn write_shared(&mut self, file: FileId, at: u64, bytes: &Bytes) -> Result<(), StoreError> {
         self.write(file, at, bytes)
     }

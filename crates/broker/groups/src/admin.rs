@@ -46,12 +46,18 @@ pub(crate) fn continue_listing(decision: &mut Decision<'_>, budget: &mut Budget<
 
 /// A group in a listing; `None` if the request does not want it.
 fn listed(request: &ListGroups, group: &HardGroup, view: &GroupView<'_>) -> Option<ListedGroup> {
-    let (state, group_type) = (view.state(), view.group_type());
+    let state = view.state();
+    let group_type = view.group_type();
     let is_wanted = request.states.as_ref().is_none_or(|states| states.contains(&state))
         && request.types.as_ref().is_none_or(|types| types.contains(&group_type));
-    is_wanted.then(|| {
-        let (group_id, protocol_type) = (Arc::clone(group.id()), view.protocol_type());
-        ListedGroup { group_id, protocol_type, state, group_type }
+    if !is_wanted {
+        return None;
+    }
+    Some(ListedGroup {
+        group_id: Arc::clone(group.id()),
+        protocol_type: view.protocol_type(),
+        state,
+        group_type,
     })
 }
 
@@ -65,7 +71,7 @@ pub(crate) fn describe_group(decision: &mut Decision<'_>, ticket: Ticket, reques
                 group_id: Arc::clone(group.id()),
                 state: view.state(),
                 protocol_type: view.protocol_type().cloned(),
-                protocol: view.protocol().filter(|_| is_stable).cloned(),
+                protocol: if is_stable { view.protocol().cloned() } else { None },
                 members: view
                     .members()
                     .into_iter()
@@ -96,7 +102,8 @@ pub(crate) fn describe_suspect_commits(
     request: &DescribeGroup<'_>,
 ) {
     let hard = decision.hard.group(request.group_id);
-    let found = hard.map(|group| decision.soft.suspects.of_group(group.id_hash())).unwrap_or_default();
+    let found =
+        hard.map(|group| decision.soft.suspects.commits_for_group(group.id_hash())).unwrap_or_default();
     decision.answer(hard, ticket, Reply::DescribeSuspectCommits(found));
 }
 
@@ -120,8 +127,10 @@ pub(crate) fn delete_groups(decision: &mut Decision<'_>, ticket: Ticket, request
             break;
         }
         let mut deletion = group.map(|group| deletion_records(decision.hard, group));
-        if !deleted.insert(*group_id) {
-            deletion.iter_mut().for_each(Vec::clear);
+        // A request may name a group twice. The group's tombstones are written only the first time.
+        let is_repeated = !deleted.insert(*group_id);
+        if is_repeated && let Ok(records) = &mut deletion {
+            records.clear();
         }
         budget.spend(deletion.as_ref().map_or(0, Vec::len));
         // A group that exceeds the budget by itself must come first.

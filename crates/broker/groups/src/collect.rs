@@ -18,7 +18,8 @@ pub(crate) fn collect_groups(decision: &mut Decision<'_>, ticket: Ticket, reques
     let hard = decision.hard;
     // A group that is missing was removed by an earlier record.
     let mut depends_on = hard.depends_on_group(None);
-    let (mut groups, mut entries) = (Vec::new(), 0);
+    let mut groups = Vec::new();
+    let mut entries = 0;
     let mut last = request.after.clone();
     let is_last = loop {
         let next = hard.next_group_id(last.as_ref());

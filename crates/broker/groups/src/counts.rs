@@ -24,7 +24,7 @@ pub struct GroupCounts {
     pub fenced_commits: u64,
     /// Offsets that a member committed for a partition of another member, and that were stored. Kafka has no such metric.
     pub foreign_commits_stored: u64,
-    /// Those that the guard refused.
+    /// Offsets that a member committed for a partition of another member, and that the guard refused.
     pub foreign_commits_refused: u64,
     /// Offsets with which a member moved a partition back that no other member owned. Kafka has no such metric.
     pub member_rewinds: u64,
@@ -55,10 +55,16 @@ impl GroupCounts {
     /// Counts the events that follow from a record.
     pub(crate) fn note_record(&mut self, record: &Record) {
         match record {
-            Record::Offset(offset) => self.offset_commits += u64::from(offset.committed.is_some()),
+            Record::Offset(offset) => {
+                if offset.committed.is_some() {
+                    self.offset_commits += 1;
+                }
+            }
             Record::Consumer(record) => {
                 let is_new_epoch = matches!(record.change, ConsumerChange::Group(Some(_)));
-                self.consumer_group_rebalances += u64::from(is_new_epoch);
+                if is_new_epoch {
+                    self.consumer_group_rebalances += 1;
+                }
             }
             Record::Group(_) => {}
         }
@@ -75,14 +81,17 @@ impl GroupCounts {
 
     /// Counts a refused commit, if its sender has lost its place in the group.
     pub(crate) fn note_refused_commit(&mut self, error: GroupError) {
-        self.fenced_commits += u64::from(matches!(
+        let is_fenced = matches!(
             error,
             GroupError::UnknownMemberId
                 | GroupError::FencedInstanceId
                 | GroupError::IllegalGeneration
                 | GroupError::FencedMemberEpoch
                 | GroupError::StaleMemberEpoch
-        ));
+        );
+        if is_fenced {
+            self.fenced_commits += 1;
+        }
     }
 }
 

@@ -57,9 +57,9 @@ impl<K: Ord, V> Deadlines<K, V> {
         self.entries.get_mut(key).map(|entry| &mut entry.value)
     }
 
-    /// When [`Deadlines::take_due`] may find something. It may also come too early.
+    /// When [`Deadlines::take_due`] may find something. The time may be too early.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.next.filter(|_| !self.is_empty())
+        if self.is_empty() { None } else { self.next }
     }
 
     /// Adds an entry, or replaces it. Returns the value that it had before.

@@ -37,7 +37,8 @@ impl<'a> Decision<'a> {
         hard: &'a Hard,
         soft: &'a mut Soft,
     ) -> Self {
-        let (room, margin) = (Room::Plenty, Margin::UNLIMITED);
+        let room = Room::Plenty;
+        let margin = Margin::UNLIMITED;
         Self { now, settings, topics, room, margin, hard, soft, outcome: Outcome::nothing() }
     }
 
@@ -89,7 +90,7 @@ impl<'a> Decision<'a> {
             && let Some(hard) = self.hard.group(group_id)
         {
             let soft_bytes = self.soft.classic(group_id).map_or(0, ClassicSoft::size_bytes);
-            self.margin = self.soft.margins.of(hard.id(), hard.members_bytes() + soft_bytes);
+            self.margin = self.soft.margins.margin_for(hard.id(), hard.members_bytes() + soft_bytes);
         }
     }
 
@@ -118,7 +119,9 @@ impl<'a> Decision<'a> {
 
     pub(crate) fn finish(mut self, atomicity: Atomicity) -> GroupOutcome {
         let counts = &mut self.outcome.counts;
-        self.outcome.records.iter().for_each(|record| counts.note_record(record));
+        for record in &self.outcome.records {
+            counts.note_record(record);
+        }
         Outcome { atomicity, ..self.outcome }
     }
 }

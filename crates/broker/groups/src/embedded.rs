@@ -22,7 +22,9 @@ pub(crate) fn embedded(decision: &mut Decision<'_>, ticket: Ticket, request: &Em
     let hard = decision.hard.group(request.group_id());
     let result = decide(decision, hard, request);
     let is_fenced = matches!(result, Err(EmbeddedRefusal::StaleGeneration { .. }));
-    decision.outcome.counts.fenced_commits += u64::from(is_fenced);
+    if is_fenced {
+        decision.outcome.counts.fenced_commits += 1;
+    }
     decision.answer(hard, ticket, Reply::Embedded(result));
 }
 

@@ -56,7 +56,7 @@ fn expire_group(
     let soft = decision.soft.classic(group.id());
     let is_joined_soon = soft.is_some_and(|soft| !soft.pending_joins.is_empty());
     let is_empty = view.state() == GroupState::Empty && !is_joined_soon;
-    let retention = Retention::of(&view, group).zip(retention_ms(decision, group));
+    let retention = Retention::for_group(&view, group).zip(retention_ms(decision, group));
     let subscribed = match retention {
         Some((Retention::CommitUnlessSubscribed, _)) => view.subscribed_topics(),
         _ => Some(BTreeSet::new()),
@@ -97,7 +97,7 @@ pub(crate) fn first_expiry(
     if view.member_count() > 0 {
         return None;
     }
-    let (retention, ms) = Retention::of(&view, group).zip(retention_ms(decision, group))?;
+    let (retention, ms) = Retention::for_group(&view, group).zip(retention_ms(decision, group))?;
     offsets.iter().map(|(_, committed)| retention.end(&committed, ms)).min()
 }
 
@@ -123,7 +123,7 @@ enum Retention {
 
 impl Retention {
     /// `None`: the offsets of the group do not expire now.
-    fn of(view: &GroupView<'_>, group: &HardGroup) -> Option<Self> {
+    fn for_group(view: &GroupView<'_>, group: &HardGroup) -> Option<Self> {
         let GroupView::Classic(classic) = view else { return Some(Self::CommitUnlessSubscribed) };
         if classic.protocol_type().is_none() {
             return Some(Self::Commit);

@@ -232,7 +232,7 @@ impl Hard {
             let group = group_entry(groups, ids, census, size_bytes, &record.group, position);
             let before = group.recorded_kind();
             *size_bytes -= group.members_bytes();
-            group.owners = record.classic.as_deref().and_then(Owners::of);
+            group.owners = record.classic.as_deref().and_then(Owners::from_assignments);
             group.classic = record.classic;
             *size_bytes += group.members_bytes();
             group.members_written = position;
@@ -314,7 +314,8 @@ impl Hard {
             group.last_written = position;
             let newest = group.offsets.position(&key.topic, key.partition);
             if end == TransactionEnd::Commit && newest.is_none_or(|newest| pending.position > newest) {
-                let (position, committed) = (pending.position, &pending.committed);
+                let position = pending.position;
+                let committed = &pending.committed;
                 let name = || self.topics.share(&key.topic, &key.group);
                 let size_bytes = &mut self.size_bytes;
                 let change =
@@ -438,7 +439,7 @@ impl HardGroup {
 
     /// The committed offsets in topics with this name: one list, unless the topic was created again.
     pub(crate) fn offsets_in(&self, topic: &str) -> &[TopicOffsets] {
-        self.offsets.of_topic(topic)
+        self.offsets.lists_for_topic(topic)
     }
 
     /// The committed offsets, topic by topic in the order of names.

@@ -16,7 +16,7 @@ const SHORT_METADATA_MARGIN_BYTES: usize = 64 << 10;
 /// The limits of a shard during a shortage.
 #[derive(Debug, Default)]
 pub(crate) struct Margins {
-    /// Those of the groups whose members have done something since it began.
+    /// The limits of the groups whose members have done something since the shortage began.
     groups: BTreeMap<Arc<str>, usize>,
     /// The size of the hard state when it began.
     hard_bytes: usize,
@@ -33,7 +33,7 @@ impl Margins {
     }
 
     /// The margin of a group whose members take `used_bytes`. Call it before anything changes them.
-    pub(crate) fn of(&mut self, group_id: &Arc<str>, used_bytes: usize) -> Margin {
+    pub(crate) fn margin_for(&mut self, group_id: &Arc<str>, used_bytes: usize) -> Margin {
         let first_limit = used_bytes + used_bytes / Room::MARGIN_PARTS;
         let max_bytes = *self.groups.entry(Arc::clone(group_id)).or_insert(first_limit);
         Margin { used_bytes, max_bytes: max_bytes.max(used_bytes) }

@@ -221,8 +221,8 @@ pub struct Members(Vec<Member>);
 
 impl From<Vec<Member>> for Members {
     fn from(mut members: Vec<Member>) -> Self {
-        members.sort_by(|one, other| one.member_id.cmp(&other.member_id));
-        members.dedup_by(|one, other| one.member_id == other.member_id);
+        members.sort_by(|member, other| member.member_id.cmp(&other.member_id));
+        members.dedup_by(|member, other| member.member_id == other.member_id);
         Self(members)
     }
 }

@@ -54,12 +54,12 @@ mod tests {
     #[test]
     fn the_earliest_time_of_a_group_counts() {
         let mut schedule = Schedule::new(KeyedHash::new(1));
-        let [one, other]: [Arc<str>; 2] = ["one".into(), "other".into()];
-        for (group_id, at) in [(&one, 30), (&other, 20), (&one, 10), (&one, 40)] {
+        let [first, other]: [Arc<str>; 2] = ["one".into(), "other".into()];
+        for (group_id, at) in [(&first, 30), (&other, 20), (&first, 10), (&first, 40)] {
             schedule.add(group_id, Instant(at));
         }
         assert_eq!((schedule.next_deadline(), schedule.pop_due(Instant(9))), (Some(Instant(10)), None));
-        assert_eq!(schedule.pop_due(Instant(50)), Some(one));
+        assert_eq!(schedule.pop_due(Instant(50)), Some(first));
         assert_eq!(schedule.pop_due(Instant(50)), Some(other));
         assert_eq!((schedule.next_deadline(), schedule.pop_due(Instant(50))), (None, None));
     }

@@ -59,7 +59,7 @@ pub(crate) fn pending_offset(committed: &CommittedOffset) -> usize {
 /// A member in the record of a classic group, without its subscription and its assignment.
 pub(crate) fn bare_member(member: &Member) -> usize {
     let texts = [&member.member_id, &member.client_id, &member.client_host];
-    let texts = texts.into_iter().chain(&member.group_instance_id).map(|one| text(one));
+    let texts = texts.into_iter().chain(&member.group_instance_id).map(|value| text(value));
     size_of::<Member>() + texts.sum::<usize>() + SHARED_BYTES
 }
 
@@ -71,6 +71,6 @@ pub(crate) fn unassigned_member(member: &Member) -> usize {
 /// A classic group. The sessions count the subscriptions again: they share them only until their members join again.
 pub(crate) fn classic_group(group: &ClassicGroup) -> usize {
     let member = |member: &Member| unassigned_member(member) + member.assignment.len();
-    let texts = group.protocol_type.iter().chain(&group.protocol).map(|one| text(one));
+    let texts = group.protocol_type.iter().chain(&group.protocol).map(|value| text(value));
     SHARED_BYTES + size_of::<ClassicGroup>() + texts.chain(group.members.iter().map(member)).sum::<usize>()
 }

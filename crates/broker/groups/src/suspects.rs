@@ -62,7 +62,7 @@ pub(crate) struct RecentSuspects(VecDeque<(u64, SuspectCommits)>);
 impl RecentSuspects {
     pub(crate) fn add(&mut self, group: u64, sighting: &Sighting<'_>, time: Timestamp) {
         let Sighting { suspicion, count, member_id, offset, before } = *sighting;
-        let place = self.0.iter().rposition(|(of, known)| *of == group && known.suspicion == suspicion);
+        let place = self.0.iter().rposition(|(hash, known)| *hash == group && known.suspicion == suspicion);
         let earlier = place.and_then(|place| self.0.remove(place)).map_or(0, |(_, known)| known.count);
         if self.0.len() == ENTRIES_MAX {
             self.0.pop_front();
@@ -81,8 +81,8 @@ impl RecentSuspects {
     }
 
     /// The entries of the group with this hash.
-    pub(crate) fn of_group(&self, group: u64) -> Vec<SuspectCommits> {
-        self.0.iter().filter(|(of, _)| *of == group).map(|(_, commits)| commits.clone()).collect()
+    pub(crate) fn commits_for_group(&self, group: u64) -> Vec<SuspectCommits> {
+        self.0.iter().filter(|(hash, _)| *hash == group).map(|(_, commits)| commits.clone()).collect()
     }
 }
 
@@ -108,8 +108,8 @@ mod tests {
             recent.add(group, &sighting, Timestamp(0));
             recent.add(0, &sighting, Timestamp(0));
         }
-        assert_eq!((recent.0.len(), recent.of_group(1)), (ENTRIES_MAX, Vec::new()));
-        let steady = &recent.of_group(0)[0];
+        assert_eq!((recent.0.len(), recent.commits_for_group(1)), (ENTRIES_MAX, Vec::new()));
+        let steady = &recent.commits_for_group(0)[0];
         assert_eq!((steady.count, steady.member_id.len()), (1000, 254));
     }
 }

@@ -110,7 +110,8 @@ impl<'a> FieldReader<'a> {
     }
 
     pub(crate) fn timestamp(&mut self) -> Result<Option<Timestamp>, Malformed> {
-        let (present, value) = (self.u8()?, self.i64()?);
+        let present = self.u8()?;
+        let value = self.i64()?;
         Ok((present != 0).then_some(Timestamp(value)))
     }
 

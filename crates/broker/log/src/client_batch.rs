@@ -137,7 +137,8 @@ impl BatchRules {
             (None, Framing::Usual) => return Ok(Storable { valid, recompressed: None }),
         };
         let recompressed = recompress(batch, compression).map_err(AppendError::NotABatch)?;
-        let (size_bytes, max_bytes) = (recompressed.len(), self.append.max_message_bytes);
+        let size_bytes = recompressed.len();
+        let max_bytes = self.append.max_message_bytes;
         if size_bytes > max_bytes {
             return Err(AppendError::Invalid(InvalidBatch::TooLarge { size_bytes, max_bytes }));
         }

@@ -322,10 +322,10 @@ impl PartitionLog {
 
     /// Begins the epoch of a new ownership: that of the journal or, if another journal has written higher ones, the next one. Clients
     /// ignore an epoch that is lower than one they have seen.
-    pub(crate) fn begin_epoch(&mut self, of_journal: LeaderEpoch) {
+    pub(crate) fn begin_epoch(&mut self, journal_epoch: LeaderEpoch) {
         self.epochs.cut_front(self.log_start);
         let next = self.epochs.entries().last().map(|last| LeaderEpoch(last.epoch.0.saturating_add(1)));
-        self.leader_epoch = next.map_or(of_journal, |next| next.max(of_journal));
+        self.leader_epoch = next.map_or(journal_epoch, |next| next.max(journal_epoch));
         self.epochs.assign(self.leader_epoch, self.log_end);
     }
 
@@ -413,7 +413,9 @@ impl PartitionLog {
 
     /// Notes which sealed segments have open files: after a recovery, and after segments were replaced.
     pub(crate) fn note_all_open(&mut self) {
-        (0..self.segments.len()).for_each(|index| self.note_open(index));
+        for index in 0..self.segments.len() {
+            self.note_open(index);
+        }
     }
 
     /// Returns the sealed segments whose files were opened since the last call.
@@ -511,9 +513,11 @@ impl PartitionLog {
 
     /// Removes and returns the next item for a round.
     pub(crate) fn take_pending(&mut self) -> Option<Pending> {
-        let taken = self.pending.pop_front();
-        self.changes_in_flight += usize::from(taken.as_ref().is_some_and(Pending::is_change));
-        taken
+        let taken = self.pending.pop_front()?;
+        if taken.is_change() {
+            self.changes_in_flight += 1;
+        }
+        Some(taken)
     }
 
     /// Removes and returns the next change that frees space, if it fits. Such changes only concern durable records, so they may overtake
@@ -569,10 +573,12 @@ impl PartitionLog {
         self.size_bytes += run.size_bytes();
     }
 
-    /// Everything that recovery wrote is durable.
+    /// Notes that everything that recovery wrote is durable.
     pub(crate) fn complete_recovery(&mut self) {
         self.raise_high_watermark(self.log_end);
-        self.segments.iter_mut().for_each(|segment| segment.set_durable(*segment.written()));
+        for segment in &mut self.segments {
+            segment.set_durable(*segment.written());
+        }
         self.size_bytes = self.segments.iter().map(|segment| segment.durable().log_bytes).sum();
     }
 

@@ -111,8 +111,8 @@ impl<'a> ProducerView<'a> {
     /// The last batches of its epoch that have sequence numbers, newest first. Only those that are compared to find duplicates.
     pub(crate) fn batches(self) -> impl Iterator<Item = &'a ProducerStep> {
         // Epochs never decrease, so the current one is at the end.
-        let of_epoch = self.steps.iter().rev().take_while(move |step| step.epoch == self.last.epoch);
-        of_epoch.filter(|step| step.sequences.is_some()).take(DUPLICATE_WINDOW)
+        let steps_in_epoch = self.steps.iter().rev().take_while(move |step| step.epoch == self.last.epoch);
+        steps_in_epoch.filter(|step| step.sequences.is_some()).take(DUPLICATE_WINDOW)
     }
 
     fn last_sequence(self) -> Option<i32> {
@@ -160,8 +160,13 @@ impl ProducerStates {
         if producer.epoch < known.last.epoch {
             return ProducerCheck::StaleEpoch { known: known.last.epoch };
         }
-        let last = known.last_sequence().filter(|_| producer.epoch == known.last.epoch);
-        let expected = last.map_or(0, sequence_after);
+
+        // With a new epoch, a producer starts its sequence numbers at 0 again.
+        let expected = if producer.epoch == known.last.epoch {
+            known.last_sequence().map_or(0, sequence_after)
+        } else {
+            0
+        };
         if sequences.0 != expected {
             return ProducerCheck::OutOfOrder { expected };
         }
@@ -336,7 +341,7 @@ impl ProducerStates {
     /// The first offset of the open transaction of a producer with this epoch.
     pub(crate) fn ongoing_transaction(&self, producer: ProducerIdentity) -> Option<Offset> {
         let last = self.latest(producer.id)?.last;
-        last.transaction_start.filter(|_| last.epoch == producer.epoch)
+        if last.epoch == producer.epoch { last.transaction_start } else { None }
     }
 
     /// The first offset that readers of committed records must not pass.
@@ -401,7 +406,7 @@ pub(crate) enum BelongsTo {
 }
 
 impl BelongsTo {
-    pub(crate) fn of(batch: &BatchView<'_>) -> Self {
+    pub(crate) fn from_batch(batch: &BatchView<'_>) -> Self {
         if batch.is_transactional() { Self::ATransaction } else { Self::None }
     }
 }

@@ -398,7 +398,9 @@ impl Segment {
 
     /// Replaces the state of a segment to which nothing was appended since its files were read.
     pub(crate) fn set_extent(&mut self, extent: Extent) {
-        (self.accepted, self.written, self.durable) = (extent, extent, extent);
+        self.accepted = extent;
+        self.written = extent;
+        self.durable = extent;
     }
 
     /// Replaces the time index of a segment that is written to its end.
@@ -409,13 +411,16 @@ impl Segment {
         entries: &[TimeEntry],
     ) -> Result<(), StoreError> {
         let mut index = Index::with_unloaded(0);
-        entries.iter().for_each(|entry| index.push(*entry));
+        for entry in entries.iter() {
+            index.push(*entry);
+        }
         self.write_file(store, directory, FileKind::TimeIndex, 0, &index.encoded(0, index.len()))?;
         self.accepted.time_entries = index.len();
         self.accepted.last_time_entry = entries.last().map(|entry| Timestamp(entry.timestamp_ms));
         self.accepted.timestamp_coverage = TimestampCoverage::Complete;
         self.time_index = index;
-        (self.written, self.durable) = (self.accepted, self.accepted);
+        self.written = self.accepted;
+        self.durable = self.accepted;
         Ok(())
     }
 

@@ -82,8 +82,14 @@ impl TimeSearch {
                 return Ok(Searched::Done(Some((record.offset, record.timestamp, batch.leader_epoch()))));
             }
         }
-        let next = batch.last_offset().0.checked_add(1).filter(|_| self.target != TimeTarget::Largest);
-        Ok(next.map_or(Searched::Done(None), |next| Searched::ContinuesAt(Offset(next))))
+
+        if self.target == TimeTarget::Largest {
+            return Ok(Searched::Done(None));
+        }
+        match batch.last_offset().0.checked_add(1) {
+            Some(next) => Ok(Searched::ContinuesAt(Offset(next))),
+            None => Ok(Searched::Done(None)),
+        }
     }
 
     fn corrupt(&self, error: &BatchError) -> ReadError {

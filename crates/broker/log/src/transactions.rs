@@ -41,7 +41,9 @@ impl IndexEntry for AbortEntry {
         out.extend_from_slice(&VERSION.to_be_bytes());
         let numbers =
             [self.producer_id.0, self.first_offset.0, self.last_offset.0, self.last_stable_offset.0];
-        numbers.iter().for_each(|number| out.extend_from_slice(&number.to_be_bytes()));
+        for number in numbers.iter() {
+            out.extend_from_slice(&number.to_be_bytes());
+        }
     }
 
     fn decode(bytes: &[u8]) -> Self {

@@ -84,7 +84,9 @@ impl Topic {
 impl MetadataLog {
     /// Removes logs without a topic. They remain if a crash comes between the deletion of a topic and the removal of its logs.
     pub fn remove_orphans(&self, logs: &mut LogSet) {
-        logs.partitions().for_each(|id| self.remove_if_orphan(logs, id));
+        for id in logs.partitions() {
+            self.remove_if_orphan(logs, id);
+        }
     }
 
     /// The same for one log.

@@ -14,6 +14,7 @@ use crate::format_level::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, TAKEOVERS_FROM_LEV
 use crate::known_time::KNOWN_TIME_KEY;
 
 mod acl_record;
+mod entity_record;
 mod settings_size;
 #[cfg(test)]
 mod tests;
@@ -73,7 +74,7 @@ pub struct ClientEntity {
 pub enum EntityName {
     /// Everybody without limits of their own.
     Default,
-    /// The one with this name.
+    /// The user, client id or address with this name.
     Named(String),
 }
 
@@ -187,8 +188,8 @@ impl MetadataRecord {
                 entity: quotas.entity.as_record(),
                 limits: quotas.limits.iter().map(|(key, value)| Config { key, value }).collect(),
             }),
-            Self::Acl(acl) => records::Record::Acl(acl_record::of(acl)),
-            Self::AclDeletion(acl) => records::Record::AclDeletion(acl_record::of(acl)),
+            Self::Acl(acl) => records::Record::Acl(acl_record::from_acl(acl)),
+            Self::AclDeletion(acl) => records::Record::AclDeletion(acl_record::from_acl(acl)),
             Self::ScramCredential(credential) => records::Record::ScramCredential(credential.record()),
             Self::ScramCredentialDeletion { user, mechanism } => {
                 records::Record::ScramCredentialDeletion(records::ScramUser { user, mechanism: *mechanism })
@@ -222,7 +223,8 @@ impl MetadataRecord {
                 Self::ProducerIdBlock { next_producer_id }
             }
             records::Record::GroupConfigsDeletion(group) => {
-                let (group, configs) = (group.to_owned(), BTreeMap::new());
+                let group = group.to_owned();
+                let configs = BTreeMap::new();
                 Self::GroupConfigs(Arc::new(GroupConfigs { group, configs }))
             }
             records::Record::GroupConfigs(set) => Self::GroupConfigs(Arc::new(GroupConfigs {
@@ -230,7 +232,8 @@ impl MetadataRecord {
                 configs: owned(&set.configs),
             })),
             records::Record::BrokerConfigsDeletion(broker) => {
-                let (broker, configs) = (broker.to_owned(), BTreeMap::new());
+                let broker = broker.to_owned();
+                let configs = BTreeMap::new();
                 Self::BrokerConfigs(Arc::new(BrokerConfigs { broker, configs }))
             }
             records::Record::BrokerConfigs(set) => Self::BrokerConfigs(Arc::new(BrokerConfigs {
@@ -238,11 +241,12 @@ impl MetadataRecord {
                 configs: owned(&set.configs),
             })),
             records::Record::ClientQuotasDeletion(entity) => {
-                let (entity, limits) = (ClientEntity::of_record(entity), BTreeMap::new());
+                let entity = ClientEntity::from_record(entity);
+                let limits = BTreeMap::new();
                 Self::ClientQuotas(Arc::new(ClientQuotas { entity, limits }))
             }
             records::Record::ClientQuotas(quotas) => Self::ClientQuotas(Arc::new(ClientQuotas {
-                entity: ClientEntity::of_record(quotas.entity),
+                entity: ClientEntity::from_record(quotas.entity),
                 limits: owned(&quotas.limits),
             })),
             records::Record::Acl(acl) => Self::Acl(Arc::new(acl_record::read(&acl)?)),
@@ -250,8 +254,8 @@ impl MetadataRecord {
             records::Record::ScramCredential(credential) => {
                 Self::ScramCredential(Arc::new(credential.into()))
             }
-            records::Record::ScramCredentialDeletion(of) => {
-                Self::ScramCredentialDeletion { user: of.user.to_owned(), mechanism: of.mechanism }
+            records::Record::ScramCredentialDeletion(records::ScramUser { user, mechanism }) => {
+                Self::ScramCredentialDeletion { user: user.to_owned(), mechanism }
             }
             records::Record::LoginSecret(secret) => Self::LoginSecret(Secret::new(secret.0)),
             records::Record::FormatLevel(level) => Self::FormatLevel(level),
@@ -263,40 +267,6 @@ impl MetadataRecord {
 
 fn owned(configs: &[Config<'_>]) -> BTreeMap<String, String> {
     configs.iter().map(|config| (config.key.to_owned(), config.value.to_owned())).collect()
-}
-
-impl ClientEntity {
-    fn as_record(&self) -> records::ClientEntity<'_> {
-        records::ClientEntity {
-            user: self.user.as_ref().map(EntityName::as_record),
-            client_id: self.client_id.as_ref().map(EntityName::as_record),
-            ip: self.ip.as_ref().map(EntityName::as_record),
-        }
-    }
-
-    fn of_record(entity: records::ClientEntity<'_>) -> Self {
-        Self {
-            user: entity.user.map(EntityName::of_record),
-            client_id: entity.client_id.map(EntityName::of_record),
-            ip: entity.ip.map(EntityName::of_record),
-        }
-    }
-}
-
-impl EntityName {
-    fn as_record(&self) -> records::EntityName<'_> {
-        match self {
-            Self::Default => records::EntityName::Default,
-            Self::Named(name) => records::EntityName::Named(name),
-        }
-    }
-
-    fn of_record(name: records::EntityName<'_>) -> Self {
-        match name {
-            records::EntityName::Default => Self::Default,
-            records::EntityName::Named(name) => Self::Named(name.to_owned()),
-        }
-    }
 }
 
 /// Why a record is not valid in the current state.

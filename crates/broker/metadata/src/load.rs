@@ -121,7 +121,8 @@ impl MetadataLoad {
     }
 
     fn read(&mut self, logs: &mut LogSet) -> Result<(), LoadError> {
-        let (from, first) = (self.next, FirstBatch::AlwaysWhole);
+        let from = self.next;
+        let first = FirstBatch::AlwaysWhole;
         let read =
             logs.read(METADATA_PARTITION, from, LOAD_READ_BYTES, first, IsolationLevel::ReadUncommitted);
         self.awaits_download = matches!(read, Err(ReadError::NotLocal));
@@ -133,7 +134,8 @@ impl MetadataLoad {
         if bytes.is_empty() || BatchView::parse(&bytes).is_ok_and(|(batch, _)| batch.next_offset() <= from) {
             return Err(damaged(from, "missing batch before the end of the log"));
         }
-        (self.batches, self.replayed_bytes) = (bytes.into(), 0);
+        self.batches = bytes.into();
+        self.replayed_bytes = 0;
         Ok(())
     }
 
@@ -168,7 +170,8 @@ impl MetadataLoad {
                 .and_then(|decoded| self.replay_record(&decoded))
                 .map_err(|source| LoadError::Invalid { offset: record.offset, source })?;
             if let Some(MetadataChange::TopicDeleted(topic)) = change {
-                let (name, without_topic_id) = (topic.name.clone(), OffsetsWithoutTopicId::Keep);
+                let name = topic.name.clone();
+                let without_topic_id = OffsetsWithoutTopicId::Keep;
                 self.deleted.push(DeletedTopic { name, id: topic.id, without_topic_id });
             }
         }

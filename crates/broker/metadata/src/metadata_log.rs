@@ -92,7 +92,9 @@ impl MetadataLog {
     /// before each round. The time then goes into the journal before the other records that wait: without it, a start would trust the wrong
     /// clock that wrote them. While the disk is full or too many proposals are pending, this proposes nothing, and other records can come first.
     pub fn store_time(&mut self, logs: &mut LogSet, now: Now) {
-        let Some((time, stored)) = logs.known_time(now).zip(self.stored_time) else { return };
+        let Some(time) = logs.known_time(now) else { return };
+        let Some(stored) = self.stored_time else { return };
+
         let is_writable = || {
             logs.ended().is_none()
                 && logs.space() == Space::Ready
@@ -225,7 +227,9 @@ impl MetadataLog {
                 Ok(last_offset)
             }
             Err(error) => {
-                undos.into_iter().rev().for_each(|undo| self.proposed.undo(undo));
+                for undo in undos.into_iter().rev() {
+                    self.proposed.undo(undo);
+                }
                 Err(error)
             }
         }

@@ -231,7 +231,8 @@ fn alter_broker(
     last: &mut Option<Offset>,
 ) -> Result<(), Refusal> {
     let permit = node.access(context.key).cluster()?;
-    let (node_id, broker) = (node.settings().node_id, resource.name);
+    let node_id = node.settings().node_id;
+    let broker = resource.name;
     if !broker.is_empty() && !node.placement().answers_for_name(broker) {
         let why = format!("Unexpected broker id, expected {node_id}, but received {broker}");
         return Err(invalid_request(why));

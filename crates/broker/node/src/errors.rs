@@ -42,8 +42,8 @@ pub(crate) fn check_leader_epoch(asked: i32, current: LeaderEpoch) -> Result<(),
     }
 }
 
-/// What the runtime of the coordinators answered in a shard's stead, as most APIs say it.
-pub(crate) fn of_runtime(refusal: RuntimeRefusal) -> ErrorCode {
+/// The code that most APIs use when the runtime of the coordinators refuses a request in place of a shard.
+pub(crate) fn runtime_error_code(refusal: RuntimeRefusal) -> ErrorCode {
     match refusal {
         RuntimeRefusal::Loading => ErrorCode::CoordinatorLoadInProgress,
         RuntimeRefusal::NotCoordinator => ErrorCode::NotCoordinator,
@@ -55,20 +55,23 @@ pub(crate) fn of_runtime(refusal: RuntimeRefusal) -> ErrorCode {
     }
 }
 
-/// A coordinator did not answer a listing; `failure` is the first coordinator whose log could not be read.
+/// The code for a listing that a coordinator did not answer. `failure` is the first coordinator whose log could not be read.
 ///
 /// Clients take NOT_COORDINATOR in a listing for "another broker has the rest". There is no other broker, so a log that
 /// cannot be read is reported, and clients that came during a reload or a stop try again.
-pub(crate) fn of_listing(refusal: RuntimeRefusal, failure: Option<(PartitionIndex, &Failure)>) -> ErrorCode {
+pub(crate) fn listing_error_code(
+    refusal: RuntimeRefusal,
+    failure: Option<(PartitionIndex, &Failure)>,
+) -> ErrorCode {
     match refusal {
         RuntimeRefusal::NotCoordinator if failure.is_some() => ErrorCode::KafkaStorageError,
         RuntimeRefusal::NotCoordinator => ErrorCode::CoordinatorNotAvailable,
-        other => of_runtime(other),
+        other => runtime_error_code(other),
     }
 }
 
-/// What a coordinator refused.
-pub(crate) fn of_group(error: GroupError) -> ErrorCode {
+/// The code for an error of a group coordinator.
+pub(crate) fn group_error_code(error: GroupError) -> ErrorCode {
     match error {
         GroupError::InvalidGroupId => ErrorCode::InvalidGroupId,
         GroupError::InvalidSessionTimeout => ErrorCode::InvalidSessionTimeout,
@@ -97,8 +100,8 @@ pub(crate) fn of_group(error: GroupError) -> ErrorCode {
     }
 }
 
-/// What a coordinator of transactions refused.
-pub(crate) fn of_transaction(error: TransactionError) -> ErrorCode {
+/// The code for an error of a transaction coordinator.
+pub(crate) fn transaction_error_code(error: TransactionError) -> ErrorCode {
     match error {
         TransactionError::InvalidRequest => ErrorCode::InvalidRequest,
         TransactionError::InvalidTransactionTimeout => ErrorCode::InvalidTransactionTimeout,
@@ -118,16 +121,20 @@ pub(crate) fn of_transaction(error: TransactionError) -> ErrorCode {
     }
 }
 
-/// As [`of_transaction`], in a version of a protocol that knows PRODUCER_FENCED only from `fenced_from` on.
-pub(crate) fn of_transaction_in(version: i16, fenced_from: i16, error: TransactionError) -> ErrorCode {
-    match of_transaction(error) {
+/// As [`transaction_error_code`], in a version of a protocol that knows PRODUCER_FENCED only from `fenced_from` on.
+pub(crate) fn transaction_error_code_for_version(
+    version: i16,
+    fenced_from: i16,
+    error: TransactionError,
+) -> ErrorCode {
+    match transaction_error_code(error) {
         ErrorCode::ProducerFenced if version < fenced_from => ErrorCode::InvalidProducerEpoch,
         code => code,
     }
 }
 
-/// Bytes that are not a record batch of format 2.
-pub(crate) fn of_batch(error: &BatchError) -> Refusal {
+/// The refusal of bytes that are not a record batch of format 2.
+pub(crate) fn malformed_batch_refusal(error: &BatchError) -> Refusal {
     let code = match error {
         BatchError::Truncated { .. } | BatchError::BadLength(_) => ErrorCode::CorruptMessage,
         BatchError::UnsupportedMagic(_) | BatchError::Record { .. } => ErrorCode::InvalidRecord,
@@ -137,8 +144,8 @@ pub(crate) fn of_batch(error: &BatchError) -> Refusal {
     Refusal::with_message(code, error.to_string())
 }
 
-/// A batch that breaks a rule for clients.
-fn of_invalid_batch(error: &InvalidBatch) -> Refusal {
+/// The refusal of a batch that breaks a rule for clients.
+fn invalid_batch_refusal(error: &InvalidBatch) -> Refusal {
     let code = match error {
         InvalidBatch::Crc => ErrorCode::CorruptMessage,
         InvalidBatch::TooLarge { .. } | InvalidBatch::DecompressesTooLarge { .. } => {
@@ -162,11 +169,11 @@ fn of_invalid_batch(error: &InvalidBatch) -> Refusal {
     refusal
 }
 
-/// An append that was refused.
-pub(crate) fn of_append(error: &AppendError) -> Refusal {
+/// The refusal for an append that the log has rejected.
+pub(crate) fn append_refusal(error: &AppendError) -> Refusal {
     let code = match error {
-        AppendError::NotABatch(error) => return of_batch(error),
-        AppendError::Invalid(error) => return of_invalid_batch(error),
+        AppendError::NotABatch(error) => return malformed_batch_refusal(error),
+        AppendError::Invalid(error) => return invalid_batch_refusal(error),
         AppendError::UnknownPartition | AppendError::Fenced => ErrorCode::NotLeaderOrFollower,
         AppendError::Offline { .. } | AppendError::Poisoned { .. } | AppendError::DiskFull => {
             ErrorCode::KafkaStorageError
@@ -186,10 +193,10 @@ pub(crate) fn of_append(error: &AppendError) -> Refusal {
     Refusal::with_message(code, error.to_string())
 }
 
-/// A change of the metadata that was refused.
-pub(crate) fn of_proposal(error: &ProposeError) -> Refusal {
+/// The refusal for a change that the metadata log has rejected.
+pub(crate) fn proposal_refusal(error: &ProposeError) -> Refusal {
     let code = match error {
-        ProposeError::Append(error) => return of_append(error),
+        ProposeError::Append(error) => return append_refusal(error),
         // What it was decided on is being changed by another request; admin clients try again on this code.
         ProposeError::Invalid(_) | ProposeError::Busy => ErrorCode::NotController,
         ProposeError::TooLong(_) | ProposeError::TooLarge => ErrorCode::InvalidRequest,
@@ -197,8 +204,8 @@ pub(crate) fn of_proposal(error: &ProposeError) -> Refusal {
     Refusal::with_message(code, error.to_string())
 }
 
-/// A read that was refused.
-pub(crate) fn of_read(error: &ReadError) -> ErrorCode {
+/// The code for a read that the log has rejected.
+pub(crate) fn read_error_code(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::UnknownPartition => ErrorCode::NotLeaderOrFollower,
         ReadError::Offline { .. } | ReadError::Store(_) => ErrorCode::KafkaStorageError,

@@ -179,15 +179,16 @@ impl<'a> Logins<'a> {
         Self { connections, credentials, quotas, audit, counts, random }
     }
 
-    /// The client of a new connection has logged in at an earlier owner. That counts if the listener has the mechanism, and the user
-    /// was not deleted meanwhile: a silent connection has no owner that could close it.
+    /// Takes over the login that the client of a new connection has made at an earlier owner. The login counts if the listener has the
+    /// mechanism and the user still exists. The user is checked here, because no owner can close a silent connection of a deleted user.
     pub(crate) fn resume_login(&mut self, now: Now, id: ConnectionId, moved: MovedLogin) {
         // With another salt, the user may have been deleted and created again.
         let is_same = |salt: &[u8]| moved.salt.as_deref().is_none_or(|earlier| earlier == salt);
         if moved.mechanism.hash().is_some() && !salt_of(self.credentials, &moved).is_some_and(is_same) {
             return tracing::info!("user {:?} was deleted or changed, and must log in again", moved.user);
         }
-        let (connections, principal) = (&mut *self.connections, Principal::user(&moved.user));
+        let connections = &mut *self.connections;
+        let principal = Principal::user(&moved.user);
         if connections.login_mut(id).is_some_and(|login| login.resume(now.monotonic, moved)) {
             connections.set_principal(id, principal);
         }
@@ -205,18 +206,20 @@ impl<'a> Logins<'a> {
             return;
         }
         let connections = &mut *self.connections;
-        let mut of_users: BTreeMap<&str, BTreeSet<ConnectionId>> = BTreeMap::new();
+        let mut connections_by_user: BTreeMap<&str, BTreeSet<ConnectionId>> = BTreeMap::new();
         for (id, login) in connections.logins() {
             if let Some((hash, user)) = login.credential()
                 && let Some((user, mechanisms)) = deleted.get_key_value(user)
                 && mechanisms.contains(&mechanism_code(hash))
             {
-                of_users.entry(user).or_default().insert(id);
+                connections_by_user.entry(user).or_default().insert(id);
             }
         }
-        for (user, ids) in of_users {
+        for (user, ids) in connections_by_user {
             tracing::info!(connections = ids.len(), "closing the connections of the deleted user {user:?}");
-            ids.into_iter().for_each(|id| connections.close(id));
+            for id in ids {
+                connections.close(id);
+            }
         }
     }
 
@@ -244,12 +247,13 @@ impl<'a> Logins<'a> {
         }
     }
 
-    /// The client sends a message of the mechanism.
+    /// Handles the client's next message of the SASL mechanism.
     pub(crate) fn continue_login(&mut self, now: Now, key: &RequestKey, message: &[u8]) -> Step {
         let mut random = [0; NONCE_BYTES];
         self.random.fill(&mut random);
         let Some(login) = self.connections.login_mut(key.connection) else { return Step::OutOfPlace };
-        let (was_logged_in, was_refused) = (login.user().is_some(), login.refusal().is_some());
+        let was_logged_in = login.user().is_some();
+        let was_refused = login.refusal().is_some();
         let step = login.authenticate(now.monotonic, message, &Stored(self.credentials), &nonce(random));
         if !was_refused {
             self.note_step(key, was_logged_in, &step);
@@ -299,14 +303,16 @@ impl<'a> Logins<'a> {
         step
     }
 
-    /// A certificate has shown who a client is, or was refused for this reason.
+    /// Notes the principal that a client's certificate has shown, or the reason why the certificate was refused.
     pub(crate) fn note_certificate(
         &mut self,
         listener: ListenerId,
         peer: SocketAddr,
         result: Result<&Principal, &str>,
     ) {
-        self.counts.failed += u64::from(result.is_err());
+        if result.is_err() {
+            self.counts.failed += 1;
+        }
         self.audit.note_certificate(listener, peer, result);
     }
 }

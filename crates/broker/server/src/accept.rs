@@ -70,7 +70,8 @@ fn open(shared: &Rc<Shared>, entrance: &Rc<Entrance>, stream: TcpStream, peer: S
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!("cannot set TCP_NODELAY for {peer}: {error}");
     }
-    let (shared, entrance) = (Rc::clone(shared), Rc::clone(entrance));
+    let shared = Rc::clone(shared);
+    let entrance = Rc::clone(entrance);
     let Some(tls) = entrance.tls.clone() else {
         return begin(shared, entrance, stream, None, admitted);
     };

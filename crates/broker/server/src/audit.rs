@@ -110,7 +110,7 @@ pub(super) fn deliver(shared: &Shared) {
 pub(super) fn finish(shared: &Shared, failure: Option<&str>) {
     let last = shared.node.borrow_mut().take_last_audit();
     let Some(writer) = &shared.audit else { return };
-    let stopped = of_server(&shared.node.borrow(), shared.clock.now(), Action::Stop);
+    let stopped = server_event(&shared.node.borrow(), shared.clock.now(), Action::Stop);
     let stopped = Event { detail: failure.map(|why| cut(why).into_owned()), ..stopped };
     if !writer.finish(last.into_iter().chain([alone(stopped)]), STOP_TIMEOUT) {
         tracing::error!("the last events are missing in the audit log: it could not be written in time");
@@ -121,11 +121,11 @@ pub(super) fn finish(shared: &Shared, failure: Option<&str>) {
 pub(super) fn started(node: &Node, now: Now) -> Event {
     let new = Some(Value::Text(env!("CARGO_PKG_VERSION").to_owned()));
     let changes = vec![Change { name: "version".to_owned(), old: None, new }];
-    Event { changes, ..of_server(node, now, Action::Start) }
+    Event { changes, ..server_event(node, now, Action::Start) }
 }
 
 /// A server of a cluster has a name, a single one only its `node.id`.
-fn of_server(node: &Node, now: Now, action: Action) -> Event {
+fn server_event(node: &Node, now: Now, action: Action) -> Event {
     let status = node.cluster_status(now.monotonic);
     let name = status.name.map_or_else(|| status.id.to_string(), str::to_owned);
     Event::new(now.wall, Client::server(&name), action, Resource::new("server", name))

@@ -40,7 +40,8 @@ pub(super) struct Clustered {
 
 impl Clustered {
     pub(super) fn new(cluster: Cluster, node: &mut Node, now: Now) -> Self {
-        let (me, store_fingerprint) = (server(cluster.me(), ServerState::Owner), cluster.store_fingerprint());
+        let me = server(cluster.me(), ServerState::Owner);
+        let store_fingerprint = cluster.store_fingerprint();
         node.notify(now, ClusterEvent::Joined { me, store_fingerprint });
         Self {
             cluster,
@@ -72,7 +73,9 @@ impl Clustered {
         let version = self.cluster.version();
         if self.version.replace(version) != version {
             let view = self.cluster.view();
-            news(&view, self.cluster.me()).for_each(|event| node.notify(now, event));
+            for event in news(&view, self.cluster.me()) {
+                node.notify(now, event);
+            }
             self.view.replace(view);
             self.changed.notify_waiters();
         }
@@ -104,13 +107,14 @@ impl Clustered {
 
 fn news(view: &View, me: &Member) -> impl Iterator<Item = ClusterEvent> {
     let state = |is_warm| if is_warm { ServerState::Warm } else { ServerState::Cold };
-    let standbys = view.standbys.iter().map(|one| server(&one.member, state(one.is_warm)));
-    let is_present = |name: &str| name == me.name || view.standbys.iter().any(|one| one.member.name == name);
+    let standbys = view.standbys.iter().map(|standby| server(&standby.member, state(standby.is_warm)));
+    let is_present =
+        |name: &str| name == me.name || view.standbys.iter().any(|standby| standby.member.name == name);
     let absent = view.names.iter().filter(|(_, name)| !is_present(name));
     let absent = absent.map(|(id, name)| Server { id: *id, name: name.clone(), ..Server::default() });
     let news = [
         ClusterEvent::OtherServers(standbys.chain(absent).collect()),
-        ClusterEvent::OtherBrokers(view.standbys.iter().map(|one| broker(&one.member)).collect()),
+        ClusterEvent::OtherBrokers(view.standbys.iter().map(|standby| broker(&standby.member)).collect()),
         ClusterEvent::Succession(Succession {
             other_owner: view.owner.as_ref().map(|owner| owner.name.clone()),
             predecessor: view.predecessor.clone(),

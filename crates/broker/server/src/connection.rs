@@ -163,8 +163,10 @@ impl Sender {
 
     /// Tells the node and the writer what the socket has not taken. Closes the connection after its last response.
     fn note_rest(&self, node: &mut Node) -> io::Result<()> {
-        let (unsent_bytes, backlog) = (self.unsent.borrow().rest_bytes(), self.outgoing.backlog()?);
-        let (rest_bytes, is_closing) = (unsent_bytes + backlog.bytes, node.is_closing(self.id));
+        let unsent_bytes = self.unsent.borrow().rest_bytes();
+        let backlog = self.outgoing.backlog()?;
+        let rest_bytes = unsent_bytes + backlog.bytes;
+        let is_closing = node.is_closing(self.id);
         if rest_bytes == 0 && is_closing {
             self.close();
         }
@@ -466,8 +468,11 @@ async fn receive(
             }
         }
     };
+
+    if sender.closed.get() {
+        return Ok(None);
+    }
     match received {
-        _ if sender.closed.get() => Ok(None),
         Ok((0, _)) if buffer.is_empty() => Ok(None),
         Ok((0, _)) => Err("the client disconnected in the middle of a request".to_owned()),
         Ok((_, summaries)) => {
@@ -487,7 +492,8 @@ fn admit_frames(
     (buffer, summaries): (&mut Vec<u8>, &mut Summaries),
     turn_us: u64,
 ) -> Result<usize, String> {
-    let (mut used, mut used_us) = (0, 0);
+    let mut used = 0;
+    let mut used_us = 0;
     let mut is_held = false;
     let mut node = shared.node.borrow_mut();
     while let Some(length) = complete_length(&buffer[used..], sender.request_max(shared))? {

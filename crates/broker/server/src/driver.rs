@@ -46,7 +46,9 @@ async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
         let is_open = shared.node.borrow().is_open();
         if !std::mem::replace(&mut was_open, is_open) && is_open {
             // Clients that connected before the first metadata was durable, or during a pause, are still waiting.
-            shared.senders.borrow().values().for_each(|sender| sender.wake_reader());
+            for sender in shared.senders.borrow().values() {
+                sender.wake_reader();
+            }
         }
         let phase = shared.node.borrow().phase();
         match phase {
@@ -105,7 +107,8 @@ fn deliver(shared: &Rc<Shared>) {
 fn step(shared: &Shared) -> bool {
     shared.admitted_bytes.set(0);
     let now = shared.clock.now();
-    let (clock, mut parts) = (|| shared.clock.monotonic(), StepParts::new(now.monotonic));
+    let clock = || shared.clock.monotonic();
+    let mut parts = StepParts::new(now.monotonic);
     let more = shared.node.borrow_mut().step(now, &clock, &mut |part| parts.note(part, clock()));
     shared.long_steps.note(now.monotonic, parts.ended(), || parts.to_string());
     more
@@ -129,7 +132,8 @@ async fn wait(shared: &Rc<Shared>, mut timer: Pin<&mut Sleep>) {
 
 /// Sends the ready responses, with one write for each connection. If there are many, later steps send the rest.
 fn send_ready(shared: &Shared) {
-    let (mut node, senders) = (shared.node.borrow_mut(), shared.senders.borrow());
+    let mut node = shared.node.borrow_mut();
+    let senders = shared.senders.borrow();
     let ready = node.take_with_output();
     shared
         .to_send

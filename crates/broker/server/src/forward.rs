@@ -111,14 +111,16 @@ pub(super) async fn receive(shared: Rc<Shared>, clustered: Rc<Clustered>, entran
     let (arrivals, mut arrived) = mpsc::channel(ARRIVALS_MAX);
     clustered.cluster.attach(Inbox { work: Arc::clone(&shared.work), arrivals });
     let begin = |client: Client, channel| -> Result<(), String> {
-        let is_same =
-            |one: &&Rc<Entrance>| one.name == client.listener && one.tls.is_some() == client.is_encrypted;
+        let is_same = |entrance: &&Rc<Entrance>| {
+            entrance.name == client.listener && entrance.tls.is_some() == client.is_encrypted
+        };
         let entrance = entrances.iter().find(is_same).cloned().ok_or_else(|| {
             format!("this server has no such listener as {}; give all servers the same", client.listener)
         })?;
         let admitted = admission::admit_forwarded(&shared, &entrance, &client)?;
         let stream = stream_of(&shared, channel).map_err(|error| error.to_string())?;
-        let (shared, clustered) = (Rc::clone(&shared), Rc::clone(&clustered));
+        let shared = Rc::clone(&shared);
+        let clustered = Rc::clone(&clustered);
         Visit {
             shared,
             clustered,
@@ -215,8 +217,10 @@ impl Visit {
     async fn find_way(&self) -> Way {
         loop {
             let owner = self.clustered.view.borrow().destination().cloned();
+            if self.clustered.is_serving.get() {
+                return Way::Here;
+            }
             match owner {
-                _ if self.clustered.is_serving.get() => return Way::Here,
                 Some(_) if self.origin == Origin::OtherServer => return Way::Back,
                 Some(owner) => match self.open_channel(&owner).await {
                     Ok(channel) if self.becomes_owner(&owner).await => {
@@ -268,16 +272,17 @@ impl Visit {
 
     /// Lets the node of this server answer.
     async fn serve(&mut self, stream: &mut Stream) -> io::Result<Next> {
-        let (shared, clustered) = (Rc::clone(&self.shared), Rc::clone(&self.clustered));
+        let shared = Rc::clone(&self.shared);
+        let clustered = Rc::clone(&self.clustered);
         let sender = connection::register(&shared, &self.entrance, stream, &mut self.admitted);
         if let Some(Login { user, mechanism, left_ms, salt }) = self.login() {
             let moved =
                 Mechanism::named(&mechanism).map(|mechanism| MovedLogin { user, mechanism, left_ms, salt });
             let mut node = shared.node.borrow_mut();
             // A client whose login the node does not accept is disconnected at its next request.
-            moved.into_iter().for_each(|login| {
+            if let Some(login) = moved {
                 node.notify(shared.clock.now(), milepost_node::Event::LoginMoved(sender.id(), login));
-            });
+            }
             sender.note_login(&node);
         }
         let is_moving = tokio::select! {
@@ -323,14 +328,16 @@ impl Visit {
             return Err(io::Error::other("it does not own the journal any more"));
         }
         let client = Client { login: self.login(), ..self.client.clone() };
-        let (cluster, owner) = (self.clustered.cluster.clone(), owner.clone());
+        let cluster = self.clustered.cluster.clone();
+        let owner = owner.clone();
         stream_of(&self.shared, tokio::task::spawn_blocking(move || cluster.forward(&owner, client)).await??)
     }
 
     async fn forward(&mut self, stream: &mut Stream, channel: Stream, owner: &Member) -> io::Result<Next> {
         // The owner limits the clients that have not logged in.
         self.admitted.unproven = None;
-        let (clustered, idle) = (&self.clustered, Duration::from_millis(self.shared.idle_max_ms));
+        let clustered = &self.clustered;
+        let idle = Duration::from_millis(self.shared.idle_max_ms);
         // A machine that vanished closes no connection, so its clients would wait for long.
         let gone = async {
             clustered.until(|| clustered.view.borrow().owner.as_ref() != Some(owner)).await;
@@ -339,18 +346,20 @@ impl Visit {
             }
             io::Error::other(format!("the owner {} is gone", owner.name))
         };
-        // The link tells of a hand-over or a failure a moment after the channel.
-        let told = clustered.until(|| clustered.view.borrow().owner.as_ref() != Some(owner));
+        // The link between the servers reports a hand-over or a failure a moment after the forwarding channel has ended.
+        let owner_changed = clustered.until(|| clustered.view.borrow().owner.as_ref() != Some(owner));
         let relayed = relay::relay(stream, channel, idle, self.turn_to_close(), gone).await?;
         match relayed {
             Relayed::Returned(login) => {
-                (self.client.login, self.moved_at) = (login, Instant::now());
-                let _still_owner = timeout(RETRY_PAUSE, told).await;
+                self.client.login = login;
+                self.moved_at = Instant::now();
+                let _still_owner = timeout(RETRY_PAUSE, owner_changed).await;
                 Ok(Next::FindOwner)
             }
-            // A client that loses all connections at once takes the cluster for down. A login ends with the owner that knew it.
+            // A client that loses all connections at once assumes that the cluster is down, so its connection waits for the next owner.
+            // On a listener with logins it cannot wait, because a login ends with the owner that knew it.
             Relayed::Interrupted if self.entrance.request_max.is_none() => {
-                Ok(timeout(FAILURE_TIME, told).await.map_or(Next::Close, |()| Next::FindOwner))
+                Ok(timeout(FAILURE_TIME, owner_changed).await.map_or(Next::Close, |()| Next::FindOwner))
             }
             Relayed::Interrupted | Relayed::Closed => Ok(Next::Close),
         }

@@ -25,7 +25,8 @@ const DISK_FAILOVERS: u32 = 2;
 /// Runs until the server stops.
 pub(super) async fn run(shared: Rc<Shared>, clustered: Rc<Clustered>) {
     let owner = Owner { shared: &shared, clustered: &clustered };
-    let (mut last_linked, mut full_since) = (None, None);
+    let mut last_linked = None;
+    let mut full_since = None;
     while !clustered.must_leave.get() {
         if owner.has_standbys() {
             last_linked = Some(Instant::now());

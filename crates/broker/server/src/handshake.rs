@@ -46,7 +46,7 @@ impl From<String> for Failure {
 }
 
 impl Failure {
-    fn of(error: &io::Error) -> Self {
+    fn from_io_error(error: &io::Error) -> Self {
         match error.get_ref().and_then(|inner| inner.downcast_ref()) {
             Some(TlsError::InvalidCertificate(_) | TlsError::NoCertificatesPresented) => {
                 Self::Certificate(explain(error))
@@ -145,7 +145,7 @@ impl Handshakes {
             (connection, result) = self.process(connection, received).await?;
             // An error is told to the client too.
             let sent = time_left.send(stream, &mut connection).await;
-            result.map_err(|error| Failure::of(&error))?;
+            result.map_err(|error| Failure::from_io_error(&error))?;
             sent?;
         }
         let principal = tls.principal(&connection).map_err(Failure::Certificate)?;

@@ -42,7 +42,9 @@ async fn run(shared: Rc<Shared>, mut job: Job) {
     };
     // A panic ends the process, so the runtime is being shut down.
     let Some(job) = job else { return };
-    let (now, queue, client) = (clock.now(), job.queue(), job.client());
+    let now = clock.now();
+    let queue = job.queue();
+    let client = job.client();
     shared.node.borrow_mut().finish_job(now, job);
     shared.long_steps.note(now.monotonic, clock.monotonic(), || name(queue).to_owned());
     if let Some(sender) = client.and_then(|client| shared.senders.borrow().get(&client).cloned()) {

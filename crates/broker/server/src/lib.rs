@@ -115,7 +115,7 @@ impl Shared {
             .clone()
             .map(|audit| AuditWriter::start(audit, audit::started(&node, clock.now()), Arc::clone(&work)));
         let shared = Rc::new(Self {
-            request_max: RequestMax::of(settings),
+            request_max: RequestMax::from_settings(settings),
             network: Network::start(settings.network_threads).map_err(ServeError::Runtime)?,
             peers: Rc::new(Peers::within(milepost_engine::open_files_max())),
             metrics_wanted: MetricsWanted::default(),
@@ -230,7 +230,7 @@ impl StopSignals {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
-    async fn one(&mut self) {
+    async fn next_signal(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
             _ = self.interrupt.recv() => {}
@@ -256,8 +256,10 @@ impl Bound {
             .enable_all()
             .build()
             .map_err(ServeError::Runtime)?;
-        let (sockets, token_keys) = (Vec::new(), Vec::new());
-        let (signals, monitored) = (None, None);
+        let sockets = Vec::new();
+        let token_keys = Vec::new();
+        let signals = None;
+        let monitored = None;
         let mut bound =
             Self { runtime, sockets, token_keys, listeners: Vec::new(), signals, monitored, cluster: None };
         listeners.iter().try_for_each(|listener| bound.bind(listener))?;
@@ -323,7 +325,7 @@ impl Bound {
         self.runtime.block_on(async {
             tokio::select! {
                 done = done => Some(done.expect("the work has not panicked")),
-                () = signals.one() => None,
+                () = signals.next_signal() => None,
             }
         })
     }
@@ -395,7 +397,7 @@ fn cannot_listen(address: &Endpoint, source: io::Error) -> ServeError {
 }
 
 async fn stop_on_signal(shared: Rc<Shared>, mut signals: StopSignals) {
-    signals.one().await;
+    signals.next_signal().await;
     if let Some(clustered) = &shared.cluster {
         tracing::info!("stopping: leaving the cluster");
         clustered.must_leave.set(true);

@@ -19,7 +19,7 @@ pub(super) struct RequestMax {
 
 impl RequestMax {
     /// The limit for clients that have logged in, or need not.
-    pub(super) fn of(settings: &BrokerSettings) -> Self {
+    pub(super) fn from_settings(settings: &BrokerSettings) -> Self {
         match settings.memory.one_request_bytes.filter(|bytes| *bytes < settings.request_max_bytes) {
             Some(bytes) => Self { bytes, setting: MemoryLimits::ONE_REQUEST },
             None => Self { bytes: settings.request_max_bytes, setting: "socket.request.max.bytes" },
@@ -91,7 +91,7 @@ mod tests {
         let of = |ceiling: &str| {
             let mut loader = milepost_config::Loader::default();
             loader.flag(&format!("milepost.memory.max.bytes={ceiling}")).unwrap();
-            let max = RequestMax::of(&loader.finish().unwrap());
+            let max = RequestMax::from_settings(&loader.finish().unwrap());
             (max.bytes >> 20, max.setting)
         };
         assert_eq!(of("134217728"), (32, MemoryLimits::ONE_REQUEST));

@@ -85,7 +85,8 @@ impl StepParts {
     pub(super) fn note(&mut self, name: &'static str, ended: Instant) {
         let took_us = ended.us_since(std::mem::replace(&mut self.ended, ended));
         if took_us > self.longest_us {
-            (self.longest, self.longest_us) = (name, took_us);
+            self.longest = name;
+            self.longest_us = took_us;
         }
     }
 

@@ -95,7 +95,7 @@ pub(super) async fn answer(shared: Rc<Shared>, monitored: Monitored, entrances: 
                     let _gave_up = answer.try_send(shared.node.borrow().check_ready());
                 }
                 Question::Driver(answer) => {
-                    let remaining = |one: &Rc<Entrance>| Some((one.name.clone(), one.tls.as_ref()?.remaining_seconds()));
+                    let remaining = |entrance: &Rc<Entrance>| Some((entrance.name.clone(), entrance.tls.as_ref()?.remaining_seconds()));
                     let certificates = entrances.iter().filter_map(remaining).collect();
                     let node = ("node".to_owned(), processor_time());
                     let threads = std::iter::once(node).chain(shared.network.processor_times()).collect();

@@ -75,8 +75,11 @@ pub(super) async fn relay(
     stop: impl Future<Output = ()>,
     gone: impl Future<Output = io::Error>,
 ) -> io::Result<Relayed> {
-    let (requests, responses) = (Frames::default(), Frames::default());
-    let (returning, delivered, answered) = (Notify::new(), Notify::new(), Cell::new(0));
+    let requests = Frames::default();
+    let responses = Frames::default();
+    let returning = Notify::new();
+    let delivered = Notify::new();
+    let answered = Cell::new(0);
     let up = async {
         let mut stop = pin!(stop);
         loop {
@@ -128,13 +131,16 @@ pub(super) async fn relay(
         is_returned = down => is_returned,
         error = gone => Err(error),
     };
-    match is_returned {
-        Ok(true) => take_back(client, &owner.unread[RETURN.len()..]),
-        _ if requests.missing.get() == 0 && answered.get() == requests.complete.get() => {
-            Ok(Relayed::Interrupted)
-        }
-        ended => ended.map(|_| Relayed::Closed),
+
+    if matches!(is_returned, Ok(true)) {
+        return take_back(client, &owner.unread[RETURN.len()..]);
     }
+    let is_all_answered = requests.missing.get() == 0 && answered.get() == requests.complete.get();
+    if is_all_answered {
+        return Ok(Relayed::Interrupted);
+    }
+    is_returned?;
+    Ok(Relayed::Closed)
 }
 
 /// Puts the requests that an owner has returned before those that the client has sent since.

@@ -27,7 +27,8 @@ impl SendQueue {
 
     /// Serves the connections that wait and then the `ready` ones, as far as the budget allows. `send` returns the bytes that it has sent.
     pub(super) fn serve(&mut self, ready: Vec<ConnectionId>, mut send: impl FnMut(ConnectionId) -> usize) {
-        let (mut budget, mut ready) = (Budget::default(), ready.into_iter());
+        let mut budget = Budget::default();
+        let mut ready = ready.into_iter();
         while !budget.is_exceeded()
             && let Some(id) = self.pop().or_else(|| ready.next())
         {

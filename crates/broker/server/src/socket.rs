@@ -128,7 +128,10 @@ impl Writer {
             let next = if rest.len() < 2 * SEND_BYTES { rest } else { &rest[..SEND_BYTES] };
             match self.try_write(next) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(count) => (sent, unsent.sent_bytes) = (sent + count, unsent.sent_bytes + count),
+                Ok(count) => {
+                    sent += count;
+                    unsent.sent_bytes += count;
+                }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) => return Err(error),
             }

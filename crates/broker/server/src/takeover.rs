@@ -43,12 +43,13 @@ impl Delays {
         Self { longest_ms, last_ms: None, owned_since: None }
     }
 
-    /// The journal is lost, or an attempt has failed. Returns the delay before the next attempt.
+    /// Returns the delay before the next attempt to take over, after the journal was lost or an attempt has failed.
     fn next_ms(&mut self, now: Instant) -> u64 {
         let was_long = self.owned_since.take().is_some_and(|since| now.ms_since(since) >= LONG_OWNERSHIP_MS);
-        let delay_ms = match self.last_ms.filter(|_| !was_long) {
-            None => 0,
-            Some(last_ms) => (last_ms * 2).clamp(FIRST_DELAY_MS, self.longest_ms),
+        let delay_ms = match self.last_ms {
+            Some(last_ms) if !was_long => (last_ms * 2).clamp(FIRST_DELAY_MS, self.longest_ms),
+            // The first attempt comes at once, and so does the first after a long ownership.
+            _ => 0,
         };
         self.last_ms = Some(delay_ms);
         delay_ms
@@ -90,11 +91,13 @@ pub(super) async fn take_over_again(shared: Rc<Shared>, open: OpenEngine) {
 /// # Errors
 /// The reason, for people.
 async fn take_over(shared: &Shared, open: &OpenEngine) -> Result<(), String> {
-    let (open, clock) = (Arc::clone(open), shared.clock);
+    let open = Arc::clone(open);
+    let clock = shared.clock;
     let opener = shared.node.borrow_mut().log_opener();
     let opening = tokio::task::spawn_blocking(move || open().map(|engine| opener.open(engine, clock.now())));
     let opened = opening.await.map_err(|error| error.to_string())?;
-    let (mut node, now) = (shared.node.borrow_mut(), shared.clock.now());
+    let mut node = shared.node.borrow_mut();
+    let now = shared.clock.now();
     if let (Err(damage @ AcquireError::Corrupt { .. }), Some(_)) = (&opened, &shared.cluster) {
         // No further attempt can succeed before a person has decided.
         node.notify(now, ClusterEvent::Expelled(format!("cannot take the journal over: {damage}")));

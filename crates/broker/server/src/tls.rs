@@ -83,12 +83,14 @@ impl Tls {
         Ok(Principal::user(&user))
     }
 
-    /// Takes renewed files for new connections, again and again. If they cannot be used, the old ones stay.
+    /// Checks the certificate files at intervals, and uses renewed ones for new connections. If they cannot be used, the old ones stay.
     pub(super) async fn follow_files(self: Rc<Self>, listener: String) {
         let mut reported = None;
         loop {
             let invalid = self.invalid();
-            if let Some(why) = invalid.filter(|_| reported != invalid) {
+            if let Some(why) = invalid
+                && reported != invalid
+            {
                 let remedy = match why {
                     Invalid::NotYet(_) => "check the clock, or replace it",
                     Invalid::Expired(_) => "replace it",
@@ -99,7 +101,8 @@ impl Tls {
             }
             reported = invalid;
             tokio::time::sleep(CHECK_INTERVAL).await;
-            let (settings, known) = (Arc::clone(&self.settings), self.stamps.get());
+            let settings = Arc::clone(&self.settings);
+            let known = self.stamps.get();
             match tokio::task::spawn_blocking(move || renewed(&settings, known)).await {
                 Ok(renewed) => self.take_renewed(&listener, renewed),
                 Err(error) => {
@@ -120,22 +123,24 @@ impl Tls {
             Ok(read) => read,
             Err(why) => return tracing::error!("the listener {listener} keeps its old certificates: {why}"),
         };
-        match validity.invalid_at(SystemTime::now()).filter(|_| self.invalid().is_none()) {
-            Some(why) => {
-                // Its time will come, so the next check reads the files again.
-                if matches!(why, Invalid::NotYet(_)) {
-                    self.stamps.set(known);
-                }
-                if self.refused.replace(Some(stamps)) != Some(stamps) {
-                    tracing::error!("the listener {listener} keeps its old certificates: the new one {why}");
-                }
+
+        // A certificate that is not valid at this time must not replace a valid one.
+        if let Some(why) = validity.invalid_at(SystemTime::now())
+            && self.invalid().is_none()
+        {
+            // The new certificate will become valid. With the old stamps, the next check reads the files again.
+            if matches!(why, Invalid::NotYet(_)) {
+                self.stamps.set(known);
             }
-            None => {
-                self.validity.set(validity);
-                self.config.replace(Arc::new(config));
-                tracing::info!("the listener {listener} uses renewed certificates for new connections");
+            if self.refused.replace(Some(stamps)) != Some(stamps) {
+                tracing::error!("the listener {listener} keeps its old certificates: the new one {why}");
             }
+            return;
         }
+
+        self.validity.set(validity);
+        self.config.replace(Arc::new(config));
+        tracing::info!("the listener {listener} uses renewed certificates for new connections");
     }
 }
 

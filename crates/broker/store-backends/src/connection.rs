@@ -126,9 +126,11 @@ impl Store for Connection {
     fn begin(&mut self, request: Request) -> RequestId {
         self.last += 1;
         let id = RequestId(self.last);
-        let (service, results) = (Arc::clone(&self.worker.service), Arc::clone(&self.results));
+        let service = Arc::clone(&self.worker.service);
+        let results = Arc::clone(&self.results);
         self.worker.requests.spawn(async move {
-            let (begun, failures) = (Instant::now(), results.failures(&request));
+            let begun = Instant::now();
+            let failures = results.failures(&request);
             // Requests that run side by side count as one attempt.
             let before = failures.load(Ordering::Relaxed).min(DOUBLINGS_MAX);
             let result = service.answer(request).await;

@@ -112,8 +112,9 @@ impl Objects {
         let folder = format!("{base}{}", prefix.as_str().trim_end_matches(|last| last != '/'));
         let folder = Some(folder.as_str()).filter(|folder| !folder.is_empty());
         let mut is_ordered = self.list_order == ListOrder::Bytes;
-        let offset = after.filter(|_| is_ordered).map(|after| format!("{base}{after}"));
-        let (mut keys, mut page_token) = (Vec::new(), None);
+        let offset = if is_ordered { after.map(|after| format!("{base}{after}")) } else { None };
+        let mut keys = Vec::new();
+        let mut page_token = None;
         loop {
             let options = PaginatedListOptions {
                 offset: offset.clone(),
@@ -123,9 +124,13 @@ impl Objects {
             let page = self.limits.within(0, self.client.list_paginated(folder, options)).await?;
             let page = page.map_err(|error| failure(&error))?;
             // Others may keep objects with other names in the bucket.
-            let names = page.result.objects.iter().filter_map(|one| one.location.as_ref().strip_prefix(base));
+            let names =
+                page.result.objects.iter().filter_map(|object| object.location.as_ref().strip_prefix(base));
             let found = names.filter_map(|name| Key::new(name).ok());
-            keys.extend(found.filter(|key| key.as_str().starts_with(prefix.as_str()) && Some(key) > after));
+            let is_wanted = |key: &Key| {
+                key.as_str().starts_with(prefix.as_str()) && after.is_none_or(|after| key > after)
+            };
+            keys.extend(found.filter(is_wanted));
             // If a server does not keep the order, any page may have the first keys.
             is_ordered &= keys.is_sorted();
             page_token = page.page_token.filter(|token| !token.is_empty());

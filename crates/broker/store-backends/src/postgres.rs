@@ -132,7 +132,10 @@ impl Postgres {
             if let Some(session) = pool.idle.pop().filter(|session| session.inner.is_usable()) {
                 return Some(session);
             }
-            pool.primary.clone().filter(|_| !pool.is_doubted)?
+            if pool.is_doubted {
+                return None;
+            }
+            pool.primary.clone()?
         };
         // After a failure, the search tries this host again and reports the reason.
         let session = Session::open(&self.login, &primary.host, &self.limits).await.ok();
@@ -159,7 +162,8 @@ impl Postgres {
             self.pool().idle.clear();
         }
         let mut pool = self.pool();
-        (pool.first, pool.is_doubted) = (primary.host.number, false);
+        pool.first = primary.host.number;
+        pool.is_doubted = false;
         pool.primary = Some(Arc::new(primary));
         // Not earlier: a caller that sees the new count must reach the new server.
         self.opened.fetch_add(1, Ordering::SeqCst);

@@ -53,7 +53,9 @@ fn add(
         client_version: request.version.min(decision.settings.transaction_version),
         ..Transaction::clone(transaction)
     };
-    decision.outcome.counts.begun += u64::from(!is_ongoing);
+    if !is_ongoing {
+        decision.outcome.counts.begun += 1;
+    }
     decision.record(hard.id(), next);
     Ok(())
 }

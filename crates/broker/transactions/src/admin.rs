@@ -39,7 +39,8 @@ pub(crate) fn list(decision: &mut Decision<'_>, ticket: Ticket, request: &ListTr
 
 /// Continues a listing as far as the budget allows. Its answer depends on every record.
 pub(crate) fn continue_listing(decision: &mut Decision<'_>, budget: &mut Budget<'_>) {
-    let (hard, now_ms) = (decision.hard, decision.now.wall.0);
+    let hard = decision.hard;
+    let now_ms = decision.now.wall.0;
     let complete = decision.soft.listings.step(budget, |request, last| {
         let hard = hard.next_id(last).and_then(|id| hard.transaction(&id))?;
         Some((Arc::clone(hard.id()), is_wanted(request, hard.transaction(), now_ms).then(|| listed(hard))))

@@ -59,9 +59,9 @@ fn partitions(topics: &[TopicPartitions<'_>]) -> BTreeSet<TransactionPartition> 
     let mut partitions = BTreeSet::new();
     for topic in topics {
         let name: Arc<str> = topic.topic.into();
-        let of_topic = topic.partitions.iter();
+        let indexes = topic.partitions.iter();
         partitions
-            .extend(of_topic.map(|&partition| TransactionPartition { topic: Arc::clone(&name), partition }));
+            .extend(indexes.map(|&partition| TransactionPartition { topic: Arc::clone(&name), partition }));
     }
     partitions
 }

@@ -30,7 +30,9 @@ pub(crate) fn next_deadline(soft: &Soft) -> Option<Instant> {
 
 /// Continues the sweeps, or begins those that are due, up to the first transactional id that needs a record or an effect.
 pub(crate) fn sweep(decision: &mut Decision<'_>, clock: WallClock, budget: &mut Budget<'_>) {
-    let (now, settings, hard) = (decision.now.monotonic, decision.settings, decision.hard);
+    let now = decision.now.monotonic;
+    let settings = decision.settings;
+    let hard = decision.hard;
 
     let time = clock.steady_for(TIMEOUTS_SETTLE_MS);
     let step = decision.soft.timeouts.step(now, settings.abort_timed_out_interval_ms, time);
@@ -73,9 +75,10 @@ fn time_of(decision: &mut Decision<'_>, step: SweepStep) -> Option<SteadyTime> {
 /// When an open transaction times out, if it does.
 fn timeout_of(transaction: &Transaction) -> Option<Timestamp> {
     let has_timeout = transaction.timeout_ms != Transaction::NO_TIMEOUT_MS;
-    let start =
-        transaction.start.filter(|_| has_timeout && transaction.state == TransactionState::Ongoing)?;
-    Some(start.plus_ms(transaction.timeout_ms.into()))
+    if !has_timeout || transaction.state != TransactionState::Ongoing {
+        return None;
+    }
+    Some(transaction.start?.plus_ms(transaction.timeout_ms.into()))
 }
 
 fn abort_if_timed_out(decision: &mut Decision<'_>, time: SteadyTime, hard: &HardTransaction) {
@@ -108,7 +111,9 @@ pub(crate) fn abort_timed_out(decision: &mut Decision<'_>, ticket: Ticket, reque
         let aborted =
             prepare(decision, hard, TransactionEnd::Abort, version, EpochRule::Fence, fresh_producer_id);
         debug_assert!(aborted.is_ok(), "only a producer id was missing");
-        decision.outcome.counts.timed_out += u64::from(aborted.is_ok());
+        if aborted.is_ok() {
+            decision.outcome.counts.timed_out += 1;
+        }
     }
     decision.answer(hard, ticket, Reply::Noted);
 }

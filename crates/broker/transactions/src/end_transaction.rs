@@ -72,7 +72,7 @@ fn with_kept_epochs(
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum UsedEpoch {
     Current,
-    /// The one before the last end of a transaction: the producer has not received the answer.
+    /// The epoch before the last end of a transaction: the producer has not received the answer.
     BeforeLastEnd,
 }
 

@@ -148,7 +148,7 @@ fn after(last: Option<&Arc<str>>) -> (Bound<&str>, Bound<&str>) {
 /// About how much memory the partitions of a transaction take.
 pub(crate) fn partitions_bytes(partitions: &BTreeSet<TransactionPartition>) -> usize {
     let set_bytes = if partitions.is_empty() { 0 } else { PARTITIONS_BYTES };
-    set_bytes + partitions.iter().map(|one| PARTITION_BYTES + one.topic.len()).sum::<usize>()
+    set_bytes + partitions.iter().map(|partition| PARTITION_BYTES + partition.topic.len()).sum::<usize>()
 }
 
 impl HardTransaction {

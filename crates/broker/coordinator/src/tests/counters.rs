@@ -206,7 +206,9 @@ impl Shard for Counters {
     fn replay_marker(&mut self, _: Offset, producer: ProducerIdentity, end: TransactionEnd) {
         let held_back = self.hard.held_back.remove(&producer).unwrap_or_default();
         if end == TransactionEnd::Commit {
-            held_back.into_iter().for_each(|(position, set)| self.apply(position, set));
+            for (position, set) in held_back {
+                self.apply(position, set);
+            }
         }
     }
 

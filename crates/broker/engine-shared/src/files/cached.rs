@@ -118,10 +118,13 @@ impl CachedFile {
         let is_missing = |block: &u64| !self.blocks.contains(block);
         let first = blocks.clone().find(is_missing);
         let last = blocks.rev().find(is_missing);
-        first.zip(last).map_or(0..0, |(first, last)| first..last + 1)
+        match (first, last) {
+            (Some(first), Some(last)) => first..last + 1,
+            _ => 0..0,
+        }
     }
 
-    /// Whether the store has everything of it.
+    /// Whether the store has the whole file.
     pub(super) fn is_stored(&self) -> bool {
         self.stored_bytes == self.length
     }

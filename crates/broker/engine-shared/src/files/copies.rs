@@ -60,7 +60,8 @@ impl FileCopies {
         let mut internal: Vec<_> =
             from_first.take_while(|(name, _)| name.directory.starts_with(INTERNAL)).collect();
         internal.sort_by_cached_key(|(_, file)| file.length());
-        let (mut bytes, room_bytes) = (0, self.room_bytes());
+        let mut bytes = 0;
+        let room_bytes = self.room_bytes();
         let fits = |(_, file): &(_, &StoredFile)| {
             bytes += file.length();
             bytes <= room_bytes
@@ -165,10 +166,13 @@ pub(crate) fn download(
     let mut extents: Vec<_> = wanted.iter().map(|(_, extent)| extent).enumerate().collect();
     extents.sort_by_key(|(_, extent)| (extent.object, extent.at));
     let runs: Vec<_> = extents
-        .chunk_by(|(_, one), (_, next)| one.object == next.object && one.at + one.length == next.at)
+        .chunk_by(|(_, previous), (_, next)| {
+            previous.object == next.object && previous.at + previous.length == next.at
+        })
         .collect();
     let request = |run: &&[(usize, &Extent)]| {
-        let (first, last) = (run[0].1, run[run.len() - 1].1);
+        let first = run[0].1;
+        let last = run[run.len() - 1].1;
         Request::Get { key: keys::part(first.object), part: Some(first.at..last.at + last.length) }
     };
     let mut requests = Requests(store);

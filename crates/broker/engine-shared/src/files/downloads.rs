@@ -68,9 +68,11 @@ impl Downloads {
         self.last_id += 1;
         let id = DownloadId(self.last_id);
         let wanted = blocks.start * BLOCK_BYTES..(blocks.end * BLOCK_BYTES).min(file.written_from);
-        let (mut open, mut begin) = (0, 0);
+        let mut open = 0;
+        let mut begin = 0;
         for extent in stored.extents() {
-            let (from, to) = (wanted.start.max(begin), wanted.end.min(begin + extent.length));
+            let from = wanted.start.max(begin);
+            let to = wanted.end.min(begin + extent.length);
             if from < to {
                 let part = extent.at + from - begin..extent.at + to - begin;
                 let request = store.begin(Request::Get { key: keys::part(extent.object), part: Some(part) });
@@ -79,7 +81,8 @@ impl Downloads {
             }
             begin += extent.length;
         }
-        let (file, generation) = (name.clone(), file.generation);
+        let generation = file.generation;
+        let file = name.clone();
         self.running.push(Download {
             id,
             file,
@@ -164,7 +167,9 @@ impl Downloads {
     /// The cache lacks what has arrived of the running downloads of a file.
     pub(super) fn fail(&mut self, file: &FileName) {
         let downloads = self.running.iter_mut().filter(|download| download.file == *file);
-        downloads.for_each(|download| download.has_failed = true);
+        for download in downloads {
+            download.has_failed = true;
+        }
     }
 
     pub(super) fn is_running(&self, file: &FileName) -> bool {

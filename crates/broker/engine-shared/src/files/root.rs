@@ -131,7 +131,7 @@ impl Root {
         let document = Content::get(&mut rest)?;
         let cuts = Content::get(&mut rest)?;
         let changes = Content::get(&mut rest)?;
-        let is_in_order = earlier.iter().chain([&name]).is_sorted_by(|one, next| one < next);
+        let is_in_order = earlier.iter().chain([&name]).is_sorted_by(|previous, next| previous < next);
         if !rest.is_empty() || !is_in_order {
             return Err(Invalid::Damaged);
         }

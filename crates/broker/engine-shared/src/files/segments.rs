@@ -61,7 +61,7 @@ struct State {
     manifest_bytes: u64,
     creations: Creations,
     /// Answers to the reads of the running checkpoint, which are not handled yet.
-    of_upload: Vec<Ended>,
+    upload_replies: Vec<Ended>,
     erasure_record: TaskRecord,
     deletions: Deletions,
     leftovers: Leftovers,
@@ -96,7 +96,7 @@ impl StoreSegments {
             eviction_record: TaskRecord::default(),
             downloads: Downloads::default(),
             ended: Vec::new(),
-            of_upload: Vec::new(),
+            upload_replies: Vec::new(),
             manifest_bytes: manifest.root_bytes(),
             manifest,
             creations: Creations::default(),
@@ -176,7 +176,7 @@ impl State {
                     locked(&self.core).note_uploaded(key, bytes, connections);
                 }
             } else if !self.downloads.began(ended.id) {
-                self.of_upload.push(ended);
+                self.upload_replies.push(ended);
             } else if let Some(arrived) = self.downloads.answered(ended.id, ended.result) {
                 self.arrived(&arrived);
             }
@@ -219,7 +219,9 @@ impl SegmentStore for StoreSegments {
         state.generations += 1;
         let file = CachedFile::created(state.generations, cache);
         if let Some(before) = state.files.insert(name.clone(), file) {
-            before.cache.into_iter().for_each(|cache| state.cache.close(cache));
+            if let Some(cache) = before.cache {
+                state.cache.close(cache);
+            }
             self.removed.files.insert(name.clone());
         }
         Ok(self.add(name))
@@ -250,7 +252,8 @@ impl SegmentStore for StoreSegments {
     }
 
     fn read(&self, file: FileId, at: u64, into: &mut [u8]) -> Result<usize, StoreError> {
-        let (name, mut state) = (self.name(file), self.state.borrow_mut());
+        let name = self.name(file);
+        let mut state = self.state.borrow_mut();
         let state = &mut *state;
         state.receive();
         let missing = || StoreError::Missing { file: name.clone(), reason: "the file does not exist".into() };
@@ -278,7 +281,8 @@ impl SegmentStore for StoreSegments {
         let state = self.state.get_mut();
         // A part that a later checkpoint has replaced is not lost.
         if let Some(part) = state.downloads.take_missed().filter(|part| state.manifest.files().uses(*part)) {
-            let (key, store) = (keys::part(part), state.store.place());
+            let key = keys::part(part);
+            let store = state.store.place();
             tracing::error!(
                 "the store {store} lacks {key}, so its records cannot be read; unless another server has taken over, {REMEDY}"
             );

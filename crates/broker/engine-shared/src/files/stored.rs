@@ -58,7 +58,9 @@ impl StoredFile {
         let kept = self.extents.len() - self.extents_from(length).len();
         let dropped = self.extents.split_off(kept);
         self.length = dropped.iter().fold(self.length, |rest, extent| rest.saturating_sub(extent.length));
-        if let Some(last) = self.extents.last_mut().filter(|_| self.length > length) {
+        if self.length > length
+            && let Some(last) = self.extents.last_mut()
+        {
             last.length = last.length.saturating_sub(self.length - length);
             self.length = length;
         }

@@ -351,7 +351,8 @@ impl Upload {
         {
             #[cfg(test)]
             if self.settings.has_bug(crate::Bug::RootBeforePieces) {
-                let (key, bytes) = (keys::piece(name), piece_of(&content));
+                let key = keys::piece(name);
+                let bytes = piece_of(&content);
                 means.store.begin(milepost_shared_store::Request::Create { key, bytes });
                 return Next::Worked(0);
             }

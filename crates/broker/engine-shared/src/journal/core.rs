@@ -211,9 +211,9 @@ impl JournalCore {
         self.verification.created_bytes()
     }
 
-    /// Why the owner has stopped for good.
+    /// Why the owner has stopped for good, or `None` while it still runs.
     pub(crate) fn loss(&self) -> Option<String> {
-        self.loss.clone().filter(|_| self.has_stopped)
+        if self.has_stopped { self.loss.clone() } else { None }
     }
 
     /// The store has this manifest or part now. `connections` is their count before the upload.
@@ -253,9 +253,12 @@ impl JournalCore {
     }
 
     pub(crate) fn state(&self) -> JournalState {
+        if self.is_fenced {
+            return JournalState::Fenced;
+        }
+
         let durable = self.verification.confirmed().durable;
         match self.verification.suspicion().or(self.delay.as_deref()) {
-            _ if self.is_fenced => JournalState::Fenced,
             None => JournalState::Durable(durable),
             Some(reason) => JournalState::Delayed { durable, reason: reason.to_owned() },
         }
@@ -328,6 +331,7 @@ impl JournalCore {
         self.untrimmed_bytes += bytes;
     }
 
+    /// Begins to create the next object of the current volume.
     fn write(&mut self, kind: Kind, body: Body) {
         let round = if let Kind::Round(round) = kind { round } else { self.next_placed() };
         let object = Object {
@@ -340,7 +344,8 @@ impl JournalCore {
                 .then(|| self.writes.front().map_or(self.next_number, |first| first.place.1)),
             body,
         };
-        let (place, key) = ((self.volume, self.next_number), keys::object(self.volume, self.next_number));
+        let place = (self.volume, self.next_number);
+        let key = keys::object(self.volume, self.next_number);
         self.next_number += 1;
         let sequence = self.proofs.note_begun();
         let write = Write {
@@ -408,7 +413,10 @@ impl JournalCore {
     fn note_verifying(&mut self, ended: &Ended) {
         if self.writes.is_empty() && !self.is_looking {
             let is_awaited = *self.verification.confirmed() != self.settled;
-            self.delay = ended.result.clone().err().filter(|_| is_awaited).map(|failure| failure.reason);
+            self.delay = match &ended.result {
+                Err(failure) if is_awaited => Some(failure.reason.clone()),
+                _ => None,
+            };
         }
     }
 
@@ -424,7 +432,8 @@ impl JournalCore {
             Some(Verdict::Repaired { volume }) => self.to_close = volume,
             Some(Verdict::Lost(loss)) => {
                 tracing::error!("{loss}");
-                (self.loss, self.to_close) = (Some(loss), self.volume);
+                self.loss = Some(loss);
+                self.to_close = self.volume;
             }
         }
     }
@@ -519,11 +528,11 @@ impl JournalCore {
         }
     }
 
-    /// An object and all before it are durable.
+    /// Notes that the object of `write` and all objects before it are durable, and begins the writes that waited for it.
     fn complete(&mut self, write: &Write) {
         self.proofs.note_written(write.sequence);
         self.settled.place = write.place;
-        // A successor does not read this from a seal.
+        // A successor does not read the checkpoint or the trimmed rounds from a seal.
         if write.kind != Kind::Seal {
             self.settled.checkpoint = write.checkpoint;
             self.settled.trimmed_below = write.trimmed_below;
@@ -539,7 +548,8 @@ impl JournalCore {
             }
             Kind::Opening => {
                 // A successor expects that nothing is missing in the newest volume that somebody has opened.
-                let (volume, first_round) = (self.volume - 1, self.settled.first_round);
+                let volume = self.volume - 1;
+                let first_round = self.settled.first_round;
                 let rounds = self.next_placed().0 - first_round.0;
                 self.trimming.add(ClosedVolume { volume, first_round, rounds });
                 self.settled.first_round = self.next_placed();
@@ -571,7 +581,9 @@ impl JournalCore {
             self.write(Kind::Seal, Body::Seal { node, about });
         } else if self.manifest != self.settled.checkpoint {
             self.write_round(Vec::new());
-        } else if let Some(proof) = self.proofs.wanted().filter(|_| !self.is_looking) {
+        } else if let Some(proof) = self.proofs.wanted()
+            && !self.is_looking
+        {
             // While a write is unsettled, a missing object would prove nothing.
             self.is_looking = true;
             let key = keys::object(self.volume, self.next_number);

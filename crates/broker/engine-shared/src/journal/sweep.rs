@@ -77,7 +77,8 @@ impl Sweep {
             self.waiting.push(listing(found.last().cloned()));
         }
         // Most volumes have only their seal left.
-        let volumes = places.chunk_by(|one, next| one.0 == next.0).filter(|objects| objects.len() > 1);
+        let volumes =
+            places.chunk_by(|previous, next| previous.0 == next.0).filter(|objects| objects.len() > 1);
         for (volume, number) in volumes.flatten().filter(|place| **place < self.end) {
             self.waiting.push(Request::Get { key: keys::object(*volume, *number), part: Some(0..KIND_END) });
         }

@@ -18,7 +18,7 @@ pub(super) struct Trimming {
     /// The next object of the first volume to delete. The opening stays.
     next: u64,
     in_flight: usize,
-    /// Those in flight whose last attempt has failed.
+    /// The objects whose deletion is in flight, and whose last attempt has failed.
     refused: BTreeSet<Key>,
     record: TaskRecord,
 }

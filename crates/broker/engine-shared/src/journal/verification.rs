@@ -307,8 +307,8 @@ impl Verification {
         let Settled { place: (volume, _), first_round, durable, trimmed_below, .. } = *written;
         let open = ClosedVolume { volume, first_round, rounds: durable.next().0 - first_round.0 };
         let all: Vec<_> = trimming.closed().chain([open]).collect();
-        let used = &all[all.iter().rposition(|one| one.first_round <= trimmed_below).unwrap_or(0)..];
-        let rounds = used.iter().flat_map(|one| one.rounds_in(&(trimmed_below..durable.next())));
+        let used = &all[all.iter().rposition(|object| object.first_round <= trimmed_below).unwrap_or(0)..];
+        let rounds = used.iter().flat_map(|object| object.rounds_in(&(trimmed_below..durable.next())));
         let firsts = (used[0].volume..=volume).map(|volume| keys::object(volume, 0));
         // Rounds that have overtaken others are acknowledged later.
         let is_later = |key: &&Key| keys::parse(key).is_some_and(|place| place > written.place);
@@ -330,13 +330,15 @@ impl Verification {
                     return self.pass(run.scope, run.written, run.connections);
                 }
                 if let Some(key) = findings.missing.first().or(findings.starts.first().map(|(key, _)| key)) {
-                    (self.suspicion, self.repaired) = (Some(format!("it has lost {key}")), None);
+                    self.suspicion = Some(format!("it has lost {key}"));
+                    self.repaired = None;
                 }
                 look_ahead(store, written.place.0 + 1, findings)
             }
             Step::LookedAhead { successor: Some(first), .. } => return Some(self.replaced_by(store, first)),
             Step::LookedAhead { findings, .. } if !findings.starts.is_empty() => {
-                let (key, store) = (&findings.starts[0].0, store.place());
+                let key = &findings.starts[0].0;
+                let store = store.place();
                 tracing::error!(
                     "the store {store} has lost {key}, and has an object of another server or cluster in its place; acknowledged data may be lost"
                 );
@@ -375,7 +377,8 @@ impl Verification {
         None
     }
 
-    /// Leaves out what the owner has deleted itself, and keeps only the starts of those of its objects that another server has replaced.
+    /// Removes from `findings` the objects that the owner has deleted itself. Of the starts of objects, it keeps only those that show
+    /// that another server has replaced the object.
     fn without_deleted(&self, mut findings: Findings, written: &Settled, trimming: &Trimming) -> Findings {
         let kept_from = trimming.position().unwrap_or((written.place.0, 0));
         let is_kept = |key: &Key| match keys::parse(key) {
@@ -384,7 +387,8 @@ impl Verification {
         };
         let author = |key: &Key| match keys::parse(key)? {
             (volume, _) if volume >= self.first_volume => Some(self.attempt),
-            place => self.predecessor.filter(|_| place == (self.first_volume - 1, 0)),
+            place if place == (self.first_volume - 1, 0) => self.predecessor,
+            _ => None,
         };
         findings.missing.retain(is_kept);
         findings.starts.retain(|(key, start)| {
@@ -407,7 +411,8 @@ impl Verification {
         None
     }
 
-    /// The missing objects that a successor needs, with their content; or what is lost for good.
+    /// Returns the missing objects that a successor needs and that this server can write again, with their content. If all needed
+    /// objects that are missing are lost for good, the error describes the loss.
     fn rewrites(
         &self,
         missing: BTreeSet<Key>,
@@ -417,7 +422,7 @@ impl Verification {
         let (volume, _) = written.place;
         if volume > 1 && [volume - 1, volume].iter().all(|volume| missing.contains(&keys::object(*volume, 0)))
         {
-            // Another server could open the earlier one, and the two would never meet.
+            // Another server could open the earlier volume, and the two servers would never notice each other.
             return Err(format!("has lost the volumes {} and {volume} of the journal", volume - 1));
         }
         let recent: BTreeMap<_, _> = self.recent_journal.iter().chain(self.recent_uploads.iter()).collect();
@@ -425,7 +430,9 @@ impl Verification {
         let (kept, lost): (Vec<_>, Vec<_>) =
             missing.into_iter().filter(|key| needed.contains(key)).partition(|key| recent.contains_key(key));
         // What can be written again comes first, so that it is there when somebody accepts the loss of the rest.
-        if let Some(first) = lost.first().filter(|_| kept.is_empty()) {
+        if kept.is_empty()
+            && let Some(first) = lost.first()
+        {
             let more =
                 if lost.len() > 1 { format!(" and {} more objects", lost.len() - 1) } else { String::new() };
             return Err(format!(

@@ -103,7 +103,9 @@ fn a_lost_part_manifest_or_journal_is_refused_by_cold_and_warm_servers() {
         if is_warm {
             warm_up(&storage, &standby);
         }
-        keys_in(&storage, folder).iter().for_each(|key| storage.store.lose(key));
+        for key in keys_in(&storage, folder).iter() {
+            storage.store.lose(key);
+        }
         let refused = refusal(take_over_with(&storage, &standby, 5));
         assert!(refused.contains(folder) && refused.contains("accept-loss"), "{refused}");
         assert!(!storage.store.objects().contains_key(&keys::object(2, 0)));

@@ -97,7 +97,9 @@ pub fn more_files_than_descriptors(storage: &mut dyn TestStorage) {
     }
     segments.begin_checkpoint(&files, b"document".to_vec());
     storage.finish_checkpoint(&mut **segments);
-    files.into_iter().for_each(|file| segments.close(file));
+    for file in files {
+        segments.close(file);
+    }
     assert_eq!(segments.list().unwrap().len(), 40);
 }
 
@@ -134,7 +136,9 @@ pub fn the_newest_downloads_stay_local(storage: &mut dyn TestStorage) {
     let segments = &mut engine.segments;
     let created: Vec<_> =
         (0..LOCAL_DOWNLOADS_MIN).map(|index| segments.create(&name(index)).unwrap()).collect();
-    created.iter().for_each(|file| segments.write(*file, 0, b"old").unwrap());
+    for file in created.iter() {
+        segments.write(*file, 0, b"old").unwrap();
+    }
     segments.begin_checkpoint(&created, b"document".to_vec());
     storage.finish_checkpoint(&mut **segments);
     drop(engine);

@@ -110,7 +110,8 @@ pub fn trimmed_rounds_are_removed_and_numbers_continue(storage: &mut dyn TestSto
 pub fn many_rounds_with_trims_between(storage: &mut dyn TestStorage) {
     let payload =
         |number: u64| vec![u8::try_from(number % 251).unwrap(); usize::try_from(number * 37 % 3000).unwrap()];
-    let (mut last, mut trimmed) = (0, 1);
+    let mut last = 0;
+    let mut trimmed = 1;
     for start in 1..=6_u64 {
         let mut engine = storage.start();
         assert!(engine.replay.begins_at.0 <= trimmed);

@@ -48,7 +48,9 @@ pub fn rounds_in_flight_at_a_takeover_are_kept_or_not_acknowledged(storage: &mut
             tag += 1;
             submitted.push((first.journal.submit(vec![entry(1, tag, b"in flight")]), tag));
         }
-        (0..steps).for_each(|_| storage.pass_time());
+        for _ in 0..steps {
+            storage.pass_time();
+        }
         let second = storage.start();
         // A further round, so that the first owner asks the store at all.
         let mut durable = first.journal.poll().durable().unwrap_or_default();

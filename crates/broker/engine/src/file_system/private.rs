@@ -22,7 +22,7 @@ pub(super) fn file_options() -> fs::OpenOptions {
 /// Creates a folder that only its owner can use.
 ///
 /// # Errors
-/// Those of the system, also if the folder exists.
+/// The errors of the operating system, also if the folder exists.
 pub fn create_private_folder(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().mode(0o700).create(path)
 }
@@ -33,7 +33,7 @@ pub fn create_private_folder(path: &Path) -> io::Result<()> {
 /// container; then its entries become private.
 ///
 /// # Errors
-/// Those of the system. Some file systems have no such rights.
+/// The errors of the operating system. Some file systems have no such rights.
 pub fn make_private(folder: &Path) -> io::Result<bool> {
     let found = fs::metadata(folder)?;
     if found.mode() & OTHERS == 0 {

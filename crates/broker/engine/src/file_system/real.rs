@@ -42,7 +42,7 @@ pub fn open_files_max() -> Option<u64> {
 /// starts: later, Linux stops the caller for 10 ms or more each time the table doubles.
 ///
 /// # Errors
-/// Those of the system. The table then grows when it must.
+/// The errors of the operating system. The table then grows when it must.
 pub fn grow_descriptor_table(count: u64) -> io::Result<()> {
     let highest = i32::try_from(count).unwrap_or(i32::MAX).min(DESCRIPTOR_TABLE_MAX) - 1;
     // The table never shrinks.
@@ -204,7 +204,8 @@ impl FileSystem for RealFileSystem {
     }
 
     fn free_bytes(&self) -> io::Result<u64> {
-        let (now, written_bytes) = (Instant::now(), self.written_bytes.load(Ordering::Relaxed));
+        let now = Instant::now();
+        let written_bytes = self.written_bytes.load(Ordering::Relaxed);
         let known = *self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = known.filter(|known| known.is_valid(now, written_bytes)) {
             return Ok(known.free_bytes);

@@ -280,7 +280,8 @@ impl UnchangedFile {
 
     /// Reads some bytes of one block, or of consecutive blocks that were not changed.
     fn read_some(&self, changes: &Changes, into: &mut [u8], at: u64) -> io::Result<usize> {
-        let (block, within) = (at / BLOCK_BYTES, at % BLOCK_BYTES);
+        let block = at / BLOCK_BYTES;
+        let within = at % BLOCK_BYTES;
         let bounded = |end: u64| into.len().min(usize::try_from(end - at).unwrap_or(usize::MAX));
         if let Some(position) = changes.blocks.get(&block) {
             let count = bounded(changes.length_bytes.min(at - within + BLOCK_BYTES));
@@ -305,7 +306,8 @@ impl UnchangedFile {
 
     /// Writes within one block.
     fn write_some(&self, changes: &mut Changes, bytes: &[u8], at: u64) -> io::Result<usize> {
-        let (block, within) = (at / BLOCK_BYTES, at % BLOCK_BYTES);
+        let block = at / BLOCK_BYTES;
+        let within = at % BLOCK_BYTES;
         let count = bytes.len().min(usize::try_from(BLOCK_BYTES - within).expect("at most a block"));
         let start = usize::try_from(within).expect("less than a block");
         let mut content = [0; BLOCK_BYTES as usize];

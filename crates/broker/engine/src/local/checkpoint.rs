@@ -141,14 +141,14 @@ enum Failure {
 
 impl Failure {
     /// For a step that can be repeated from its beginning: creating a name, syncing a folder, writing the new document.
-    fn of_repeatable(core: &Core, action: &str, path: &str, error: &io::Error) -> Self {
+    fn from_repeatable_step(core: &Core, action: &str, path: &str, error: &io::Error) -> Self {
         let reason = reason(core, action, path, error);
         let may_pass = is_full(error) || is_out_of_descriptors(error);
         if may_pass { Self::Passing(reason) } else { Self::Broken(reason) }
     }
 
     /// For a queued write. On a full device it stays in the queue.
-    fn of_write(error: StoreError) -> Self {
+    fn from_queued_write(error: StoreError) -> Self {
         match error {
             StoreError::Full => Self::Passing(error.to_string()),
             other => Self::Broken(other.to_string()),
@@ -157,7 +157,7 @@ impl Failure {
 
     /// For the sync of the journal. After a failure the system may treat the lost pages as clean, so a later sync
     /// would succeed and prove nothing, even if the device was only full.
-    fn of_content(core: &Core, action: &str, path: &str, error: &io::Error) -> Self {
+    fn from_journal_sync(core: &Core, action: &str, path: &str, error: &io::Error) -> Self {
         Self::Broken(reason(core, action, path, error))
     }
 }
@@ -169,7 +169,7 @@ fn reason(core: &Core, action: &str, path: &str, error: &io::Error) -> String {
 /// Performs the checkpoint, and stores the result in [`Core::checkpoint`].
 pub(super) fn perform(core: &Core, job: CheckpointJob) {
     let CheckpointJob { writes_below, files, directories, document } = job;
-    let written = core.finish_writes(writes_below).map_err(Failure::of_write);
+    let written = core.finish_writes(writes_below).map_err(Failure::from_queued_write);
     let outcome = written.and_then(|()| make(core, files, &directories, &document));
     let state = match outcome {
         Ok(()) => CheckpointState::Done,
@@ -202,7 +202,7 @@ fn make(
         let handle = match handle.map_or_else(|| core.system.open(&path, OpenMode::Existing), Ok) {
             Ok(handle) => handle,
             Err(error) if is_gone(&error) => continue,
-            Err(error) => return Err(Failure::of_repeatable(core, "open", &path, &error)),
+            Err(error) => return Err(Failure::from_repeatable_step(core, "open", &path, &error)),
         };
         // Early syncs only shorten this sync. They leave out the end of a file, and files that were closed.
         core.sync_for_checkpoint(&path, &*handle).map_err(Failure::Broken)?;
@@ -211,7 +211,7 @@ fn make(
         if let Err(error) = core.system.sync_directory(directory)
             && !is_gone(&error)
         {
-            return Err(Failure::of_repeatable(core, "sync", directory, &error));
+            return Err(Failure::from_repeatable_step(core, "sync", directory, &error));
         }
     }
     replace_document(core, document)
@@ -225,7 +225,7 @@ fn sync_journal(core: &Core) -> Result<(), Failure> {
     }
     let unsynced = locked(&core.unsynced).clone();
     let Some((file, round)) = unsynced else { return Ok(()) };
-    file.sync_data().map_err(|error| Failure::of_content(core, "sync the journal in", "", &error))?;
+    file.sync_data().map_err(|error| Failure::from_journal_sync(core, "sync the journal in", "", &error))?;
     let mut progress = locked(&core.progress);
     progress.durable = progress.durable.max(round);
     Ok(())
@@ -245,13 +245,13 @@ fn replace_document(core: &Core, document: &[u8]) -> Result<(), Failure> {
             && let Err(second) = core.system.remove(CHECKPOINT_TEMPORARY)
             && second.kind() != io::ErrorKind::NotFound
         {
-            return Err(Failure::of_repeatable(core, "remove", CHECKPOINT_TEMPORARY, &second));
+            return Err(Failure::from_repeatable_step(core, "remove", CHECKPOINT_TEMPORARY, &second));
         }
-        return Err(Failure::of_repeatable(core, "write", CHECKPOINT_TEMPORARY, &error));
+        return Err(Failure::from_repeatable_step(core, "write", CHECKPOINT_TEMPORARY, &error));
     }
     // If this fails, the next start may find either document. Both are valid: until the next checkpoint is finished, no
     // file is removed that one of them names, and no round is trimmed after the older one.
     core.system
         .sync_directory("")
-        .map_err(|error| Failure::of_repeatable(core, "replace", CHECKPOINT, &error))
+        .map_err(|error| Failure::from_repeatable_step(core, "replace", CHECKPOINT, &error))
 }

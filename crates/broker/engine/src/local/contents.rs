@@ -141,7 +141,10 @@ fn parse_line(line: &str) -> Option<(&str, Listing)> {
     let (checksum, path) = rest.split_once(' ')?;
     let checksum = if checksum == "-" { None } else { Some(u32::from_str_radix(checksum, 16).ok()?) };
     let is_inside = path.split('/').all(|part| part == JOURNAL || is_segment_part(part));
-    is_inside.then_some((path, Listing { length_bytes: length_bytes.parse().ok()?, checksum }))
+    if !is_inside {
+        return None;
+    }
+    Some((path, Listing { length_bytes: length_bytes.parse().ok()?, checksum }))
 }
 
 fn measure(system: &dyn FileSystem, path: &str) -> io::Result<Listing> {
@@ -149,7 +152,9 @@ fn measure(system: &dyn FileSystem, path: &str) -> io::Result<Listing> {
     if path.split_once('/').is_some_and(|(directory, _)| directory != JOURNAL) {
         return Ok(Listing { length_bytes: file.length()?, checksum: None });
     }
-    let (mut buffer, mut length_bytes, mut checksum) = (vec![0; READ_AT_ONCE_BYTES], 0, 0);
+    let mut buffer = vec![0; READ_AT_ONCE_BYTES];
+    let mut length_bytes = 0;
+    let mut checksum = 0;
     loop {
         let count = read_full(&*file, &mut buffer, length_bytes)?;
         if count == 0 {

@@ -53,6 +53,7 @@ pub struct Copied {
     /// The number of copied files.
     pub files: usize,
     /// The number of files of the folder.
+    #[deprecated(note = "RENAME total_files")]
     pub of: usize,
     /// The number of copied bytes.
     pub bytes: u64,
@@ -152,7 +153,8 @@ pub(super) fn copy(
         tell(progress);
     }
     let highest_epoch = pinned.journal.iter().map(|file| file.header.epoch).max().unwrap_or(0);
-    let (mut directories, mut created) = (BTreeSet::new(), NewDirectories::default());
+    let mut directories = BTreeSet::new();
+    let mut created = NewDirectories::default();
     for (name, length_bytes, handle) in pinned.segments {
         if directories.insert(name.directory.to_string()) {
             let made = created.create(target, &name.directory);

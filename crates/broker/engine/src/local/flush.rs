@@ -42,7 +42,7 @@ pub(super) struct RoundSize {
 }
 
 impl RoundSize {
-    pub(super) fn of(entries: &[Entry]) -> Self {
+    pub(super) fn measure(entries: &[Entry]) -> Self {
         Self { frame_bytes: frame_bytes(entries), entries: entries.len() as u64 }
     }
 

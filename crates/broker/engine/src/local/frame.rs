@@ -166,7 +166,9 @@ pub(super) fn encode_frame(
     }
     let crc = header_crc(file.salt, &into[..crc_at], &into[crc_at + 4..]);
     into[crc_at..crc_at + 4].copy_from_slice(&crc.to_le_bytes());
-    entries.iter().for_each(|entry| into.put_slice(&entry.payload));
+    for entry in entries.iter() {
+        into.put_slice(&entry.payload);
+    }
     into.resize(into.len().next_multiple_of(FRAME_ALIGNMENT_BYTES), 0);
     debug_assert_eq!(into.len() as u64, frame_bytes(entries));
     Ok(crc)
@@ -197,10 +199,13 @@ impl FrameHeader {
             return None;
         }
         fixed.advance(16);
-        let (round, durable, chain) = (fixed.get_u64_le(), fixed.get_u64_le(), fixed.get_u32_le());
+        let round = fixed.get_u64_le();
+        let durable = fixed.get_u64_le();
+        let chain = fixed.get_u32_le();
         let count = usize::try_from(fixed.get_u32_le()).ok()?;
         let payload_bytes = usize::try_from(fixed.get_u64_le()).ok()?;
-        let (payload_crc, crc) = (fixed.get_u32_le(), fixed.get_u32_le());
+        let payload_crc = fixed.get_u32_le();
+        let crc = fixed.get_u32_le();
         let head_bytes = count.checked_mul(ENTRY_BYTES)?.checked_add(FRAME_FIXED_BYTES)?;
         let payload_at = at.checked_add(head_bytes)?;
         let payload_end = payload_at.checked_add(payload_bytes)?;
@@ -213,7 +218,8 @@ impl FrameHeader {
         while table.has_remaining() {
             let mut stream = [0; 20];
             table.copy_to_slice(&mut stream);
-            let (tag, length) = (table.get_u8(), usize::try_from(table.get_u32_le()).ok()?);
+            let tag = table.get_u8();
+            let length = usize::try_from(table.get_u32_le()).ok()?;
             total = total.checked_add(length)?;
             entries.push((StreamId(stream), tag, length));
         }

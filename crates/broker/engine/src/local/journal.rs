@@ -51,7 +51,8 @@ impl LocalJournal {
             (Concurrency::Inline, _) | (_, FlushMode::Inline) => None,
             (Concurrency::Threads, FlushMode::Thread | FlushMode::Auto) => {
                 let (rounds, receiver) = sync_channel(ROUNDS_IN_FLIGHT);
-                let (core, flusher) = (Arc::clone(&core), Arc::clone(&flusher));
+                let core = Arc::clone(&core);
+                let flusher = Arc::clone(&flusher);
                 let handle = std::thread::Builder::new()
                     .name("milepost-journal".into())
                     .spawn(move || write_rounds(&core, &flusher, &receiver))?;
@@ -66,7 +67,8 @@ impl LocalJournal {
             FlushMode::Inline => FlushedBy::Caller,
             FlushMode::Thread => FlushedBy::Thread,
             FlushMode::Auto => {
-                let (size, is_maintained) = (RoundSize::of(entries), self.maintenance.is_busy());
+                let size = RoundSize::measure(entries);
+                let is_maintained = self.maintenance.is_busy();
                 let flusher = locked(&self.flusher);
                 let is_busy = is_maintained || !flusher.writer.has_room(size.frame_bytes);
                 flusher.recent.choose(size, if is_busy { Disk::Busy } else { Disk::Idle })
@@ -84,12 +86,13 @@ fn write_rounds(core: &Core, flusher: &Mutex<Flusher>, rounds: &Receiver<Vec<Ent
 }
 
 fn write_round(core: &Core, flusher: &Mutex<Flusher>, entries: &[Entry]) {
-    let (mut flusher, begin) = (locked(flusher), Instant::now());
+    let mut flusher = locked(flusher);
+    let begin = Instant::now();
     let written = match core.poisoned() {
         None => flusher.writer.write_round(entries),
         Some(reason) => Err(reason),
     };
-    flusher.recent.note(RoundSize::of(entries), begin.elapsed());
+    flusher.recent.note(RoundSize::measure(entries), begin.elapsed());
     if let Err(reason) = written {
         core.poison(reason);
         locked(&core.progress).in_flight = false;
@@ -115,14 +118,16 @@ impl Journal for LocalJournal {
             progress.in_flight = true;
             progress.acknowledged.next()
         };
-        match self.thread.as_ref().filter(|_| self.choose(&entries) == FlushedBy::Thread) {
-            None => write_round(&self.core, &self.flusher, &entries),
-            Some(thread) => {
-                if thread.rounds.send(entries).is_err() {
-                    self.core.poison("the journal's thread has ended".into());
-                    locked(&self.core.progress).in_flight = false;
-                }
+
+        if let Some(thread) = &self.thread
+            && self.choose(&entries) == FlushedBy::Thread
+        {
+            if thread.rounds.send(entries).is_err() {
+                self.core.poison("the journal's thread has ended".into());
+                locked(&self.core.progress).in_flight = false;
             }
+        } else {
+            write_round(&self.core, &self.flusher, &entries);
         }
         number
     }

@@ -81,7 +81,8 @@ impl Maintenance {
         let thread = match core.system.concurrency() {
             Concurrency::Inline => None,
             Concurrency::Threads => {
-                let (core, queue) = (Arc::clone(&core), Arc::clone(&queue));
+                let core = Arc::clone(&core);
+                let queue = Arc::clone(&queue);
                 let builder = std::thread::Builder::new().name("milepost-storage".into());
                 Some(builder.spawn(move || work_until_stopped(&core, &queue))?)
             }

@@ -104,7 +104,9 @@ impl NewFolder {
     }
 
     fn write_journal(&self, state: &EngineState) -> io::Result<u64> {
-        let (number, epoch, first_round) = (JOURNAL_NUMBER, state.epoch, state.begins_at.0);
+        let number = JOURNAL_NUMBER;
+        let epoch = state.epoch;
+        let first_round = state.begins_at.0;
         let mut place = FramePlace { round: first_round, durable: first_round.saturating_sub(1), chain: 0 };
         let FramePlace { durable, chain, .. } = place;
         let (mut bytes, salt) =

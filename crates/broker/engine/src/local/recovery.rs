@@ -182,7 +182,8 @@ impl Reader<'_> {
         let mut begun = false;
         for index in 0..self.found.len() {
             let Some((header, salt)) = self.found[index].header else { continue };
-            let (number, size_bytes) = (self.found[index].number, self.found[index].size_bytes);
+            let number = self.found[index].number;
+            let size_bytes = self.found[index].size_bytes;
             let first_round = header.first_round;
             self.recovered.files.push(LiveFile { number, first_round, size_bytes });
             if next == Next::Cut || first_round > self.limit(index) {

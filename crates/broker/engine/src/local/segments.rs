@@ -146,7 +146,8 @@ impl LocalSegments {
         keep: impl FnOnce() -> Bytes,
     ) -> Result<(), StoreError> {
         self.core.check_not_poisoned()?;
-        let (path, handle) = (self.path(file), self.handle(file)?);
+        let path = self.path(file);
+        let handle = self.handle(file)?;
         if self.takes_direct_write(bytes.len() as u64) {
             write_all(&*handle, bytes, at).map_err(|error| self.core.store_error("write", &path, error))?;
             self.core.note_segment_write(&path, &handle, bytes.len() as u64);
@@ -253,7 +254,8 @@ impl SegmentStore for LocalSegments {
     }
 
     fn read(&self, file: FileId, at: u64, into: &mut [u8]) -> Result<usize, StoreError> {
-        let (path, handle) = (self.path(file), self.handle(file)?);
+        let path = self.path(file);
+        let handle = self.handle(file)?;
         let read = self.core.writes.read(&path, &*handle, at, into);
         read.map_err(|error| self.core.store_error("read", &path, error))
     }

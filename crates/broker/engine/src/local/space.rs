@@ -67,12 +67,12 @@ impl Core {
         self.file_bytes.load(Ordering::Relaxed)
     }
 
-    /// Adapts that size, if the settings say so, to a file that has become full with this many rounds and bytes.
+    /// Adapts the size of new journal files, if the settings say so, to a file that has become full with this many rounds and bytes.
     pub(super) fn fit_file_bytes(&self, rounds: u64, bytes: u64) {
         let LocalSettings { rounds_per_file, first_file_bytes, journal_file_bytes, .. } = self.settings;
-        let Some((wanted_rounds, round_bytes)) = rounds_per_file.zip(bytes.checked_div(rounds)) else {
-            return;
-        };
+        let Some(wanted_rounds) = rounds_per_file else { return };
+        let Some(round_bytes) = bytes.checked_div(rounds) else { return };
+
         let fitting = round_bytes.saturating_mul(wanted_rounds).min(GROWTH_MAX * self.file_bytes());
         // With few different sizes, most files can be used again.
         let size_bytes = (1_u64 << fitting.max(1).ilog2()).max(first_file_bytes).min(journal_file_bytes);

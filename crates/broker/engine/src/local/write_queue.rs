@@ -98,7 +98,8 @@ impl WriteQueue {
         let index =
             |position: u64| usize::try_from(position.saturating_sub(at)).map_or(room, |it| it.min(room));
         for write in writes {
-            let (start, end) = (index(write.at), index(write.end()));
+            let start = index(write.at);
+            let end = index(write.end());
             let skipped = usize::try_from(at.saturating_sub(write.at)).expect("the write is in memory");
             // A file has zeros where a write has left a gap.
             into[count.min(start)..start].fill(0);
@@ -132,7 +133,7 @@ impl Core {
     /// Queues a write. If the queue is full, or its oldest write has failed, the caller performs earlier ones first.
     ///
     /// # Errors
-    /// Those of an earlier write. This one is not queued then.
+    /// The errors of an earlier write. This one is not queued then.
     pub(super) fn queue_write(&self, write: Write, open_files: usize) -> Result<(), StoreError> {
         // A queued write keeps its file open.
         let writes_max = WRITES_MAX.min(open_files);
@@ -195,9 +196,11 @@ impl Core {
             while state.oldest == Oldest::Running && is_needed(&state) {
                 state = self.writes.wait(state);
             }
-            let Some((_, write)) = state.writes.front().filter(|_| is_needed(&state)).cloned() else {
-                return Ok(());
+            let write = match state.writes.front() {
+                Some((_, write)) if is_needed(&state) => write.clone(),
+                _ => return Ok(()),
             };
+
             state.oldest = Oldest::Running;
             drop(state);
             let written = self.write_now(&write);

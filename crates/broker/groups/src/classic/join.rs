@@ -120,8 +120,11 @@ fn check_room(
         }
         _ => known.is_some() || view.member_count() < max_size,
     };
+    if !has_place {
+        return Err(GroupError::GroupMaxSizeReached);
+    }
+
     match known {
-        _ if !has_place => Err(GroupError::GroupMaxSizeReached),
         Some(_) => Ok(()),
         None => decision.check_memory_for_member(request.group_id),
     }
@@ -131,8 +134,8 @@ fn check_room(
 /// and keeps it until the rebalance ends. From the join on, the largest one counts.
 fn member_sizes(view: &ClassicView<'_>, group: &ClassicSoft, request: &JoinGroup<'_>) -> (usize, usize) {
     let protocols = protocols(request);
-    let (session_bytes, subscription_bytes) =
-        (sessions::size_bytes(&protocols), sessions::subscription_bytes(&protocols));
+    let session_bytes = sessions::size_bytes(&protocols);
+    let subscription_bytes = sessions::subscription_bytes(&protocols);
     let Some(known) = known_member(view, request) else { return (0, session_bytes + subscription_bytes) };
     let (recorded_bytes, unrecorded_bytes) =
         match group.rebalance.as_ref().and_then(|rebalance| rebalance.member(&known.member_id)) {

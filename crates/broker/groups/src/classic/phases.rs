@@ -74,7 +74,9 @@ pub(crate) fn begin(
 /// Refuses the members that wait in SyncGroup, and drops all assignments.
 fn cancel_syncs(decision: &mut Decision<'_>, hard: Option<&HardGroup>, group: &mut ClassicSoft) {
     let ClassicSoft { rebalance: Some(rebalance), sessions, .. } = group else { return };
-    rebalance.members_mut().for_each(|member| member.assignment = Arc::default());
+    for member in rebalance.members_mut() {
+        member.assignment = Arc::default();
+    }
     for (member_id, ticket) in rebalance.take_waiting(AwaitedRequest::Sync) {
         let session_ms = rebalance.member(&member_id).map_or(0, |joiner| joiner.member.session_ms());
         sessions.restart(&member_id, decision.now.monotonic.plus_ms(session_ms));
@@ -102,7 +104,9 @@ pub(super) fn complete_if_all_joined(
 /// generation. If no member is left, the group is recorded as empty.
 fn complete_join_phase(decision: &mut Decision<'_>, hard: Option<&HardGroup>, group: &mut ClassicSoft) {
     let ClassicSoft { rebalance: Some(rebalance), sessions, .. } = group else { return };
-    rebalance.remove_absent().iter().for_each(|member_id| sessions.remove(member_id));
+    for member_id in rebalance.remove_absent().iter() {
+        sessions.remove(member_id);
+    }
     if rebalance.member_count() == 0 {
         record_empty(decision, group);
         return;

@@ -108,7 +108,7 @@ impl Rebalance {
         for member in visited(classic.into_iter().flat_map(|classic| classic.members.iter())) {
             rebalance.insert(Joiner {
                 recorded_bytes: sizes::unassigned_member(member),
-                ..Joiner::of(member.clone())
+                ..Joiner::from_member(member.clone())
             });
         }
         rebalance
@@ -119,7 +119,9 @@ impl Rebalance {
         if let Some(instance) = &joiner.member.group_instance_id {
             self.instances.insert(Arc::clone(instance), Arc::clone(&id));
         }
-        self.joined_count += usize::from(joiner.is_waiting_in(AwaitedRequest::Join));
+        if joiner.is_waiting_in(AwaitedRequest::Join) {
+            self.joined_count += 1;
+        }
         self.unrecorded_bytes += joiner.unrecorded_bytes;
         self.members.insert(id, joiner);
     }
@@ -128,7 +130,12 @@ impl Rebalance {
     pub(crate) fn add(&mut self, member: Member, ticket: Ticket) {
         self.join_count += 1;
         let waiting = Some(Waiting::join(ticket));
-        self.insert(Joiner { is_new: true, waiting, join_number: self.join_count, ..Joiner::of(member) });
+        self.insert(Joiner {
+            is_new: true,
+            waiting,
+            join_number: self.join_count,
+            ..Joiner::from_member(member)
+        });
     }
 
     /// By how much the result of the rebalance can enlarge the record, without the assignments. It counts from the joins on, so that the
@@ -158,7 +165,9 @@ impl Rebalance {
         {
             self.instances.remove(instance);
         }
-        self.joined_count -= usize::from(joiner.is_waiting_in(AwaitedRequest::Join));
+        if joiner.is_waiting_in(AwaitedRequest::Join) {
+            self.joined_count -= 1;
+        }
         self.unrecorded_bytes -= joiner.unrecorded_bytes;
         Some(joiner)
     }
@@ -169,7 +178,9 @@ impl Rebalance {
             |joiner: &&Joiner| joiner.waiting.is_none() && joiner.member.group_instance_id.is_none();
         let absent: Vec<_> =
             self.members().filter(is_absent).map(|joiner| Arc::clone(&joiner.member.member_id)).collect();
-        absent.iter().for_each(|member_id| drop(self.take(member_id)));
+        for member_id in &absent {
+            self.take(member_id);
+        }
         absent
     }
 
@@ -225,10 +236,12 @@ impl Rebalance {
         self.joined_count == self.members.len()
     }
 
-    /// Notes that a member of the group waits. Returns its request that waited before.
+    /// Notes that a member of the group waits for a response. Returns the member's earlier waiting request, if it had any.
     pub(crate) fn wait(&mut self, member_id: &str, waiting: Waiting) -> Option<Waiting> {
         let joiner = self.members.get_mut(member_id)?;
-        self.joined_count -= usize::from(joiner.is_waiting_in(AwaitedRequest::Join));
+        if joiner.is_waiting_in(AwaitedRequest::Join) {
+            self.joined_count -= 1;
+        }
         if waiting.request == AwaitedRequest::Join {
             self.joined_count += 1;
             self.join_count += 1;
@@ -267,7 +280,9 @@ impl Rebalance {
 
     /// Notes that every member has completed a join phase.
     pub(crate) fn end_join_phase(&mut self) {
-        visited(self.members.values_mut()).for_each(|joiner| joiner.is_new = false);
+        for joiner in visited(self.members.values_mut()) {
+            joiner.is_new = false;
+        }
     }
 
     pub(crate) fn leads(&self, member_id: &str) -> bool {
@@ -327,7 +342,7 @@ impl Rebalance {
 }
 
 impl Joiner {
-    fn of(member: Member) -> Self {
+    fn from_member(member: Member) -> Self {
         Self { member, is_new: false, waiting: None, join_number: 0, recorded_bytes: 0, unrecorded_bytes: 0 }
     }
 

@@ -114,7 +114,9 @@ impl Sessions {
     /// Removes the sessions that have ended, except those of excused members.
     pub(crate) fn take_expired(&mut self, now: Instant, is_excused: impl Fn(&str) -> bool) -> Vec<Arc<str>> {
         let expired = self.members.take_due(now, |member_id| is_excused(member_id));
-        expired.iter().for_each(|(_, protocols)| self.forget_support(protocols));
+        for (_, protocols) in expired.iter() {
+            self.forget_support(protocols);
+        }
         expired.into_iter().map(|(member_id, _)| member_id).collect()
     }
 

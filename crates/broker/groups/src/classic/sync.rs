@@ -43,8 +43,9 @@ fn check(view: &ClassicView<'_>, request: &SyncGroup<'_>) -> Result<(), GroupErr
     if request.generation != view.generation() {
         return Err(GroupError::IllegalGeneration);
     }
-    let differs = |asked: Option<&str>, known: Option<&Arc<str>>| {
-        asked.zip(known).is_some_and(|(asked, known)| *asked != **known)
+    let differs = |asked: Option<&str>, known: Option<&Arc<str>>| match (asked, known) {
+        (Some(asked), Some(known)) => *asked != **known,
+        _ => false,
     };
     if differs(request.protocol_type, view.protocol_type()) || differs(request.protocol, view.protocol()) {
         return Err(GroupError::InconsistentGroupProtocol);

@@ -65,8 +65,8 @@ pub(super) struct Candidate<'a> {
 }
 
 fn has_equal_subscriptions(members: &[Candidate<'_>]) -> bool {
-    let is_equal = |one: &Candidate<'_>, other: &Candidate<'_>| {
-        Rc::ptr_eq(&one.topics, &other.topics) || one.topics == other.topics
+    let is_equal = |left: &Candidate<'_>, other: &Candidate<'_>| {
+        Rc::ptr_eq(&left.topics, &other.topics) || left.topics == other.topics
     };
     members.windows(2).all(|pair| is_equal(&pair[0], &pair[1]))
 }

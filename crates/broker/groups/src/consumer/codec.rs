@@ -23,7 +23,8 @@ pub(crate) fn decode(
 ) -> ConsumerChange {
     match (part, value) {
         (ConsumerGroupPart::GroupMetadata, Some(ConsumerGroupRecord::GroupMetadata(value))) => {
-            let (epoch, metadata_hash) = (Epoch(value.epoch), value.metadata_hash);
+            let epoch = Epoch(value.epoch);
+            let metadata_hash = value.metadata_hash;
             ConsumerChange::Group(Some(GroupEpoch { epoch, metadata_hash }))
         }
         (ConsumerGroupPart::GroupMetadata, _) => ConsumerChange::Group(None),
@@ -36,7 +37,8 @@ pub(crate) fn decode(
             ConsumerGroupPart::TargetAssignmentMetadata,
             Some(ConsumerGroupRecord::TargetAssignmentMetadata(value)),
         ) => {
-            let (epoch, made_at) = (Epoch(value.assignment_epoch), value.assignment_timestamp);
+            let epoch = Epoch(value.assignment_epoch);
+            let made_at = value.assignment_timestamp;
             ConsumerChange::TargetEpoch(Some(TargetEpoch { epoch, made_at }))
         }
         (ConsumerGroupPart::TargetAssignmentMetadata, _) => ConsumerChange::TargetEpoch(None),
@@ -105,7 +107,7 @@ fn current(value: &bytes::ConsumerGroupCurrentMemberAssignmentValue) -> CurrentA
 }
 
 fn owned(topics: &[bytes::OwnedTopicPartitions], otherwise: Epoch) -> OwnedPartitions {
-    let one = |topic: &bytes::OwnedTopicPartitions| {
+    let decode_topic = |topic: &bytes::OwnedTopicPartitions| {
         let epochs = topic.assignment_epochs.as_ref().filter(|epochs| epochs.len() == topic.partitions.len());
         let epoch = |index: usize| epochs.map_or(otherwise, |epochs| Epoch(epochs[index]));
         let partitions: BTreeMap<PartitionIndex, Epoch> = topic
@@ -116,7 +118,7 @@ fn owned(topics: &[bytes::OwnedTopicPartitions], otherwise: Epoch) -> OwnedParti
             .collect();
         (topic.topic_id, partitions)
     };
-    OwnedPartitions(topics.iter().map(one).collect())
+    OwnedPartitions(topics.iter().map(decode_topic).collect())
 }
 
 /// The bytes of a record.
@@ -215,10 +217,11 @@ fn member_value(member: &ConsumerMember) -> bytes::ConsumerGroupMemberMetadataVa
 }
 
 fn owned_value(owned: &OwnedPartitions) -> Vec<bytes::OwnedTopicPartitions> {
-    let one = |(topic_id, partitions): (&_, &BTreeMap<PartitionIndex, Epoch>)| bytes::OwnedTopicPartitions {
-        topic_id: *topic_id,
-        partitions: partitions.keys().copied().collect(),
-        assignment_epochs: Some(partitions.values().map(|epoch| epoch.0).collect()),
-    };
-    owned.0.iter().map(one).collect()
+    let encode_topic =
+        |(topic_id, partitions): (&_, &BTreeMap<PartitionIndex, Epoch>)| bytes::OwnedTopicPartitions {
+            topic_id: *topic_id,
+            partitions: partitions.keys().copied().collect(),
+            assignment_epochs: Some(partitions.values().map(|epoch| epoch.0).collect()),
+        };
+    owned.0.iter().map(encode_topic).collect()
 }

@@ -18,10 +18,12 @@ pub(crate) fn describe_consumer_group(
     request: &DescribeGroup<'_>,
 ) {
     let hard = decision.hard.group(request.group_id);
-    let described = match hard.and_then(HardGroup::consumer) {
-        _ if request.group_id.is_empty() => Err(GroupError::InvalidGroupId),
-        None => Err(GroupError::GroupIdNotFound),
-        Some(group) => Ok(describe(group, decision.settings)),
+    let described = if request.group_id.is_empty() {
+        Err(GroupError::InvalidGroupId)
+    } else if let Some(group) = hard.and_then(HardGroup::consumer) {
+        Ok(describe(group, decision.settings))
+    } else {
+        Err(GroupError::GroupIdNotFound)
     };
     decision.answer(hard, ticket, Reply::DescribeConsumerGroup(described));
 }

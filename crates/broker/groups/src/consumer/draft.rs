@@ -21,7 +21,7 @@ pub(crate) struct Draft<'a> {
 
 impl<'a> Draft<'a> {
     /// Begins with a group as it is.
-    pub(crate) fn of(group_id: Arc<str>, group: &'a ConsumerGroup) -> Self {
+    pub(crate) fn from_group(group_id: Arc<str>, group: &'a ConsumerGroup) -> Self {
         Self { group_id, group: Cow::Borrowed(group), records: Vec::new(), refused_target: None }
     }
 
@@ -61,8 +61,11 @@ impl<'a> Draft<'a> {
             return None;
         }
         let mut changed = ConsumerGroup::clone(&self.group);
-        changes.into_iter().for_each(|change| changed.apply(change.clone()));
-        let (before, after) = (self.size_bytes(), changed.size_bytes());
+        for change in changes {
+            changed.apply(change.clone());
+        }
+        let before = self.size_bytes();
+        let after = changed.size_bytes();
         (after > before && !margin.fits(after)).then(|| after - before)
     }
 

@@ -72,9 +72,16 @@ pub(crate) fn check_heartbeat<'a>(
     let changed = match updated {
         Cow::Borrowed(_) => subscription::Changed::default(),
         Cow::Owned(updated) => {
-            let (settings, before) = (decision.settings, known.as_deref());
-            let changed = subscription::update_member(&mut draft, settings, &member_id, before, updated);
-            if let Some(regex) = request.subscribed_regex.filter(|_| changed.has_new_regex) {
+            let changed = subscription::update_member(
+                &mut draft,
+                decision.settings,
+                &member_id,
+                known.as_deref(),
+                updated,
+            );
+            if changed.has_new_regex
+                && let Some(regex) = request.subscribed_regex
+            {
                 request.regex_check.unwrap_or_else(|| NamePattern::compile(regex).map(drop))?;
             }
             changed
@@ -288,7 +295,8 @@ fn set_deadlines(
 
 /// Notes that the group epoch is right for the current topics, and schedules regular expressions that must be evaluated.
 pub(crate) fn note_topics_checked(decision: &mut Decision<'_>, draft: &Draft<'_>, visible: &VisibleTopics) {
-    let (now, version) = (decision.now.monotonic, decision.topics.version());
+    let now = decision.now.monotonic;
+    let version = decision.topics.version();
     decision.soft.change_consumer(draft.group_id(), |group| {
         // The records may never be written. Then the next request checks again.
         if !draft.has_records() {

@@ -23,7 +23,7 @@ pub(super) struct Index {
     pub(super) assignors: Tally<Arc<str>>,
     /// Members that use the classic protocol.
     pub(super) classic_members: usize,
-    /// Those that support each classic protocol.
+    /// Members that support each classic protocol.
     pub(super) classic_protocols: Tally<Arc<str>>,
     /// Members that hold each partition, or must still give it up: one, unless compaction removed a record.
     pub(super) holders: Tally<(TopicId, PartitionIndex)>,
@@ -38,11 +38,23 @@ impl Index {
             members.insert(Arc::clone(member_id));
             self.instances.insert(Arc::clone(instance), members);
         }
-        member.subscribed_topics.iter().for_each(|name| self.topics.add(name));
-        member.subscribed_regex.iter().for_each(|regex| self.regexes.add(regex));
-        member.server_assignor.iter().for_each(|assignor| self.assignors.add(assignor));
-        self.classic_members += usize::from(member.classic.is_some());
-        classic_protocols(member).into_iter().for_each(|name| self.classic_protocols.add(name));
+
+        for name in member.subscribed_topics.iter() {
+            self.topics.add(name);
+        }
+        if let Some(regex) = &member.subscribed_regex {
+            self.regexes.add(regex);
+        }
+        if let Some(assignor) = &member.server_assignor {
+            self.assignors.add(assignor);
+        }
+
+        if member.classic.is_some() {
+            self.classic_members += 1;
+        }
+        for name in classic_protocols(member) {
+            self.classic_protocols.add(name);
+        }
     }
 
     pub(super) fn remove_member(&mut self, member_id: &str, member: &ConsumerMember) {
@@ -55,19 +67,35 @@ impl Index {
                 self.instances.insert(Arc::clone(instance), members);
             }
         }
-        member.subscribed_topics.iter().for_each(|name| self.topics.remove(name));
-        member.subscribed_regex.iter().for_each(|regex| self.regexes.remove(regex));
-        member.server_assignor.iter().for_each(|assignor| self.assignors.remove(assignor));
-        self.classic_members -= usize::from(member.classic.is_some());
-        classic_protocols(member).into_iter().for_each(|name| self.classic_protocols.remove(name));
+
+        for name in member.subscribed_topics.iter() {
+            self.topics.remove(name);
+        }
+        if let Some(regex) = &member.subscribed_regex {
+            self.regexes.remove(regex);
+        }
+        if let Some(assignor) = &member.server_assignor {
+            self.assignors.remove(assignor);
+        }
+
+        if member.classic.is_some() {
+            self.classic_members -= 1;
+        }
+        for name in classic_protocols(member) {
+            self.classic_protocols.remove(name);
+        }
     }
 
     pub(super) fn add_assignment(&mut self, current: &CurrentAssignment) {
-        current.held().for_each(|partition| self.holders.add(&partition));
+        for partition in current.held() {
+            self.holders.add(&partition);
+        }
     }
 
     pub(super) fn remove_assignment(&mut self, current: &CurrentAssignment) {
-        current.held().for_each(|partition| self.holders.remove(&partition));
+        for partition in current.held() {
+            self.holders.remove(&partition);
+        }
     }
 }
 

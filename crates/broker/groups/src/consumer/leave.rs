@@ -31,9 +31,9 @@ pub(crate) fn leaving_member(
 pub(crate) fn go_away(draft: &mut Draft<'_>, member_id: &Arc<str>) {
     let current = draft.current(member_id);
     let mut assigned = OwnedPartitions::default();
-    current.assigned.iter().for_each(|(topic, partition, _)| {
+    for (topic, partition, _) in current.assigned.iter() {
         assigned.insert(topic, partition, Epoch::JOINING);
-    });
+    }
     let away = CurrentAssignment {
         epoch: Epoch::AWAY,
         assigned,
@@ -49,10 +49,14 @@ pub(crate) fn fence(draft: &mut Draft<'_>, members: &[Arc<str>], topics: &Cluste
     if members.is_empty() {
         return;
     }
-    members.iter().for_each(|member_id| remove(draft, member_id));
+    for member_id in members.iter() {
+        remove(draft, member_id);
+    }
     let unused: Vec<Arc<str>> =
         draft.regexes().keys().filter(|regex| draft.subscriber_count(regex) == 0).cloned().collect();
-    unused.into_iter().for_each(|regex| draft.write(ConsumerChange::Regex(regex, None)));
+    for regex in unused {
+        draft.write(ConsumerChange::Regex(regex, None));
+    }
     let hash = draft.hash_of_topics(topics);
     let epoch = bump_epoch(draft, hash);
     if draft.members().is_empty() {

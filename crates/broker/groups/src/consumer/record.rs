@@ -168,7 +168,9 @@ impl Assignment {
 impl FromIterator<(TopicId, PartitionIndex)> for Assignment {
     fn from_iter<I: IntoIterator<Item = (TopicId, PartitionIndex)>>(partitions: I) -> Self {
         let mut assignment = Self::default();
-        partitions.into_iter().for_each(|(topic, partition)| assignment.insert(topic, partition));
+        for (topic, partition) in partitions {
+            assignment.insert(topic, partition);
+        }
         assignment
     }
 }
@@ -210,7 +212,7 @@ impl OwnedPartitions {
 pub struct CurrentAssignment {
     /// The epoch that the member has reached.
     pub epoch: Epoch,
-    /// The one before. The member may still name it if the last answer was lost.
+    /// The member's epoch before `epoch`. The member may still name it if the last answer was lost.
     pub previous_epoch: Epoch,
     /// The progress towards the target assignment.
     pub state: MemberState,

@@ -29,7 +29,8 @@ impl NamePattern {
         if pattern.len() > CHEAP_BYTES_MAX || !pattern.is_ascii() {
             return false;
         }
-        let (mut rest, mut choices) = (pattern.as_bytes(), 0);
+        let mut rest = pattern.as_bytes();
+        let mut choices = 0;
         while !rest.is_empty() {
             let (taken_bytes, more_choices) = match rest {
                 [b'(', b'?', b':', ..] => (3, 0),
@@ -90,7 +91,9 @@ fn translate(pattern: &str) -> Option<String> {
             }
             '\\' => {
                 let escaped = after.chars().next()?;
-                is_known_escape(escaped).then_some(())?;
+                if !is_known_escape(escaped) {
+                    return None;
+                }
                 push_escape(escaped, &mut translated);
                 &after[escaped.len_utf8()..]
             }
@@ -137,11 +140,16 @@ enum Repeated {
 impl Repeated {
     fn then(self, next: char, is_counted: bool) -> Option<Self> {
         let is_repetition = is_counted || matches!(next, '*' | '+' | '?');
-        match (self, next) {
-            (Self::Once, '?') => Some(Self::Shortly),
-            (Self::Not, _) if is_repetition => Some(Self::Once),
-            _ if is_repetition => None,
-            _ => Some(Self::Not),
+        if matches!(self, Self::Once) && next == '?' {
+            // A question mark after a repetition makes the repetition prefer the shortest match.
+            Some(Self::Shortly)
+        } else if !is_repetition {
+            Some(Self::Not)
+        } else if matches!(self, Self::Not) {
+            Some(Self::Once)
+        } else {
+            // RE2 does not allow a repetition directly after another.
+            None
         }
     }
 }
@@ -213,7 +221,9 @@ fn translate_class<'a>(class: &'a str, translated: &mut String) -> Option<&'a st
             }
             '\\' => {
                 let escaped = after.chars().next()?;
-                is_known_escape(escaped).then_some(())?;
+                if !is_known_escape(escaped) {
+                    return None;
+                }
                 if translated.ends_with('-') {
                     // A bracket would become the end of a range.
                     translated.extend(['\\', escaped]);

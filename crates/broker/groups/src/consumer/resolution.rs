@@ -63,7 +63,9 @@ pub(crate) fn resolve(
         wanted.retain(|regex| NamePattern::is_cheap(regex));
     }
     let together = (NAMES_PER_DECISION / topics.len().max(1)).max(1);
-    let (mut work_left, mut finished, mut has_changed) = (TURN_WORK, 0, false);
+    let mut work_left = TURN_WORK;
+    let mut finished = 0;
+    let mut has_changed = false;
     while finished < together
         && work_left > 0
         && !is_waiting(decision, unfinished.as_deref())
@@ -134,7 +136,8 @@ fn is_waiting(decision: &Decision<'_>, scan: Option<&Scan>) -> bool {
 fn record_result(decision: &Decision<'_>, draft: &mut Draft<'_>, scan: Scan) -> bool {
     let Scan { regex, topics, matching, .. } = scan;
     let known = draft.regexes().get(&regex);
-    let (version, resolved_at) = (topics.version(), decision.now.wall);
+    let version = topics.version();
+    let resolved_at = decision.now.wall;
     let mut resolved = Arc::new(ResolvedRegex { topics: matching, version, resolved_at });
     let change = |resolved: &Arc<_>| ConsumerChange::Regex(Arc::clone(&regex), Some(Arc::clone(resolved)));
     if !draft.has_memory_for(decision.margin, [&change(&resolved)]) {

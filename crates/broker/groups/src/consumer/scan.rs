@@ -51,7 +51,8 @@ pub(super) struct Scan {
 
 impl Scan {
     pub(super) fn new(regex: Arc<str>, topics: &ClusterTopics) -> Self {
-        let (topics, matching) = (topics.clone(), BTreeSet::new());
+        let topics = topics.clone();
+        let matching = BTreeSet::new();
         Self { regex, topics, matching, next: "".into(), kept: None, is_complete: false }
     }
 

@@ -26,7 +26,7 @@ pub(super) fn member(id: &str, member: &ConsumerMember) -> usize {
         + SESSION_BYTES
         + size_of::<ConsumerMember>()
         + text(id)
-        + texts.map(|one| text(one)).sum::<usize>()
+        + texts.map(|value| text(value)).sum::<usize>()
         + names(&member.subscribed_topics)
         + protocols.clone().map(|(_, metadata)| metadata.len()).max().unwrap_or(0)
         + protocols.map(|(name, metadata)| protocol(name, metadata)).sum::<usize>()

@@ -109,7 +109,8 @@ impl ConsumerSoft {
             self.rules_version = visible.rules_version();
             self.old_results = results.clone();
             // It would be an evaluation under the old rules.
-            (self.resolution, self.awaited_scan) = (None, None);
+            self.resolution = None;
+            self.awaited_scan = None;
         }
     }
 

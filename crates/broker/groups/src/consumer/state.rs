@@ -39,7 +39,9 @@ impl ConsumerGroup {
             ConsumerChange::OldTopics(topics) => self.old_topics = topics,
             ConsumerChange::TargetEpoch(target) => self.target_epoch = target,
             ConsumerChange::Member(id, member) => {
-                self.reconciled_epoch(&id).iter().for_each(|epoch| self.index.reconciled.remove(epoch));
+                if let Some(epoch) = self.reconciled_epoch(&id) {
+                    self.index.reconciled.remove(&epoch);
+                }
                 if let Some(before) = self.members.get(&id) {
                     self.index.remove_member(&id, before);
                 }
@@ -47,13 +49,17 @@ impl ConsumerGroup {
                     self.index.add_member(&id, member);
                 }
                 set(&mut self.members, Arc::clone(&id), member, &mut self.entries_bytes, sizes::member);
-                self.reconciled_epoch(&id).iter().for_each(|epoch| self.index.reconciled.add(epoch));
+                if let Some(epoch) = self.reconciled_epoch(&id) {
+                    self.index.reconciled.add(&epoch);
+                }
             }
             ConsumerChange::Target(id, target) => {
                 set(&mut self.targets, id, target, &mut self.entries_bytes, sizes::target);
             }
             ConsumerChange::Current(id, current) => {
-                self.reconciled_epoch(&id).iter().for_each(|epoch| self.index.reconciled.remove(epoch));
+                if let Some(epoch) = self.reconciled_epoch(&id) {
+                    self.index.reconciled.remove(&epoch);
+                }
                 if let Some(before) = self.currents.get(&id) {
                     self.index.remove_assignment(before);
                 }
@@ -61,7 +67,9 @@ impl ConsumerGroup {
                     self.index.add_assignment(current);
                 }
                 set(&mut self.currents, Arc::clone(&id), current, &mut self.entries_bytes, sizes::current);
-                self.reconciled_epoch(&id).iter().for_each(|epoch| self.index.reconciled.add(epoch));
+                if let Some(epoch) = self.reconciled_epoch(&id) {
+                    self.index.reconciled.add(&epoch);
+                }
             }
             ConsumerChange::Regex(regex, resolved) => {
                 set(&mut self.regexes, regex, resolved, &mut self.entries_bytes, sizes::regex);

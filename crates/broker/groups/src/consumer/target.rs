@@ -67,7 +67,9 @@ fn assign(decision: &Decision<'_>, draft: &mut Draft<'_>, counts: &PartitionCoun
     if let Some(more_bytes) = draft.refused_growth_bytes(decision.margin, &changes) {
         return Err(more_bytes);
     }
-    changes.into_iter().for_each(|change| draft.write(change));
+    for change in changes {
+        draft.write(change);
+    }
     let target = TargetEpoch { epoch: draft.epoch(), made_at: Some(decision.now.wall) };
     draft.write(ConsumerChange::TargetEpoch(Some(target)));
     Ok(())

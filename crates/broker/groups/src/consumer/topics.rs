@@ -77,7 +77,9 @@ impl ClusterTopics {
     pub fn new(version: i64, topics: impl IntoIterator<Item = (Arc<str>, TopicId, i32)>) -> Self {
         let mut all = Self::default();
         all.begin_version(version);
-        topics.into_iter().for_each(|(name, id, partition_count)| all.set_topic(&name, id, partition_count));
+        for (name, id, partition_count) in topics {
+            all.set_topic(&name, id, partition_count);
+        }
         all
     }
 
@@ -148,8 +150,8 @@ impl ClusterTopics {
     /// The settings of a group.
     #[must_use]
     pub fn config_of(&self, group: &str) -> GroupConfig {
-        let (own, default) =
-            (self.group_configs.get(group).copied().unwrap_or_default(), self.default_config);
+        let own = self.group_configs.get(group).copied().unwrap_or_default();
+        let default = self.default_config;
         GroupConfig {
             session_ms: own.session_ms.or(default.session_ms),
             heartbeat_interval_ms: own.heartbeat_interval_ms.or(default.heartbeat_interval_ms),

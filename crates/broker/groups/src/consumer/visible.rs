@@ -12,7 +12,7 @@ pub enum VisibleTopics {
     /// All topics.
     #[default]
     All,
-    /// Those that the permission rules of the broker allow.
+    /// The topics that the permission rules of the broker allow.
     Permitted {
         /// The version of the rules. When it changes, a client may see other topics than before.
         rules_version: u64,

@@ -10,8 +10,8 @@ use milepost_model::KeyedHash;
 pub(super) const FIRST_SWEEP: usize = 1_024;
 
 /// Whether two names are equal. Most are shared, and their addresses are quicker to compare than their bytes.
-pub(crate) fn is_same(one: &str, other: &str) -> bool {
-    std::ptr::eq(one, other) || one == other
+pub(crate) fn is_same(name: &str, other: &str) -> bool {
+    std::ptr::eq(name, other) || name == other
 }
 
 /// The most groups that a topic remembers.

@@ -78,7 +78,7 @@ impl GroupOffsets {
     }
 
     /// The lists of topics with this name: one, unless the topic was created again.
-    pub(super) fn of_topic(&self, topic: &str) -> &[TopicOffsets] {
+    pub(super) fn lists_for_topic(&self, topic: &str) -> &[TopicOffsets] {
         &self.topics[self.places_of(topic)]
     }
 
@@ -97,7 +97,7 @@ impl GroupOffsets {
     }
 
     fn find(&self, topic: &str, partition: PartitionIndex) -> Option<(&TopicOffsets, &OffsetEntry)> {
-        self.of_topic(topic).iter().find_map(|offsets| {
+        self.lists_for_topic(topic).iter().find_map(|offsets| {
             let index = offsets.find(partition).ok()?;
             Some((offsets, &offsets.entries[index]))
         })
@@ -134,7 +134,8 @@ impl GroupOffsets {
             change += self.remove_if(topic, partition, size_bytes, |offsets| offsets.topic_id != topic_id);
             let key = (&**topic, topic_id);
             self.topics.binary_search_by(|offsets| offsets.list_key().cmp(&key)).unwrap_or_else(|place| {
-                let (topic, entries) = (shared_name(), Vec::new());
+                let topic = shared_name();
+                let entries = Vec::new();
                 insert_tightly(&mut self.topics, place, TopicOffsets { topic, topic_id, entries });
                 *size_bytes += sizes::OFFSET_LIST_BYTES;
                 place

@@ -30,7 +30,7 @@ pub(crate) struct TopicOwners {
 
 impl Owners {
     /// `None` if no member can commit for another: the group has only one, or its assignments are not those of consumers.
-    pub(super) fn of(classic: &ClassicGroup) -> Option<Box<Self>> {
+    pub(super) fn from_assignments(classic: &ClassicGroup) -> Option<Box<Self>> {
         let bytes: usize = classic.members.iter().map(|member| member.assignment.len()).sum();
         if classic.members.len() < 2
             || classic.protocol_type.as_deref() != Some(CONSUMER)
@@ -51,7 +51,7 @@ impl Owners {
         Some(Box::new(Self { topics, size_bytes }))
     }
 
-    pub(crate) fn of_topic(&self, topic: &str) -> Option<&TopicOwners> {
+    pub(crate) fn topic_owners(&self, topic: &str) -> Option<&TopicOwners> {
         let found = self.topics.binary_search_by(|owners| (*owners.topic).cmp(topic)).ok()?;
         Some(&self.topics[found])
     }
@@ -66,8 +66,8 @@ impl TopicOwners {
     fn new(topic: &str, mut assigned: Vec<(PartitionIndex, u32)>) -> Self {
         assigned.sort_unstable();
         assigned.dedup();
-        let of_partitions = assigned.chunk_by(|one, next| one.0 == next.0);
-        let single = of_partitions.filter_map(|owners| if let [only] = owners { Some(*only) } else { None });
+        let by_partition = assigned.chunk_by(|previous, next| previous.0 == next.0);
+        let single = by_partition.filter_map(|owners| if let [only] = owners { Some(*only) } else { None });
         Self { topic: topic.into(), partitions: single.collect() }
     }
 
@@ -113,13 +113,18 @@ mod tests {
             }
         };
         let members = assignments.iter().enumerate().map(member).collect::<Vec<_>>().into();
-        Owners::of(&ClassicGroup { protocol_type: Some(CONSUMER.into()), members, ..ClassicGroup::default() })
+        Owners::from_assignments(&ClassicGroup {
+            protocol_type: Some(CONSUMER.into()),
+            members,
+            ..ClassicGroup::default()
+        })
     }
 
     #[test]
     fn the_memory_does_not_depend_on_the_numbers_of_partitions() {
         let sparse = owners(&[&[i32::MAX, 5, 5], &[-1, 0]]).unwrap();
-        let found = [i32::MAX, 5, -1, 0, 1].map(|one| sparse.of_topic("t")?.owner(PartitionIndex(one)));
+        let found =
+            [i32::MAX, 5, -1, 0, 1].map(|index| sparse.topic_owners("t")?.owner(PartitionIndex(index)));
         assert_eq!(found, [Some(0), Some(0), Some(1), Some(1), None]);
         assert_eq!(sparse.size_bytes(), owners(&[&[0, 1], &[2, 3]]).unwrap().size_bytes());
     }

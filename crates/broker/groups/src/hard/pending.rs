@@ -92,10 +92,10 @@ impl Pending {
 
     /// The partitions of a group with a pending offset, in order.
     pub(super) fn partitions(&self, group: &Arc<str>) -> Vec<(Arc<str>, PartitionIndex)> {
-        self.of_group(group).map(|(key, _)| (Arc::clone(&key.topic), key.partition)).collect()
+        self.holders_in_group(group).map(|(key, _)| (Arc::clone(&key.topic), key.partition)).collect()
     }
 
-    fn of_group(&self, group: &Arc<str>) -> impl Iterator<Item = (&Key, &Vec<ProducerId>)> {
+    fn holders_in_group(&self, group: &Arc<str>) -> impl Iterator<Item = (&Key, &Vec<ProducerId>)> {
         let first = Key { group: Arc::clone(group), topic: "".into(), partition: PartitionIndex(i32::MIN) };
         self.holders.range(first..).take_while(move |(key, _)| key.group == *group)
     }
@@ -110,7 +110,7 @@ impl Pending {
             let pending = self.producers.get(producer).and_then(|offsets| offsets.get(key));
             pending.is_some_and(|pending| holds(&key.topic, &pending.committed))
         };
-        self.of_group(group)
+        self.holders_in_group(group)
             .filter(|(key, holders)| holders.iter().any(|producer| is_such(producer, key)))
             .map(|(key, _)| (Arc::clone(&key.topic), key.partition))
             .collect()

@@ -16,10 +16,13 @@ use crate::{ClassicGroup, GroupSettings, Member, Record};
 /// Whether the group becomes a classic one if these members leave.
 pub(super) fn is_due(group: &ConsumerGroup, leaving: &[Arc<str>], settings: &GroupSettings) -> bool {
     let leaving = leaving.iter().filter_map(|member_id| group.member(member_id));
-    let (mut staying, mut classic) = (group.members().len(), group.classic_member_count());
+    let mut staying = group.members().len();
+    let mut classic = group.classic_member_count();
     for member in leaving {
         staying -= 1;
-        classic -= usize::from(member.classic.is_some());
+        if member.classic.is_some() {
+            classic -= 1;
+        }
     }
     staying > 0
         && staying == classic

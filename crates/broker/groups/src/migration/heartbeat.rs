@@ -30,14 +30,15 @@ fn check_heartbeat(
     group: &ConsumerGroup,
     request: &Heartbeat<'_>,
 ) -> Result<(), GroupError> {
-    let (member_id, instance_id) = (request.member_id, request.group_instance_id);
+    let member_id = request.member_id;
+    let instance_id = request.group_instance_id;
     let member = validate_classic_member(group, member_id, instance_id, request.generation)?;
     member.keep_session(decision, hard);
     // If the margin prevents any change, the member would rejoin forever.
     decision.look_up_margin(hard.id());
     // If no member uses the consumer protocol any more, only a join can create a target assignment that had to wait.
     let target_waits = is_target_due(decision, hard.id(), group);
-    if target_waits || must_join(decision, &Draft::of(Arc::clone(hard.id()), group), &member) {
+    if target_waits || must_join(decision, &Draft::from_group(Arc::clone(hard.id()), group), &member) {
         Err(member.request_rejoin(decision, hard))
     } else {
         Ok(())

@@ -73,7 +73,7 @@ fn check_room_and_protocols(
     if member_id(request).len() > MAX_STRING_BYTES {
         return Err(GroupError::InvalidRequest);
     }
-    let draft = Draft::of(Arc::clone(hard.id()), group);
+    let draft = Draft::from_group(Arc::clone(hard.id()), group);
     consumer::check_room(decision, &draft, member_id(request), request.group_instance_id)?;
     let is_common = |name| group.is_common_classic_protocol(name);
     if request.protocol_type == CONSUMER && request.protocols.iter().any(|known| is_common(known.name)) {
@@ -89,7 +89,7 @@ fn join(
     group: &ConsumerGroup,
     request: &JoinGroup<'_>,
 ) -> Result<Joined, GroupError> {
-    let mut draft = Draft::of(Arc::clone(hard.id()), group);
+    let mut draft = Draft::from_group(Arc::clone(hard.id()), group);
     let known = group.members().get_key_value(member_id(request));
     let member_id = known.map_or_else(|| member_id(request).into(), |(id, _)| Arc::clone(id));
     let before = find_member(&mut draft, request, &member_id)?;
@@ -100,7 +100,8 @@ fn join(
     let metadata = request.protocols.first().map_or(&[][..], |protocol| protocol.metadata);
     let subscription = Subscription::decode(metadata).map_err(|_| GroupError::InconsistentGroupProtocol)?;
     let after = updated(before.as_deref(), request, &subscription);
-    let (settings, topics) = (decision.settings, decision.topics);
+    let settings = decision.settings;
+    let topics = decision.topics;
     let changed = consumer::update_member(&mut draft, settings, &member_id, before.as_deref(), after);
     draft.check_memory(decision.margin)?;
     if changed.subscription || !consumer::is_checked(decision, request.group_id) {

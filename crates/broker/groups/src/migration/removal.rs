@@ -28,7 +28,7 @@ pub(crate) fn leave_group(
     };
     let results = request.members.iter().map(take).collect();
     let leaving: Vec<Arc<str>> = leaving.into_iter().collect();
-    remove_members(decision, hard, Draft::of(Arc::clone(hard.id()), group), &leaving);
+    remove_members(decision, hard, Draft::from_group(Arc::clone(hard.id()), group), &leaving);
     decision.answer(Some(hard), ticket, Reply::LeaveGroup(Ok(results)));
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn on_consumer_deadline(
 ) {
     let now = decision.now.monotonic;
     let due = decision.soft.change_consumer(hard.id(), |group| group.take_due(now));
-    let mut draft = Draft::of(Arc::clone(hard.id()), group);
+    let mut draft = Draft::from_group(Arc::clone(hard.id()), group);
     // Each removal moves the group epoch, as in Kafka.
     for member_id in consumer::overdue_members(decision, &draft, &due) {
         if draft.member(&member_id).is_none() {

@@ -32,7 +32,8 @@ fn sync(
     group: &ConsumerGroup,
     request: &SyncGroup<'_>,
 ) -> Result<Synced, GroupError> {
-    let (member_id, instance_id) = (request.member_id, request.group_instance_id);
+    let member_id = request.member_id;
+    let instance_id = request.group_instance_id;
     let member = validate_classic_member(group, member_id, instance_id, request.generation)?;
     check_protocol(&member, request)?;
     // A member that is giving up partitions does that before it learns of the new target.

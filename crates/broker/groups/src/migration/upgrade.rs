@@ -45,7 +45,7 @@ fn leave(
     let known = hard.and_then(|hard| Some((hard, hard.consumer()?)));
     let (hard, group) = known.ok_or(GroupError::GroupIdNotFound)?;
     let member_id = consumer::leaving_member(group, request)?;
-    let mut draft = Draft::of(Arc::clone(hard.id()), group);
+    let mut draft = Draft::from_group(Arc::clone(hard.id()), group);
     let epoch = match how {
         HowToLeave::ForAWhile => {
             consumer::go_away(&mut draft, &member_id);
@@ -66,13 +66,19 @@ fn join_or_stay(
     request: &ConsumerGroupHeartbeat<'_>,
     epoch: Epoch,
 ) -> Result<ConsumerHeartbeat, GroupError> {
-    let draft = match hard.map(|hard| (hard, hard.consumer())) {
-        Some((hard, Some(group))) => Draft::of(Arc::clone(hard.id()), group),
+    let draft = if let Some(hard) = hard
+        && let Some(group) = hard.consumer()
+    {
+        Draft::from_group(Arc::clone(hard.id()), group)
+    } else if epoch != Epoch::JOINING {
         // Only a member that joins creates a group.
-        _ if epoch != Epoch::JOINING => return Err(GroupError::GroupIdNotFound),
-        Some((hard, None)) => return upgrade(decision, hard, request),
-        None => Draft::new(request.group_id.into(), Vec::new()),
+        return Err(GroupError::GroupIdNotFound);
+    } else if let Some(hard) = hard {
+        return upgrade(decision, hard, request);
+    } else {
+        Draft::new(request.group_id.into(), Vec::new())
     };
+
     let accepted = consumer::check_heartbeat(decision, draft, request, epoch)?;
     Ok(consumer::accept_heartbeat(decision, accepted, request))
 }
@@ -132,7 +138,7 @@ type Converted = (Arc<str>, ConsumerMember, Assignment);
 fn converted(classic: &UpgradedGroup, topics: &ClusterTopics) -> Option<Vec<Converted>> {
     // A leader may have assigned a partition to two members. Here the first one keeps it.
     let mut taken: BTreeSet<(TopicId, PartitionIndex)> = BTreeSet::new();
-    let one = |(member, protocols): &(Member, Vec<Protocol>)| {
+    let convert_member = |(member, protocols): &(Member, Vec<Protocol>)| {
         let chosen = protocols.iter().find(|known| Some(&known.name) == classic.protocol.as_ref());
         let metadata = &chosen.or(protocols.first())?.metadata;
         let subscription = Subscription::decode(metadata).ok()?;
@@ -145,7 +151,7 @@ fn converted(classic: &UpgradedGroup, topics: &ClusterTopics) -> Option<Vec<Conv
         let member_id = Arc::clone(&member.member_id);
         Some((member_id, consumer_member(member, &subscription, protocols), assignment))
     };
-    classic.members.iter().map(one).collect()
+    classic.members.iter().map(convert_member).collect()
 }
 
 fn consumer_member(
@@ -192,7 +198,9 @@ fn with_members<'a>(
     for (member_id, _, assignment) in members {
         let mut assigned = OwnedPartitions::default();
         if !settings.planted.is(PlantedBug::AssignmentsForgotten) {
-            assignment.iter().for_each(|(topic, partition)| assigned.insert(topic, partition, epoch));
+            for (topic, partition) in assignment.iter() {
+                assigned.insert(topic, partition, epoch);
+            }
         }
         let current = CurrentAssignment {
             epoch,

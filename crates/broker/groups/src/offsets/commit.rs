@@ -21,13 +21,17 @@ use crate::{
 /// Handles OffsetCommit.
 pub(crate) fn offset_commit(decision: &mut Decision<'_>, ticket: Ticket, request: &OffsetCommit<'_>) {
     let hard = decision.hard.group(request.group_id);
-    let sender = match hard.map(|group| decision.view(group)) {
-        _ if request.group_id.len() > MAX_STRING_BYTES => Err(GroupError::InvalidGroupId),
-        None => check_missing(request),
-        Some(GroupView::Consumer(group)) => consumer::check_commit(group, request)
-            .and_then(|scope| check_scope(decision, group, scope, &request.offsets)),
-        Some(GroupView::Classic(view)) => check_classic(view, request),
+    let sender = if request.group_id.len() > MAX_STRING_BYTES {
+        Err(GroupError::InvalidGroupId)
+    } else {
+        match hard.map(|group| decision.view(group)) {
+            None => check_missing(request),
+            Some(GroupView::Consumer(group)) => consumer::check_commit(group, request)
+                .and_then(|scope| check_scope(decision, group, scope, &request.offsets)),
+            Some(GroupView::Classic(view)) => check_classic(view, request),
+        }
     };
+
     let (session_ms, suspects) = match (sender, hard) {
         (Ok(Some(sender)), Some(group)) => {
             // Only the commits of a classic group keep a session.
@@ -46,10 +50,17 @@ pub(crate) fn offset_commit(decision: &mut Decision<'_>, ticket: Ticket, request
     if let Some(session_ms) = session_ms {
         classic::keep_session(decision, request.group_id, member_id, session_ms);
     }
-    // The other offsets are stored: some clients send a refused one again with each later commit.
-    let foreign = suspects.zip(hard).map_or_else(Vec::new, |(suspects, group)| {
+
+    // A foreign offset is refused alone, and the other offsets are stored, because some clients send a refused offset again with each
+    // later commit.
+    let foreign = if let Some(suspects) = suspects
+        && let Some(group) = hard
+    {
         suspects.judge(decision, group, member_id, &request.offsets, Refuses::ThatOffset)
-    });
+    } else {
+        Vec::new()
+    };
+
     let group = hard.map_or_else(|| request.group_id.into(), |hard| Arc::clone(hard.id()));
     let expire_timestamp = request.retention_ms.map(|retention_ms| decision.now.wall.plus_ms(retention_ms));
     let refused = record_offsets(decision, hard, &group, &request.offsets, &foreign, expire_timestamp);

@@ -13,10 +13,12 @@ use crate::{GroupError, GroupState, Reply};
 /// Handles OffsetDelete.
 pub(crate) fn offset_delete(decision: &mut Decision<'_>, ticket: Ticket, request: &OffsetDelete<'_>) {
     let hard = decision.hard.group(request.group_id);
-    let result = match hard {
-        _ if request.group_id.is_empty() => Err(GroupError::InvalidGroupId),
-        None => Err(GroupError::GroupIdNotFound),
-        Some(group) => delete(decision, group, request),
+    let result = if request.group_id.is_empty() {
+        Err(GroupError::InvalidGroupId)
+    } else if let Some(group) = hard {
+        delete(decision, group, request)
+    } else {
+        Err(GroupError::GroupIdNotFound)
     };
     decision.answer(hard, ticket, Reply::OffsetDelete(result));
 }
@@ -36,7 +38,8 @@ fn delete(
     let is_subscribed =
         |topic: &str| subscribed.as_ref().map_or(is_of_consumers, |topics| topics.contains(topic));
     let mut results = Vec::with_capacity(request.partitions.len());
-    let (mut deleted, mut tombstones) = (BTreeSet::new(), Vec::new());
+    let mut deleted = BTreeSet::new();
+    let mut tombstones = Vec::new();
     for asked in &request.partitions {
         if is_subscribed(asked.topic) {
             results.push(Err(GroupError::GroupSubscribedToTopic));

@@ -37,9 +37,9 @@ fn fetch_named(
 ) -> Vec<Result<Option<CommittedOffset>, GroupError>> {
     let Some(group) = group else { return vec![Ok(None); partitions.len()] };
     let mut fetched = Vec::with_capacity(partitions.len());
-    for of_topic in partitions.chunk_by(|one, next| is_same(one.topic, next.topic)) {
-        let lists = group.offsets_in(of_topic[0].topic);
-        fetched.extend(of_topic.iter().map(|asked| {
+    for topic_partitions in partitions.chunk_by(|previous, next| is_same(previous.topic, next.topic)) {
+        let lists = group.offsets_in(topic_partitions[0].topic);
+        fetched.extend(topic_partitions.iter().map(|asked| {
             check_stable(hard, group, asked.topic, asked.partition, stability)?;
             // An offset of an earlier topic with the same name does not count (KAFKA-19154).
             let mut current = lists.iter().filter(|list| {

@@ -41,11 +41,12 @@ pub(super) fn examine(
 ) -> Option<Suspects> {
     let mut suspects: Option<Suspects> = None;
     let mut index = 0;
-    for of_topic in offsets.chunk_by(|one, next| is_same(one.topic, next.topic)) {
-        let topic = of_topic[0].topic;
+    for topic_offsets in offsets.chunk_by(|previous, next| is_same(previous.topic, next.topic)) {
+        let topic = topic_offsets[0].topic;
         let lists = group.offsets_in(topic);
-        let owners = group.owners().and_then(|(owners, members)| Some((owners.of_topic(topic)?, members)));
-        for offset in of_topic {
+        let owners =
+            group.owners().and_then(|(owners, members)| Some((owners.topic_owners(topic)?, members)));
+        for offset in topic_offsets {
             let is_foreign = sender.is_foreign(owners, offset);
             if (is_foreign || committed(lists, offset).is_some_and(|before| offset.offset < before))
                 && check_offset(decision, offset).is_ok()

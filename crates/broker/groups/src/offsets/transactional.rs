@@ -29,7 +29,9 @@ pub(crate) fn txn_offset_commit(decision: &mut Decision<'_>, ticket: Ticket, req
             return decision.answer(hard, ticket, Reply::TxnOffsetCommit(Err(error)));
         }
     };
-    if let Some((suspects, group)) = suspects.zip(hard) {
+    if let Some(suspects) = suspects
+        && let Some(group) = hard
+    {
         let member_id = request.member_id.unwrap_or_default();
         if !suspects.judge(decision, group, member_id, &request.offsets, Refuses::AllOffsets).is_empty() {
             // The owner writes the same results, so the transaction must abort. Other errors would be fatal for the producer.

@@ -67,7 +67,8 @@ pub(crate) fn candidate(partition: &PartitionLog, now: Option<SteadyTime>) -> Op
     if dirty.is_empty() {
         return None;
     }
-    let (clean_bytes, dirty_bytes) = (bytes_of(&sources[..clean_count]), bytes_of(dirty));
+    let clean_bytes = bytes_of(&sources[..clean_count]);
+    let dirty_bytes = bytes_of(dirty);
     let oldest = dirty.iter().filter_map(|segment| segment.durable().first_timestamp).min();
     let is_overdue = now
         .zip(oldest)

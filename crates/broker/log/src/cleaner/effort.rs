@@ -64,7 +64,7 @@ pub(crate) struct Effort {
 
 impl Effort {
     /// For a step that processes about this many bytes of a log, unless that takes too long.
-    pub(crate) fn of_step(budget_bytes: usize, kind: LogKind) -> Self {
+    pub(crate) fn for_step(budget_bytes: usize, kind: LogKind) -> Self {
         let plain_ns_max = match kind {
             // The coordinators wrote each batch in one step, and their logs must not wait for a thread.
             LogKind::Internal => usize::MAX,
@@ -75,11 +75,11 @@ impl Effort {
             budget_ns: STEP_NS,
             compressed_ns_max: BATCH_NS_MAX,
             plain_ns_max,
-            ..Self::of_job()
+            ..Self::for_job()
         }
     }
 
-    pub(super) fn of_job() -> Self {
+    pub(super) fn for_job() -> Self {
         Self {
             budget_bytes: usize::MAX,
             read_bytes: 0,

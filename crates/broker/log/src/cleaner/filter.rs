@@ -24,13 +24,14 @@ impl BatchContext {
     /// A batch without records is kept if it is the last one of its producer. Otherwise a reader that rebuilds the producers from the
     /// log could not check the next sequence number. The last batch below the last stable offset is also kept, because readers of
     /// committed records must be able to reach that offset.
-    pub(super) fn of(
+    pub(super) fn for_batch(
         batch: &BatchView<'_>,
         role: Role,
         partition: &PartitionLog,
         stable_end: Offset,
     ) -> Self {
-        let (producers, durable_end) = (partition.producers(), partition.high_watermark());
+        let producers = partition.producers();
+        let durable_end = partition.high_watermark();
         let told_at = |id| producers.one_durable_at(id, durable_end).map(ProducerView::last_told_at);
         let is_last_of_producer =
             || batch.producer().is_some_and(|producer| told_at(producer.id) == Some(batch.last_offset()));
@@ -84,10 +85,12 @@ impl Filter {
         if !decisions.contains(&true) && !must_stay {
             return Ok(None);
         }
-        let new_horizon = self
-            .now
-            .filter(|_| needs_horizon && batch.delete_horizon().is_none())
-            .map(|now| now.plus_ms(self.delete_retention_ms));
+
+        let new_horizon = if needs_horizon && batch.delete_horizon().is_none() {
+            self.now.map(|now| now.plus_ms(self.delete_retention_ms))
+        } else {
+            None
+        };
         if !decisions.contains(&false) && new_horizon.is_none() {
             return Ok(Some(Cow::Borrowed(batch.bytes())));
         }

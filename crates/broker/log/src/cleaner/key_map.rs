@@ -184,7 +184,9 @@ mod tests {
     #[test]
     fn records_outside_of_the_set_of_offsets_are_found_by_their_key() {
         let (mut map, far) = (KeyMap::new(7, 2, Offset(10)), 1 << 40);
-        [10, far, far + 1].into_iter().for_each(|offset| map.insert(b"a", Offset(offset)).unwrap());
+        for offset in [10, far, far + 1] {
+            map.insert(b"a", Offset(offset)).unwrap();
+        }
         assert_eq!(
             [9, 10, far, far + 1].map(|offset| map.is_superseded(b"a", Offset(offset))),
             [true, true, true, false]
@@ -197,7 +199,9 @@ mod tests {
         let numbers = (0..12_000).chain(0..100).chain((0..12_000).step_by(3)).chain((5_000..11_000).rev());
         let records: Vec<_> = numbers.map(key).zip((1..).map(Offset)).collect();
         let mut map = KeyMap::new(7, 12_000, Offset(1));
-        records.iter().for_each(|(key, offset)| map.insert(key, *offset).unwrap());
+        for (key, offset) in records.iter() {
+            map.insert(key, *offset).unwrap();
+        }
         let last: std::collections::BTreeMap<_, _> = records.iter().cloned().collect();
         for (key, offset) in &records {
             assert_eq!(map.is_superseded(key, *offset), *offset < last[key], "{offset}");

@@ -118,7 +118,8 @@ impl Outputs {
         if self.unwritten.is_empty() {
             return Ok(());
         }
-        let (at, end) = (segment.written().log_bytes, *segment.accepted());
+        let at = segment.written().log_bytes;
+        let end = *segment.accepted();
         segment.write(store, &self.directory, at, &self.unwritten, end)?;
         segment.set_durable(*segment.written());
         self.unwritten.clear();

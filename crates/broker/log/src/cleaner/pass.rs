@@ -105,7 +105,7 @@ pub(crate) struct Pass {
     /// The end and the size of the clean sources.
     first_dirty: Offset,
     clean_bytes: u64,
-    /// That of the previous pass until the keys are mapped, then that of this one.
+    /// The idle part from the previous pass until the keys are mapped, and from this pass afterwards.
     idle: Option<IdlePart>,
     work: Place,
     stretches: Stretches,
@@ -322,7 +322,8 @@ impl Pass {
         if let Stage::Mapping { source, position } | Stage::Rewriting { source, position, .. } =
             &mut self.stage
         {
-            (*source, *position) = (*source + 1, 0);
+            *source += 1;
+            *position = 0;
         }
         if matches!(self.stage, Stage::Mapping { source, .. } if source == self.sources.len()) {
             self.begin_rewriting(map, partition);
@@ -344,7 +345,8 @@ impl Pass {
         else {
             return Ok(());
         };
-        let (segment, stable_end) = (self.sources[*source], partition.last_stable_offset());
+        let segment = self.sources[*source];
+        let stable_end = partition.last_stable_offset();
         let delete_retention_ms = partition.config().delete_retention_ms;
         let filter = Filter { map_end: self.map_end, now, delete_retention_ms };
         let mut rest = &bytes[..];
@@ -361,8 +363,12 @@ impl Pass {
                 (role == Role::Records).then_some(Task::NoteKeys)
             } else {
                 // Without data of the transaction, readers have nothing to skip.
-                let told = aborted.filter(|_| role == Role::Marker(DataMet::Some));
-                Some(Task::Filter(filter, BatchContext::of(&batch, role, partition, stable_end), told))
+                let to_skip = if role == Role::Marker(DataMet::Some) { aborted } else { None };
+                Some(Task::Filter(
+                    filter,
+                    BatchContext::for_batch(&batch, role, partition, stable_end),
+                    to_skip,
+                ))
             };
             *position += batch.size_bytes() as u64;
             if let Some(task) = task {
@@ -434,7 +440,9 @@ impl Pass {
         let found =
             |source: &SegmentId| partition.segment_index(*source).map(|index| &partition.segments()[index]);
         let limit = partition.config().segment_bytes.min(MAX_SEGMENT_BYTES);
-        let (mut bytes, mut created, mut appended_at) = (0, Timestamp(0), None);
+        let mut bytes = 0;
+        let mut created = Timestamp(0);
+        let mut appended_at = None;
         let mut end = first;
         while let Some(source) = self.sources.get(end) {
             if let Some(segment) = found(source) {

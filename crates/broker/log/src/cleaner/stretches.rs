@@ -35,7 +35,8 @@ impl Stretches {
         let end = position + batch.size_bytes() as u64;
         match self.0.back_mut().filter(|last| last.source == source && last.positions.end == position) {
             Some(last) if position - last.positions.start < STRETCH_BYTES => {
-                (last.positions.end, last.offsets.end) = (end, batch.next_offset());
+                last.positions.end = end;
+                last.offsets.end = batch.next_offset();
             }
             _ => {
                 let offsets = batch.base_offset()..batch.next_offset();

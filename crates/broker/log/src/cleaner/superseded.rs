@@ -41,10 +41,13 @@ impl Superseded {
 
     /// Whether the range has offsets, and all of them are in the set.
     pub(super) fn covers(&self, offsets: Range<Offset>) -> bool {
-        let ends = self.place(offsets.start).zip(self.place(offsets.end.plus(-1)));
-        let Some(((first, first_bit), (last, last_bit))) = ends.filter(|_| !offsets.is_empty()) else {
+        let Some((first, first_bit)) = self.place(offsets.start) else { return false };
+        let Some((last, last_bit)) = self.place(offsets.end.plus(-1)) else { return false };
+        if offsets.is_empty() {
             return false;
-        };
+        }
+
+        // In the first and the last word, the bits outside of the range count as set.
         (first..=last).all(|index| {
             let below = if index == first { first_bit - 1 } else { 0 };
             let above = if index == last { !(last_bit | (last_bit - 1)) } else { 0 };

@@ -121,6 +121,6 @@ pub struct CleaningJob {
 impl CleaningJob {
     /// Processes the large batch, however long that takes, and the batches after it for about 30 ms.
     pub fn run(&mut self) {
-        self.work.run(&mut Effort::of_job());
+        self.work.run(&mut Effort::for_job());
     }
 }

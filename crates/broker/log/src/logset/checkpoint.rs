@@ -10,7 +10,7 @@ use super::LogSet;
 use super::checkpoint_content::CheckpointContent;
 use crate::partition::PartitionLog;
 use crate::replacement::ReplacementStage;
-use crate::segment::{Segment, SegmentId};
+use crate::segment::SegmentId;
 use crate::settings::{CHECKPOINT_RETRY_MS, MAX_OPEN_SEALED_SEGMENTS, MAX_UNSYNCED_SEALED_SEGMENTS};
 
 /// How long a checkpoint that the store wants waits, so that many deletions share it and ordinary rounds have the store in between.
@@ -21,9 +21,9 @@ const RETRY_MAX_MS: u64 = 16_000;
 /// The state of the checkpoints. At most one is being prepared or written.
 #[derive(Default)]
 pub(super) struct Checkpointing {
-    /// The content of the one that is being prepared.
+    /// The content of the checkpoint that is being prepared.
     pub(super) content: Option<CheckpointContent>,
-    /// The one that the store writes.
+    /// The checkpoint that the store is writing.
     running: Option<Running>,
     /// The round that the last finished checkpoint covers.
     covered: RoundNumber,
@@ -78,7 +78,9 @@ impl Checkpointing {
     /// These files are about to be closed and removed.
     pub(super) fn forget_files(&mut self, files: impl Iterator<Item = FileId>) {
         if let Some(content) = &mut self.content {
-            files.for_each(|file| _ = content.files.remove(&file));
+            for file in files {
+                _ = content.files.remove(&file);
+            }
         }
     }
 
@@ -262,7 +264,11 @@ impl LogSet {
         for slot in synced.iter().map(|(slot, _)| *slot).collect::<BTreeSet<_>>() {
             let segments =
                 self.partitions.used_mut(slot).into_iter().flat_map(PartitionLog::all_segments_mut);
-            segments.filter(|segment| synced.contains(&(slot, segment.id()))).for_each(Segment::mark_dirty);
+            for segment in segments {
+                if synced.contains(&(slot, segment.id())) {
+                    segment.mark_dirty();
+                }
+            }
         }
         self.store.release_reserve();
     }

@@ -93,7 +93,7 @@ impl LogSet {
     /// Writes the waiting runs of a partition, describes it, and notes its files.
     ///
     /// # Errors
-    /// Those of [`LogSet::write_partition`]. The next call begins with the same partition.
+    /// The errors of [`LogSet::write_partition`]. The next call begins with the same partition.
     fn collect_partition(&mut self, slot: usize, budget: &mut Budget<'_>) -> Result<(), StoreError> {
         if self.partitions.at(slot).tail().unwritten_bytes() > 0 {
             budget.spend(ENTRIES_PER_WRITE);

@@ -37,7 +37,7 @@ pub(super) struct Cleaning {
     paused: Option<Pass>,
     /// Logs whose pass has written everything. The next pass does not wait for their checkpoint, so many passes share one.
     written: BTreeSet<TopicPartition>,
-    /// Those of the written logs whose new segments have replaced the old ones since the last step.
+    /// The written logs whose new segments have replaced the old ones since the last step.
     swapped: Vec<TopicPartition>,
     /// Internal logs that have grown too large, and logs of which a cleaning was requested.
     early: VecDeque<TopicPartition>,
@@ -163,7 +163,7 @@ impl LogSet {
         };
         let id = pass.id();
         let kind = self.log(id).map_or(LogKind::User, PartitionLog::kind);
-        let mut effort = Effort::of_step(budget_bytes.max(paced_bytes(owed_bytes)), kind);
+        let mut effort = Effort::for_step(budget_bytes.max(paced_bytes(owed_bytes)), kind);
         let step = match self.online(id) {
             // The topic is no longer compacted. Segments that already wait for a checkpoint still replace the old ones.
             Ok((partition, _)) if !partition.config().cleanup.compacts() => Ok(PassProgress::Finished),
@@ -362,7 +362,8 @@ impl LogSet {
 
     /// Searches some more logs for the due one with the largest dirty share.
     fn look_for_dirtiest(&mut self, time: Option<SteadyTime>) {
-        let (partitions, cleaning) = (&self.partitions, &mut self.upkeep.cleaning);
+        let partitions = &self.partitions;
+        let cleaning = &mut self.upkeep.cleaning;
         let mut budget = Budget::default();
         while let Some(slot) = cleaning.search.next(&mut budget, |last| partitions.next_slot(last.copied())) {
             let partition = partitions.at(slot);
@@ -508,7 +509,7 @@ impl LogSet {
         let partition = self.partitions.at_mut(slot);
         if let Some(removed) = partition.replace_segments() {
             self.upkeep.cleaning.replacing.remove(&slot);
-            self.upkeep.removals.push(Removal::of_segments(partition, removed.segments));
+            self.upkeep.removals.push(Removal::for_segments(partition, removed.segments));
             let id = partition.id();
             if self.upkeep.cleaning.written.remove(&id) {
                 self.upkeep.cleaning.swapped.push(id);

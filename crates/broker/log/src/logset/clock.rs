@@ -30,10 +30,11 @@ impl LogSet {
         clock
     }
 
-    /// Continues with the time that an earlier owner has stored, if one has. Returns the time with which this one begins. Call it before
-    /// the first poll.
+    /// Continues with the time that an earlier owner has stored, if there is any. Returns the time with which this owner begins. Call it
+    /// before the first poll.
     pub fn resume_time(&mut self, stored: Option<KnownTime>) -> KnownTime {
-        self.upkeep.clock.resume(stored.filter(|_| !self.settings.has_bug(PlantedBug::StoredTimeIgnored)))
+        let stored = if self.settings.has_bug(PlantedBug::StoredTimeIgnored) { None } else { stored };
+        self.upkeep.clock.resume(stored)
     }
 
     /// What the next owner should know of the time; `None` for new logs before [`LogSet::resume_time`].

@@ -182,7 +182,8 @@ impl Description {
     /// ([`PartitionLog::hold_producers`]). The files of the partition may be longer, with batches of rounds in flight.
     pub(super) fn begin(partition: &PartitionLog) -> Self {
         let mut fields = FieldWriter::default();
-        let (id, end) = (partition.id(), partition.high_watermark());
+        let id = partition.id();
+        let end = partition.high_watermark();
         fields.0.extend_from_slice(&id.topic.0);
         fields.i32(id.partition.0);
         fields.u8(kind_byte(partition.kind()));
@@ -317,8 +318,10 @@ fn take_producer(fields: &mut FieldReader<'_>, reading: Reading) -> Result<Vec<P
     let timestamp = Timestamp(fields.i64()?);
     let has_append_time = reading.version >= Version::WithAppendTimes;
     let appended_at = if has_append_time { Timestamp(fields.i64()?) } else { reading.opened_at };
-    let (knows_coordinator, coordinator_epoch) = (fields.u8()? != 0, fields.i32()?);
-    let (is_open, first_offset) = (fields.u8()? != 0, Offset(fields.i64()?));
+    let knows_coordinator = fields.u8()? != 0;
+    let coordinator_epoch = fields.i32()?;
+    let is_open = fields.u8()? != 0;
+    let first_offset = Offset(fields.i64()?);
     let mut steps = fields.list(|fields| take_producer_batch(fields, epoch, appended_at))?;
     if steps.last().is_none_or(|batch| batch.last_offset < last_offset) {
         steps.push(ProducerStep {

@@ -43,7 +43,9 @@ impl LogSet {
         let directories = files.iter().map(|file| &file.directory);
         let directories: BTreeSet<_> =
             directories.filter(|directory| !used_directories.contains(directory)).cloned().collect();
-        directories.iter().for_each(|directory| self.partitions.reserve_directory(directory));
+        for directory in directories.iter() {
+            self.partitions.reserve_directory(directory);
+        }
         let request = ProofRequest::new(self.rounds.journal.as_mut());
         self.upkeep.leftovers = Some(Leftovers { files, directories, request, removed: 0 });
     }
@@ -51,7 +53,7 @@ impl LogSet {
     /// Removes leftovers if ownership is proven. Returns the number of removed files after the last one.
     ///
     /// # Errors
-    /// Those of the store. The next start finds the remaining files again.
+    /// The errors of the store. The next start finds the remaining files again.
     pub(super) fn remove_leftovers(&mut self, budget: &mut Budget<'_>) -> Result<Option<u64>, StoreError> {
         let Some(mut leftovers) = self.upkeep.leftovers.take() else { return Ok(None) };
         if let Some(proof) = leftovers.request.proof(self.rounds.journal.as_ref()) {

@@ -237,7 +237,8 @@ impl LogSet {
     pub fn advance_log_start(&mut self, id: TopicPartition, offset: Offset) -> Result<(), ReadError> {
         let slot = self.partitions.slot(id).ok_or(ReadError::UnknownPartition)?;
         let partition = self.partitions.at(slot);
-        let (log_start_offset, log_end_offset) = (partition.log_start_offset(), partition.high_watermark());
+        let log_start_offset = partition.log_start_offset();
+        let log_end_offset = partition.high_watermark();
         if offset > log_end_offset {
             return Err(ReadError::OutOfRange { offset, log_start_offset, log_end_offset });
         }
@@ -276,7 +277,7 @@ impl LogSet {
     /// for them too. The coordinator must begin no further batch while [`LogSet::space`] is [`Space::Full`].
     ///
     /// # Errors
-    /// Those of [`LogSet::append`].
+    /// The errors of [`LogSet::append`].
     pub fn append_replayed(
         &mut self,
         id: TopicPartition,

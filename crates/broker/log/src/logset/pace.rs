@@ -84,12 +84,16 @@ impl LogSet {
     /// Slows producers down if the journal is above its limit, and ends that when it is not.
     pub(super) fn adjust_pace(&mut self, now: Now) {
         let is_behind = self.has_uncovered_changes() && self.journal_bytes() > self.journal_bytes_max();
-        let pace = match self.upkeep.pace {
-            _ if !is_behind => Pace::Free,
-            Pace::Free => Pace::Waiting { until: now.monotonic.plus_ms(WAIT_MAX_MS) },
-            Pace::Waiting { until } if now.monotonic < until => Pace::Waiting { until },
-            Pace::Waiting { .. } | Pace::Refusing => Pace::Refusing,
+        let pace = if is_behind {
+            match self.upkeep.pace {
+                Pace::Free => Pace::Waiting { until: now.monotonic.plus_ms(WAIT_MAX_MS) },
+                Pace::Waiting { until } if now.monotonic < until => Pace::Waiting { until },
+                Pace::Waiting { .. } | Pace::Refusing => Pace::Refusing,
+            }
+        } else {
+            Pace::Free
         };
+
         let was_refusing = self.refuses_producers();
         self.upkeep.pace = pace;
         if self.refuses_producers() && !was_refusing {

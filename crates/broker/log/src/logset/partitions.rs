@@ -146,7 +146,8 @@ impl Partitions {
 
     /// Adds a partition and returns its slot.
     pub(super) fn insert(&mut self, partition: PartitionLog) -> usize {
-        let (id, directory) = (partition.id(), key(partition.shared_directory()));
+        let id = partition.id();
+        let directory = key(partition.shared_directory());
         self.producer_count += partition.producers().len();
         let slot = match self.free_slots.pop() {
             Some(slot) => {

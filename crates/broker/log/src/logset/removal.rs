@@ -83,7 +83,7 @@ enum Scope {
 
 impl Removal {
     /// Segments that were taken out of a partition.
-    pub(super) fn of_segments(partition: &mut PartitionLog, segments: Vec<Segment>) -> Self {
+    pub(super) fn for_segments(partition: &mut PartitionLog, segments: Vec<Segment>) -> Self {
         partition.begin_removal();
         Self {
             id: partition.id(),
@@ -95,7 +95,7 @@ impl Removal {
     }
 
     /// A partition whose deletion is durable.
-    pub(super) fn of_partition(partition: PartitionLog) -> Self {
+    pub(super) fn for_partition(partition: PartitionLog) -> Self {
         Self {
             id: partition.id(),
             directory: partition.shared_directory().clone(),

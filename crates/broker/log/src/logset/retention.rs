@@ -110,8 +110,9 @@ fn expired(partition: &PartitionLog, age_ms: impl Fn(Timestamp) -> Option<i64>) 
             && next_base <= partition.high_watermark();
         let is_too_much =
             partition.config().retention_bytes.is_some() && spare_bytes >= segment.durable().log_bytes;
-        let is_past = is_too_much
-            || partition.config().retention_ms.is_some_and(|ms| age_ms(segment.newest()) > Some(ms));
+        let is_older_than =
+            |retention_ms| age_ms(segment.newest()).is_some_and(|age_ms| age_ms > retention_ms);
+        let is_past = is_too_much || partition.config().retention_ms.is_some_and(is_older_than);
         if !is_whole || !is_past {
             break;
         }

@@ -174,7 +174,8 @@ impl LogSet {
 
     /// Shortens the interval between rounds for a second, because clients already wait for a change of the owner.
     pub fn hurry(&mut self, now: Instant) {
-        (self.rounds.interval_end, self.rounds.hurry_end) = (None, now.plus_ms(HURRY_MS));
+        self.rounds.interval_end = None;
+        self.rounds.hurry_end = now.plus_ms(HURRY_MS);
         self.end_wait_for_checkpoint(now);
     }
 
@@ -192,9 +193,10 @@ impl LogSet {
             && self.rounds.pending_bytes < self.settings.max_round_bytes
     }
 
-    /// When a round begins that only waits for the end of the interval.
+    /// When the next round begins, if it waits only for the end of the interval.
     pub(super) fn next_round_at(&self) -> Option<Instant> {
-        self.rounds.interval_end.filter(|_| self.can_begin_round() && !self.has_only_waiting_users())
+        let interval_end = self.rounds.interval_end?;
+        if self.can_begin_round() && !self.has_only_waiting_users() { Some(interval_end) } else { None }
     }
 
     /// Submits a round with a bounded number of pending bytes, internal logs first, unless the journal has as many rounds in
@@ -380,7 +382,7 @@ impl LogSet {
             PartitionChange::SegmentsRemoved(segments) => {
                 let partition = self.partitions.at_mut(slot);
                 let removed = partition.take_segments(&segments);
-                self.upkeep.removals.push(Removal::of_segments(partition, removed.segments));
+                self.upkeep.removals.push(Removal::for_segments(partition, removed.segments));
                 self.note_dropped(slot, removed.runs);
                 self.partitions.measure_indexes(slot);
                 // The log start may have passed further segments meanwhile.
@@ -392,7 +394,7 @@ impl LogSet {
                 self.upkeep.cleaning.forget(slot);
                 self.finish_description(slot);
                 let partition = self.partitions.free(slot);
-                self.upkeep.removals.push(Removal::of_partition(partition));
+                self.upkeep.removals.push(Removal::for_partition(partition));
             }
         }
     }

@@ -71,7 +71,7 @@ pub fn read_remains(
                 let removed = partition
                     .directory
                     .iter()
-                    .flat_map(|directory| segments.iter().map(|one| file(directory, one)));
+                    .flat_map(|directory| segments.iter().map(|segment| file(directory, segment)));
                 let removed: Vec<_> = removed.collect();
                 partition.files.retain(|file| !removed.contains(file));
             }

@@ -140,7 +140,8 @@ impl LogSet {
     /// On a full disk whose reserve is already used: the remaining runs continue to wait. Any other error poisons the log.
     pub(super) fn write_partition(&mut self, slot: usize) -> Result<(), StoreError> {
         let partition = self.partitions.at_mut(slot);
-        let (first, before_bytes) = (partition.tail().first_unwritten(), partition.tail().unwritten_bytes());
+        let first = partition.tail().first_unwritten();
+        let before_bytes = partition.tail().unwritten_bytes();
         if before_bytes == 0 {
             return Ok(());
         }
@@ -149,9 +150,11 @@ impl LogSet {
             let source = std::io::Error::other(reason.to_string());
             return Err(StoreError::Io { action: format!("write {}", partition.directory()), source });
         }
-        let (store, buffer) = (self.store.as_mut(), &mut self.upkeep.write_behind.buffer);
+        let store = self.store.as_mut();
+        let buffer = &mut self.upkeep.write_behind.buffer;
         let written = with_reserve(store, |store| partition.write_tail(store, buffer));
-        let (id, left_bytes) = (partition.id(), partition.tail().unwritten_bytes());
+        let id = partition.id();
+        let left_bytes = partition.tail().unwritten_bytes();
         self.note_written(slot, before_bytes - left_bytes);
         self.partitions.measure_indexes(slot);
         self.keep_written(slot, first);
@@ -190,7 +193,7 @@ impl LogSet {
 /// Writes to segment files. If the disk is full, releases its reserve and tries once more.
 ///
 /// # Errors
-/// Those of the second attempt.
+/// The errors of the second attempt.
 pub(super) fn with_reserve(
     store: &mut dyn SegmentStore,
     mut write: impl FnMut(&mut dyn SegmentStore) -> Result<(), StoreError>,

@@ -176,7 +176,7 @@ impl PartitionLog {
             // The other broker has checked the batch.
             return Ok(None);
         }
-        let belongs_to = BelongsTo::of(batch);
+        let belongs_to = BelongsTo::from_batch(batch);
         let sequences = batch.base_sequence().zip(batch.last_sequence());
         refused(match (origin, sequences) {
             (AppendOrigin::Client, Some(sequences)) => {

@@ -214,7 +214,8 @@ impl PartitionLog {
 impl Passed {
     /// Goes past a batch. Returns what is wrong with it.
     fn pass(&mut self, batch: &BatchView<'_>) -> Option<String> {
-        let (expected, epoch) = (self.next, self.epoch);
+        let expected = self.next;
+        let epoch = self.epoch;
         self.checked.batches += 1;
         self.checked.bytes += batch.size_bytes() as u64;
         if !batch.crc_matches() {
@@ -223,7 +224,8 @@ impl Passed {
         }
         // The checksum does not cover the offset and the epoch. If one of them is wrong, those after it are compared with the new one,
         // so that one damaged batch is reported at most twice.
-        (self.next, self.epoch) = (batch.next_offset(), batch.leader_epoch());
+        self.next = batch.next_offset();
+        self.epoch = batch.leader_epoch();
         if batch.last_offset_delta() < 0 {
             return Some("the batch ends before its first offset".to_owned());
         }

@@ -57,7 +57,8 @@ impl PartitionLog {
 
     /// Whether somebody reads the newest records soon after they were written. Such a reader has come as far as the runs in memory.
     pub(crate) fn has_reader_at_end(&self) -> bool {
-        self.tail.start().is_some_and(|start| self.read_to >= Some(start))
+        let Some(start) = self.tail.start() else { return false };
+        self.read_to.is_some_and(|read_to| read_to >= start)
     }
 
     /// Whole batches of one segment from a position on, about `max_bytes`, at least one; empty at its durable end.
@@ -123,7 +124,8 @@ impl PartitionLog {
             return Ok(Some((index, position)));
         }
         if let Some(run) = self.tail.run_with(from) {
-            let (segment, start) = (run.segment, run.position);
+            let segment = run.segment;
+            let start = run.position;
             let index = self.segment_index(segment).expect("the runs of a removed segment are dropped");
             return Ok(self
                 .reader(store, index, start)?

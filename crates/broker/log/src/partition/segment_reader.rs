@@ -98,7 +98,8 @@ impl SegmentReader<'_> {
         let mut survey = TimestampSurvey::default();
         let mut has_hidden = false;
         let mut window = Window::default();
-        let (mut position, mut indexed_to) = (0, 0);
+        let mut position = 0;
+        let mut indexed_to = 0;
         while position < self.end {
             let header = window
                 .at(self, position, HEADER_BYTES)?
@@ -253,7 +254,8 @@ impl SegmentReader<'_> {
         target: TimeTarget,
         (first_offset, timestamp_min): (Offset, Timestamp),
     ) -> TimeSearch {
-        let (directory, segment) = (Arc::clone(&self.directory), self.segment);
+        let directory = Arc::clone(&self.directory);
+        let segment = self.segment;
         TimeSearch { batch, target, first_offset, timestamp_min, directory, segment, position }
     }
 

@@ -98,9 +98,9 @@ impl Tail {
     fn drop_first(&mut self, count: usize) -> DroppedRuns {
         let mut dropped = DroppedRuns::default();
         for _ in 0..count {
-            let one = self.pop();
-            dropped.written_bytes += one.written_bytes;
-            dropped.unwritten_bytes += one.unwritten_bytes;
+            let popped = self.pop();
+            dropped.written_bytes += popped.written_bytes;
+            dropped.unwritten_bytes += popped.unwritten_bytes;
         }
         dropped
     }
@@ -127,7 +127,11 @@ impl Tail {
         let place = (segment.base_offset, position);
         let ends_before = |run: &Run| (run.segment.base_offset, run.end.log_bytes) <= place;
         let run = self.runs.get(self.runs.partition_point(ends_before))?;
-        let start = position.checked_sub(run.position).filter(|_| run.segment == segment)?;
+        if run.segment != segment {
+            return None;
+        }
+
+        let start = position.checked_sub(run.position)?;
         Some(run.batches.slice(usize::try_from(start).expect("a run fits in memory")..))
     }
 }

@@ -26,7 +26,9 @@ impl PartitionLog {
             let end = runs().last().map_or(first.end, |last| last.end);
             buffer.clear();
             if count > 1 {
-                runs().for_each(|run| buffer.extend_from_slice(&run.batches));
+                for run in runs() {
+                    buffer.extend_from_slice(&run.batches);
+                }
             }
             let bytes = if count > 1 { &buffer[..] } else { &first.batches[..] };
             // A small run would keep the memory of its neighbours.

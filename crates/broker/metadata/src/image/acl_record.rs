@@ -3,7 +3,7 @@
 use milepost_access::{Acl, AclOperation, PatternType, Permission, ResourceType};
 use milepost_records::{DecodeError, metadata as records};
 
-pub(super) fn of(acl: &Acl) -> records::Acl<'_> {
+pub(super) fn from_acl(acl: &Acl) -> records::Acl<'_> {
     records::Acl {
         resource_type: acl.resource_type as i8,
         pattern_type: acl.pattern_type as i8,

@@ -17,17 +17,18 @@ impl MetadataImage {
     pub(crate) fn settings_sizes(&self, record: &MetadataRecord) -> (usize, usize) {
         let credential = |user: &str, mechanism: i8| {
             let present = self.credentials.scram_of(user).find(|present| present.mechanism == mechanism);
-            present.map_or(0, |present| of_credential(present))
+            present.map_or(0, |present| credential_bytes(present))
         };
         match record {
-            MetadataRecord::GroupConfigs(set) => {
-                (self.groups.get(&set.group).map_or(0, |present| of_group(present)), of_group(set))
-            }
+            MetadataRecord::GroupConfigs(set) => (
+                self.groups.get(&set.group).map_or(0, |present| group_configs_bytes(present)),
+                group_configs_bytes(set),
+            ),
             MetadataRecord::ClientQuotas(set) => {
-                (self.quotas.get(&set.entity).map_or(0, |present| of_quotas(present)), of_quotas(set))
+                (self.quotas.get(&set.entity).map_or(0, |present| quotas_bytes(present)), quotas_bytes(set))
             }
             MetadataRecord::ScramCredential(new) => {
-                (credential(&new.user, new.mechanism), of_credential(new))
+                (credential(&new.user, new.mechanism), credential_bytes(new))
             }
             MetadataRecord::ScramCredentialDeletion { user, mechanism } => (credential(user, *mechanism), 0),
             _ => (0, 0),
@@ -35,25 +36,25 @@ impl MetadataImage {
     }
 }
 
-fn of_group(set: &GroupConfigs) -> usize {
-    of_set(set.group.len(), &set.configs)
+fn group_configs_bytes(set: &GroupConfigs) -> usize {
+    value_set_bytes(set.group.len(), &set.configs)
 }
 
-fn of_quotas(set: &ClientQuotas) -> usize {
+fn quotas_bytes(set: &ClientQuotas) -> usize {
     let parts = [&set.entity.user, &set.entity.client_id, &set.entity.ip].into_iter().flatten();
     let names = parts.map(|part| match part {
         EntityName::Default => 0,
         EntityName::Named(name) => name.len(),
     });
-    of_set(names.sum(), &set.limits)
+    value_set_bytes(names.sum(), &set.limits)
 }
 
 /// An empty set is not stored.
-fn of_set(name_bytes: usize, values: &BTreeMap<String, String>) -> usize {
+fn value_set_bytes(name_bytes: usize, values: &BTreeMap<String, String>) -> usize {
     let values_bytes: usize = values.iter().map(|(name, value)| name.len() + value.len()).sum();
     if values.is_empty() { 0 } else { SET_BYTES + NAME_COPIES * name_bytes + values_bytes }
 }
 
-fn of_credential(credential: &ScramCredential) -> usize {
+fn credential_bytes(credential: &ScramCredential) -> usize {
     CREDENTIAL_BYTES + NAME_COPIES * credential.user.len() + credential.salt.len()
 }

@@ -43,7 +43,9 @@ impl Authorizer {
         match self {
             Self::Open => VisibleTopics::All,
             Self::Acls(authorizer) => {
-                let (authorizer, acls, session) = (Arc::clone(authorizer), Arc::clone(acls), session.clone());
+                let authorizer = Arc::clone(authorizer);
+                let acls = Arc::clone(acls);
+                let session = session.clone();
                 VisibleTopics::Permitted {
                     // 0 stands for a server without rules.
                     rules_version: acls.version() + 1,

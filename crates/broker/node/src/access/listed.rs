@@ -43,13 +43,16 @@ impl ListedGroups {
 
     /// Takes the groups of one turn, and returns those that the client may see.
     pub(crate) fn take_part(&mut self, access: &Access<'_, '_>, count_max: usize) -> Vec<ListedGroup> {
-        let (mut part, mut bytes) = (Vec::new(), 0);
+        let mut part = Vec::new();
+        let mut bytes = 0;
         while let Some(list) = self.lists.get_mut(self.next)
             && part.len() < count_max
             && bytes < LISTED_BYTES_PER_TURN
             && let Some(group) = list.next()
         {
-            self.next += usize::from(list.len() == 0);
+            if list.len() == 0 {
+                self.next += 1;
+            }
             bytes += group.group_id.len() + group.protocol_type.as_deref().map_or(0, str::len);
             part.push(group);
         }

@@ -137,7 +137,7 @@ impl<'n, 'k> Access<'n, 'k> {
     }
 
     /// The rights of a client that fetches as a replica. They do not depend on the topic.
-    pub(crate) fn of_replica(self) -> Self {
+    pub(crate) fn for_replica(self) -> Self {
         Self { needs: &BETWEEN_BROKERS, ..self }
     }
 
@@ -207,7 +207,8 @@ pub(crate) fn permit_each<'k, P>(
     names: impl IntoIterator<Item = &'k str>,
     permit: impl Fn(&'k str) -> Result<P, ErrorCode>,
 ) -> (Vec<P>, Vec<(String, ErrorCode)>) {
-    let (mut permits, mut refused) = (Vec::new(), Vec::new());
+    let mut permits = Vec::new();
+    let mut refused = Vec::new();
     for name in names {
         match permit(name) {
             Ok(permit) => permits.push(permit),

@@ -12,7 +12,7 @@ impl Access<'_, '_> {
     pub(crate) fn filter_groups_reply(&self, reply: &mut GroupsReply) {
         match reply {
             GroupsReply::OffsetFetchAll(topics) => topics.retain(|topic| self.sees_topic(&topic.topic)),
-            GroupsReply::DescribeSuspectCommits(found) => found.retain(|one| self.sees_topic(&one.topic)),
+            GroupsReply::DescribeSuspectCommits(found) => found.retain(|commits| self.sees_topic(&commits.topic)),
             // Only the server itself asks for it.
             GroupsReply::CollectGroups(_)
             // It is too long for one step. Handlers get it only through `ListedGroups::take_part`, which filters each part.

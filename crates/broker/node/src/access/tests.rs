@@ -93,7 +93,9 @@ impl Server {
         loader.flag("offsets.topic.num.partitions=1").unwrap();
         loader.flag("transaction.state.log.num.partitions=1").unwrap();
         loader.flag("group.consumer.assignment.interval.ms=0").unwrap();
-        flags.iter().for_each(|flag| loader.flag(flag).unwrap());
+        for flag in flags.iter() {
+            loader.flag(flag).unwrap();
+        }
         let settings = loader.finish().unwrap();
         let logs = log_settings(&settings);
         let engine = MemoryEngine::open(&MemoryDisk::new()).unwrap();

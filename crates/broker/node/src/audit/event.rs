@@ -170,7 +170,7 @@ impl Resource {
     }
 
     /// A resource as ACLs name it.
-    pub(crate) fn of_type(resource_type: ResourceType, name: impl AsRef<str>) -> Self {
+    pub(crate) fn from_acl_type(resource_type: ResourceType, name: impl AsRef<str>) -> Self {
         let kind = match resource_type {
             ResourceType::Topic => return Self::topic(name),
             ResourceType::Group => return Self::group(name),

@@ -97,7 +97,9 @@ fn write_line(out: &mut String, line: &impl Serialize) {
         // JSON allows these characters, but some programs take them for the end of a line, and terminals do not show them.
         if letter.escape_debug().len() > 2 {
             let mut units = [0; 2];
-            letter.encode_utf16(&mut units).iter().for_each(|unit| out.push_str(&format!("\\u{unit:04x}")));
+            for unit in letter.encode_utf16(&mut units).iter() {
+                out.push_str(&format!("\\u{unit:04x}"));
+            }
         } else {
             out.push(letter);
         }

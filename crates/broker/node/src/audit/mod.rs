@@ -113,9 +113,9 @@ mod tests {
 
     #[test]
     fn long_names_are_cut_once_and_stay_different() {
-        let [one, other] = ["a", "b"].map(|end| cut(&("ü".repeat(9_999) + end)).into_owned());
-        assert!(one != other && one.len() < 300 && one.contains("ü...(19999 bytes, "), "{one}");
-        assert_eq!(cut(&one), one);
+        let [first, other] = ["a", "b"].map(|end| cut(&("ü".repeat(9_999) + end)).into_owned());
+        assert!(first != other && first.len() < 300 && first.contains("ü...(19999 bytes, "), "{first}");
+        assert_eq!(cut(&first), first);
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub(super) struct Transactional {
 }
 
 impl Transactional {
-    pub(super) fn of(body: &RequestBody<'_>) -> Option<Self> {
+    pub(super) fn from_request(body: &RequestBody<'_>) -> Option<Self> {
         let (id, producer, is_end, what) = match body {
             RequestBody::TxnOffsetCommit(commit) => {
                 (commit.transactional_id, (commit.producer_id, commit.producer_epoch), false, "pending in")

@@ -28,7 +28,7 @@ pub struct Notice {
 
 impl Notice {
     /// A line about a request.
-    pub(crate) fn of_request(key: &RequestKey, what: String, why: String) -> Self {
+    pub(crate) fn about_request(key: &RequestKey, what: String, why: String) -> Self {
         Self {
             api: Some(key.api),
             ..Self::of_client(key.session.principal.as_str(), &key.session.host, what, why)
@@ -36,11 +36,13 @@ impl Notice {
     }
 
     /// A line about what a client has done.
+    #[deprecated(note = "RENAME about_client")]
     pub(crate) fn of_client(user: &str, address: &str, what: String, why: String) -> Self {
         Self { user: cut(user).into_owned(), address: address.to_owned(), ..Self::new(what, why) }
     }
 
     /// A line about a connection.
+    #[deprecated(note = "RENAME about_connection")]
     pub fn of_peer(peer: SocketAddr, what: &str, why: &str) -> Self {
         Self { address: peer.ip().to_string(), peer: Some(peer), ..Self::new(what.into(), cut(why).into()) }
     }
@@ -59,10 +61,12 @@ impl Notice {
     pub(super) fn write(&self) {
         let Self { what, why, count, .. } = self;
         let peer = self.peer.map(|peer| format!(" from {peer}")).unwrap_or_default();
-        let times = match count {
-            1 => String::new(),
-            _ if self.is_mixed => format!(" (the last of {count} similar lines)"),
-            _ => format!(" ({count} times)"),
+        let times = if *count == 1 {
+            String::new()
+        } else if self.is_mixed {
+            format!(" (the last of {count} similar lines)")
+        } else {
+            format!(" ({count} times)")
         };
         if self.is_warning {
             tracing::warn!("{what}{peer}: {why}{times}");

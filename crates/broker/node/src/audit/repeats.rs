@@ -49,7 +49,7 @@ pub(super) struct Source {
 /// Which of the pending lines a flush writes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Flush {
-    /// Those whose time has come.
+    /// The lines whose time has come.
     Due,
     /// Also those that could still stand for more requests.
     All,
@@ -77,7 +77,8 @@ impl<T> Known<T> {
     }
 
     fn note_line(&mut self, now: Instant) {
-        (self.lines, self.written_at) = (self.lines.saturating_add(1), now);
+        self.lines = self.lines.saturating_add(1);
+        self.written_at = now;
     }
 }
 
@@ -127,7 +128,8 @@ impl<T: Repeatable> Repeats<T> {
     /// With what a line is added up, and whose share that uses. `None`: there is no room to remember it.
     fn place(&self, line: &T) -> Option<(u64, Option<u64>)> {
         let has_room = self.known.len() < self.kinds_max && self.held_bytes < HELD_BYTES_MAX;
-        let (kind, source) = (line.kind(&self.hash), line.source(&self.hash));
+        let kind = line.kind(&self.hash);
+        let source = line.source(&self.hash);
         let kinds = source.and_then(|source| self.kinds_of_source.get(&source.client)).copied();
         if self.known.contains_key(&kind) || (has_room && kinds.unwrap_or(0) < KINDS_PER_SOURCE_MAX) {
             return Some((kind, source.map(|source| source.client)));

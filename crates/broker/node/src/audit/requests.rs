@@ -11,7 +11,7 @@ use milepost_wire::{ApiKey, EncodeError, ErrorCode, RequestBody};
 
 use super::draft::{Draft, Outcome, What};
 use super::drafts::acls;
-use super::event::{AuditBatch, Change, Event, Resource};
+use super::event::{AuditBatch, Event, Resource};
 use super::moving::Transactional;
 use super::repeats::Flush;
 use super::results::Results;
@@ -38,7 +38,7 @@ impl Audit {
         trail.note_client_id(context.key.connection, context.client_id);
         let drafts = drafts(&Before { stored, cluster, context, moving: &trail.moving }, body);
         if !drafts.is_empty() {
-            trail.begin(context.key, drafts, Transactional::of(body));
+            trail.begin(context.key, drafts, Transactional::from_request(body));
         }
     }
 
@@ -107,7 +107,7 @@ impl Audit {
 
 fn outcomes(stored: Stored<'_>, drafts: Vec<Draft>, results: &Results) -> Vec<Outcome> {
     let outcome = |(index, Draft { resource, what }): (usize, Draft)| {
-        let code = results.of(index, &resource);
+        let code = results.error_code_for(index, &resource);
         let error = code.is_error().then_some(code);
         let changes = match (what, error) {
             (What::Asked(changes), _) | (What::Tried(changes), Some(_)) => changes,
@@ -134,7 +134,7 @@ fn add_outcomes(trail: &mut Trail, api: ApiKey, begun: Begun, mut outcomes: Vec<
     for Outcome { resource, mut changes, error } in outcomes {
         let detail = match error {
             Some(ErrorCode::ClusterAuthorizationFailed) if denial.is_some() => denial.clone(),
-            // It was noted when it was denied.
+            // The denial has become an event already, when the rights were checked.
             Some(
                 ErrorCode::TopicAuthorizationFailed
                 | ErrorCode::GroupAuthorizationFailed
@@ -143,10 +143,14 @@ fn add_outcomes(trail: &mut Trail, api: ApiKey, begun: Begun, mut outcomes: Vec<
             ) => continue,
             _ => transactional.as_ref().map(|transactional| transactional.detail.clone()),
         };
-        if let Some(transactional) = transactional.as_ref().filter(|_| error.is_none()) {
+        if error.is_none()
+            && let Some(transactional) = &transactional
+        {
             trail.moving.note(transactional, &resource.name);
         }
-        changes.iter_mut().for_each(Change::cut);
+        for change in &mut changes {
+            change.cut();
+        }
         let event = trail.event(client.clone(), api, resource);
         trail.add(Event { changes, error, detail, ..event });
     }

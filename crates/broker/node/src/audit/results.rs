@@ -45,7 +45,7 @@ impl Results {
     }
 
     /// The result of a draft.
-    pub(super) fn of(&self, index: usize, resource: &Resource) -> ErrorCode {
+    pub(super) fn error_code_for(&self, index: usize, resource: &Resource) -> ErrorCode {
         let found = match self {
             Self::InOrder(codes) => codes.get(index).copied(),
             Self::Of(codes) => codes.get(resource).copied(),
@@ -137,14 +137,18 @@ fn by_resource(frame: &[u8], key: &RequestKey) -> Option<Results> {
             let response: AlterConfigsResponse<'_> = decode(frame, key)?;
             let results = response.responses.iter();
             results
-                .map(|one| (configs::resource(one.resource_type, one.resource_name), one.error_code))
+                .map(|result| {
+                    (configs::resource(result.resource_type, result.resource_name), result.error_code)
+                })
                 .collect()
         }
         ApiKey::IncrementalAlterConfigs => {
             let response: IncrementalAlterConfigsResponse<'_> = decode(frame, key)?;
             let results = response.responses.iter();
             results
-                .map(|one| (configs::resource(one.resource_type, one.resource_name), one.error_code))
+                .map(|result| {
+                    (configs::resource(result.resource_type, result.resource_name), result.error_code)
+                })
                 .collect()
         }
         ApiKey::AlterUserScramCredentials => {

@@ -33,7 +33,7 @@ impl<'a> Stored<'a> {
 
     /// The coordinator's state of a group. `None` while it is being loaded.
     pub(super) fn groups_of(self, group_id: &str) -> Option<&'a Groups> {
-        self.owned?.2.of_group(group_id)
+        self.owned?.2.shard_for_group(group_id)
     }
 
     /// The settings that are durable.

@@ -32,7 +32,9 @@ impl Repeatable for Event {
 
     fn add(&mut self, later: Self) {
         let Self { time, client, action: _, resource, changes, error, detail, count } = later;
-        (self.time, self.count, self.error) = (time, self.count + count, error);
+        self.time = time;
+        self.count += count;
+        self.error = error;
         for (known, later) in [
             (&mut self.client.client_id, &client.client_id),
             (&mut self.client.address, &client.address),

@@ -23,9 +23,12 @@ pub(crate) fn write(out: &mut String, batch: &AuditBatch) {
 
 fn write_line(out: &mut String, event: &Event, changes: &[Change]) {
     let client = &event.client;
-    let (principal, address) = (shown(&client.principal), shown(&client.address));
-    let (client_id, listener) = (shown(&client.client_id), shown(&client.listener));
-    let (kind, name) = (event.resource.kind, shown(&event.resource.name));
+    let principal = shown(&client.principal);
+    let address = shown(&client.address);
+    let client_id = shown(&client.client_id);
+    let listener = shown(&client.listener);
+    let kind = event.resource.kind;
+    let name = shown(&event.resource.name);
     let _infallible = write!(
         out,
         "{} {principal} from {address} (client {client_id}, listener {listener}): {} {kind} {name}",

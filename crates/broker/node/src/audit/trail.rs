@@ -85,7 +85,8 @@ impl Trail {
 
     /// The client of a connection calls itself so.
     pub(super) fn note_client_id(&mut self, connection: ConnectionId, client_id: &str) {
-        let (known, client_id) = (self.client_ids.entry(connection).or_default(), cut(client_id));
+        let known = self.client_ids.entry(connection).or_default();
+        let client_id = cut(client_id);
         if *known != client_id {
             *known = client_id.into_owned();
         }
@@ -138,13 +139,17 @@ impl Trail {
     pub(super) fn add(&mut self, mut event: Event) {
         shorten(&mut event);
         let now = self.now.monotonic;
-        let written = match event.action {
-            _ if !event.is_change() => self.refusals.pass(now, event),
+        let is_commit = matches!(
+            event.action,
+            Action::Request(ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit | ApiKey::EndTxn)
+        );
+        let written = if !event.is_change() {
+            self.refusals.pass(now, event)
+        } else if is_commit {
             // Consumers that are in no group commit in the same way as people.
-            Action::Request(ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit | ApiKey::EndTxn) => {
-                self.commits.pass(now, event)
-            }
-            _ => Some(event),
+            self.commits.pass(now, event)
+        } else {
+            Some(event)
         };
         if let Some(event) = written {
             self.push(event);

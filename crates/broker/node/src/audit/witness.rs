@@ -63,12 +63,13 @@ impl Audit {
 
     /// When lines are due that stand for several requests.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        let of_trail = self.trail().and_then(|trail| trail.next_deadline());
-        Instant::earliest(&[of_trail, self.notices.borrow().next_deadline()])
+        let trail_deadline = self.trail().and_then(|trail| trail.next_deadline());
+        Instant::earliest(&[trail_deadline, self.notices.borrow().next_deadline()])
     }
 
     pub(crate) fn disconnect(&mut self, id: ConnectionId) {
-        self.denied.get_mut().extract_if((id, 0)..=(id, u64::MAX), |_, _| true).for_each(drop);
+        // `extract_if` removes only the entries that the loop visits.
+        for _removed in self.denied.get_mut().extract_if((id, 0)..=(id, u64::MAX), |_, _| true) {}
         if let Some(trail) = &mut self.trail {
             trail.get_mut().disconnect(id);
         }
@@ -92,7 +93,9 @@ impl Audit {
     }
 
     pub(super) fn log_sums(&self, flush: Flush) {
-        self.notices.borrow_mut().take(self.now, flush).iter().for_each(Notice::write);
+        for notice in &self.notices.borrow_mut().take(self.now, flush) {
+            notice.write();
+        }
     }
 
     /// The request is over.
@@ -100,7 +103,7 @@ impl Audit {
         self.denied.borrow_mut().remove(&(key.connection, key.sequence));
     }
 
-    /// The client may not use a resource. `missing` returns the rights of which it needs one.
+    /// Notes that a client was denied the use of a resource. `missing` names the rights, any of which would have allowed the use.
     pub(crate) fn note_denied(
         &self,
         key: &RequestKey,
@@ -120,10 +123,12 @@ impl Audit {
         if known.len() >= DENIALS_PER_REQUEST_MAX || !known.insert(self.hash.hash_one((kind, name))) {
             return;
         }
-        let (resource, detail) = (Resource::new(kind, name), format!("needs {}", missing()));
-        let (principal, host) = (cut(key.session.principal.as_str()), &key.session.host);
+        let resource = Resource::new(kind, name);
+        let detail = format!("needs {}", missing());
+        let principal = cut(key.session.principal.as_str());
+        let host = &key.session.host;
         let what = format!("denied {} to {principal} from {host} for {kind} {:?}", key.api, resource.name);
-        self.log(Notice::of_request(key, what, format!("it {detail}")));
+        self.log(Notice::about_request(key, what, format!("it {detail}")));
         let Some(mut trail) = self.trail() else { return };
         match trail.begun(key) {
             // The response tells which users, ACLs or settings were meant.
@@ -179,11 +184,12 @@ impl Audit {
         trail.add(Event { detail: is_renewal.then(|| "renewed".to_owned()), ..event });
     }
 
-    /// A login failed. `user`: the name that the client gave.
+    /// Notes that a login has failed. `user` is the name that the client gave.
     pub(crate) fn note_failed_login(&self, key: &RequestKey, user: &str, why: &str) {
-        let (resource, why) = (Resource::user(user), cut(why).into_owned());
+        let resource = Resource::user(user);
+        let why = cut(why).into_owned();
         let what = format!("a login of user {:?} from {} failed", resource.name, key.session.host);
-        self.log(Notice::of_request(key, what, why.clone()));
+        self.log(Notice::about_request(key, what, why.clone()));
         let Some(mut trail) = self.trail() else { return };
         let event = trail.event(trail.client(key), ApiKey::SaslAuthenticate, resource);
         trail.add(Event { error: Some(ErrorCode::SaslAuthenticationFailed), detail: Some(why), ..event });

@@ -214,13 +214,19 @@ impl Membership {
         first: FirstRecords,
         (epoch, time): (LeaderEpoch, Timestamp),
     ) -> Vec<MetadataRecord> {
-        let (mut records, mut level) = (Vec::new(), image.format_level());
+        let mut records = Vec::new();
+        let mut level = image.format_level();
         if first == FirstRecords::Proposed {
             let levels = placement.servers().iter().filter_map(|server| server.format_level_max);
             level = levels.min().unwrap_or(level);
-            records.extend((level > image.format_level()).then_some(MetadataRecord::FormatLevel(level)));
+            if level > image.format_level() {
+                records.push(MetadataRecord::FormatLevel(level));
+            }
         }
-        if let Some(me) = placement.me().filter(|_| level >= TAKEOVERS_FROM_LEVEL) {
+
+        if level >= TAKEOVERS_FROM_LEVEL
+            && let Some(me) = placement.me()
+        {
             let mut all = image.takeovers().to_vec();
             all.push(Takeover {
                 epoch,
@@ -240,6 +246,8 @@ impl Membership {
         audit.note_owner(&me.name, [predecessor.as_deref(), Some(&me.name)], cause.name());
         self.takeovers[*cause as usize] += 1;
         self.roster.begin_ownership(now);
-        (self.is_paused, self.check, self.hand_over) = (false, None, HandOver::None);
+        self.is_paused = false;
+        self.check = None;
+        self.hand_over = HandOver::None;
     }
 }

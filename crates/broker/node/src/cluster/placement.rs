@@ -185,7 +185,8 @@ impl Placement {
         index: i32,
     ) -> Replicas {
         let log = topics::partition(topic, index).and_then(|id| logs?.log(id));
-        let (own, leader_epoch) = (self.ids(&ServerState::STANDBY), leader_epoch.0);
+        let own = self.ids(&ServerState::STANDBY);
+        let leader_epoch = leader_epoch.0;
         match log.map(PartitionLog::offline) {
             Some(None) => Replicas {
                 leader_id: self.broker_id,
@@ -224,8 +225,8 @@ impl Placement {
 
     /// A topic and its partitions, for metrics.
     pub(crate) fn measure(&self, logs: &LogSet, topic: &Topic) -> milepost_metrics::Topic {
-        let (replicas, in_sync) =
-            (self.ids(&ServerState::STANDBY).len(), self.ids(&[ServerState::Warm]).len());
+        let replicas = self.ids(&ServerState::STANDBY).len();
+        let in_sync = self.ids(&[ServerState::Warm]).len();
         let partitions = (0..topic.partition_count).map(|partition| {
             let log = topics::partition(topic, partition).and_then(|id| online(logs, id).ok());
             milepost_metrics::TopicPartition {

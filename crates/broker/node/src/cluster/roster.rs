@@ -77,7 +77,8 @@ impl Roster {
             return;
         }
         self.compared = Some(now.monotonic);
-        let (image, none) = (metadata.image(), Settings::new());
+        let image = metadata.image();
+        let none = Settings::new();
         let changes = placement.servers().iter().filter_map(|server| {
             let wanted = self.wanted(placement, image, server, now.monotonic)?;
             let is_due = wanted != *stored(image, server).unwrap_or(&none)
@@ -101,17 +102,22 @@ impl Roster {
         listener: ListenerId,
         used: BrokerUse,
     ) -> impl Iterator<Item = (Broker<'a>, Option<&'a str>)> {
-        let is_listed = move |server: &&Server| match used {
-            _ if server.state != ServerState::Absent => false,
-            BrokerUse::AnyOne => true,
-            BrokerUse::Both => {
-                self.absent_since.get(&server.id).is_none_or(|at| now.ms_since(*at) < BRIEFLY_LISTED_MS)
+        let is_listed = move |server: &&Server| {
+            if server.state != ServerState::Absent {
+                return false;
             }
-            BrokerUse::Each => {
-                self.began.is_some_and(|at| now.ms_since(at) < LINKING_MS)
-                    && predecessor != Some(&server.name)
+            match used {
+                BrokerUse::AnyOne => true,
+                BrokerUse::Both => {
+                    self.absent_since.get(&server.id).is_none_or(|at| now.ms_since(*at) < BRIEFLY_LISTED_MS)
+                }
+                BrokerUse::Each => {
+                    self.began.is_some_and(|at| now.ms_since(at) < LINKING_MS)
+                        && predecessor != Some(&server.name)
+                }
             }
         };
+
         placement.servers().iter().filter(is_listed).filter_map(move |server| {
             let claim = self.claim(server);
             let settings = stored(image, server).filter(|set| set.get(CLAIM) == Some(&claim))?;

@@ -110,11 +110,13 @@ impl<'a> ClusterView<'a> {
     /// # Errors
     /// If this node does not own the journal of a cluster.
     pub(crate) fn servers(self, _: &ClusterPermit<'_>) -> Result<Vec<&'a Server>, Refusal> {
-        match self.placement.servers() {
-            [] => Err(Refusal::with_message(ErrorCode::InvalidRequest, "this server runs without --store")),
-            _ if self.logs.is_none() => Err(ErrorCode::NotController.into()),
-            _ => Ok(self.remembered_servers().collect()),
+        if self.placement.servers().is_empty() {
+            return Err(Refusal::with_message(ErrorCode::InvalidRequest, "this server runs without --store"));
         }
+        if self.logs.is_none() {
+            return Err(ErrorCode::NotController.into());
+        }
+        Ok(self.remembered_servers().collect())
     }
 
     /// The latest takeovers, and the hand-over that may follow.

@@ -84,7 +84,9 @@ impl Elements {
     ) -> Result<(), EncodeError> {
         let [before, after] = self.around(key, response)?;
         frame.extend(before);
-        self.bytes.slices().for_each(|part| frame.extend_from_slice(part));
+        for part in self.bytes.slices() {
+            frame.extend_from_slice(part);
+        }
         frame.extend(after);
         Ok(())
     }

@@ -39,7 +39,9 @@ impl Output {
         if other.parts.is_empty() && other.end.len() <= JOINED_BYTES_MAX {
             self.end.extend_from_slice(&other.end);
         } else {
-            other.parts.into_iter().chain([other.end]).for_each(|part| self.push(part));
+            for part in other.parts.into_iter().chain([other.end]) {
+                self.push(part);
+            }
         }
     }
 
@@ -91,7 +93,9 @@ mod tests {
         let large = vec![2; JOINED_BYTES_MAX];
         let address = large.as_ptr();
         output.end().push(0);
-        [vec![1], large, vec![3], Vec::new()].into_iter().for_each(|part| later.push(part));
+        for part in [vec![1], large, vec![3], Vec::new()] {
+            later.push(part);
+        }
         output.append(later);
         output.end().push(4);
         assert_eq!(output.len(), JOINED_BYTES_MAX + 4);

@@ -48,7 +48,7 @@ struct ProofWait {
 pub(crate) struct ProofWaits {
     waits: BTreeMap<Place, ProofWait>,
     by_proof: BTreeSet<(ProofNumber, Place)>,
-    /// Those with a response.
+    /// The requests that have a response already, by their deadlines.
     by_deadline: BTreeSet<(Instant, Place)>,
     /// The size of the responses.
     kept_bytes: usize,
@@ -121,7 +121,9 @@ impl ProofWaits {
     pub(crate) fn disconnect(&mut self, id: ConnectionId) {
         let places: Vec<Place> =
             self.waits.range((id, 0)..=(id, u64::MAX)).map(|(place, _)| *place).collect();
-        places.into_iter().for_each(|place| drop(self.take(place)));
+        for place in places {
+            self.take(place);
+        }
     }
 
     /// When the next request stops waiting.

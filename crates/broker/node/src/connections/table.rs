@@ -50,7 +50,7 @@ enum Slot {
 #[derive(Debug)]
 struct Connection {
     session: Rc<Session>,
-    /// That of the last request.
+    /// The client id of the last request.
     client_id: Rc<str>,
     /// `None` if the listener does not want its clients to log in.
     login: Option<Box<Login>>,
@@ -374,7 +374,8 @@ impl Connections {
     fn answer(&mut self, key: &RequestKey, encode: impl FnOnce(&mut Output)) {
         self.requests.note_answered(key);
         let Some(connection) = self.open.get_mut(&key.connection) else { return };
-        let (asked_bytes, unsent_bytes) = (connection.asked_bytes, connection.unsent_bytes());
+        let asked_bytes = connection.asked_bytes;
+        let unsent_bytes = connection.unsent_bytes();
         if key.sequence == connection.first {
             encode(&mut connection.output);
             if let Some(slot) = connection.slots.pop_front() {
@@ -428,7 +429,9 @@ impl Connections {
             self.proofs.keep(key, kept);
         } else {
             response.for_each_error(&mut |code| self.requests.note_error(key.api, code));
-            other_errors.iter().for_each(|code| self.requests.note_error(key.api, *code));
+            for code in other_errors.iter() {
+                self.requests.note_error(key.api, *code);
+            }
             self.answer(key, |out| result = encode(out));
         }
         if let Err(error) = result {
@@ -441,7 +444,9 @@ impl Connections {
     /// Sends the responses that have waited for a proof up to this one.
     pub(crate) fn respond_proven(&mut self, proven: ProofNumber) {
         for (request, response) in self.proofs.take_proven(proven) {
-            response.errors.iter().for_each(|code| self.requests.note_error(request.key.api, *code));
+            for code in &response.errors {
+                self.requests.note_error(request.key.api, *code);
+            }
             self.answer(&request.key, |out| out.append(response.bytes));
         }
     }
@@ -547,7 +552,9 @@ impl Connections {
 
     pub(crate) fn close_all(&mut self) {
         let ids: Vec<_> = self.open.keys().copied().collect();
-        ids.into_iter().for_each(|id| self.close(id));
+        for id in ids {
+            self.close(id);
+        }
     }
 
     pub(crate) fn is_closing(&self, id: ConnectionId) -> bool {

@@ -121,7 +121,8 @@ impl FetchSessions {
         session.epoch = next_epoch(update.epoch);
         let before = session.size_bytes();
         session.change(&update.partitions, &update.forgotten);
-        let (is_empty, after) = (session.len() == 0, session.size_bytes());
+        let is_empty = session.len() == 0;
+        let after = session.size_bytes();
         self.by_use.insert((now, update.id));
         self.size_bytes = self.size_bytes - before + after;
         if is_empty {

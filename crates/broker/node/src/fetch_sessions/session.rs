@@ -65,7 +65,7 @@ struct Heard {
 impl Heard {
     const NOTHING: Self = Self { high_watermark: None, log_start_offset: None };
 
-    fn of(seen: Seen) -> Self {
+    fn from_seen(seen: Seen) -> Self {
         Self {
             high_watermark: (!seen.is_trouble).then_some(seen.high_watermark),
             log_start_offset: Some(seen.log_start_offset),
@@ -115,7 +115,7 @@ impl Session {
             size_bytes: 0,
         };
         for (partition, seen) in partitions {
-            session.put(partition, Heard::of(seen));
+            session.put(partition, Heard::from_seen(seen));
         }
         session
     }
@@ -164,7 +164,7 @@ impl Session {
         for (place, seen) in places.into_iter().zip(seen) {
             let Some((_, heard)) = self.line.get_mut(&place) else { continue };
             named.push(heard.is_news(*seen));
-            *heard = Heard::of(*seen);
+            *heard = Heard::from_seen(*seen);
             if seen.has_records
                 && let Some((partition, heard)) = self.take(place)
             {

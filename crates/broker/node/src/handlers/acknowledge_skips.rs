@@ -14,7 +14,7 @@ use crate::node::Node;
 use crate::request::RequestKey;
 use crate::schedule::fetches::{Awaited, FetchWait, UnfinishedFetch, WaitPolicy};
 
-/// How long it waits until the acknowledgement is durable, in milliseconds.
+/// How long a request waits for its acknowledgement to become durable, in milliseconds.
 const TIMEOUT_MS: u64 = 5_000;
 
 pub(crate) fn handle(
@@ -22,29 +22,33 @@ pub(crate) fn handle(
     context: Context<'_>,
     request: &AcknowledgeSkipsRequest<'_>,
 ) -> Handled {
-    match permitted(node, context, request).and_then(|one| node.acknowledge(&one)) {
-        Ok(()) => {
-            let nothing = HistoryQuery {
-                tier: Tier::Events,
-                from: Timestamp(i64::MAX),
-                offset: None,
-                groups: None,
-                topics: None,
-                sweep: None,
-            };
-            let deadline = context.now.monotonic.plus_ms(TIMEOUT_MS);
-            Box::new(Writing(nothing)).read_again(
-                node,
-                context.key.clone(),
-                deadline,
-                WaitPolicy::UntilDeadline,
-            );
-        }
-        Err(refusal) => refuse(node, context.key, &refusal),
+    let acknowledged =
+        permitted(node, context, request).and_then(|acknowledgement| node.acknowledge(&acknowledgement));
+    if let Err(refusal) = acknowledged {
+        refuse(node, context.key, &refusal);
+        return Ok(());
     }
+
+    // The response waits until the acknowledgement is durable. A query that matches no event tells when the history is current.
+    let empty_query = HistoryQuery {
+        tier: Tier::Events,
+        from: Timestamp(i64::MAX),
+        offset: None,
+        groups: None,
+        topics: None,
+        sweep: None,
+    };
+    let deadline = context.now.monotonic.plus_ms(TIMEOUT_MS);
+    Box::new(PendingAcknowledgement(empty_query)).read_again(
+        node,
+        context.key.clone(),
+        deadline,
+        WaitPolicy::UntilDeadline,
+    );
     Ok(())
 }
 
+/// Checks the client's rights and the size of the request, and returns the acknowledgement to record.
 fn permitted(
     node: &Node,
     context: Context<'_>,
@@ -52,23 +56,27 @@ fn permitted(
 ) -> Result<Acknowledgement, Refusal> {
     let access = node.access(context.key);
     access.group(request.group_id)?;
-    let (ranges_max, bytes_max) = (Acknowledgement::RANGES_MAX, Acknowledgement::TEXT_BYTES_MAX);
-    let (count, bytes) = (request.ranges.len(), request.user.len().max(request.reason.len()));
+
+    let ranges_max = Acknowledgement::RANGES_MAX;
+    let bytes_max = Acknowledgement::TEXT_BYTES_MAX;
+    let count = request.ranges.len();
+    let bytes = request.user.len().max(request.reason.len());
     if count > ranges_max || bytes > bytes_max {
         let why = format!(
             "the request has {count} ranges and a text of {bytes} bytes; send at most {ranges_max} and {bytes_max}"
         );
         return Err(Refusal::with_message(ErrorCode::InvalidRequest, why));
     }
+
     let mut ranges = Vec::new();
-    for one in &request.ranges {
+    for range in &request.ranges {
         // A topic that is gone has no skips.
-        if node.metadata().topic(access.topic(one.topic)?).is_ok() {
-            let place = Place::new(one.topic, PartitionIndex(one.partition));
+        if node.metadata().topic(access.topic(range.topic)?).is_ok() {
+            let place = Place::new(range.topic, PartitionIndex(range.partition));
             ranges.push(AcknowledgedRange {
                 place,
-                from: Some(Offset(one.first_offset)),
-                to: Offset(one.end_offset),
+                from: Some(Offset(range.first_offset)),
+                to: Offset(range.end_offset),
             });
         }
     }
@@ -78,6 +86,7 @@ fn permitted(
             "the topics are gone, so their skips have ended".to_owned(),
         ));
     }
+
     Ok(Acknowledgement {
         group: request.group_id.into(),
         time: context.now.wall,
@@ -88,9 +97,10 @@ fn permitted(
     })
 }
 
-struct Writing(HistoryQuery);
+/// A request that waits, like a fetch, until the history is current and so holds its acknowledgement.
+struct PendingAcknowledgement(HistoryQuery);
 
-impl UnfinishedFetch<Node> for Writing {
+impl UnfinishedFetch<Node> for PendingAcknowledgement {
     fn may_be_enough(&self, _: &Node, _: &LogSet, _: &RequestKey) -> bool {
         true
     }
@@ -117,6 +127,7 @@ impl UnfinishedFetch<Node> for Writing {
 }
 
 fn refuse(node: &Node, key: &RequestKey, refusal: &Refusal) {
-    let (error_code, error_message) = (refusal.code, refusal.message.as_deref());
+    let error_code = refusal.code;
+    let error_message = refusal.message.as_deref();
     node.respond(key, &AcknowledgeSkipsResponse { error_code, error_message, ..Default::default() });
 }

@@ -50,9 +50,11 @@ fn ask(node: &mut Node, context: Context<'_>, request: &AddOffsetsToTxnRequest<'
 fn finish(node: &mut Node, key: &RequestKey, result: TransactionResult) {
     let error_code = match result {
         Ok(Reply::AddPartitions(Ok(()))) => ErrorCode::None,
-        Ok(Reply::AddPartitions(Err(error))) => errors::of_transaction_in(key.version, FENCED_FROM, error),
+        Ok(Reply::AddPartitions(Err(error))) => {
+            errors::transaction_error_code_for_version(key.version, FENCED_FROM, error)
+        }
         Ok(other) => panic!("a coordinator answered AddOffsetsToTxn with {other:?}"),
-        Err(refusal) => errors::of_runtime(refusal),
+        Err(refusal) => errors::runtime_error_code(refusal),
     };
     respond(node, key, error_code);
 }

@@ -11,6 +11,7 @@ use milepost_wire::ErrorCode;
 use milepost_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
+    AddPartitionsToTxnTransaction,
 };
 
 use super::{Context, Handled};
@@ -25,7 +26,7 @@ const FENCED_FROM: i16 = 2;
 /// The first version for several transactions.
 const BATCHED_FROM: i16 = 4;
 
-/// What the answer repeats, transaction by transaction.
+/// The parts of the request that the response repeats, transaction by transaction.
 #[derive(Debug)]
 struct Asked {
     transactions: Vec<AskedTransaction>,
@@ -39,7 +40,7 @@ struct AskedTransaction {
     topics: Vec<(String, Vec<AskedPartition>)>,
 }
 
-/// A partition, and its code if the coordinator was not asked.
+/// A partition of the request, and its error code if the coordinator was not asked.
 #[derive(Debug)]
 struct AskedPartition {
     index: i32,
@@ -68,19 +69,21 @@ pub(crate) fn handle(
         node.respond(context.key, &response);
         return Ok(());
     }
+
     let mut asked = Asked { transactions: Vec::new() };
     let mut parts = Vec::new();
-    for one in transactions(version, request) {
-        let permit = access.transactional_id(one.transactional_id);
+    for to_add in transactions(version, request) {
+        let permit = access.transactional_id(to_add.transactional_id);
         let denied = permit.as_ref().err().copied();
-        let transaction = check_partitions(node, &access, version, &one, denied);
+        let transaction = check_partitions(node, &access, version, &to_add, denied);
         if transaction.is_asked
             && let Ok(permit) = permit
         {
-            parts.push(to_coordinator(version, permit, &one));
+            parts.push(to_coordinator(version, permit, &to_add));
         }
         asked.transactions.push(transaction);
     }
+
     if parts.is_empty() {
         finish(node, context.key, &asked, TransactionResults::new());
         return Ok(());
@@ -90,6 +93,7 @@ pub(crate) fn handle(
     Ok(())
 }
 
+/// Returns the transactions of a request in one form for all versions.
 fn transactions<'a>(version: i16, request: &'a AddPartitionsToTxnRequest<'a>) -> Vec<ToAdd<'a>> {
     let producer = |id, epoch| ProducerIdentity { id: ProducerId(id), epoch: ProducerEpoch(epoch) };
     if version < BATCHED_FROM {
@@ -100,22 +104,23 @@ fn transactions<'a>(version: i16, request: &'a AddPartitionsToTxnRequest<'a>) ->
             topics: &request.v3_and_below_topics,
         }];
     }
-    let one =
-        |one: &'a milepost_wire::messages::add_partitions_to_txn::AddPartitionsToTxnTransaction<'a>| ToAdd {
-            transactional_id: one.transactional_id,
-            producer: producer(one.producer_id, one.producer_epoch),
-            is_verified_only: one.verify_only,
-            topics: &one.topics,
-        };
-    request.transactions.iter().map(one).collect()
+
+    let convert = |transaction: &'a AddPartitionsToTxnTransaction<'a>| ToAdd {
+        transactional_id: transaction.transactional_id,
+        producer: producer(transaction.producer_id, transaction.producer_epoch),
+        is_verified_only: transaction.verify_only,
+        topics: &transaction.topics,
+    };
+    request.transactions.iter().map(convert).collect()
 }
 
-/// Looks up the partitions. If one of them cannot be added, none is. `denied`: the client may not use the transactional id.
+/// Looks up the partitions of a transaction. If one of them cannot be added, all are refused and the coordinator is not asked.
+/// `denied` is set if the client may not use the transactional id.
 fn check_partitions<'k>(
     node: &Node,
     access: &Access<'_, 'k>,
     version: i16,
-    one: &ToAdd<'k>,
+    to_add: &ToAdd<'k>,
     denied: Option<ErrorCode>,
 ) -> AskedTransaction {
     let look_up = |name, index| {
@@ -126,17 +131,20 @@ fn check_partitions<'k>(
         }
         topic.partition(index).map(drop)
     };
+
     let mut is_asked = true;
     let mut check = |name, index| {
         let refused = denied.or_else(|| look_up(name, index).err());
         is_asked &= refused.is_none();
         AskedPartition { index, refused }
     };
-    let mut topics = Vec::with_capacity(one.topics.len());
-    for topic in one.topics {
+    let mut topics = Vec::with_capacity(to_add.topics.len());
+    for topic in to_add.topics {
         let partitions = topic.partitions.iter().map(|index| check(topic.name, *index)).collect();
         topics.push((topic.name.to_owned(), partitions));
     }
+
+    // If one partition is refused, the other partitions are reported as not attempted.
     if !is_asked {
         let partitions =
             topics.iter_mut().flat_map(|(_, partitions): &mut (_, Vec<AskedPartition>)| partitions);
@@ -144,23 +152,24 @@ fn check_partitions<'k>(
             partition.refused.get_or_insert(ErrorCode::OperationNotAttempted);
         }
     }
-    AskedTransaction { transactional_id: one.transactional_id.to_owned(), is_asked, topics }
+    AskedTransaction { transactional_id: to_add.transactional_id.to_owned(), is_asked, topics }
 }
 
+/// Builds the request that adds or verifies the partitions at the transaction's coordinator.
 fn to_coordinator<'k>(
     version: i16,
     permit: TransactionalIdPermit<'k>,
-    one: &ToAdd<'k>,
+    to_add: &ToAdd<'k>,
 ) -> TransactionRequest<'k> {
-    let producer = one.producer;
-    let partitions = one.topics.iter().flat_map(|topic| {
+    let producer = to_add.producer;
+    let partitions = to_add.topics.iter().flat_map(|topic| {
         let add = |index: &i32| PartitionToAdd { topic: topic.name, partition: PartitionIndex(*index) };
         topic.partitions.iter().map(add)
     });
     let partitions = partitions.collect();
     let version = if version >= BATCHED_FROM { TransactionVersion::V2 } else { TransactionVersion::V0 };
     permit.ask(|transactional_id| {
-        if one.is_verified_only {
+        if to_add.is_verified_only {
             Request::VerifyPartitions(VerifyPartitions { transactional_id, producer, partitions })
         } else {
             Request::AddPartitions(AddPartitions { transactional_id, producer, version, partitions })
@@ -168,6 +177,7 @@ fn to_coordinator<'k>(
     })
 }
 
+/// Sends the response. `results` has an entry for each transaction whose coordinator was asked, in the order of the request.
 fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: TransactionResults) {
     let mut results = results.into_iter();
     let mut answered = |transaction: &AskedTransaction| {
@@ -182,9 +192,9 @@ fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: Transaction
         })
         .collect();
     let response = if key.version < BATCHED_FROM {
-        let of_topics = by_transaction.into_iter().next().map(|one| one.topic_results);
+        let topic_results = by_transaction.into_iter().next().map(|result| result.topic_results);
         AddPartitionsToTxnResponse {
-            results_by_topic_v3_and_below: of_topics.unwrap_or_default(),
+            results_by_topic_v3_and_below: topic_results.unwrap_or_default(),
             ..AddPartitionsToTxnResponse::default()
         }
     } else {
@@ -198,37 +208,39 @@ fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: Transaction
 
 /// The codes that the coordinator decided.
 enum Codes {
-    /// The same for all partitions.
+    /// One code for all partitions.
     All(ErrorCode),
-    /// One for each partition, in their order.
+    /// A code for each partition, in the order of the request.
     Each(std::vec::IntoIter<ErrorCode>),
 }
 
 fn codes(version: i16, result: Option<TransactionResult>) -> Codes {
-    let of = |error| errors::of_transaction_in(version, FENCED_FROM, error);
+    let error_code = |error| errors::transaction_error_code_for_version(version, FENCED_FROM, error);
     match result {
-        Some(Ok(Reply::AddPartitions(result))) => Codes::All(result.err().map_or(ErrorCode::None, of)),
-        Some(Ok(Reply::VerifyPartitions(Err(error)))) => Codes::All(of(error)),
+        Some(Ok(Reply::AddPartitions(result))) => {
+            Codes::All(result.err().map_or(ErrorCode::None, error_code))
+        }
+        Some(Ok(Reply::VerifyPartitions(Err(error)))) => Codes::All(error_code(error)),
         Some(Ok(Reply::VerifyPartitions(Ok(results)))) => {
             let codes: Vec<_> =
-                results.into_iter().map(|result| result.err().map_or(ErrorCode::None, of)).collect();
+                results.into_iter().map(|result| result.err().map_or(ErrorCode::None, error_code)).collect();
             Codes::Each(codes.into_iter())
         }
         Some(Ok(other)) => panic!("a coordinator answered AddPartitionsToTxn with {other:?}"),
-        Some(Err(refusal)) => Codes::All(errors::of_runtime(refusal)),
+        Some(Err(refusal)) => Codes::All(errors::runtime_error_code(refusal)),
         None => panic!("one result for each transaction that was asked about"),
     }
 }
 
 fn topic_results(transaction: &AskedTransaction, mut codes: Codes) -> Vec<AddPartitionsToTxnTopicResult<'_>> {
     let mut result = |partition: &AskedPartition| {
-        let said = match &mut codes {
+        let decided = match &mut codes {
             Codes::All(code) => *code,
             Codes::Each(codes) => codes.next().expect("one result for each partition asked about"),
         };
         AddPartitionsToTxnPartitionResult {
             partition_index: partition.index,
-            partition_error_code: partition.refused.unwrap_or(said),
+            partition_error_code: partition.refused.unwrap_or(decided),
         }
     };
     let topics = transaction.topics.iter();

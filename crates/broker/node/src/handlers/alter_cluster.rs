@@ -68,13 +68,16 @@ fn successor<'s>(servers: &[&'s Server], name: &str) -> Result<&'s Server, Refus
 fn check_absent(servers: &[&Server], name: &str) -> Result<(), Refusal> {
     let absent = servers.iter().filter(|server| server.state == ServerState::Absent);
     let absent: Vec<&str> = absent.map(|server| server.name.as_str()).collect();
-    let why = match &absent[..] {
-        names if names.contains(&name) => return Ok(()),
-        _ if servers.iter().any(|server| server.name == name) => {
-            "the server is running; stop it first".to_owned()
-        }
-        [] => "no server has this name, and none is absent".to_owned(),
-        names => format!("no server has this name; choose one of {}", names.join(", ")),
+    if absent.contains(&name) {
+        return Ok(());
+    }
+
+    let why = if servers.iter().any(|server| server.name == name) {
+        "the server is running; stop it first".to_owned()
+    } else if absent.is_empty() {
+        "no server has this name, and none is absent".to_owned()
+    } else {
+        format!("no server has this name; choose one of {}", absent.join(", "))
     };
     Err(Refusal::with_message(ErrorCode::InvalidRequest, why))
 }

@@ -24,11 +24,11 @@ pub(crate) fn handle(
         .topics
         .iter()
         .map(|topic| {
-            let one = |asked: &ReassignablePartition| match denied {
+            let check_partition = |asked: &ReassignablePartition| match denied {
                 Some(code) => Err(code.into()),
                 None => reassign(node, context, topic.name, asked),
             };
-            (topic, topic.partitions.iter().map(one).collect())
+            (topic, topic.partitions.iter().map(check_partition).collect())
         })
         .collect();
     let response = AlterPartitionReassignmentsResponse {
@@ -42,7 +42,7 @@ pub(crate) fn handle(
 }
 
 fn topic_response<'a>((topic, results): &'a Reassigned<'a>) -> ReassignableTopicResponse<'a> {
-    let one = |(asked, result): (&ReassignablePartition, &'a Result<(), Refusal>)| {
+    let partition_response = |(asked, result): (&ReassignablePartition, &'a Result<(), Refusal>)| {
         let refusal = result.as_ref().err();
         ReassignablePartitionResponse {
             partition_index: asked.partition_index,
@@ -52,7 +52,7 @@ fn topic_response<'a>((topic, results): &'a Reassigned<'a>) -> ReassignableTopic
     };
     ReassignableTopicResponse {
         name: topic.name,
-        partitions: topic.partitions.iter().zip(results).map(one).collect(),
+        partitions: topic.partitions.iter().zip(results).map(partition_response).collect(),
     }
 }
 
@@ -79,15 +79,16 @@ fn reassign(
     };
     let mut sorted = replicas.clone();
     sorted.sort_unstable();
-    match sorted[..] {
-        [] => refused("an empty replica list.".to_owned()),
-        _ if node.placement().accepts_replicas(replicas) => Ok(()),
-        [first, ..] => match sorted.iter().find(|broker| !node.placement().answers_for(**broker)) {
-            Some(broker) => refused(format!("broker {broker}, but no such broker is registered.")),
-            None => {
-                let twice = sorted.windows(2).find(|pair| pair[0] == pair[1]).map_or(first, |pair| pair[0]);
-                refused(format!("the broker {twice} more than once."))
-            }
-        },
+    let Some(&first) = sorted.first() else {
+        return refused("an empty replica list.".to_owned());
+    };
+    if node.placement().accepts_replicas(replicas) {
+        return Ok(());
     }
+
+    if let Some(broker) = sorted.iter().find(|broker| !node.placement().answers_for(**broker)) {
+        return refused(format!("broker {broker}, but no such broker is registered."));
+    }
+    let twice = sorted.windows(2).find(|pair| pair[0] == pair[1]).map_or(first, |pair| pair[0]);
+    refused(format!("the broker {twice} more than once."))
 }

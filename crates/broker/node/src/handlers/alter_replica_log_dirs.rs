@@ -21,14 +21,14 @@ pub(crate) fn handle(
     let mut results: BTreeMap<&str, BTreeMap<i32, ErrorCode>> = BTreeMap::new();
     for dir in &request.dirs {
         for topic in &dir.topics {
-            let of_topic = results.entry(topic.name).or_default();
+            let topic_results = results.entry(topic.name).or_default();
             for index in &topic.partitions {
                 let moved = match &own {
                     Err(denied) => Err(*denied),
                     Ok(own) if dir.path == own => stay(node, context, topic.name, *index),
                     Ok(_) => Err(ErrorCode::LogDirNotFound),
                 };
-                of_topic.insert(*index, moved.err().unwrap_or(ErrorCode::None));
+                topic_results.insert(*index, moved.err().unwrap_or(ErrorCode::None));
             }
         }
     }

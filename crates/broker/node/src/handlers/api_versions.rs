@@ -84,22 +84,22 @@ fn supported_features(version: i16) -> Vec<SupportedFeatureKey<'static>> {
     if version < LEVEL_0_FROM {
         return Vec::new();
     }
-    let one = |&(name, max_version): &(&'static str, i16)| SupportedFeatureKey {
+    let supported_feature = |&(name, max_version): &(&'static str, i16)| SupportedFeatureKey {
         name,
         min_version: 0,
         max_version,
     };
-    FEATURES.iter().map(one).collect()
+    FEATURES.iter().map(supported_feature).collect()
 }
 
 /// The levels it runs at.
 fn finalized_features() -> Vec<FinalizedFeatureKey<'static>> {
-    let one = |&(name, level): &(&'static str, i16)| FinalizedFeatureKey {
+    let finalized_feature = |&(name, level): &(&'static str, i16)| FinalizedFeatureKey {
         name,
         max_version_level: level,
         min_version_level: level,
     };
-    FEATURES.iter().map(one).collect()
+    FEATURES.iter().map(finalized_feature).collect()
 }
 
 fn advertised(node: &Node) -> Vec<ApiVersion> {

@@ -39,7 +39,7 @@ pub(super) struct AskedTopic {
 /// The name of a topic as the request gives it.
 #[derive(Debug)]
 pub(super) enum AskedName {
-    /// That of an existing topic, so that it need not be copied.
+    /// The name of an existing topic. The topic is shared, so that its name need not be copied.
     Existing(Arc<Topic>),
     Other(String),
 }
@@ -141,7 +141,7 @@ fn split_topic<'a>(
         Err(code) => return partitions.map(|partition| (partition.index, Some(*code))).collect(),
     };
     offsets.reserve(partitions.size_hint().0);
-    let one = |partition: PartitionToCommit<'a>| {
+    let check_partition = |partition: PartitionToCommit<'a>| {
         let PartitionToCommit { index, offset, leader_epoch, metadata } = partition;
         let permitted = match found.partition(index) {
             Ok(permitted) => permitted,
@@ -161,5 +161,5 @@ fn split_topic<'a>(
         offsets.push(commit);
         (index, None)
     };
-    partitions.map(one).collect()
+    partitions.map(check_partition).collect()
 }

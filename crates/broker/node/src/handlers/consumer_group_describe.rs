@@ -112,10 +112,10 @@ fn described(node: &Node, key: &RequestKey, result: GroupResult) -> Described {
             }
         },
         Ok(Reply::DescribeConsumerGroup(Err(error))) => {
-            Err((errors::of_group(error), Some(error.to_string())))
+            Err((errors::group_error_code(error), Some(error.to_string())))
         }
         Ok(other) => panic!("a coordinator answered ConsumerGroupDescribe with {other:?}"),
-        Err(refusal) => Err((errors::of_runtime(refusal), None)),
+        Err(refusal) => Err((errors::runtime_error_code(refusal), None)),
     }
 }
 

@@ -139,7 +139,7 @@ fn finish(node: &mut Node, key: &RequestKey, result: GroupResult) {
         }
         Ok(Reply::ConsumerGroupHeartbeat(Err(error))) => refuse(node, key, error),
         Ok(other) => panic!("a coordinator answered ConsumerGroupHeartbeat with {other:?}"),
-        Err(refusal) => respond_error(node, key, errors::of_runtime(refusal), None),
+        Err(refusal) => respond_error(node, key, errors::runtime_error_code(refusal), None),
     }
 }
 
@@ -152,7 +152,7 @@ fn to_wire(assignment: &Assignment) -> ConsumerGroupHeartbeatAssignment {
 }
 
 fn refuse(node: &mut Node, key: &RequestKey, error: GroupError) {
-    respond_error(node, key, errors::of_group(error), Some(&error.to_string()));
+    respond_error(node, key, errors::group_error_code(error), Some(&error.to_string()));
 }
 
 fn respond_error(node: &mut Node, key: &RequestKey, error_code: ErrorCode, error_message: Option<&str>) {

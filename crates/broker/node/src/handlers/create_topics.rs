@@ -177,7 +177,8 @@ fn partition_count(node: &Node, topic: &CreatableTopic<'_>) -> Result<i32, Refus
 
 /// Answers once the records are durable.
 fn finish(node: &mut Node, key: &RequestKey, created: &[Created]) {
-    let (values, access) = (&node.settings().values, node.access(key));
+    let values = &node.settings().values;
+    let access = node.access(key);
     let topics = created.iter().map(|topic| result(&access, values, topic)).collect();
     let response = CreateTopicsResponse { topics, ..CreateTopicsResponse::default() };
     node.respond(key, &response);

@@ -76,10 +76,10 @@ impl Deletion {
             let codes: Vec<ErrorCode> = match answered {
                 Ok(Reply::DeleteGroups(results)) => results
                     .into_iter()
-                    .map(|result| result.err().map_or(ErrorCode::None, errors::of_group))
+                    .map(|result| result.err().map_or(ErrorCode::None, errors::group_error_code))
                     .collect(),
                 Ok(other) => panic!("a coordinator answered DeleteGroups with {other:?}"),
-                Err(refusal) => vec![errors::of_runtime(refusal); groups.len()],
+                Err(refusal) => vec![errors::runtime_error_code(refusal); groups.len()],
             };
             self.left.extend(groups.split_off(codes.len()));
             results.extend(groups.into_iter().zip(codes));
@@ -91,7 +91,7 @@ impl Deletion {
         let access = node.access(key);
         let rest = self.left.iter().map(String::as_str).chain(self.names.take(usize::MAX));
         let (groups, denied) = permit_each(rest, |group| access.group(group));
-        let code = errors::of_runtime(Refusal::NotCoordinator);
+        let code = errors::runtime_error_code(Refusal::NotCoordinator);
         let refused: Vec<_> = groups.iter().map(|group| (group.id().to_owned(), code)).collect();
         add(&denied, key, &mut self.denied);
         add(&refused, key, &mut self.answered);

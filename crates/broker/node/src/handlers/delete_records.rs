@@ -94,7 +94,7 @@ impl DurableWait<Node> for (RequestKey, Deletions) {
 
 /// Responds once all new log start offsets are durable.
 fn respond(node: &mut Node, key: &RequestKey, results: &Deletions) {
-    let one = |name: &str, partition: &Deletion| {
+    let partition_result = |name: &str, partition: &Deletion| {
         let start = partition.result.and_then(|_| log_start(node, key, name, partition.index));
         DeleteRecordsPartitionResult {
             partition_index: partition.index,
@@ -107,7 +107,7 @@ fn respond(node: &mut Node, key: &RequestKey, results: &Deletions) {
         .iter()
         .map(|(name, partitions)| DeleteRecordsTopicResult {
             name,
-            partitions: partitions.iter().map(|partition| one(name, partition)).collect(),
+            partitions: partitions.iter().map(|partition| partition_result(name, partition)).collect(),
         })
         .collect();
     node.respond(key, &DeleteRecordsResponse { topics, ..DeleteRecordsResponse::default() });

@@ -55,13 +55,16 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DeleteTopi
     let mut deleted = Vec::with_capacity(found.len());
     for (asked, found) in found {
         let (name, id) = shown(asked, &found);
-        let result = match found {
-            _ if !node.settings().delete_topics => Err(disabled(context.key.version)),
-            Err(code) => Err(code.into()),
-            Ok(topic) if times.get(&topic.id).is_some_and(|count| *count > 1) => {
-                Err(Refusal::with_message(ErrorCode::InvalidRequest, "the request contains the topic twice"))
+        let result = if node.settings().delete_topics {
+            match found {
+                Err(code) => Err(code.into()),
+                Ok(topic) if times.get(&topic.id).is_some_and(|count| *count > 1) => Err(
+                    Refusal::with_message(ErrorCode::InvalidRequest, "the request contains the topic twice"),
+                ),
+                Ok(topic) => delete(node, context, topic, &mut last),
             }
-            Ok(topic) => delete(node, context, topic, &mut last),
+        } else {
+            Err(disabled(context.key.version))
         };
         deleted.push(Deleted { name, id, result });
     }

@@ -62,7 +62,7 @@ fn find(
     let filters = filters(&request.components)?;
     let matches = |entity: &ClientEntity| {
         EntityType::ALL.into_iter().all(|entity_type| {
-            let name = entity_type.of(entity);
+            let name = entity_type.name_in(entity);
             match filters.iter().find(|(wanted, _)| *wanted == entity_type) {
                 Some((_, filter)) => name.is_some_and(|name| filter.matches(name)),
                 None => name.is_none() || !request.strict,
@@ -110,7 +110,7 @@ fn filters<'a>(components: &[ComponentData<'a>]) -> Result<Vec<(EntityType, Name
 
 fn to_wire(quotas: &ClientQuotas) -> EntryData<'_> {
     let part = |entity_type: EntityType| {
-        entity_type.of(&quotas.entity).map(|name| EntityData {
+        entity_type.name_in(&quotas.entity).map(|name| EntityData {
             entity_type: entity_type.name(),
             entity_name: match name {
                 EntityName::Default => None,

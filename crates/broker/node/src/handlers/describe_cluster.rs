@@ -13,12 +13,16 @@ const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeClusterRequest) -> Handled {
-    let error = match request.endpoint_type {
-        BROKERS => ErrorCode::None,
-        _ if context.key.version == 0 => ErrorCode::InvalidRequest,
-        CONTROLLERS => ErrorCode::MismatchedEndpointType,
-        _ => ErrorCode::UnsupportedEndpointType,
+    let error = if request.endpoint_type == BROKERS {
+        ErrorCode::None
+    } else if context.key.version == 0 {
+        ErrorCode::InvalidRequest
+    } else if request.endpoint_type == CONTROLLERS {
+        ErrorCode::MismatchedEndpointType
+    } else {
+        ErrorCode::UnsupportedEndpointType
     };
+
     let placement = node.placement();
     let brokers = placement.brokers(context.key.session.listener).map(|broker| DescribeClusterBroker {
         broker_id: broker.id,

@@ -68,13 +68,16 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeCo
     // As in Kafka, denied resources come last.
     found.sort_by_key(|(_, found)| found.as_ref().err().is_some_and(|code| is_denial(*code)));
     let values = &node.settings().values;
-    let (mut results, mut size) = (Vec::with_capacity(found.len()), AnswerSize::default());
+    let mut results = Vec::with_capacity(found.len());
+    let mut size = AnswerSize::default();
     for (resource, found) in &found {
         let error_code = found.as_ref().err().copied().unwrap_or(ErrorCode::None);
         let configs = found
             .as_ref()
             .map_or_else(|_| Vec::new(), |described| entries(values, described, resource, wish));
-        configs.iter().for_each(|entry| add_size(&mut size, entry));
+        for entry in configs.iter() {
+            add_size(&mut size, entry);
+        }
         node.check_answer(size)?;
         results.push(DescribeConfigsResult {
             error_code,
@@ -110,7 +113,8 @@ fn find<'k>(
     context: Context<'k>,
     resource: &DescribeConfigsResource<'k>,
 ) -> Result<Described<'k>, ErrorCode> {
-    let (access, name) = (node.access(context.key), resource.resource_name);
+    let access = node.access(context.key);
+    let name = resource.resource_name;
     match ResourceType::from_code(resource.resource_type).ok_or(ErrorCode::InvalidRequest)? {
         ResourceType::Topic => {
             let permit = access.topic(name)?;
@@ -152,11 +156,11 @@ fn find<'k>(
 
 fn reported(node: &Node, permit: &ClusterPermit<'_>) -> Vec<Reported> {
     let data_folder = node.partitions().device(permit).path;
-    let one = |setting: &'static ReportedSetting| {
+    let setting_entry = |setting: &'static ReportedSetting| {
         let (value, source) = setting.value(node.settings(), &data_folder);
         (setting, value, source)
     };
-    REPORTED_SETTINGS.iter().map(one).collect()
+    REPORTED_SETTINGS.iter().map(setting_entry).collect()
 }
 
 /// The settings that the request asks for.
@@ -185,7 +189,7 @@ fn entries<'a>(
             let shared = shared.filter(|(setting, ..)| wanted(setting.name));
             let changed = changed.iter().flat_map(|set| &set.configs).filter(|(name, _)| wanted(name));
             let changed = changed.map(|change| changed_entry(change, SOURCE_ALL_BROKERS, wish));
-            shared.map(|one| reported_entry(one, wish)).chain(changed).collect()
+            shared.map(|setting| reported_entry(setting, wish)).chain(changed).collect()
         }
         Described::ThisBroker(reported, changed, values) => {
             let changed = changed.iter().flat_map(|set| &set.configs).filter(|(name, _)| wanted(name));
@@ -195,7 +199,7 @@ fn entries<'a>(
             let settings = settings.filter(|setting| wanted(setting.name));
             let settings = settings.map(|setting| broker_entry(values, setting, wish));
             let reported = reported.iter().filter(|(setting, ..)| wanted(setting.name));
-            settings.chain(reported.map(|one| reported_entry(one, wish))).chain(unused).collect()
+            settings.chain(reported.map(|setting| reported_entry(setting, wish))).chain(unused).collect()
         }
     }
 }

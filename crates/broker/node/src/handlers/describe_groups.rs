@@ -76,9 +76,9 @@ fn described(version: i16, result: GroupResult) -> Result<DescribedGroup, ErrorC
         Ok(Reply::DescribeGroup(Err(GroupError::GroupIdNotFound))) if version < GROUP_ID_NOT_FOUND_FROM => {
             Err(ErrorCode::None)
         }
-        Ok(Reply::DescribeGroup(Err(error))) => Err(errors::of_group(error)),
+        Ok(Reply::DescribeGroup(Err(error))) => Err(errors::group_error_code(error)),
         Ok(other) => panic!("a coordinator answered DescribeGroups with {other:?}"),
-        Err(refusal) => Err(errors::of_runtime(refusal)),
+        Err(refusal) => Err(errors::runtime_error_code(refusal)),
     }
 }
 

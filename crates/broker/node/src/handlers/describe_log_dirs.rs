@@ -25,12 +25,16 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeLo
         }
     };
     let device = node.partitions().device(&permit);
-    // Tools add the sizes of all brokers up. Another server still needs a folder: Java takes a response without one for a denial.
+
+    // Tools add up the sizes of all brokers, so a request that another server has forwarded gets no sizes. Its response still names a
+    // folder, because the Java client takes a response without a folder for a denial.
     let is_own = !context.key.session.is_forwarded;
     let wanted = if is_own { wanted(node, context, request) } else { Vec::new() };
-    let bytes = |known: Option<u64>| {
-        known.filter(|_| is_own).and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(-1)
+    let bytes = |known: Option<u64>| match known {
+        Some(bytes) if is_own => i64::try_from(bytes).unwrap_or(-1),
+        _ => -1,
     };
+
     let result = DescribeLogDirsResult {
         error_code: if node.is_owner() { ErrorCode::None } else { ErrorCode::KafkaStorageError },
         log_dir: &device.path,
@@ -63,9 +67,9 @@ fn wanted<'k>(node: &Node, context: Context<'k>, request: &DescribeLogDirsReques
     wanted.into_iter().filter_map(|(name, partitions)| Some((found(name)?, Some(partitions)))).collect()
 }
 
-/// The sizes of those partitions that can be used.
+/// Returns the sizes of a topic's wanted partitions whose logs can be used, or `None` if there is no such partition.
 fn sizes<'a>(node: &Node, (topic, wanted): &'a Wanted<'_>) -> Option<DescribeLogDirsTopic<'a>> {
-    let one = |index: i32| {
+    let describe_partition = |index: i32| {
         let log = node.partitions().log(&topic.partition(index).ok()?).ok()?;
         Some(DescribeLogDirsPartition {
             partition_index: index,
@@ -75,8 +79,8 @@ fn sizes<'a>(node: &Node, (topic, wanted): &'a Wanted<'_>) -> Option<DescribeLog
         })
     };
     let partitions: Vec<_> = match wanted {
-        None => (0..topic.partition_count).filter_map(one).collect(),
-        Some(indices) => indices.iter().copied().filter_map(one).collect(),
+        None => (0..topic.partition_count).filter_map(describe_partition).collect(),
+        Some(indices) => indices.iter().copied().filter_map(describe_partition).collect(),
     };
     (!partitions.is_empty()).then_some(DescribeLogDirsTopic { name: &topic.name, partitions })
 }

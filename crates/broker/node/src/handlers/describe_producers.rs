@@ -16,7 +16,8 @@ pub(crate) fn handle(
     context: Context<'_>,
     request: &DescribeProducersRequest<'_>,
 ) -> Handled {
-    let (mut topics, mut size) = (Vec::with_capacity(request.topics.len()), AnswerSize::default());
+    let mut topics = Vec::with_capacity(request.topics.len());
+    let mut size = AnswerSize::default();
     for topic in &request.topics {
         let partitions = topic.partition_indexes.iter().map(|index| {
             let partition = describe(node, context, topic.name, *index);

@@ -24,7 +24,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeQu
             return Ok(());
         }
     };
-    let log = node.partitions().metadata_log(&permit).filter(|_| asks_for_metadata_alone(request));
+    let log = if asks_for_metadata_alone(request) { node.partitions().metadata_log(&permit) } else { None };
     let placement = node.placement();
     let listeners = placement.controller_listeners().iter().filter_map(|listener| {
         let advertised = listener.advertised.as_ref()?;

@@ -13,7 +13,8 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeSe
     match describe(node, context, request) {
         Ok(response) => node.respond(context.key, &response),
         Err(refusal) => {
-            let (error_code, error_message) = (refusal.code, refusal.message.as_deref());
+            let error_code = refusal.code;
+            let error_message = refusal.message.as_deref();
             let response =
                 DescribeServersResponse { error_code, error_message, ..DescribeServersResponse::default() };
             node.respond(context.key, &response);
@@ -43,11 +44,12 @@ fn describe<'n>(
         }
     });
     let (takeovers, hand_over) = node.cluster().takeovers(&permit);
-    let takeovers = takeovers.iter().filter(|_| request.include_takeovers).map(|one| DescribedTakeover {
-        epoch: one.epoch.0,
-        server: &one.server,
-        timestamp: one.time.0,
-        cause: &one.cause,
+    let takeovers = if request.include_takeovers { takeovers } else { &[] };
+    let takeovers = takeovers.iter().map(|takeover| DescribedTakeover {
+        epoch: takeover.epoch.0,
+        server: &takeover.server,
+        timestamp: takeover.time.0,
+        cause: &takeover.cause,
     });
     Ok(DescribeServersResponse {
         cluster_id: node.metadata().cluster_id().unwrap_or(""),

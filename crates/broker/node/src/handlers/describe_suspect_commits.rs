@@ -43,7 +43,7 @@ impl Describe for Asked {
                 commits: found.iter().map(to_wire).collect(),
             },
             Ok(other) => panic!("a coordinator answered DescribeSuspectCommits with {other:?}"),
-            Err(refusal) => refused(group_id, errors::of_runtime(*refusal)),
+            Err(refusal) => refused(group_id, errors::runtime_error_code(*refusal)),
         });
         let groups = described.collect();
         to.add(&DescribeSuspectCommitsResponse { groups, ..Default::default() }, key.version);

@@ -55,9 +55,9 @@ fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: Transaction
 
 fn described(result: TransactionResult) -> Result<DescribedTransaction, ErrorCode> {
     match result {
-        Ok(Reply::Describe(described)) => described.map_err(errors::of_transaction),
+        Ok(Reply::Describe(described)) => described.map_err(errors::transaction_error_code),
         Ok(other) => panic!("a coordinator answered DescribeTransactions with {other:?}"),
-        Err(refusal) => Err(errors::of_runtime(refusal)),
+        Err(refusal) => Err(errors::runtime_error_code(refusal)),
     }
 }
 

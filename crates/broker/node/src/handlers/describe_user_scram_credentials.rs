@@ -34,8 +34,11 @@ pub(crate) fn handle(
             all.into_iter().map(|user| describe(credentials, user)).collect()
         }
         Some(_) => {
-            let (mut named, mut repeated) = (BTreeSet::new(), BTreeSet::new());
-            asked.filter(|user| !named.insert(*user)).for_each(|user| _ = repeated.insert(user));
+            let mut named = BTreeSet::new();
+            let mut repeated = BTreeSet::new();
+            for user in asked.filter(|user| !named.insert(*user)) {
+                _ = repeated.insert(user);
+            }
             let result = |user| {
                 if repeated.contains(user) {
                     let why = "The request names this user more than once.";

@@ -42,7 +42,8 @@ impl<D: Describe> Paged for Description<D> {
     }
 
     fn next_part(mut self, node: &mut Node, context: Context<'_>) -> Handled {
-        let (key, access) = (context.key, node.access(context.key));
+        let key = context.key;
+        let access = node.access(context.key);
         let names: Vec<String> =
             self.names.take(node.turns().described_groups).into_iter().map(str::to_owned).collect();
         let (permits, denied) = permit_each(names.iter().map(String::as_str), |group| access.group(group));

@@ -39,14 +39,14 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ElectLeade
             }
         }
     }
-    let one = |(topic, partitions): (&'_ String, &Vec<i32>)| {
+    let topic_results = |(topic, partitions): (&'_ String, &Vec<i32>)| {
         let mut partitions = partitions.clone();
         partitions.sort_unstable();
         partitions.dedup();
         let result = |index| elect(node, context, request.election_type, topic, index);
         partitions.into_iter().map(result).collect()
     };
-    let results: Vec<Vec<PartitionResult<'_>>> = asked.iter().map(one).collect();
+    let results: Vec<Vec<PartitionResult<'_>>> = asked.iter().map(topic_results).collect();
     let by_topic = asked.keys().zip(results);
     let replica_election_results =
         by_topic.map(|(topic, partition_result)| ReplicaElectionResult { topic, partition_result }).collect();

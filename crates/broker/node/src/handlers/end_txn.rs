@@ -79,9 +79,11 @@ fn finish(node: &mut Node, now: Now, key: &RequestKey, asked: Asked, result: Tra
                 None => refuse(node, &key, ErrorCode::CoordinatorNotAvailable),
             });
         }
-        Ok(Reply::EndTransaction(Err(error))) => errors::of_transaction_in(key.version, FENCED_FROM, error),
+        Ok(Reply::EndTransaction(Err(error))) => {
+            errors::transaction_error_code_for_version(key.version, FENCED_FROM, error)
+        }
         Ok(other) => panic!("a coordinator answered EndTxn with {other:?}"),
-        Err(refusal) => errors::of_runtime(refusal),
+        Err(refusal) => errors::runtime_error_code(refusal),
     };
     refuse(node, key, code);
 }

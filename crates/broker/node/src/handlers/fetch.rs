@@ -159,7 +159,8 @@ impl Look {
             let is_downloading = self.answers.partitions.iter().any(|answer| answer.is_downloading);
             let awaited =
                 if is_downloading { Awaited::Download { since } } else { Awaited::Records { since } };
-            let (partitions, session) = (plan.partitions(), plan.continues());
+            let partitions = plan.partitions();
+            let session = plan.continues();
             let fetch = Box::new(Unfinished { plan, found });
             return node.park_fetch(FetchWait { key, deadline, awaited, partitions, session, fetch });
         }
@@ -170,7 +171,8 @@ impl Look {
     fn pause(self, node: &mut Node, key: RequestKey, deadline: Instant) {
         let read_bytes = self.answers.bytes;
         let awaited = self.begun.map_or(Awaited::FirstTurn, |begun| Awaited::NextTurn { begun, read_bytes });
-        let (partitions, session) = (Vec::new(), self.plan.continues());
+        let partitions = Vec::new();
+        let session = self.plan.continues();
         node.park_fetch(FetchWait { key, deadline, awaited, partitions, session, fetch: Box::new(self) });
     }
 

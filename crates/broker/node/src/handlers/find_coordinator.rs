@@ -93,7 +93,7 @@ fn partition_of(
             }
             if let Err(error) = node.controller().propose_transactions_topic(context.now) {
                 let what = "cannot create __transaction_state".to_owned();
-                node.audit().log(Notice::of_request(context.key, what, error.to_string()).warning());
+                node.audit().log(Notice::about_request(context.key, what, error.to_string()).warning());
             }
             Err(ErrorCode::CoordinatorNotAvailable)
         }

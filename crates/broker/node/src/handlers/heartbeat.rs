@@ -35,11 +35,11 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &HeartbeatR
 fn finish(node: &mut Node, key: &RequestKey, result: GroupResult) {
     let error_code = match result {
         Ok(Reply::Heartbeat(Ok(()))) => ErrorCode::None,
-        Ok(Reply::Heartbeat(Err(error))) => errors::of_group(error),
+        Ok(Reply::Heartbeat(Err(error))) => errors::group_error_code(error),
         Ok(other) => panic!("a coordinator answered Heartbeat with {other:?}"),
         // No session expires while the shard loads, so Kafka answers every member with success.
         Err(Refusal::Loading) => ErrorCode::None,
-        Err(refusal) => errors::of_runtime(refusal),
+        Err(refusal) => errors::runtime_error_code(refusal),
     };
     respond(node, key, error_code);
 }

@@ -33,9 +33,14 @@ struct Asked {
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &InitProducerIdRequest<'_>) -> Handled {
     let key = context.key;
+    // A producer gives both its id and its epoch, or neither.
     let is_half_given = (request.producer_id < 0) != (request.producer_epoch < 0);
+    if is_half_given {
+        respond(node, key, Err(ErrorCode::InvalidRequest));
+        return Ok(());
+    }
+
     match request.transactional_id {
-        _ if is_half_given => respond(node, key, Err(ErrorCode::InvalidRequest)),
         Some("") => respond(node, key, Err(ErrorCode::InvalidRequest)),
         None => match node.access(key).cluster() {
             Ok(_) => {
@@ -90,9 +95,11 @@ fn finish(node: &mut Node, now: Now, key: &RequestKey, asked: Asked, result: Tra
                 None => respond(node, &key, Err(NO_ID)),
             });
         }
-        Ok(Reply::InitProducerId(Err(error))) => errors::of_transaction_in(key.version, FENCED_FROM, error),
+        Ok(Reply::InitProducerId(Err(error))) => {
+            errors::transaction_error_code_for_version(key.version, FENCED_FROM, error)
+        }
         Ok(other) => panic!("a coordinator answered InitProducerId with {other:?}"),
-        Err(refusal) => errors::of_runtime(refusal),
+        Err(refusal) => errors::runtime_error_code(refusal),
     };
     respond(node, key, Err(code));
 }

@@ -25,8 +25,12 @@ struct Asked {
 
 /// The coordinator decodes the subscriptions of consumers, so their elements count like those of the request.
 fn check_subscriptions(node: &Node, request: &JoinGroupRequest<'_>) -> Handled {
-    let subscriptions = request.protocols.iter().filter(|_| request.protocol_type == "consumer");
-    let elements = subscriptions.map(|protocol| consumer_protocol::element_count(protocol.metadata)).max();
+    if request.protocol_type != "consumer" {
+        return Ok(());
+    }
+
+    let elements =
+        request.protocols.iter().map(|protocol| consumer_protocol::element_count(protocol.metadata)).max();
     if elements.unwrap_or(0).saturating_mul(ELEMENT_BYTES) > node.request_room_bytes() {
         return Err(node.beyond_request_room("the topics and partitions in the subscription"));
     }
@@ -99,10 +103,15 @@ fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, result: GroupResult)
             node.respond(key, &response);
         }
         Ok(Reply::JoinGroup(Err(refused))) => {
-            refuse(node, key, errors::of_group(refused.error), refused.member_id.as_deref().unwrap_or(""));
+            refuse(
+                node,
+                key,
+                errors::group_error_code(refused.error),
+                refused.member_id.as_deref().unwrap_or(""),
+            );
         }
         Ok(other) => panic!("a coordinator answered JoinGroup with {other:?}"),
-        Err(refusal) => refuse(node, key, errors::of_runtime(refusal), &asked.member_id),
+        Err(refusal) => refuse(node, key, errors::runtime_error_code(refusal), &asked.member_id),
     }
 }
 

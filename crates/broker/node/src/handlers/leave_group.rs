@@ -54,9 +54,9 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &LeaveGroup
 fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, result: GroupResult) {
     let (mut error_code, results) = match result {
         Ok(Reply::LeaveGroup(Ok(results))) => (ErrorCode::None, results),
-        Ok(Reply::LeaveGroup(Err(error))) => (errors::of_group(error), Vec::new()),
+        Ok(Reply::LeaveGroup(Err(error))) => (errors::group_error_code(error), Vec::new()),
         Ok(other) => panic!("a coordinator answered LeaveGroup with {other:?}"),
-        Err(refusal) => (errors::of_runtime(refusal), Vec::new()),
+        Err(refusal) => (errors::runtime_error_code(refusal), Vec::new()),
     };
     let members: Vec<MemberResponse<'_>> = asked
         .members
@@ -65,7 +65,7 @@ fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, result: GroupResult)
         .map(|((member_id, instance), result)| MemberResponse {
             member_id,
             group_instance_id: instance.as_deref(),
-            error_code: result.err().map_or(ErrorCode::None, errors::of_group),
+            error_code: result.err().map_or(ErrorCode::None, errors::group_error_code),
         })
         .collect();
     if key.version < MEMBERS_FROM && error_code == ErrorCode::None {

@@ -23,8 +23,8 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListConfig
         }
     };
     let asked = asked(context.key.version, request);
-    let (node_id, topics) =
-        (node.settings().node_id.to_string(), node.metadata().visible_topics(node.access(context.key)));
+    let node_id = node.settings().node_id.to_string();
+    let topics = node.metadata().visible_topics(node.access(context.key));
     let resource = |kind: ResourceType| {
         move |resource_name| ConfigResource { resource_name, resource_type: kind.code() }
     };

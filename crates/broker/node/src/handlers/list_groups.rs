@@ -60,7 +60,7 @@ impl Paged for Listing {
         let key = context.key;
         if let Some(refusal) = self.listed.refusal().or((!node.is_owner()).then_some(Refusal::NotCoordinator))
         {
-            let error_code = errors::of_listing(refusal, node.routing().first_group_failure());
+            let error_code = errors::listing_error_code(refusal, node.routing().first_group_failure());
             node.respond(key, &ListGroupsResponse { error_code, ..ListGroupsResponse::default() });
         } else {
             let part = self.listed.take_part(&node.access(key), node.turns().listed_groups);

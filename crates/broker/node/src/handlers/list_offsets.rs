@@ -132,7 +132,8 @@ fn partitions<'a>(
 }
 
 fn repeated(request: &ListOffsetsRequest<'_>) -> BTreeSet<usize> {
-    let (mut first_positions, mut repeated) = (BTreeMap::new(), BTreeSet::new());
+    let mut first_positions = BTreeMap::new();
+    let mut repeated = BTreeSet::new();
     for (position, (name, asked)) in partitions(request).enumerate() {
         let first = *first_positions.entry((name, asked.partition_index)).or_insert(position);
         if first != position {

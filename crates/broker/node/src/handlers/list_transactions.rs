@@ -83,7 +83,7 @@ fn finish(node: &mut Node, now: Now, key: &RequestKey, asked: Asked, results: Tr
                 return refuse(
                     node,
                     key,
-                    errors::of_listing(refusal, node.routing().first_transaction_failure()),
+                    errors::listing_error_code(refusal, node.routing().first_transaction_failure()),
                 );
             }
         }
@@ -110,8 +110,8 @@ fn finish(node: &mut Node, now: Now, key: &RequestKey, asked: Asked, results: Tr
                         });
                         respond(node, key, &unknown_states, matching);
                     }
-                    Ok(Err(invalid)) => refuse(node, key, errors::of_group(invalid)),
-                    Err(refusal) => refuse(node, key, errors::of_listing(refusal, None)),
+                    Ok(Err(invalid)) => refuse(node, key, errors::group_error_code(invalid)),
+                    Err(refusal) => refuse(node, key, errors::listing_error_code(refusal, None)),
                 }
                 Ok(())
             });

@@ -61,9 +61,11 @@ impl<'a> LostOffsets<'a> {
         );
         let why =
             format!("its leader epoch {} ends there in the restored log; restart the consumer", epoch.0);
-        self.node.audit().log(Notice::of_request(self.context.key, what, why).warning());
+        self.node.audit().log(Notice::about_request(self.context.key, what, why).warning());
         // Metadata can list processed records by their offsets.
-        (commit.offset, commit.leader_epoch, commit.metadata) = (end, None, "");
+        commit.offset = end;
+        commit.leader_epoch = None;
+        commit.metadata = "";
     }
 }
 

@@ -50,8 +50,8 @@ enum Entry<'k> {
 /// The authorized operations that the client asks for.
 #[derive(Clone, Copy)]
 struct Operations {
-    of_topics: bool,
-    of_cluster: bool,
+    for_topics: bool,
+    for_cluster: bool,
 }
 
 /// The codes of missing topics that are not simply unknown.
@@ -72,8 +72,8 @@ impl ChangeResult for Creating {
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &MetadataRequest<'_>) -> Handled {
     let key = context.key;
     let operations = Operations {
-        of_topics: request.include_topic_authorized_operations,
-        of_cluster: request.include_cluster_authorized_operations,
+        for_topics: request.include_topic_authorized_operations,
+        for_cluster: request.include_cluster_authorized_operations,
     };
     let wanted = wanted(key.version, request);
     let (error_code, entries) = match &wanted {
@@ -127,7 +127,7 @@ fn respond(
     operations: Operations,
     used: BrokerUse,
 ) {
-    let topics = entries.iter().map(|entry| to_wire(node, key, entry, operations.of_topics)).collect();
+    let topics = entries.iter().map(|entry| to_wire(node, key, entry, operations.for_topics)).collect();
     let placement = node.placement();
     let running = placement.brokers(key.session.listener).map(|broker| (broker, placement.rack(broker.id)));
     let absent = node.cluster().absent_brokers(key.session.listener, used);
@@ -144,7 +144,7 @@ fn respond(
         topics,
         cluster_authorized_operations: node
             .access(key)
-            .operations_if(operations.of_cluster, Resource::Cluster),
+            .operations_if(operations.for_cluster, Resource::Cluster),
         error_code: if key.version >= 13 { error_code } else { ErrorCode::None },
         ..MetadataResponse::default()
     };
@@ -178,7 +178,8 @@ fn create_missing<'k>(
     names: &BTreeSet<&'k str>,
     written: &mut Vec<(TopicPartition, Offset)>,
 ) -> Reasons {
-    let (mut missing, mut reasons) = (Vec::new(), Reasons::new());
+    let mut missing = Vec::new();
+    let mut reasons = Reasons::new();
     for name in names.iter().copied().filter(|name| is_missing(node, context, name)) {
         match node.access(context.key).new_topic(name) {
             Ok(permit) if can_be_created(node, context.key, &permit) => missing.push(permit),
@@ -218,7 +219,7 @@ fn create_missing<'k>(
 
 fn warn(node: &Node, key: &RequestKey, what: String, refusal: Refusal) {
     let why = refusal.message.unwrap_or_default().to_string();
-    node.audit().log(Notice::of_request(key, what, why).warning());
+    node.audit().log(Notice::about_request(key, what, why).warning());
 }
 
 /// Whether the client may know that the topic does not exist, and it does not.
@@ -251,7 +252,7 @@ fn by_names<'k>(
     names: &BTreeSet<&'k str>,
     reasons: &Reasons,
 ) -> Vec<Entry<'k>> {
-    let one = |name: &&'k str| {
+    let entry_for_name = |name: &&'k str| {
         let found = node.access(key).topic(name).and_then(|permit| node.metadata().topic(permit));
         let error = match found {
             Ok(topic) => return Entry::Topic(topic),
@@ -266,13 +267,13 @@ fn by_names<'k>(
         Entry::Refused { name: Some(name), id: TopicId::ZERO, error }
     };
     let (known, unknown): (Vec<_>, Vec<_>) =
-        names.iter().map(one).partition(|entry| matches!(entry, Entry::Topic(_)));
+        names.iter().map(entry_for_name).partition(|entry| matches!(entry, Entry::Topic(_)));
     known.into_iter().chain(unknown).collect()
 }
 
 /// The topics that do not exist, and then the others.
 fn by_ids<'k>(node: &Node, context: Context<'k>, ids: &BTreeSet<TopicId>) -> Vec<Entry<'k>> {
-    let one = |id: &TopicId| match node.metadata().topic_by_id(node.access(context.key), *id) {
+    let entry_for_id = |id: &TopicId| match node.metadata().topic_by_id(node.access(context.key), *id) {
         Ok(topic) => Entry::Topic(topic),
         Err(ErrorCode::NotLeaderOrFollower) => {
             Entry::Refused { name: None, id: *id, error: ErrorCode::LeaderNotAvailable }
@@ -280,7 +281,7 @@ fn by_ids<'k>(node: &Node, context: Context<'k>, ids: &BTreeSet<TopicId>) -> Vec
         Err(error) => Entry::Refused { name: None, id: *id, error },
     };
     let (known, unknown): (Vec<_>, Vec<_>) =
-        ids.iter().map(one).partition(|entry| matches!(entry, Entry::Topic(_)));
+        ids.iter().map(entry_for_id).partition(|entry| matches!(entry, Entry::Topic(_)));
     unknown.into_iter().chain(known).collect()
 }
 

@@ -50,10 +50,15 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetComm
     });
     let lost = LostOffsets::check(node, context, request.group_id);
     let (asked, offsets) = commits::split_existing(topics, &resolved, lost);
-    let Some(group) = group.ok().filter(|_| !offsets.is_empty()) else {
-        respond(node, context.key, &asked, |_| ErrorCode::None);
-        return Ok(());
+    let group = match group {
+        Ok(group) if !offsets.is_empty() => group,
+        // Nothing is left for the coordinator, and `asked` holds the error of each partition.
+        _ => {
+            respond(node, context.key, &asked, |_| ErrorCode::None);
+            return Ok(());
+        }
     };
+
     node.charges().charge_commit(context.now, context.key, request.group_id);
     let generation = request.generation_id_or_member_epoch;
     let commit = group.ask(|group_id| {
@@ -80,21 +85,21 @@ fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, result: GroupResult)
         Ok(Reply::OffsetCommit(Ok(refused))) => {
             let mut refused = refused.into_iter().peekable();
             respond(node, key, asked, |index| match refused.next_if(|refused| refused.index == index) {
-                Some(refused) => of_offset(key.version, refused.error),
+                Some(refused) => offset_error_code(key.version, refused.error),
                 None => ErrorCode::None,
             });
         }
-        Ok(Reply::OffsetCommit(Err(error))) => respond(node, key, asked, |_| errors::of_group(error)),
+        Ok(Reply::OffsetCommit(Err(error))) => respond(node, key, asked, |_| errors::group_error_code(error)),
         Ok(other) => panic!("a coordinator answered OffsetCommit with {other:?}"),
-        Err(refusal) => respond(node, key, asked, |_| errors::of_runtime(refusal)),
+        Err(refusal) => respond(node, key, asked, |_| errors::runtime_error_code(refusal)),
     }
 }
 
 /// Kafka has no code for a foreign offset, and no single one suits all clients (ADR 58). Of those with old versions, KafkaJS stops
 /// after any error but that of a rebalance. Of the others, one stops after that error, and Java starts a rebalance for each commit.
-fn of_offset(version: i16, error: OffsetError) -> ErrorCode {
+fn offset_error_code(version: i16, error: OffsetError) -> ErrorCode {
     match error {
-        OffsetError::Invalid(error) => errors::of_group(error),
+        OffsetError::Invalid(error) => errors::group_error_code(error),
         OffsetError::Foreign if version < FOREIGN_AS_INVALID_FROM => ErrorCode::RebalanceInProgress,
         OffsetError::Foreign => ErrorCode::InvalidCommitOffsetSize,
     }

@@ -70,9 +70,9 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetDele
 fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, result: GroupResult) {
     let results = match result {
         Ok(Reply::OffsetDelete(Ok(results))) => results,
-        Ok(Reply::OffsetDelete(Err(error))) => return refuse(node, key, errors::of_group(error)),
+        Ok(Reply::OffsetDelete(Err(error))) => return refuse(node, key, errors::group_error_code(error)),
         Ok(other) => panic!("a coordinator answered OffsetDelete with {other:?}"),
-        Err(refusal) => return refuse(node, key, errors::of_runtime(refusal)),
+        Err(refusal) => return refuse(node, key, errors::runtime_error_code(refusal)),
     };
     respond(node, key, asked, results);
 }
@@ -82,7 +82,7 @@ fn respond(node: &mut Node, key: &RequestKey, asked: &Asked, results: Vec<Result
     let mut partition = |(partition_index, refused): &(i32, Option<ErrorCode>)| {
         let error_code = refused.unwrap_or_else(|| {
             let result = results.next().expect("one result for each partition asked");
-            result.err().map_or(ErrorCode::None, errors::of_group)
+            result.err().map_or(ErrorCode::None, errors::group_error_code)
         });
         OffsetDeleteResponsePartition { partition_index: *partition_index, error_code }
     };

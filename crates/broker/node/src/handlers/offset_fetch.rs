@@ -55,8 +55,10 @@ struct AskedGroup {
     group_id: String,
     /// Set if the client may not describe the group.
     denied: Option<ErrorCode>,
-    /// The id and epoch of the member that asks, if the group is a consumer group.
-    member: (Option<String>, Option<Epoch>),
+    /// The id of the member that asks, if the group is a consumer group.
+    member_id: Option<String>,
+    /// The epoch of the member that asks, if the group is a consumer group.
+    member_epoch: Option<Epoch>,
     /// `None`: everything the group has committed.
     topics: Option<Vec<AskedTopic>>,
 }
@@ -73,7 +75,7 @@ struct AskedTopic {
 /// A topic whose offsets the coordinator returns. A topic that is named need not exist.
 #[derive(Debug)]
 struct Known {
-    /// The coordinator compares it with the stored id.
+    /// The topic's current id, which the coordinator compares with the id that is stored with each offset.
     id: Option<TopicId>,
 }
 
@@ -90,7 +92,8 @@ struct FoundTopic {
 }
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetFetchRequest<'_>) -> Handled {
-    let (key, groups) = (context.key, asked_groups(context.key.version, request));
+    let key = context.key;
+    let groups = asked_groups(context.key.version, request);
     node.note_offset_fetch(key);
     let stability = if request.require_stable { Stability::RequireStable } else { Stability::CommittedNow };
     if turn_length(node, groups.iter()) < groups.len() {
@@ -111,16 +114,20 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetFetc
     Ok(())
 }
 
-/// How many of these groups the next turn takes. It never splits one.
+/// Returns how many of `groups` the next turn takes. A group is never split, so the last group may exceed the turn's budget.
 fn turn_length<'a>(node: &Node, groups: impl Iterator<Item = &'a AskedGroup>) -> usize {
-    let mut left = node.turns().fetched_groups.saturating_mul(PARTITIONS_PER_GROUP);
-    let fits = |group: &&AskedGroup| {
-        let topics =
+    let mut budget = node.turns().fetched_groups.saturating_mul(PARTITIONS_PER_GROUP);
+    let mut length = 0;
+    for group in groups {
+        if budget == 0 {
+            break;
+        }
+        let topic_costs =
             group.topics.iter().flatten().map(|topic| PARTITIONS_PER_GROUP / 4 + topic.partitions.len());
-        let rest = left.saturating_sub(PARTITIONS_PER_GROUP + topics.sum::<usize>());
-        std::mem::replace(&mut left, rest) > 0
-    };
-    groups.take_while(fits).count()
+        budget = budget.saturating_sub(PARTITIONS_PER_GROUP + topic_costs.sum::<usize>());
+        length += 1;
+    }
+    length
 }
 
 impl Paged for Fetching {
@@ -152,9 +159,10 @@ impl Paged for Fetching {
 }
 
 impl Asked {
-    /// Finds out what the client may describe now.
+    /// Marks each group and topic with whether the client may describe it at this moment, and looks up the topics.
     fn permitted(node: &Node, key: &RequestKey, mut groups: Vec<AskedGroup>) -> Self {
-        let (access, metadata) = (node.access(key), node.metadata());
+        let access = node.access(key);
+        let metadata = node.metadata();
         for group in &mut groups {
             group.denied = access.group(&group.group_id).err();
             for topic in group.topics.iter_mut().flatten() {
@@ -191,7 +199,7 @@ impl Asked {
     }
 }
 
-/// Tells the history of the named partitions without an offset. A consumer then begins where its settings say.
+/// Tells the history which of the named partitions have no offset. A consumer then begins where its settings say.
 fn note_missing(node: &mut Node, key: &RequestKey, asked: &Asked, results: &GroupResults) {
     for (group, result) in asked.0.iter().filter(|group| group.denied.is_none()).zip(results) {
         let Ok(Reply::OffsetFetch(offsets)) = result else { continue };
@@ -206,9 +214,9 @@ fn note_missing(node: &mut Node, key: &RequestKey, asked: &Asked, results: &Grou
 
 impl AskedGroup {
     fn size_bytes(&self) -> usize {
-        let of_topic =
+        let topic_bytes =
             |topic: &AskedTopic| size_of_val(topic) + topic.name.len() + size_of_val(&topic.partitions[..]);
-        size_of_val(self) + self.group_id.len() + self.topics.iter().flatten().map(of_topic).sum::<usize>()
+        size_of_val(self) + self.group_id.len() + self.topics.iter().flatten().map(topic_bytes).sum::<usize>()
     }
 
     fn request<'a>(&'a self, group_id: &'a str, stability: Stability) -> OffsetFetch<'a> {
@@ -231,13 +239,13 @@ impl AskedGroup {
             group_id,
             partitions,
             stability,
-            member_id: self.member.0.as_deref(),
-            member_epoch: self.member.1,
+            member_id: self.member_id.as_deref(),
+            member_epoch: self.member_epoch,
         }
     }
 }
 
-/// A copy of the request. Everything in it counts as denied until [`Asked::permitted`] has looked.
+/// Copies the groups of a request. Every group and topic counts as denied until [`Asked::permitted`] has checked the rights.
 fn asked_groups(version: i16, request: &OffsetFetchRequest<'_>) -> Vec<AskedGroup> {
     let denied = Some(ErrorCode::GroupAuthorizationFailed);
     let topic = |name: &str, id, partitions: &[i32]| AskedTopic {
@@ -248,50 +256,56 @@ fn asked_groups(version: i16, request: &OffsetFetchRequest<'_>) -> Vec<AskedGrou
     };
     if version < GROUPS_FROM {
         let topics = request.topics.as_ref().map(|topics| {
-            topics.iter().map(|one| topic(one.name, TopicId::ZERO, &one.partition_indexes)).collect()
+            topics
+                .iter()
+                .map(|requested| topic(requested.name, TopicId::ZERO, &requested.partition_indexes))
+                .collect()
         });
         return vec![AskedGroup {
             group_id: request.group_id.to_owned(),
             denied,
-            member: (None, None),
+            member_id: None,
+            member_epoch: None,
             topics,
         }];
     }
     let group = |group: &OffsetFetchRequestGroup<'_>| AskedGroup {
         group_id: group.group_id.to_owned(),
         denied,
-        member: (
-            group.member_id.map(str::to_owned),
-            (group.member_epoch >= 0).then_some(Epoch(group.member_epoch)),
-        ),
+        member_id: group.member_id.map(str::to_owned),
+        member_epoch: (group.member_epoch >= 0).then_some(Epoch(group.member_epoch)),
         topics: group.topics.as_ref().map(|topics| {
-            topics.iter().map(|one| topic(one.name, one.topic_id, &one.partition_indexes)).collect()
+            topics
+                .iter()
+                .map(|requested| topic(requested.name, requested.topic_id, &requested.partition_indexes))
+                .collect()
         }),
     };
     let repeated = repeated(&request.groups);
     let mut groups = Vec::with_capacity(request.groups.len() - repeated.len());
     let asked = request.groups.iter().enumerate().filter(|(index, _)| !repeated.contains(index));
-    groups.extend(asked.map(|(_, one)| group(one)));
+    groups.extend(asked.map(|(_, requested)| group(requested)));
     groups
 }
 
 /// The indexes of the entries that ask again for all offsets of a group. They get no answer, so that a short request cannot ask for those
 /// offsets a million times.
 fn repeated(groups: &[OffsetFetchRequestGroup<'_>]) -> BTreeSet<usize> {
-    let of_all = groups.iter().enumerate().filter(|(_, group)| group.topics.is_none());
+    let asking_for_all = groups.iter().enumerate().filter(|(_, group)| group.topics.is_none());
     // Other clients wait during this step, and sorting is faster than a set.
-    let mut names: Vec<_> = of_all.map(|(index, group)| (group.group_id, index)).collect();
+    let mut names: Vec<_> = asking_for_all.map(|(index, group)| (group.group_id, index)).collect();
     names.sort_unstable();
     names.windows(2).filter(|pair| pair[0].0 == pair[1].0).map(|pair| pair[1].1).collect()
 }
 
+/// Returns the result for each group. `results` has an entry for each group that was not denied, in order.
 fn found_groups(node: &Node, key: &RequestKey, asked: &Asked, results: GroupResults) -> Vec<Found> {
     let mut results = results.into_iter();
-    let mut one = |group: &AskedGroup| match group.denied {
+    let mut answer_group = |group: &AskedGroup| match group.denied {
         Some(code) => refused(key.version, group, code),
         None => found(node, key, group, results.next().expect("one result for each permitted group")),
     };
-    asked.0.iter().map(&mut one).collect()
+    asked.0.iter().map(&mut answer_group).collect()
 }
 
 /// The response from version 8 on.
@@ -338,14 +352,15 @@ fn found(node: &Node, key: &RequestKey, group: &AskedGroup, result: GroupResult)
         Ok(Reply::OffsetFetchAll(topics)) => {
             Found { error: ErrorCode::None, topics: all_topics(node, key, topics) }
         }
-        Ok(Reply::OffsetFetchRefused(error)) => refused(version, group, errors::of_group(error)),
+        Ok(Reply::OffsetFetchRefused(error)) => refused(version, group, errors::group_error_code(error)),
         Ok(other) => panic!("a coordinator answered OffsetFetch with {other:?}"),
-        Err(refusal) => refused(version, group, of_runtime(refusal)),
+        Err(refusal) => refused(version, group, fetch_refusal_code(refusal)),
     }
 }
 
-/// Consumers name their partitions. Those of a protected group get the log start in place of "none", and of an offset whose record
-/// is gone. So `auto.offset.reset` does not apply, which could skip the records that are left.
+/// Gives a protected group the log start in place of a missing offset, and in place of an offset whose record is deleted. So
+/// `auto.offset.reset` does not apply, which could skip the records that are left. This is done only for requests that name their
+/// partitions, as those of consumers do.
 fn start_protected(node: &Node, key: &RequestKey, group: &AskedGroup, topics: &mut [FoundTopic]) {
     let (Some(holds), Ok(permit)) = (node.holds(), node.access(key).group(&group.group_id)) else { return };
     for topic in topics {
@@ -363,10 +378,10 @@ fn start_protected(node: &Node, key: &RequestKey, group: &AskedGroup, topics: &m
 }
 
 /// KAFKA-17267: older clients treat a timeout as fatal, so it is reported as another error.
-fn of_runtime(refusal: Refusal) -> ErrorCode {
+fn fetch_refusal_code(refusal: Refusal) -> ErrorCode {
     match refusal {
         Refusal::TimedOut | Refusal::NoSpace | Refusal::Busy => ErrorCode::NotCoordinator,
-        other => errors::of_runtime(other),
+        other => errors::runtime_error_code(other),
     }
 }
 
@@ -374,7 +389,7 @@ fn named_topics(
     group: &AskedGroup,
     mut results: impl Iterator<Item = Result<Option<CommittedOffset>, GroupError>>,
 ) -> Vec<FoundTopic> {
-    let mut one = |topic: &AskedTopic| FoundTopic {
+    let mut found_topic = |topic: &AskedTopic| FoundTopic {
         name: topic.name.clone(),
         id: topic.id,
         partitions: topic
@@ -383,18 +398,18 @@ fn named_topics(
             .map(|index| match topic.known {
                 Ok(_) => {
                     let result = results.next().expect("one result for each partition asked");
-                    (*index, result.map_err(errors::of_group))
+                    (*index, result.map_err(errors::group_error_code))
                 }
                 Err(code) => (*index, Err(code)),
             })
             .collect(),
     };
-    group.topics.iter().flatten().map(&mut one).collect()
+    group.topics.iter().flatten().map(&mut found_topic).collect()
 }
 
 /// Everything a group has committed. Versions with topic ids leave out deleted topics, which have none.
 fn all_topics(node: &Node, key: &RequestKey, topics: Vec<FetchedTopic>) -> Vec<FoundTopic> {
-    let one = |topic: FetchedTopic| {
+    let visible_topic = |topic: FetchedTopic| {
         let found = node.access(key).topic(&topic.topic).and_then(|permit| node.metadata().topic(permit));
         let id = found.ok().map(|found| found.id);
         if key.version >= TOPIC_IDS_FROM && id.is_none() {
@@ -403,33 +418,39 @@ fn all_topics(node: &Node, key: &RequestKey, topics: Vec<FetchedTopic>) -> Vec<F
         let partitions: Vec<_> = topic
             .partitions
             .into_iter()
-            .filter(|partition| is_of_topic(id, &partition.offset))
-            .map(|partition| (partition.partition.0, partition.offset.map(Some).map_err(errors::of_group)))
+            .filter(|partition| is_for_current_topic(id, &partition.offset))
+            .map(|partition| {
+                (partition.partition.0, partition.offset.map(Some).map_err(errors::group_error_code))
+            })
             .collect();
         if partitions.is_empty() {
             return None;
         }
         Some(FoundTopic { name: topic.topic.to_string(), id: id.unwrap_or(TopicId::ZERO), partitions })
     };
-    topics.into_iter().filter_map(one).collect()
+    topics.into_iter().filter_map(visible_topic).collect()
 }
 
 /// Whether an offset was committed for the topic that now has the name. If no topic has the name, every offset counts.
-fn is_of_topic(current: Option<TopicId>, offset: &Result<CommittedOffset, GroupError>) -> bool {
+fn is_for_current_topic(current: Option<TopicId>, offset: &Result<CommittedOffset, GroupError>) -> bool {
     let stored = offset.as_ref().ok().and_then(CommittedOffset::topic_id);
-    current.zip(stored).is_none_or(|(current, stored)| current == stored)
+    match (current, stored) {
+        (Some(current), Some(stored)) => current == stored,
+        _ => true,
+    }
 }
 
+/// The result for a group that is refused as a whole. Version 1 has no field for that, so it repeats the error on each partition.
 fn refused(version: i16, group: &AskedGroup, error: ErrorCode) -> Found {
     if version >= ERROR_FROM {
         return Found { error, topics: Vec::new() };
     }
-    let one = |topic: &AskedTopic| FoundTopic {
+    let refused_topic = |topic: &AskedTopic| FoundTopic {
         name: topic.name.clone(),
         id: topic.id,
         partitions: topic.partitions.iter().map(|index| (*index, Err(error))).collect(),
     };
-    Found { error, topics: group.topics.iter().flatten().map(one).collect() }
+    Found { error, topics: group.topics.iter().flatten().map(refused_topic).collect() }
 }
 
 /// Offset, leader epoch, metadata and error code on the wire.

@@ -201,7 +201,7 @@ fn write(
                     return open(node, context, request, progress);
                 }
                 progress.turn_bytes += bytes;
-                appended.map_err(|error| errors::of_append(&error)).map(|appended| {
+                appended.map_err(|error| errors::append_refusal(&error)).map(|appended| {
                     progress.needs.push((partition.id(), appended.last_offset));
                     Written::new(partition.id(), &appended)
                 })
@@ -300,8 +300,8 @@ fn may_write<'k>(
     let (topic, partition) = resolve(node, context, topic, data.index)?;
     let batch = single_batch(version, data.records)?;
     verdicts
-        .of(&topic.name, PartitionIndex(data.index))
-        .map_err(|unverified| transactional::of_unverified(version, unverified))?;
+        .for_partition(&topic.name, PartitionIndex(data.index))
+        .map_err(|unverified| transactional::unverified_refusal(version, unverified))?;
     if !matches!(acks, -1..=1) {
         return Err(ErrorCode::InvalidRequiredAcks.into());
     }
@@ -337,7 +337,7 @@ fn single_batch(version: i16, records: Option<&[u8]>) -> Result<BatchView<'_>, R
     let (batch, rest) = BatchView::parse(bytes).map_err(|error| match error {
         // Kafka does not treat a truncated batch as a batch.
         BatchError::Truncated { .. } => Refusal::with_message(ErrorCode::InvalidRecord, error.to_string()),
-        _ => errors::of_batch(&error),
+        _ => errors::malformed_batch_refusal(&error),
     })?;
     if !rest.is_empty() {
         return Err(Refusal::with_message(

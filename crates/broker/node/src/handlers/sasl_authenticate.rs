@@ -81,7 +81,8 @@ fn refuse(node: &Node, key: &RequestKey, framing: Framing, message: &str) {
     match framing {
         Framing::Raw => node.respond_nothing(key),
         Framing::Requests => {
-            let (error_code, error_message) = (ErrorCode::SaslAuthenticationFailed, Some(message));
+            let error_code = ErrorCode::SaslAuthenticationFailed;
+            let error_message = Some(message);
             let response =
                 SaslAuthenticateResponse { error_code, error_message, ..SaslAuthenticateResponse::default() };
             node.respond(key, &response);

@@ -61,8 +61,8 @@ fn finish(node: &mut Node, key: &RequestKey, result: GroupResult) {
             };
             node.respond(key, &response);
         }
-        Ok(Reply::SyncGroup(Err(error))) => refuse(node, key, errors::of_group(error)),
+        Ok(Reply::SyncGroup(Err(error))) => refuse(node, key, errors::group_error_code(error)),
         Ok(other) => panic!("a coordinator answered SyncGroup with {other:?}"),
-        Err(refusal) => refuse(node, key, errors::of_runtime(refusal)),
+        Err(refusal) => refuse(node, key, errors::runtime_error_code(refusal)),
     }
 }

@@ -53,7 +53,8 @@ fn commit(
     request: &TxnOffsetCommitRequest<'_>,
     verdicts: Option<&Verdicts>,
 ) {
-    let (version, shard) = (context.key.version, node.routing().shard_of(request.group_id));
+    let version = context.key.version;
+    let shard = node.routing().shard_of(request.group_id);
     let named_by = if version >= TOPIC_IDS_FROM { NamedBy::Id } else { NamedBy::Name };
     let access = node.access(context.key);
     let permits = access
@@ -78,12 +79,15 @@ fn commit(
     });
     let lost = LostOffsets::check(node, context, request.group_id);
     let (asked, offsets) = commits::split_existing(topics, &resolved, lost);
-    let Some((transactional_id, group)) = permits.ok().filter(|_| !offsets.is_empty()) else {
-        return respond(node, context.key, &asked, |_| ErrorCode::None);
+    let (transactional_id, group) = match permits {
+        Ok(permits) if !offsets.is_empty() => permits,
+        // Nothing is left for the coordinator, and `asked` holds the error of each partition.
+        _ => return respond(node, context.key, &asked, |_| ErrorCode::None),
     };
-    match verdicts.map(|verdicts| verdicts.of(OFFSETS_TOPIC, shard)) {
+
+    match verdicts.map(|verdicts| verdicts.for_partition(OFFSETS_TOPIC, shard)) {
         Some(Err(unverified)) => {
-            let code = of_unverified(version, unverified);
+            let code = unverified_error_code(version, unverified);
             return respond(node, context.key, &asked, |_| code);
         }
         Some(Ok(())) => {}
@@ -130,7 +134,7 @@ fn to_verify(
 
 /// The code for a partition that is not known to be part of the transaction. Clients expect PRODUCER_FENCED only from the
 /// transaction's coordinator, and wait for a group's coordinator that loads (KAFKA-16386).
-fn of_unverified(version: i16, unverified: Unverified) -> ErrorCode {
+fn unverified_error_code(version: i16, unverified: Unverified) -> ErrorCode {
     match unverified {
         Unverified::NoAnswer | Unverified::Refused(TransactionError::NoMemory) if version < LOADING_FROM => {
             ErrorCode::CoordinatorNotAvailable
@@ -142,7 +146,7 @@ fn of_unverified(version: i16, unverified: Unverified) -> ErrorCode {
             ErrorCode::InvalidTxnState
         }
         Unverified::Refused(TransactionError::ProducerFenced) => ErrorCode::InvalidProducerEpoch,
-        Unverified::Refused(error) => errors::of_transaction(error),
+        Unverified::Refused(error) => errors::transaction_error_code(error),
     }
 }
 
@@ -152,25 +156,25 @@ fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, result: GroupResult)
             let mut refused = refused.into_iter().peekable();
             respond(node, key, asked, |index| match refused.next_if(|refused| refused.index == index) {
                 Some(OffsetRefused { error: OffsetError::Invalid(error), .. }) => {
-                    of_group(key.version, error)
+                    group_error_code_for_version(key.version, error)
                 }
                 Some(OffsetRefused { error: OffsetError::Foreign, .. }) => ErrorCode::IllegalGeneration,
                 None => ErrorCode::None,
             });
         }
         Ok(Reply::TxnOffsetCommit(Err(error))) => {
-            respond(node, key, asked, |_| of_group(key.version, error));
+            respond(node, key, asked, |_| group_error_code_for_version(key.version, error));
         }
         Ok(other) => panic!("a coordinator answered TxnOffsetCommit with {other:?}"),
         Err(Refusal::Loading) if key.version < LOADING_FROM => {
             respond(node, key, asked, |_| ErrorCode::CoordinatorNotAvailable);
         }
-        Err(refusal) => respond(node, key, asked, |_| errors::of_runtime(refusal)),
+        Err(refusal) => respond(node, key, asked, |_| errors::runtime_error_code(refusal)),
     }
 }
 
 /// Older versions do not know how a member of a consumer group is fenced.
-fn of_group(version: i16, error: GroupError) -> ErrorCode {
+fn group_error_code_for_version(version: i16, error: GroupError) -> ErrorCode {
     match error {
         GroupError::StaleMemberEpoch | GroupError::GroupIdNotFound if version < TOPIC_IDS_FROM => {
             ErrorCode::IllegalGeneration
@@ -178,7 +182,7 @@ fn of_group(version: i16, error: GroupError) -> ErrorCode {
         // The code of OffsetCommit would be fatal for a transactional producer.
         GroupError::NoMemoryForOffset if version < LOADING_FROM => ErrorCode::CoordinatorNotAvailable,
         GroupError::NoMemoryForOffset => ErrorCode::CoordinatorLoadInProgress,
-        error => errors::of_group(error),
+        error => errors::group_error_code(error),
     }
 }
 

@@ -71,7 +71,7 @@ fn write(
         MarkerEpoch::AtLeastKnown
     };
     let appended = node.write_marker(context.now, &permit, PartitionIndex(index), producer, (marker, rule));
-    match appended.map_err(|error| errors::of_append(&error).code) {
+    match appended.map_err(|error| errors::append_refusal(&error).code) {
         Ok(Some(at)) => Ok(at),
         Ok(None) => Err(ErrorCode::UnknownTopicOrPartition),
         Err(ErrorCode::NotLeaderOrFollower) if topic != OFFSETS_TOPIC => {

@@ -131,7 +131,8 @@ impl Collecting {
                     if group.is_some() { Next::Skipped(group) } else { Next::Ask(PartitionIndex(0), None) };
             }
             Next::Ask(shard, after) => {
-                let (shard, after) = (*shard, after.take());
+                let shard = *shard;
+                let after = after.take();
                 *next = Next::Answer(shard);
                 let request = CollectGroups { after, entries_max: ENTRIES_AT_ONCE };
                 return Some((shard, Request::CollectGroups(request)));
@@ -180,8 +181,11 @@ impl Collecting {
 
 impl Part {
     fn new(shard: PartitionIndex, collected: CollectedGroups) -> Self {
-        let last = collected.groups.last().filter(|_| !collected.is_last);
-        let continue_after = last.map(|group| Arc::clone(&group.group_id));
+        let continue_after = if collected.is_last {
+            None
+        } else {
+            collected.groups.last().map(|group| Arc::clone(&group.group_id))
+        };
         Self { shard, continue_after, groups: collected.groups.into_iter(), current: None }
     }
 

@@ -71,9 +71,12 @@ pub struct StorageState {
 impl Counters {
     /// Adds what the coordinators count. The time that this takes does not depend on the number of groups.
     pub(crate) fn with_shards(self, shards: &Shards) -> Self {
-        let (groups, transactions) = (shards.groups(), shards.transactions());
+        let groups = shards.groups();
+        let transactions = shards.transactions();
         let mut census = GroupCensus::default();
-        groups.shards().filter_map(ShardRuntime::shard).for_each(|groups| census.add(&groups.census()));
+        for groups in groups.shards().filter_map(ShardRuntime::shard) {
+            census.add(&groups.census());
+        }
         Self {
             census,
             partitions: groups.partition_states(),

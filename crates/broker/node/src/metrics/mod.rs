@@ -388,14 +388,15 @@ fn write_storage(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
 }
 
 fn write_memory(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
-    let (limits, stored) = (&counters.memory_limits, &counters.stored);
+    let limits = &counters.memory_limits;
+    let stored = &counters.stored;
     let parts = limits.of_buffers().into_iter().chain(limits.state_bytes.map(|bytes| ("state", bytes)));
-    let of_cluster = [
+    let cluster_parts = [
         ("store_objects", limits.store_objects_bytes),
         ("store_connections", limits.store_connections_bytes),
     ];
-    let of_cluster = of_cluster.into_iter().filter(|(_, bytes)| *bytes > 0);
-    let parts = parts.chain([("history", limits.history_bytes)]).chain(of_cluster);
+    let cluster_parts = cluster_parts.into_iter().filter(|(_, bytes)| *bytes > 0);
+    let parts = parts.chain([("history", limits.history_bytes)]).chain(cluster_parts);
     page.write(&MEMORY_LIMIT, parts.map(|(part, bytes)| ([part.into()], bytes.into())))?;
     let state = [
         ("groups", stored.groups_bytes),
@@ -405,7 +406,7 @@ fn write_memory(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
         ("settings", stored.settings_bytes),
         ("segments", stored.segments_bytes),
     ];
-    write_each(page, &MEMORY_STATE, state.map(|(of, bytes)| (of, bytes as u64)))?;
+    write_each(page, &MEMORY_STATE, state.map(|(part, bytes)| (part, bytes as u64)))?;
     page.write_one(&MEMORY_FULL, counters.room != Room::Plenty)
 }
 
@@ -433,7 +434,8 @@ fn write_cluster(page: &mut Page<'_>, cluster: Option<&ClusterCounts>) -> fmt::R
     page.write(&STORE_REQUESTS, requests.map(|(kind, count)| ([kind.into()], count.into())))?;
     let owned = cluster.and_then(|cluster| cluster.owned.as_ref());
     let servers = owned.into_iter().flat_map(|owned| {
-        ServerState::ALL.map(|state| (state, owned.servers.iter().filter(|one| **one == state).count()))
+        ServerState::ALL
+            .map(|state| (state, owned.servers.iter().filter(|server_state| **server_state == state).count()))
     });
     page.write(&SERVERS, servers.map(|(state, count)| ([state.name().into()], count.into())))?;
     page.write(&FORMAT_LEVEL, owned.map(|owned| ([], Value::Whole(owned.format_level.into()))))?;
@@ -441,13 +443,13 @@ fn write_cluster(page: &mut Page<'_>, cluster: Option<&ClusterCounts>) -> fmt::R
 }
 
 fn write_groups(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
-    let states = |of: &'static str, states: PartitionStates| {
+    let states = |coordinator: &'static str, states: PartitionStates| {
         [("loading", states.loading), ("active", states.active), ("failed", states.failed)]
-            .map(|(state, count)| ([of.into(), state.into()], count.into()))
+            .map(|(state, count)| ([coordinator.into(), state.into()], count.into()))
     };
-    let of_groups = states("groups", counters.partitions);
-    let of_transactions = states("transactions", counters.transaction_partitions);
-    page.write(&COORDINATORS, of_groups.into_iter().chain(of_transactions))?;
+    let group_series = states("groups", counters.partitions);
+    let transaction_series = states("transactions", counters.transaction_partitions);
+    page.write(&COORDINATORS, group_series.into_iter().chain(transaction_series))?;
     page.write_latencies(&LOADS, [([], &counters.partition_load_time)])?;
     let counts = &counters.group_counts;
     page.write_one(&COMMITS, counts.offset_commits)?;

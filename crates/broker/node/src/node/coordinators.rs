@@ -22,9 +22,9 @@ use crate::schedule::parked::{Purpose, Wait, WaitFor, Wake};
 /// A shard of transactions.
 #[derive(Clone, Copy, Debug)]
 enum Shard<'a> {
-    /// The one of a transactional id.
+    /// The shard that is responsible for a transactional id.
     Of(&'a str),
-    /// The one of this partition.
+    /// The shard of this partition of the transaction log.
     Number(PartitionIndex),
 }
 
@@ -118,10 +118,14 @@ impl Node {
             return respond(self, now, key, parts.map(|_| Err(Refusal::Loading)).collect());
         }
         let room = self.memory().room();
-        let Some(owned) = self.ownership.as_mut().filter(|_| parts.len() > 0) else {
-            let refused = parts.map(|_| Err(Refusal::NotCoordinator)).collect();
-            return respond(self, now, key, refused);
+        let owned = match &mut self.ownership {
+            Some(owned) if parts.len() > 0 => owned,
+            _ => {
+                let refused = parts.map(|_| Err(Refusal::NotCoordinator)).collect();
+                return respond(self, now, key, refused);
+            }
         };
+
         let groups = owned.shards.groups_mut();
         groups.set_room(room);
         let wait = Asker::Client(key.clone(), respond);
@@ -134,9 +138,13 @@ impl Node {
                     | Request::OffsetDelete(_)
                     | Request::DeleteGroups(_)
             );
-            let first = groups.next_offset(shard).filter(|_| moves_offsets);
+            let first = if moves_offsets { groups.next_offset(shard) } else { None };
             groups.submit(&mut owned.logs, now, shard, ticket, request);
-            if let Some((first, end)) = first.zip(groups.next_offset(shard)) {
+
+            // The history learns which records of the shard's log this request has written.
+            if let Some(first) = first
+                && let Some(end) = groups.next_offset(shard)
+            {
                 owned.history.note_request(key, shard, first..end);
             }
         }
@@ -166,7 +174,9 @@ impl Node {
         match asker {
             Asker::Client(key, respond) => {
                 let access = self.access(&key);
-                results.iter_mut().flatten().for_each(|reply| access.filter_groups_reply(reply));
+                for reply in results.iter_mut().flatten() {
+                    access.filter_groups_reply(reply);
+                }
                 respond(self, now, &key, results);
             }
             Asker::Node(then) => then(self, now, single(results)),
@@ -257,13 +267,18 @@ impl Node {
             };
             return self.finish_transaction_wait(now, wait, parts.iter().map(refuse).collect());
         }
-        let owned = self.ownership.as_mut().filter(|_| !parts.is_empty());
-        let Some((logs, coordinators)) =
-            owned.and_then(|owned| Some((&mut owned.logs, owned.shards.transactions_mut()?)))
-        else {
+
+        let available = match &mut self.ownership {
+            Some(owned) if !parts.is_empty() => {
+                owned.shards.transactions_mut().map(|coordinators| (&mut owned.logs, coordinators))
+            }
+            _ => None,
+        };
+        let Some((logs, coordinators)) = available else {
             let refused = parts.iter().map(|_| Err(Refusal::NotCoordinator)).collect();
             return self.finish_transaction_wait(now, wait, refused);
         };
+
         coordinators.set_room(room);
         let tickets = self.transaction_waits.open(wait, parts.len());
         for (ticket, (shard, request)) in tickets.zip(parts) {
@@ -297,7 +312,9 @@ impl Node {
         match wait {
             Asker::Client(key, finish) => {
                 let access = self.access(&key);
-                results.iter_mut().flatten().for_each(|reply| access.filter_transactions_reply(reply));
+                for reply in results.iter_mut().flatten() {
+                    access.filter_transactions_reply(reply);
+                }
                 finish(self, now, &key, results);
             }
             Asker::Node(then) => then(self, now, single(results)),

@@ -37,7 +37,9 @@ impl<T: ChangeResult> DurableWait<Node> for Changes<T> {
     fn refuse(&mut self, scope: RefusalScope, why: GivenUp) {
         // A new partition that is deleted already did exist.
         if scope == RefusalScope::All {
-            self.results.iter_mut().for_each(|result| result.refuse(why.code_of_controller()));
+            for result in &mut self.results {
+                result.refuse(why.code_of_controller());
+            }
         }
     }
 
@@ -124,7 +126,9 @@ impl Node {
     ) {
         let Some(owned) = &mut self.ownership else {
             let written = needs.iter().map(|(id, _)| *id);
-            written.for_each(|id| then.refuse(RefusalScope::In(id), GivenUp::Fenced));
+            for id in written {
+                then.refuse(RefusalScope::In(id), GivenUp::Fenced);
+            }
             return then.finish(self, now);
         };
         needs.retain(|(id, last)| match owned.logs.log(*id) {

@@ -120,9 +120,9 @@ impl Node {
     }
 
     /// See [`History::acknowledge`](crate::history::follower::History::acknowledge).
-    pub(crate) fn acknowledge(&mut self, one: &Acknowledgement) -> Result<(), Refusal> {
+    pub(crate) fn acknowledge(&mut self, acknowledgement: &Acknowledgement) -> Result<(), Refusal> {
         let (history, _, known) = self.history().ok_or(ErrorCode::NotLeaderOrFollower)?;
-        history.acknowledge(known, one)
+        history.acknowledge(known, acknowledgement)
     }
 
     /// See [`History::read_page`](crate::history::follower::History::read_page).

@@ -64,7 +64,8 @@ fn opened(result: Result<Work, GivenUp>) -> Result<BatchChecks, ErrorCode> {
 /// Opens the batches of a Produce: small ones at once, as far as the budget of the step allows, and the others in a job. A few
 /// compressed kilobytes may contain many megabytes. Returns the checks, and the batches for [`open_large_batches`].
 pub(crate) fn open_small_batches(node: &mut Node, batches: Vec<ClosedBatch<'_>>) -> (Checked, Unchecked) {
-    let (mut checked, mut unchecked) = (Checked::new(), Unchecked::new());
+    let mut checked = Checked::new();
+    let mut unchecked = Unchecked::new();
     for ClosedBatch { position, rules, batch, summary } in batches {
         let summarized = summary.and_then(|summary| rules.check_summarized(&batch, summary));
         match summarized.or_else(|| rules.check_if_short(&batch, node.jobs.inline_ns())) {
@@ -84,7 +85,7 @@ pub(crate) fn open_large_batches(
     resume: impl FnOnce(&mut Node, Context<'_>, Result<Checked, ErrorCode>) -> Handled + 'static,
 ) {
     let frame = context.share_frame();
-    let work = Work::Batches(BatchChecks::of_produce(
+    let work = Work::Batches(BatchChecks::for_produce(
         frame.clone(),
         unchecked,
         checked,
@@ -119,7 +120,7 @@ pub(crate) fn search_large_batches(
     mut searches: TimeSearches,
     resume: impl FnOnce(&mut Node, Context<'_>, TimeSearches) -> Handled + 'static,
 ) {
-    let work = Work::Batches(BatchChecks::of_searches(searches.take_pending(), node.jobs.batches_counter()));
+    let work = Work::Batches(BatchChecks::for_searches(searches.take_pending(), node.jobs.batches_counter()));
     park_for_job(
         node,
         context,
@@ -143,12 +144,10 @@ pub(crate) fn await_downloads(
     let wait = Wait { held_bytes: searches.size_bytes(), ..Wait::new(WaitFor::Deadline, Purpose::Read) };
     let wait = wait.until(context.now.monotonic.plus_ms(DOWNLOAD_CHECK_INTERVAL_MS));
     node.park(context, wait, move |node, context, wake| {
-        match wake {
-            Wake::Ended(why @ (GivenUp::Stopped | GivenUp::Fenced)) => {
-                searches.refuse(why.code_of_leader(ErrorCode::UnknownTopicOrPartition));
-            }
-            _ if context.now.monotonic >= give_up_at => searches.refuse(ErrorCode::LeaderNotAvailable),
-            _ => {}
+        if let Wake::Ended(why @ (GivenUp::Stopped | GivenUp::Fenced)) = wake {
+            searches.refuse(why.code_of_leader(ErrorCode::UnknownTopicOrPartition));
+        } else if context.now.monotonic >= give_up_at {
+            searches.refuse(ErrorCode::LeaderNotAvailable);
         }
         resume(node, context, searches)
     });

@@ -92,7 +92,8 @@ impl Node {
 
     /// Refuses a request because `what` does not fit. Kafka's protocol has no error for that, so the reason is in the log.
     pub(crate) fn beyond_request_room(&self, what: &str) -> CloseConnection {
-        let (limit, bytes) = (MemoryLimits::ONE_REQUEST, self.request_room_bytes());
+        let limit = MemoryLimits::ONE_REQUEST;
+        let bytes = self.request_room_bytes();
         CloseConnection(format!(
             "{what} would take more memory than {limit} ({bytes} bytes); send smaller requests, or raise that setting"
         ))

@@ -263,8 +263,10 @@ impl Node {
     }
 
     pub(crate) fn memory(&self) -> Memory {
-        let stored =
-            self.ownership.as_ref().map(|owned| StoredState::of(&owned.logs, &owned.metadata, &owned.shards));
+        let stored = self
+            .ownership
+            .as_ref()
+            .map(|owned| StoredState::measure(&owned.logs, &owned.metadata, &owned.shards));
         Memory::new(stored.unwrap_or_default(), self.settings().memory.state_bytes)
     }
 

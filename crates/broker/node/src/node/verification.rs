@@ -54,7 +54,8 @@ impl ToVerify {
 
     fn request(&self) -> Request<'_> {
         let Self { transactional_id, producer, verification, partitions } = self;
-        let (transactional_id, producer) = (transactional_id.as_str(), *producer);
+        let transactional_id = transactional_id.as_str();
+        let producer = *producer;
         let partitions = partitions
             .iter()
             .map(|(topic, partition)| PartitionToAdd { topic, partition: *partition })
@@ -88,7 +89,7 @@ pub(crate) struct Verdicts(BTreeMap<String, BTreeMap<PartitionIndex, Result<(), 
 
 impl Verdicts {
     /// The result for a partition. Without one, the partition needs no verification.
-    pub(crate) fn of(&self, topic: &str, partition: PartitionIndex) -> Result<(), Unverified> {
+    pub(crate) fn for_partition(&self, topic: &str, partition: PartitionIndex) -> Result<(), Unverified> {
         let known = self.0.get(topic).and_then(|partitions| partitions.get(&partition));
         known.copied().unwrap_or(Ok(()))
     }

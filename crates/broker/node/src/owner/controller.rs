@@ -278,6 +278,6 @@ impl<'a> Controller<'a> {
     fn propose_all(&mut self, records: Vec<MetadataRecord>, now: Now) -> Result<Offset, Refusal> {
         let (metadata, logs) = self.owned.as_mut().ok_or(ErrorCode::NotController)?;
         self.memory.check_records(metadata.settings_growth_bytes(&records))?;
-        metadata.propose(logs, records, now).map_err(|error: ProposeError| errors::of_proposal(&error))
+        metadata.propose(logs, records, now).map_err(|error: ProposeError| errors::proposal_refusal(&error))
     }
 }

@@ -84,19 +84,21 @@ impl Holds for Holding<'_> {
     }
 
     fn removable(&mut self, log: &PartitionLog, expired: Offset) -> Offset {
-        let (start, index) = (log.log_start_offset(), log.id().partition);
+        let start = log.log_start_offset();
+        let index = log.id().partition;
         let Some(topic) = self.image.topic_by_id(log.id().topic).map(|topic| &topic.name) else {
             return expired;
         };
         let after = |offset: Offset| {
             log.extents().filter(move |(range, _)| offset.max(start) < range.end && range.end <= expired)
         };
-        let (mut end, mut positions) = (expired, Vec::new());
+        let mut end = expired;
+        let mut positions = Vec::new();
         for (group, hold) in
             self.shards.groups().metadata().holds().filter(|(_, hold)| hold.topics.contains(topic))
         {
             // Its position is not loaded yet.
-            let Some(shard) = self.shards.of_group(group) else {
+            let Some(shard) = self.shards.shard_for_group(group) else {
                 end = start;
                 continue;
             };

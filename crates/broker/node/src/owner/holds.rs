@@ -72,14 +72,15 @@ impl<'a> HoldsView<'a> {
         after: &str,
         now: Timestamp,
     ) -> Result<DescribeHoldsResponse<'a>, ErrorCode> {
-        let (mut page, mut entries) = (DescribeHoldsResponse::default(), 0);
+        let mut page = DescribeHoldsResponse::default();
+        let mut entries = 0;
         let all = self.shards.groups().metadata().holds();
         for (group, hold) in all.filter(|(group, _)| ***group > *after && access.sees_group(group)) {
             if entries >= PAGE_ENTRIES_MAX {
                 page.has_more = true;
                 break;
             }
-            let shard = self.shards.of_group(group).ok_or(ErrorCode::CoordinatorLoadInProgress)?;
+            let shard = self.shards.shard_for_group(group).ok_or(ErrorCode::CoordinatorLoadInProgress)?;
             let mut described = DescribedHold {
                 group_id: group,
                 max_bytes: hold.max_bytes.cast_signed(),

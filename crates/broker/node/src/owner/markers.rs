@@ -79,8 +79,8 @@ impl MarkerWrites {
     /// Adds the markers of a transaction, which are due at once. Does nothing if they are being written already.
     pub(crate) fn begin(&mut self, now: Instant, markers: WriteMarkers) {
         if let Some(known) = self.works.get_mut(&markers.transactional_id) {
-            let of = |one: &WriteMarkers| (one.producer, one.end, one.prepared_at);
-            if of(&known.markers) == of(&markers) {
+            let identity = |markers: &WriteMarkers| (markers.producer, markers.end, markers.prepared_at);
+            if identity(&known.markers) == identity(&markers) {
                 // The coordinator was loaded again, perhaps for a later epoch.
                 known.markers = Arc::new(markers);
                 return;
@@ -228,7 +228,8 @@ impl MarkerWrites {
         let marker = Marker { end: markers.end, coordinator_epoch: markers.coordinator_epoch.0 };
         let rule =
             if markers.version.bumps_epoch() { MarkerEpoch::AboveKnown } else { MarkerEpoch::AtLeastKnown };
-        let (topic, index) = (&partition.topic, partition.partition);
+        let topic = &partition.topic;
+        let index = partition.partition;
         let mut append = |marker| targets.append(now, topic, index, markers.producer, (marker, rule));
         let appended = match append(marker) {
             // This process leads both partitions now, whatever the numbers say: the later epoch came from an administrator
@@ -305,7 +306,9 @@ impl<'a> MarkerTargets<'a> {
         // A coordinator must replay every record of its log.
         let offset = if topic == OFFSETS_TOPIC {
             shards.groups_mut().append_marker(logs, now, partition, producer, marker, rule)?
-        } else if let Some(coordinators) = shards.transactions_mut().filter(|_| topic == TRANSACTIONS_TOPIC) {
+        } else if topic == TRANSACTIONS_TOPIC
+            && let Some(coordinators) = shards.transactions_mut()
+        {
             coordinators.append_marker(logs, now, partition, producer, marker, rule)?
         } else {
             logs.append_marker(id, producer, marker, rule, now)?.base_offset

@@ -39,7 +39,7 @@ pub struct StoredState {
 }
 
 impl StoredState {
-    pub(crate) fn of(logs: &LogSet, metadata: &MetadataLog, shards: &Shards) -> Self {
+    pub(crate) fn measure(logs: &LogSet, metadata: &MetadataLog, shards: &Shards) -> Self {
         Self {
             groups_bytes: shards.groups().size_bytes(),
             transactions_bytes: shards.transactions().map_or(0, Coordinators::size_bytes),
@@ -176,7 +176,8 @@ impl MemoryLog {
         if room == self.said || now < self.quiet_until {
             return;
         }
-        (self.said, self.quiet_until) = (room, now.plus_ms(LOG_INTERVAL_MS));
+        self.said = room;
+        self.quiet_until = now.plus_ms(LOG_INTERVAL_MS);
         let refused = match room {
             Room::Plenty => return tracing::info!("the server has free memory again: accepting new state"),
             Room::Reserve => "new groups, offsets, topics, producers and transactional ids",

@@ -195,7 +195,8 @@ impl OpenedLogs {
                 prepared.topic_logs.open(topic.id);
             }
             prepared.cluster_topics.set_topic(&topic.name, topic.id, topic.partition_count);
-            (visited.topic, visited.partitions) = (Some(Arc::clone(topic)), 0);
+            visited.topic = Some(Arc::clone(topic));
+            visited.partitions = 0;
         }
         while let Some(set) =
             image.group_configs_after(visited.group.as_ref().map(|last| last.group.as_str()))

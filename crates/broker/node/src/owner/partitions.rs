@@ -25,7 +25,7 @@ pub(crate) struct LastKnown {
 }
 
 impl LastKnown {
-    pub(crate) fn of(metadata: &mut MetadataLog, logs: &LogSet) -> Self {
+    pub(crate) fn capture(metadata: &mut MetadataLog, logs: &LogSet) -> Self {
         Self {
             image: metadata.take_image(),
             leader_epoch: logs.leader_epoch(),
@@ -149,6 +149,6 @@ impl<'a> Records<'a> {
     ) -> Result<(), ErrorCode> {
         let advanced =
             self.0.ok_or(ErrorCode::NotLeaderOrFollower)?.advance_log_start(partition.id(), offset);
-        advanced.map_err(|error: ReadError| errors::of_read(&error))
+        advanced.map_err(|error: ReadError| errors::read_error_code(&error))
     }
 }

@@ -78,8 +78,9 @@ mod tests {
 
     #[test]
     fn two_copies_of_one_folder_give_other_ids() {
-        let [one, other] = [1, 2].map(|key| ProducerIds::new(LeaderEpoch(5), key).next_end(ProducerId(3000)));
-        assert!(one.0.abs_diff(other.0) > 1_000_000, "{one:?}, {other:?}");
+        let [first, other] =
+            [1, 2].map(|key| ProducerIds::new(LeaderEpoch(5), key).next_end(ProducerId(3000)));
+        assert!(first.0.abs_diff(other.0) > 1_000_000, "{first:?}, {other:?}");
         let imported = ProducerId(1 << 60);
         assert_eq!(ProducerIds::new(LeaderEpoch(5), 1).next_end(imported).0, imported.0 + BLOCK_LENGTH);
     }

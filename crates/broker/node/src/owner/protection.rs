@@ -36,7 +36,8 @@ pub(crate) fn check(
     is_in_cluster: bool,
     image: &MetadataImage,
 ) -> Result<(), StartError> {
-    let (own, waived) = (settings.protection(), settings.waived_protection());
+    let own = settings.protection();
+    let waived = settings.waived_protection();
     let has_users = if is_in_cluster {
         // A cluster prepares its users before it has logins, and must survive a failover meanwhile. The first owner with SCRAM
         // writes the secret.

@@ -77,7 +77,7 @@ impl<'a> Routing<'a> {
     /// Whether the coordinator of a group would check this expression. It does not if a member has it, or if it refuses all requests.
     pub(crate) fn is_new_regex(self, group: &GroupPermit<'_>, regex: &str) -> bool {
         self.shards()
-            .and_then(|shards| shards.of_group(group.id()))
+            .and_then(|shards| shards.shard_for_group(group.id()))
             .is_some_and(|shard| !shard.has_regex(group.id(), regex))
     }
 }

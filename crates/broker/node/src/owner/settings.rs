@@ -30,16 +30,17 @@ impl StartValues {
 
     /// The values with all durable changes.
     pub(crate) fn with_changes(&self, image: &MetadataImage) -> Values {
-        self.of_broker(image, &self.broker)
+        self.values_for_broker(image, &self.broker)
     }
 
-    fn of_broker(&self, image: &MetadataImage, broker: &str) -> Values {
-        let (mut own, of_all) = (configs(image, broker), configs(image, ALL_BROKERS));
+    fn values_for_broker(&self, image: &MetadataImage, broker: &str) -> Values {
+        let mut own = configs(image, broker);
+        let for_all_brokers = configs(image, ALL_BROKERS);
         if !self.is_in_cluster {
-            return self.changed(&own, &of_all);
+            return self.changed(&own, &for_all_brokers);
         }
         own.retain(|name, _| !SHARED_SETTINGS.contains(&name.as_str()));
-        self.values.with_shared(&self.shared(image)).with_changes(&own, &of_all)
+        self.values.with_shared(&self.shared(image)).with_changes(&own, &for_all_brokers)
     }
 
     /// The values of the cluster. Those that it lacks come from this server, with the changes that it got before it was in a cluster.
@@ -64,8 +65,8 @@ impl StartValues {
         (set.configs != configs(image, CLUSTER)).then(|| MetadataRecord::BrokerConfigs(Arc::new(set)))
     }
 
-    fn changed(&self, own: &BTreeMap<String, String>, of_all: &BTreeMap<String, String>) -> Values {
-        self.values.with_changes(own, of_all)
+    fn changed(&self, own: &BTreeMap<String, String>, for_all_brokers: &BTreeMap<String, String>) -> Values {
+        self.values.with_changes(own, for_all_brokers)
     }
 }
 
@@ -114,7 +115,7 @@ impl LiveSettings {
     }
 
     pub(super) fn values_of_broker(&self, image: &MetadataImage, broker: &str) -> Values {
-        self.start_values.of_broker(image, broker)
+        self.start_values.values_for_broker(image, broker)
     }
 
     /// Checks whether a setting can change for this broker, or for all if `broker` is empty.
@@ -122,16 +123,18 @@ impl LiveSettings {
     /// # Errors
     /// The reason, for people.
     pub(super) fn check_scope_of_change(&self, broker: &str, name: &str) -> Result<(), String> {
-        match self.start_values.is_in_cluster {
-            _ if !SHARED_SETTINGS.contains(&name) => Ok(()),
-            true if broker != ALL_BROKERS => {
-                Err(format!("{name} is the same on all servers of a cluster; use --entity-default"))
-            }
-            false if !is_dynamic(broker_setting(name)) => {
-                Err(format!("Cannot update these configs dynamically: [{name}]"))
-            }
-            _ => Ok(()),
+        if !SHARED_SETTINGS.contains(&name) {
+            return Ok(());
         }
+
+        let is_in_cluster = self.start_values.is_in_cluster;
+        if is_in_cluster && broker != ALL_BROKERS {
+            return Err(format!("{name} is the same on all servers of a cluster; use --entity-default"));
+        }
+        if !is_in_cluster && !is_dynamic(broker_setting(name)) {
+            return Err(format!("Cannot update these configs dynamically: [{name}]"));
+        }
+        Ok(())
     }
 
     /// Checks whether the settings would contradict each other after a change.
@@ -146,8 +149,9 @@ impl LiveSettings {
     ) -> Result<(), ConfigError> {
         let other = if broker == ALL_BROKERS { self.start_values.broker.as_str() } else { ALL_BROKERS };
         let others = image.configs_of_broker(other).map(|set| set.configs.clone()).unwrap_or_default();
-        let (own, of_all) = if broker == ALL_BROKERS { (&others, configs) } else { (configs, &others) };
-        let changed = self.settings.with_values(self.start_values.changed(own, of_all))?;
+        let (own, for_all_brokers) =
+            if broker == ALL_BROKERS { (&others, configs) } else { (configs, &others) };
+        let changed = self.settings.with_values(self.start_values.changed(own, for_all_brokers))?;
         // `with_values` does not check this: durable changes must also apply after a start with a lower ceiling.
         changed.memory.check(&changed.values)
     }

@@ -101,7 +101,7 @@ impl Shards {
     }
 
     /// The coordinator's state of a group. `None` while it is being loaded.
-    pub(crate) fn of_group(&self, group_id: &str) -> Option<&Groups> {
+    pub(crate) fn shard_for_group(&self, group_id: &str) -> Option<&Groups> {
         let index = usize::try_from(self.groups.partition_of(group_id).partition.0).ok()?;
         self.groups.shards().nth(index)?.shard()
     }
@@ -196,9 +196,9 @@ impl Shards {
     }
 
     pub(crate) fn loading_count(&self) -> u64 {
-        let of_transactions =
+        let loading_transaction_shards =
             self.transactions.as_ref().map_or(0, |shards| shards.partition_states().loading);
-        self.groups.partition_states().loading + of_transactions
+        self.groups.partition_states().loading + loading_transaction_shards
     }
 
     /// Wakes the loads that waited for a download of old records.
@@ -218,9 +218,9 @@ impl Shards {
 
     /// The settings of the broker have changed.
     pub(crate) fn apply_settings(&mut self, settings: &BrokerSettings) {
-        let mut of_groups = self.groups.metadata().clone();
-        of_groups.set_offsets_retention_ms(settings.groups.offsets_retention_ms);
-        self.groups.on_metadata_changed(of_groups);
+        let mut group_metadata = self.groups.metadata().clone();
+        group_metadata.set_offsets_retention_ms(settings.groups.offsets_retention_ms);
+        self.groups.on_metadata_changed(group_metadata);
         if let Some(transactions) = &mut self.transactions {
             transactions.on_metadata_changed(Some(settings.transactions.clone()));
         }
@@ -279,11 +279,12 @@ impl Shards {
 
     /// Passes on the state of shards that were unloaded.
     pub(crate) fn dispose_discarded(&mut self, jobs: &mut Jobs) {
-        self.groups.drain_discarded().for_each(|state| jobs.dispose(state));
-        self.transactions
-            .iter_mut()
-            .flat_map(Coordinators::drain_discarded)
-            .for_each(|state| jobs.dispose(state));
+        for state in self.groups.drain_discarded() {
+            jobs.dispose(state);
+        }
+        for state in self.transactions.iter_mut().flat_map(Coordinators::drain_discarded) {
+            jobs.dispose(state);
+        }
     }
 }
 

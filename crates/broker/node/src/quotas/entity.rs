@@ -26,11 +26,11 @@ impl EntityType {
 
     /// The type with this name.
     pub(crate) fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| one.name() == name)
+        Self::ALL.into_iter().find(|entity_type| entity_type.name() == name)
     }
 
     /// This part of a description.
-    pub(crate) fn of(self, entity: &ClientEntity) -> Option<&EntityName> {
+    pub(crate) fn name_in(self, entity: &ClientEntity) -> Option<&EntityName> {
         match self {
             Self::User => entity.user.as_ref(),
             Self::ClientId => entity.client_id.as_ref(),
@@ -38,7 +38,7 @@ impl EntityType {
         }
     }
 
-    fn of_mut(self, entity: &mut ClientEntity) -> &mut Option<EntityName> {
+    fn name_in_mut(self, entity: &mut ClientEntity) -> &mut Option<EntityName> {
         match self {
             Self::User => &mut entity.user,
             Self::ClientId => &mut entity.client_id,
@@ -66,7 +66,7 @@ pub(crate) fn read_entity<'a>(
             }
             Some(name) => EntityName::Named(name.to_owned()),
         };
-        if entity_type.of_mut(&mut entity).replace(name).is_some() {
+        if entity_type.name_in_mut(&mut entity).replace(name).is_some() {
             return Err(format!("Duplicate client quota entity type: {type_name}"));
         }
     }
@@ -87,9 +87,9 @@ mod tests {
     fn only_descriptions_that_kafka_knows_are_read() {
         let read = |parts: &[(&'static str, Option<&'static str>)]| read_entity(parts.iter().copied());
         let entity = read(&[("client-id", None), ("user", Some("alice"))]).unwrap();
-        assert_eq!(EntityType::User.of(&entity), Some(&EntityName::Named("alice".to_owned())));
-        assert_eq!(EntityType::ClientId.of(&entity), Some(&EntityName::Default));
-        assert_eq!(EntityType::Ip.of(&entity), None);
+        assert_eq!(EntityType::User.name_in(&entity), Some(&EntityName::Named("alice".to_owned())));
+        assert_eq!(EntityType::ClientId.name_in(&entity), Some(&EntityName::Default));
+        assert_eq!(EntityType::Ip.name_in(&entity), None);
         assert!(read(&[("ip", Some("10.0.0.1"))]).is_ok() && read(&[("ip", None)]).is_ok());
         for wrong in [
             &[][..],

@@ -73,7 +73,9 @@ pub(super) struct Limit {
 impl Limits {
     pub(super) fn new(all: impl Iterator<Item = Arc<ClientQuotas>>) -> Self {
         let mut limits = Self::default();
-        all.for_each(|quotas| limits.set(quotas));
+        for quotas in all {
+            limits.set(quotas);
+        }
         limits
     }
 
@@ -112,7 +114,7 @@ impl Limits {
 
     /// The limit of a user with this client id. The most specific one applies: that of the user with the client id before that of the
     /// user, and that before the one of the client id; and in each of these cases a named one before the default.
-    pub(super) fn of_client(&self, quota: Quota, user: &str, client_id: &str) -> Option<Limit> {
+    pub(super) fn client_limit(&self, quota: Quota, user: &str, client_id: &str) -> Option<Limit> {
         let named = |name: &str| Some(EntityName::Named(name.to_owned()));
         let default = || Some(EntityName::Default);
         let order = [
@@ -135,7 +137,7 @@ impl Limits {
     }
 
     /// The limit of new connections of an address.
-    pub(super) fn of_address(&self, address: IpAddr) -> Option<Limit> {
+    pub(super) fn address_limit(&self, address: IpAddr) -> Option<Limit> {
         let own = self.addresses.get(&address).and_then(|spellings| spellings.values().next_back());
         let per_second = own.copied().or(self.other_addresses)?;
         Some(Limit { per_second, shared_by: address.to_string() })
@@ -169,17 +171,18 @@ mod tests {
         let order =
             [("u", "c"), ("u", "*"), ("u", "-"), ("*", "c"), ("*", "*"), ("*", "-"), ("-", "c"), ("-", "*")];
         for first in 0..order.len() {
-            let limit = limits(&order[first..]).of_client(Quota::ProducerBytes, "u", "c").unwrap();
+            let limit = limits(&order[first..]).client_limit(Quota::ProducerBytes, "u", "c").unwrap();
             assert_eq!(limit.per_second, 1.0, "{:?}", order[first]);
         }
-        assert_eq!(limits(&order).of_client(Quota::ConsumerBytes, "u", "c"), None);
+        assert_eq!(limits(&order).client_limit(Quota::ConsumerBytes, "u", "c"), None);
     }
 
     #[test]
     fn a_limit_is_shared_by_those_that_it_does_not_tell_apart() {
-        let shares = |limits: &Limits, one: (&str, &str), other: (&str, &str)| {
-            let of = |(user, client_id)| limits.of_client(Quota::ProducerBytes, user, client_id).unwrap();
-            of(one).shared_by == of(other).shared_by
+        let shares = |limits: &Limits, client: (&str, &str), other: (&str, &str)| {
+            let limit_for =
+                |(user, client_id)| limits.client_limit(Quota::ProducerBytes, user, client_id).unwrap();
+            limit_for(client).shared_by == limit_for(other).shared_by
         };
         let users = limits(&[("*", "-")]);
         assert!(shares(&users, ("u", "c"), ("u", "d")) && !shares(&users, ("u", "c"), ("v", "c")));
@@ -198,7 +201,7 @@ mod tests {
         };
         let named = quotas(EntityName::Named("0:0::1".to_owned()), "5");
         let limits = Limits::new([named, quotas(EntityName::Default, "7")].into_iter());
-        let per_second = |text: &str| limits.of_address(text.parse().unwrap()).unwrap().per_second;
+        let per_second = |text: &str| limits.address_limit(text.parse().unwrap()).unwrap().per_second;
         assert_eq!((per_second("::1"), per_second("10.0.0.1")), (5.0, 7.0));
     }
 
@@ -215,7 +218,7 @@ mod tests {
                 ClientEntity { ip: Some(EntityName::Named(spelling.to_owned())), ..ClientEntity::default() };
             let limit = value.map(|value| (Quota::Connections.name().to_owned(), value.to_owned()));
             limits.set(Arc::new(ClientQuotas { entity, limits: limit.into_iter().collect() }));
-            assert_eq!(limits.of_address("::1".parse().unwrap()).map(|limit| limit.per_second), expected);
+            assert_eq!(limits.address_limit("::1".parse().unwrap()).map(|limit| limit.per_second), expected);
         }
         assert!(limits.is_empty() && limits.addresses.is_empty());
     }

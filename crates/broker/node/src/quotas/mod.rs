@@ -82,7 +82,7 @@ impl Quotas {
             return;
         }
         let metered = Quota::OF_CLIENTS.map(|quota| {
-            let Limit { per_second, shared_by } = self.limits.of_client(quota, user, client_id)?;
+            let Limit { per_second, shared_by } = self.limits.client_limit(quota, user, client_id)?;
             Some(self.meters.named(now, &shared_by, per_second).clone())
         });
         self.clients.insert(connection, Client { client_id: client_id.to_owned(), metered });
@@ -112,7 +112,7 @@ impl Quotas {
 
     /// There is a new connection from this address. Returns for how long the address has used up its limit, in milliseconds.
     pub(crate) fn charge_connection(&mut self, now: Instant, address: IpAddr) -> u64 {
-        let Some(Limit { per_second, shared_by }) = self.limits.of_address(address) else { return 0 };
+        let Some(Limit { per_second, shared_by }) = self.limits.address_limit(address) else { return 0 };
         self.meters.named(now, &shared_by, per_second).add(now, 1.0)
     }
 

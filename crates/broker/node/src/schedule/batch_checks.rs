@@ -88,7 +88,7 @@ impl Drop for ResultsMemory {
 
 impl BatchChecks {
     /// `total_bytes` counts the memory that the results hold.
-    pub(crate) fn of_produce(
+    pub(crate) fn for_produce(
         frame: Bytes,
         pending: Unchecked,
         checked: Checked,
@@ -99,11 +99,11 @@ impl BatchChecks {
     }
 
     /// `total_bytes` counts the memory of the batches.
-    pub(crate) fn of_searches(
+    pub(crate) fn for_searches(
         searches: Vec<(TopicPartition, TimeSearch)>,
         total_bytes: Arc<AtomicUsize>,
     ) -> Self {
-        let mut checks = Self::of_produce(Bytes::new(), Unchecked::new(), Checked::new(), total_bytes);
+        let mut checks = Self::for_produce(Bytes::new(), Unchecked::new(), Checked::new(), total_bytes);
         checks.results.add(searches.iter().map(|(_, search)| search.held_bytes()).sum());
         Self { searches, ..checks }
     }

@@ -73,7 +73,8 @@ impl<A, R> CoordinatorWaits<A, R> {
 
     /// Notes an answer. If it was the last one, returns what follows, and all answers in the order of the parts.
     pub(crate) fn answered(&mut self, ticket: Ticket, answer: Answer<R>) -> Option<(A, Answers<R>)> {
-        let (number, place) = ((ticket.0 >> 32) as u32, ticket.0 as u32);
+        let number = (ticket.0 >> 32) as u32;
+        let place = ticket.0 as u32;
         let waiting = self.places.get_mut(place as usize)?;
         let wait = waiting.as_mut()?;
         // If the request of this ticket was given up, the place may belong to another one, which has no such part.

@@ -60,7 +60,7 @@ impl GivenUp {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RefusalScope {
     All,
-    /// Those in one partition.
+    /// The results in one partition.
     In(TopicPartition),
 }
 
@@ -68,7 +68,7 @@ impl RefusalScope {
     pub(crate) fn includes(self, partition: TopicPartition) -> bool {
         match self {
             Self::All => true,
-            Self::In(one) => one == partition,
+            Self::In(affected) => affected == partition,
         }
     }
 }

@@ -195,7 +195,9 @@ impl<N> FetchWaits<N> {
     }
 
     pub(crate) fn add(&mut self, wait: FetchWait<N>) {
-        self.holds += usize::from(wait.held_bytes().is_some());
+        if wait.held_bytes().is_some() {
+            self.holds += 1;
+        }
         self.next += 1;
         for partition in &wait.partitions {
             self.by_partition.insert((*partition, self.next));
@@ -233,9 +235,12 @@ impl<N> FetchWaits<N> {
         !self.paused.is_empty()
     }
 
-    /// Takes the first of them, if the budget allows another.
+    /// Takes the first paused fetch, unless the budget is spent.
     pub(crate) fn take_paused(&mut self) -> Option<FetchWait<N>> {
-        let (_, id) = *self.paused.first().filter(|_| !self.budget.is_spent())?;
+        let (_, id) = *self.paused.first()?;
+        if self.budget.is_spent() {
+            return None;
+        }
         self.take(id)
     }
 
@@ -334,7 +339,9 @@ impl<N> FetchWaits<N> {
 
     pub(crate) fn take(&mut self, id: u64) -> Option<FetchWait<N>> {
         let wait = self.waits.remove(&id)?;
-        self.holds -= usize::from(wait.held_bytes().is_some());
+        if wait.held_bytes().is_some() {
+            self.holds -= 1;
+        }
         self.woken.remove(&id);
         self.seen_wakes.remove(&id);
         if let Awaited::NextTurn { begun, .. } = wait.awaited {

@@ -113,7 +113,8 @@ impl<N> ParkedRequests<N> {
 
     /// Parks a request, and holds its connection.
     pub(crate) fn add(&mut self, connections: &mut Connections, parked: Parked<N>) -> ParkId {
-        let (wait, connection) = (&parked.wait, parked.request.key.connection);
+        let wait = &parked.wait;
+        let connection = parked.request.key.connection;
         assert!(wait.deadline.is_some() || wait.event != WaitFor::Deadline, "something wakes each request");
         self.next += 1;
         let id = ParkId(self.next);
@@ -131,7 +132,8 @@ impl<N> ParkedRequests<N> {
     /// Takes a request out, and releases its connection. `None`: it has ended already.
     pub(crate) fn take(&mut self, connections: &mut Connections, id: ParkId) -> Option<Parked<N>> {
         let parked = self.requests.remove(&id)?;
-        let (wait, connection) = (&parked.wait, parked.request.key.connection);
+        let wait = &parked.wait;
+        let connection = parked.request.key.connection;
         let was_indexed = self.by_event.remove(&(wait.event.clone(), id))
             && self.by_connection.remove(&(connection, id))
             && wait.deadline.is_none_or(|deadline| self.by_deadline.remove(&(deadline, id)));

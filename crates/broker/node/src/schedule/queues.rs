@@ -14,7 +14,7 @@ const PATTERN_JOBS_MAX: usize = 64;
 
 #[derive(Default)]
 struct QueueState {
-    /// The one that has waited longest comes first.
+    /// The waiting jobs. The job that has waited longest comes first.
     waiting: VecDeque<Job>,
     /// How many jobs the driver has.
     running: usize,
@@ -180,7 +180,7 @@ mod tests {
 
     fn add_batches(jobs: &mut Jobs, clients: std::ops::Range<u64>) {
         for client in clients {
-            let checks = BatchChecks::of_searches(Vec::new(), jobs.batches_counter());
+            let checks = BatchChecks::for_searches(Vec::new(), jobs.batches_counter());
             jobs.add(Work::Batches(checks), Some(ConnectionId(client)));
         }
     }

@@ -115,19 +115,24 @@ impl TimeSearches {
 
     /// Takes the batches for a job.
     pub(crate) fn take_pending(&mut self) -> Vec<(TopicPartition, TimeSearch)> {
-        (self.pending_bytes, self.lookups) = (0, 0);
+        self.pending_bytes = 0;
+        self.lookups = 0;
         std::mem::take(&mut self.pending)
     }
 
     /// Notes the results of the job, or the code with which the unfinished searches end.
     pub(crate) fn note_job(&mut self, job: Result<BatchChecks, ErrorCode>) {
         match job {
-            Ok(job) => job.into_searched().into_iter().for_each(|(id, result)| self.note(id, result)),
+            Ok(job) => {
+                for (id, result) in job.into_searched() {
+                    self.note(id, result);
+                }
+            }
             Err(code) => self.refuse(code),
         }
     }
 
     fn note(&mut self, id: TopicPartition, result: Result<Searched, ReadError>) {
-        self.results.insert(id, result.map_err(|error| errors::of_read(&error)));
+        self.results.insert(id, result.map_err(|error| errors::read_error_code(&error)));
     }
 }

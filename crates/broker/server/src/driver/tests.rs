@@ -22,7 +22,9 @@ use milepost_node::{Admission, Node};
 pub(crate) fn start(disk: &MemoryDisk, flags: &[&str]) -> Rc<Shared> {
     let mut loader = Loader::default();
     loader.flag("offsets.topic.num.partitions=1").unwrap();
-    flags.iter().for_each(|flag| loader.flag(flag).unwrap());
+    for flag in flags.iter() {
+        loader.flag(flag).unwrap();
+    }
     let settings = loader.finish().unwrap();
     let (engine, logs, clock) =
         (MemoryEngine::open(disk).unwrap(), log_settings(&settings), SystemClock::default());

@@ -34,7 +34,7 @@ const PROCESSOR_INTERVAL: Duration = Duration::from_secs(1);
 /// All network threads, as the node's thread sees them. Dropping it ends them.
 pub(super) struct Network {
     threads: Vec<NetworkThread>,
-    /// That of the node's thread.
+    /// The mailbox of the node's thread.
     mailbox: Arc<Mailbox>,
 }
 
@@ -77,7 +77,9 @@ impl Network {
 
     /// Lets the threads begin with what they were given, without waiting for the other tasks of this thread.
     pub(super) fn flush(&self) {
-        self.threads.iter().for_each(|thread| thread.wakes.flush());
+        for thread in &self.threads {
+            thread.wakes.flush();
+        }
     }
 
     /// The thread with the fewest sockets; `None` without threads.
@@ -107,17 +109,20 @@ impl Drop for Network {
 }
 
 impl NetworkThread {
-    fn start(name: String, of_node: &Arc<Mailbox>) -> io::Result<Self> {
+    fn start(name: String, node_mailbox: &Arc<Mailbox>) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (arrivals, arrived) = unbounded_channel();
-        let (mailbox, processor_us) = (Arc::<Mailbox>::default(), Arc::<AtomicU64>::default());
-        let (own, of_node, used_us) = (Arc::clone(&mailbox), Arc::clone(of_node), Arc::clone(&processor_us));
+        let mailbox = Arc::<Mailbox>::default();
+        let processor_us = Arc::<AtomicU64>::default();
+        let own = Arc::clone(&mailbox);
+        let node_mailbox = Arc::clone(node_mailbox);
+        let used_us = Arc::clone(&processor_us);
         let handle = std::thread::Builder::new().name(name.clone()).spawn(move || {
             // The tasks end before the runtime, so that their last writes still reach the sockets.
             LocalSet::new().block_on(&runtime, async {
                 spawn_local(own.deliver());
                 spawn_local(note_processor_time(used_us));
-                serve(arrived, Rc::new(Wakes::new(of_node))).await;
+                serve(arrived, Rc::new(Wakes::new(node_mailbox))).await;
             });
         })?;
         Ok(Self { name, arrivals, wakes: Rc::new(Wakes::new(mailbox)), processor_us, handle })

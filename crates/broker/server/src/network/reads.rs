@@ -91,7 +91,8 @@ impl Reads {
             Poll::Pending
         });
         let mut filled = filled.await?;
-        (self.is_lent, self.is_cut) = (false, filled.is_cut);
+        self.is_lent = false;
+        self.is_cut = filled.is_cut;
         if buffer.is_empty() {
             *buffer = filled.buffer;
             return Ok((filled.count?, filled.summaries));
@@ -145,7 +146,7 @@ async fn read(state: &Mutex<State>, reader: &mut Reader, wakes: &Wakes) {
         return;
     };
     let read_bytes = count.as_ref().map_or(0, |count| *count);
-    let summaries = if wish.summarizes { Summaries::of(&buffer) } else { Summaries::default() };
+    let summaries = if wish.summarizes { Summaries::from_frames(&buffer) } else { Summaries::default() };
     let mut state = lock(state);
     state.filled = Some(Filled { buffer, count, summaries, is_cut: reader.is_cut() });
     wakes.add(state.connection.take());

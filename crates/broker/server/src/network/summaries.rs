@@ -16,7 +16,7 @@ const READ_BUDGET_NS: usize = 2_000_000;
 /// What is known of the complete frames in a buffer.
 #[derive(Debug, Default)]
 pub(crate) struct Summaries {
-    /// Those in which a batch was opened, and their numbers in the buffer.
+    /// The frames in which a batch was opened, with their numbers in the buffer.
     frames: VecDeque<(usize, Summarized)>,
     next_number: usize,
 }
@@ -32,8 +32,9 @@ pub(crate) struct Summarized {
 
 impl Summaries {
     /// `buffer` begins with the length of a frame.
-    pub(super) fn of(mut buffer: &[u8]) -> Self {
-        let (mut frames, mut budget_ns) = (VecDeque::new(), READ_BUDGET_NS);
+    pub(super) fn from_frames(mut buffer: &[u8]) -> Self {
+        let mut frames = VecDeque::new();
+        let mut budget_ns = READ_BUDGET_NS;
         let complete = std::iter::from_fn(|| {
             let (length, rest) = buffer.split_first_chunk::<LENGTH_BYTES>()?;
             let length = usize::try_from(i32::from_be_bytes(*length))
@@ -44,7 +45,8 @@ impl Summaries {
             Some(frame)
         });
         for (number, frame) in complete.enumerate().filter(|(_, frame)| is_produce(frame)) {
-            let (started, budget_before_ns) = (Instant::now(), budget_ns);
+            let started = Instant::now();
+            let budget_before_ns = budget_ns;
             let batches = summarize_batches(frame, &mut budget_ns);
             // A batch that is given up halfway has taken time too.
             if budget_ns < budget_before_ns {

@@ -24,7 +24,9 @@ impl Mailbox {
         loop {
             self.has_mail.notified().await;
             std::mem::swap(&mut wakers, &mut *lock(&self.wakers));
-            wakers.drain(..).for_each(Waker::wake);
+            for waker in wakers.drain(..) {
+                waker.wake();
+            }
         }
     }
 }

@@ -73,7 +73,8 @@ pub(super) fn pair(wakes: &Rc<Wakes>) -> (Writes, ThreadSide) {
 impl Writes {
     /// Takes all bytes of a buffer, or none. Returns their number.
     pub(crate) fn push(&self, buffer: &mut Vec<u8>) -> usize {
-        let (state, bytes) = (&mut *lock(&self.state), buffer.len());
+        let state = &mut *lock(&self.state);
+        let bytes = buffer.len();
         if bytes == 0
             || state.failure.is_some()
             || state.backlog.is_stalled
@@ -161,7 +162,10 @@ impl ThreadSide {
 }
 
 fn fail(state: &Mutex<State>, error: &io::Error, wakes: &Wakes) {
-    report(state, wakes, |state| (state.failure, state.parts) = (Some(error.kind()), VecDeque::new()));
+    report(state, wakes, |state| {
+        state.failure = Some(error.kind());
+        state.parts = VecDeque::new();
+    });
 }
 
 fn report(state: &Mutex<State>, wakes: &Wakes, change: impl FnOnce(&mut State)) {
@@ -208,8 +212,8 @@ impl Writing {
             if self.unsent.is_empty() { std::mem::take(&mut self.unsent.buffer) } else { Vec::new() };
         let spare = Some(emptied).filter(|spare| spare.capacity() <= SMALL_BYTES).unwrap_or_default();
         report(&self.state, wakes, |state| {
-            (state.backlog, state.spare) =
-                (Backlog { bytes: state.backlog.bytes - bytes, is_stalled }, spare);
+            state.backlog = Backlog { bytes: state.backlog.bytes - bytes, is_stalled };
+            state.spare = spare;
         });
         if is_stalled {
             self.writer.writable().await?;

@@ -63,7 +63,7 @@ type Cached = (Arc<AwsCredential>, Instant);
 impl MachineOrProfile {
     async fn choose(&self) -> object_store::Result<Source> {
         let Err(no_role) = self.machine.get_credential().await else { return Ok(Source::Machine) };
-        let found = self.of_profile().await;
+        let found = self.profile_credential().await;
         found
             .map_err(|why| error(format!("this machine got no role from AWS, and {why}")))?
             .ok_or(no_role)?;
@@ -71,7 +71,7 @@ impl MachineOrProfile {
         Ok(Source::Profile)
     }
 
-    async fn of_profile(&self) -> Result<Option<Arc<AwsCredential>>, String> {
+    async fn profile_credential(&self) -> Result<Option<Arc<AwsCredential>>, String> {
         let mut cached = Arc::clone(&self.cached).lock_owned().await;
         if let Some((credential, _)) = cached.as_ref().filter(|(_, renew_at)| Instant::now() < *renew_at) {
             return Ok(Some(Arc::clone(credential)));
@@ -103,7 +103,7 @@ impl CredentialProvider for MachineOrProfile {
         match self.source.get_or_try_init(|| self.choose()).await? {
             Source::Machine => self.machine.get_credential().await,
             Source::Profile => {
-                let found = self.of_profile().await.map_err(error)?;
+                let found = self.profile_credential().await.map_err(error)?;
                 found.ok_or_else(|| error("the profile in ~/.aws no longer has keys".to_owned()))
             }
         }

@@ -43,17 +43,21 @@ pub(crate) fn open(bucket: Bucket, environment: &Environment) -> Result<Objects,
 }
 
 fn http(cloud: Cloud, variables: &BTreeMap<String, String>) -> Result<Http, OpenError> {
-    let of_aws = |name: &str| variables.get(name).filter(|_| cloud == Cloud::S3);
+    let aws_variable = |name: &str| if cloud == Cloud::S3 { variables.get(name) } else { None };
     let mut authorities = Authorities::of_system();
-    if let Some(file) = of_aws("AWS_CA_BUNDLE") {
+    if let Some(file) = aws_variable("AWS_CA_BUNDLE") {
         authorities = authorities.and_file("AWS_CA_BUNDLE", file.as_ref())?;
     }
+
     let name = "AWS_CONTAINER_AUTHORIZATION_TOKEN";
     let invalid =
         |_| OpenError::Setting { name, why: "it has a line break or another control character".to_owned() };
     let mut authorization =
-        of_aws(name).map(|token| HeaderValue::from_str(token).map_err(invalid)).transpose()?;
-    authorization.iter_mut().for_each(|token| token.set_sensitive(true));
+        aws_variable(name).map(|token| HeaderValue::from_str(token).map_err(invalid)).transpose()?;
+    if let Some(token) = &mut authorization {
+        token.set_sensitive(true);
+    }
+
     let tls = tls::client(Verification::Full(authorities), None)?;
     Ok(Http { tls, connector: Connector::default(), authorization })
 }

@@ -62,7 +62,8 @@ impl TableSession {
                 Self::new(successor)
             }
             Err(failure) => {
-                let (host, bytes) = (&self.inner.host, self.buffers_bytes());
+                let host = &self.inner.host;
+                let bytes = self.buffers_bytes();
                 tracing::warn!(
                     "cannot replace a connection to {host}, which keeps {bytes} bytes of buffers: {failure}"
                 );
@@ -161,7 +162,8 @@ impl TableSession {
     ) -> Result<Option<(Bytes, u64)>, Failure> {
         let position =
             |position: u64| i32::try_from(position.min(OBJECT_BYTES_MAX as u64)).unwrap_or(i32::MAX);
-        let (first, number) = (position(part.start) + 1, position(part.end.saturating_sub(part.start)));
+        let first = position(part.start) + 1;
+        let number = position(part.end.saturating_sub(part.start));
         let values: [&(dyn ToSql + Sync); 3] = [&key.as_str(), &first, &number];
         let row = self.inner.client.query_one(&statements.get, &values);
         let row = self.within(u64::from(number.unsigned_abs()), row).await?;
@@ -179,8 +181,10 @@ impl TableSession {
         prefix: &Key,
         after: Option<&Key>,
     ) -> Result<Reply, Failure> {
-        let (first, end) = (prefix.as_str(), format!("{prefix}{AFTER_ALL}"));
-        let (after, limit) = (after.map_or("", Key::as_str), KEYS_PER_LIST_MAX as i64);
+        let first = prefix.as_str();
+        let end = format!("{prefix}{AFTER_ALL}");
+        let after = after.map_or("", Key::as_str);
+        let limit = KEYS_PER_LIST_MAX as i64;
         let values: [&(dyn ToSql + Sync); 4] = [&first, &end, &after, &limit];
         let row = self.within(0, self.inner.client.query_one(&statements.list, &values)).await?;
         let keys: Vec<&str> = row.try_get(0).map_err(|error| failure(&error))?;

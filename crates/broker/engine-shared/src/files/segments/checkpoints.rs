@@ -26,13 +26,17 @@ impl StoreSegments {
         let mut changed = VecDeque::new();
         for name in names {
             let Some(file) = state.files.get_mut(&name) else { continue };
-            let stored = state.manifest.files().get(&name).filter(|_| !self.removed.files.contains(&name));
+            // If a file was removed and created again, the manifest still describes the removed file.
+            let stored =
+                if self.removed.files.contains(&name) { None } else { state.manifest.files().get(&name) };
             // A new file is part of the checkpoint even if it is empty.
             if file.is_stored() && stored.is_some_and(|stored| stored.length() == file.length) {
                 continue;
             }
             let kept_bytes = file.begin_upload(stored, self.settings.merged_bytes_max);
-            let (generation, stored_bytes, length) = (file.generation, file.stored_bytes, file.length);
+            let generation = file.generation;
+            let stored_bytes = file.stored_bytes;
+            let length = file.length;
             changed.push_back(Changed { name, generation, stored_bytes, kept_bytes, length });
         }
         self.upload = Some(Upload::new(changed, std::mem::take(&mut self.removed), document, self.settings));
@@ -91,7 +95,7 @@ impl StoreSegments {
     pub(super) fn answer(&mut self) {
         let state = self.state.get_mut();
         state.receive();
-        for ended in state.of_upload.drain(..) {
+        for ended in state.upload_replies.drain(..) {
             if let Some(upload) = &mut self.upload {
                 upload.answered(ended, &mut state.erasure_record);
             }

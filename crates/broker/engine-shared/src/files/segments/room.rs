@@ -224,7 +224,9 @@ impl State {
                 Some(Tail { name: name.clone(), at: end, bytes: self.read_whole(name, end..length)? });
         }
         if let Some(file) = self.files.get_mut(name) {
-            file.cache.into_iter().for_each(|cache| self.cache.close(cache));
+            if let Some(cache) = file.cache {
+                self.cache.close(cache);
+            }
             file.forget_cached(end);
         }
         // What has arrived of a running download is gone too.

@@ -194,7 +194,8 @@ impl Disk {
     /// A copy with the same names and contents, all durable, and without limits, faults and bugs.
     pub(super) fn copy(&self) -> Self {
         let copied = |(number, inode): (&u64, &Inode)| {
-            let (current, durable) = (inode.current.clone(), inode.current.clone());
+            let current = inode.current.clone();
+            let durable = inode.current.clone();
             (*number, Inode { current, durable, ..Inode::default() })
         };
         Self {
@@ -355,8 +356,11 @@ impl Disk {
     }
 
     pub(super) fn create_directory(&mut self, path: &str) -> io::Result<()> {
+        // The root always exists.
+        if path.is_empty() {
+            return Ok(());
+        }
         match self.node(path) {
-            _ if path.is_empty() => Ok(()),
             Some(Node::Directory) => Ok(()),
             Some(Node::File(_)) => Err(io::ErrorKind::AlreadyExists.into()),
             None => {

@@ -39,7 +39,9 @@ fn journal_files(system: &SimulatedFileSystem) -> Vec<String> {
 }
 
 fn remove_journal(system: &SimulatedFileSystem) {
-    journal_files(system).iter().for_each(|path| system.remove(path).unwrap());
+    for path in journal_files(system).iter() {
+        system.remove(path).unwrap();
+    }
 }
 
 /// Replaces the journal of a folder with that of another one.

@@ -16,16 +16,22 @@ pub(super) fn assign(members: &[Candidate<'_>], topics: &PartitionCounts) -> Vec
     });
     let mut subscribers: BTreeMap<TopicId, Vec<usize>> = BTreeMap::new();
     for &index in &order {
-        members[index].topics.iter().for_each(|topic| subscribers.entry(*topic).or_default().push(index));
+        for topic in members[index].topics.iter() {
+            subscribers.entry(*topic).or_default().push(index);
+        }
     }
     let mut assignments = vec![Assignment::default(); members.len()];
     for (topic, subscribers) in subscribers {
         let mut partitions = partitions_of(topics, topic);
         let count = partitions_of(topics, topic).count();
-        let (least, larger) = (count / subscribers.len(), count % subscribers.len());
+        let base_share = count / subscribers.len();
+        let remainder = count % subscribers.len();
         for (place, &index) in subscribers.iter().enumerate() {
-            let share = least + usize::from(place < larger);
-            partitions.by_ref().take(share).for_each(|partition| assignments[index].insert(topic, partition));
+            // If the partitions do not divide evenly, the first subscribers get one more each.
+            let share = if place < remainder { base_share + 1 } else { base_share };
+            for partition in partitions.by_ref().take(share) {
+                assignments[index].insert(topic, partition);
+            }
         }
     }
     assignments

@@ -56,7 +56,9 @@ impl Places {
         for (topic, partition) in own.iter() {
             if count < quota && self.take(topic, partition) {
                 count += 1;
-                kept.iter_mut().for_each(|kept| kept.insert(topic, partition));
+                for kept in kept.iter_mut() {
+                    kept.insert(topic, partition);
+                }
             } else if kept.is_none() {
                 kept = Some(own.iter().take(count).collect());
             }

@@ -40,7 +40,9 @@ impl Balance {
         let mut subscribers: BTreeMap<TopicId, Vec<usize>> = BTreeMap::new();
         for (index, member) in members.iter().enumerate() {
             let existing = member.topics.iter().filter(|topic| topics.contains_key(topic));
-            existing.for_each(|topic| subscribers.entry(*topic).or_default().push(index));
+            for topic in existing {
+                subscribers.entry(*topic).or_default().push(index);
+            }
         }
         let owners = subscribers.keys().map(|topic| (*topic, BTreeMap::new())).collect();
         Self { subscribers, owners, loads: vec![0; members.len()] }
@@ -65,10 +67,11 @@ impl Balance {
         let mut order: Vec<TopicId> = self.subscribers.keys().copied().collect();
         let count = |topic: &TopicId| i64::from(topics.get(topic).copied().unwrap_or(0));
         let readers = |topic: &TopicId| i64::try_from(self.subscribers[topic].len()).unwrap_or(i64::MAX);
-        order.sort_by(|one, other| {
-            // As fractions, without dividing.
-            let (one_part, other_part) = (count(one) * readers(other), count(other) * readers(one));
-            other_part.cmp(&one_part).then(readers(one).cmp(&readers(other))).then(one.cmp(other))
+        order.sort_by(|topic, other| {
+            // The fractions `count / readers` are compared by cross-multiplying, which needs no division.
+            let topic_share = count(topic) * readers(other);
+            let other_share = count(other) * readers(topic);
+            other_share.cmp(&topic_share).then(readers(topic).cmp(&readers(other))).then(topic.cmp(other))
         });
         order
     }
@@ -122,7 +125,9 @@ impl Balance {
     fn into_assignments(self) -> Vec<Assignment> {
         let mut assignments = vec![Assignment::default(); self.loads.len()];
         for (topic, owners) in self.owners {
-            owners.into_iter().for_each(|(partition, index)| assignments[index].insert(topic, partition));
+            for (partition, index) in owners {
+                assignments[index].insert(topic, partition);
+            }
         }
         assignments
     }

@@ -135,13 +135,17 @@ fn a_rebalance_of_the_consumer_protocol_costs_each_member_the_same() {
     // The first member gets all partitions. A second later the others get theirs, once it has given them up.
     for second in 0..5 {
         let now = later(second * 1_000);
-        consumers.iter_mut().for_each(|consumer| consumer.send(&mut group, now));
+        for consumer in consumers.iter_mut() {
+            consumer.send(&mut group, now);
+        }
     }
     let partitions: Vec<_> = consumers.iter().flat_map(|consumer| consumer.owned.iter()).collect();
     assert!(consumers.iter().all(|consumer| consumer.owned.len() == 1));
     assert_eq!(partitions.iter().map(|(_, partition)| *partition).max(), Some(PartitionIndex(999)));
     group.assert_cost(visits::take());
-    consumers.iter_mut().for_each(|consumer| consumer.send(&mut group, later(5_000)));
+    for consumer in consumers.iter_mut() {
+        consumer.send(&mut group, later(5_000));
+    }
     visits::take();
     let heartbeat = &mut consumers[0];
     heartbeat.owned = Assignment::default();
@@ -155,11 +159,17 @@ fn members_that_join_a_large_group_together_share_an_assignment_even_without_an_
         Group::with(GroupSettings { consumer_assignment_interval_ms: 0, ..GroupSettings::default() });
     let mut consumers: Vec<Consumer> = (0..MEMBERS).map(Consumer::new).collect();
     let (first, others) = consumers.split_at_mut(100);
-    first.iter_mut().for_each(|consumer| consumer.send(&mut group, START));
+    for consumer in first.iter_mut() {
+        consumer.send(&mut group, START);
+    }
     visits::take();
-    others.iter_mut().for_each(|consumer| consumer.send(&mut group, START));
+    for consumer in others.iter_mut() {
+        consumer.send(&mut group, START);
+    }
     for _ in 0..3 {
-        consumers.iter_mut().for_each(|consumer| consumer.send(&mut group, later(10)));
+        for consumer in consumers.iter_mut() {
+            consumer.send(&mut group, later(10));
+        }
     }
     group.assert_cost(visits::take());
     assert!(consumers.iter().all(|consumer| consumer.owned.len() == 1));

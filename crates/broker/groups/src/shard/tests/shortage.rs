@@ -20,7 +20,9 @@ fn set_partitions(group: &mut Group, count: i32) {
 /// Each consumer sends a heartbeat in each of these seconds.
 fn run(group: &mut Group, consumers: &mut [Consumer], seconds: Range<u64>) {
     for second in seconds {
-        consumers.iter_mut().for_each(|consumer| consumer.send(group, later(second * 1_000)));
+        for consumer in consumers.iter_mut() {
+            consumer.send(group, later(second * 1_000));
+        }
     }
 }
 

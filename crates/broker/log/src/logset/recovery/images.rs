@@ -73,7 +73,10 @@ pub(super) fn read_steps(
     for round in piece.into_iter().filter(|round| round.number() > recovered.covered) {
         let FoundRound::Intact(round) = round else { continue };
         let number = round.number;
-        for (id, entry) in entries(round).filter(|(id, _)| recovered.deleted_in.get(id) < Some(&number)) {
+        // An entry does not count if its partition was deleted in this round or a later one.
+        let is_after_deletion =
+            |id: &TopicPartition| recovered.deleted_in.get(id).is_none_or(|deleted_in| *deleted_in < number);
+        for (id, entry) in entries(round).filter(|(id, _)| is_after_deletion(id)) {
             let step = match entry? {
                 JournalEntry::AddSegment(segment) => RestoreStep::AddSegment(segment),
                 JournalEntry::Data(batches) => RestoreStep::Data(batches),

@@ -56,7 +56,7 @@ impl LogSet {
     /// Opens a partition as the checkpoint and the changes in the journal describe it.
     ///
     /// # Errors
-    /// Those of the store, unless only a file of this partition is missing.
+    /// The errors of the store, unless only a file of this partition is missing.
     pub(super) fn begin_restoring(
         &mut self,
         image: &PartitionImage,
@@ -79,7 +79,7 @@ impl LogSet {
     /// Restores the batches of the next rounds.
     ///
     /// # Errors
-    /// Those of the store, unless only this partition is damaged.
+    /// The errors of the store, unless only this partition is damaged.
     pub(super) fn restore(
         &mut self,
         restoring: &mut Restoring,
@@ -123,7 +123,9 @@ impl LogSet {
     ) -> Result<PartitionLog, OpenError> {
         if let Some(fault) = restoring.fault {
             // Only the checkpoint is certain, and the next one must describe the same state.
-            restoring.log.segments_mut().for_each(|segment| segment.close(self.store.as_mut()));
+            for segment in restoring.log.segments_mut() {
+                segment.close(self.store.as_mut());
+            }
             let mut log = PartitionLog::recovered(image, read_producers(document, image, now)?, now);
             log.hold_offline(fault);
             return Ok(log);
@@ -220,7 +222,8 @@ impl LogSet {
     /// Writes the accepted batches of the last segment.
     fn write_runs(&mut self, restoring: &mut Restoring) -> Result<(), StoreError> {
         let Restoring { log: partition, runs, .. } = restoring;
-        let (store, directory) = (self.store.as_mut(), &partition.shared_directory().clone());
+        let store = self.store.as_mut();
+        let directory = &partition.shared_directory().clone();
         let (Some(segment), Some(last)) = (partition.last_segment_mut(), runs.last()) else { return Ok(()) };
         // The planted bug: a file that is long enough is trusted.
         let trusted = self.settings.has_bug(PlantedBug::SegmentsTrusted)

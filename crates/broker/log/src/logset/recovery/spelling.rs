@@ -18,7 +18,8 @@ pub(super) fn existing_files<'a>(
     store: &dyn SegmentStore,
     directories: impl Iterator<Item = &'a Arc<str>>,
 ) -> Result<BTreeSet<FileName>, OpenError> {
-    let (mut spellings, mut shared) = (BTreeMap::new(), None);
+    let mut spellings = BTreeMap::new();
+    let mut shared = None;
     for directory in directories {
         let other = spellings.insert(directory.to_ascii_lowercase(), directory);
         if let Some(other) = other.filter(|other| *other != directory) {

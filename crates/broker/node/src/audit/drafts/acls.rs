@@ -18,7 +18,7 @@ pub(crate) fn created(before: &Before<'_>, request: &CreateAclsRequest<'_>) -> V
         let Some(acl) = read_new(new) else {
             return Draft { resource: Resource::cluster(), what: What::Nothing };
         };
-        let resource = Resource::of_type(acl.resource_type, &*acl.name);
+        let resource = Resource::from_acl_type(acl.resource_type, &*acl.name);
         let is_present = present.is_some_and(|present| present.contains(&acl));
         let changes = vec![Change { name: acl.principal.clone(), old: None, new: Some(rule(&acl)) }];
         Draft { resource, what: if is_present { What::Tried(changes) } else { What::Asked(changes) } }
@@ -31,11 +31,12 @@ pub(crate) fn selected(_: &Before<'_>, request: &DeleteAclsRequest<'_>) -> Vec<D
     let draft = |filter: &DeleteAclsFilter<'_>| {
         let name = filter.resource_name_filter.unwrap_or("*");
         let resource = ResourceType::from_code(filter.resource_type_filter)
-            .map_or_else(|| Resource::new("any", name), |kind| Resource::of_type(kind, name));
+            .map_or_else(|| Resource::new("any", name), |kind| Resource::from_acl_type(kind, name));
         let any = || "*".to_owned();
-        let permission =
-            Permission::from_code(filter.permission_type).map_or_else(any, |one| format!("{one:?}"));
-        let operation = AclOperation::from_code(filter.operation).map_or_else(any, |one| one.to_string());
+        let permission = Permission::from_code(filter.permission_type)
+            .map_or_else(any, |permission| format!("{permission:?}"));
+        let operation =
+            AclOperation::from_code(filter.operation).map_or_else(any, |operation| operation.to_string());
         let rule =
             Value::Text(format!("{permission} {operation} from {}", filter.host_filter.unwrap_or("*")));
         let name = filter.principal_filter.unwrap_or("*").to_owned();
@@ -56,7 +57,7 @@ pub(in crate::audit) fn deleted(filters: Vec<Draft>, frame: &[u8], version: i16)
             outcomes.push(Outcome { resource, changes, error: Some(result.error_code) });
         }
         for acl in result.matching_acls.iter().filter_map(read_deleted) {
-            let resource = Resource::of_type(acl.resource_type, &*acl.name);
+            let resource = Resource::from_acl_type(acl.resource_type, &*acl.name);
             let change = Change { name: acl.principal.clone(), old: Some(rule(&acl)), new: None };
             outcomes.push(Outcome { resource, changes: vec![change], error: None });
         }

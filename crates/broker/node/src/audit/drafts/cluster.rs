@@ -7,9 +7,12 @@ use crate::audit::drafts::before::Before;
 use crate::audit::{Change, Resource, Value};
 
 pub(crate) fn altered(before: &Before<'_>, request: &AlterClusterRequest<'_>) -> Vec<Draft> {
+    if request.validate_only {
+        return Vec::new();
+    }
+
     let level = |level: i16| Some(Value::Number(level.into()));
     let (name, old, new) = match request.action {
-        _ if request.validate_only => return Vec::new(),
         HAND_OVER => ("successor", None, Some(Value::Text(request.server.to_owned()))),
         UPGRADE => ("format-level", level(before.stored.image.format_level()), level(request.format_level)),
         FORGET if before.cluster.has_forgotten(request.server) => ("server", None, None),

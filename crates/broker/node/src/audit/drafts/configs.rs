@@ -11,13 +11,25 @@ use crate::audit::subject::Subject;
 use crate::config_changes::ResourceType;
 
 pub(crate) fn replaced(before: &Before<'_>, request: &AlterConfigsRequest<'_>) -> Vec<Draft> {
-    let resources = request.resources.iter().filter(|_| !request.validate_only);
-    resources.map(|resource| draft(before, resource.resource_type, resource.resource_name)).collect()
+    if request.validate_only {
+        return Vec::new();
+    }
+    request
+        .resources
+        .iter()
+        .map(|resource| draft(before, resource.resource_type, resource.resource_name))
+        .collect()
 }
 
 pub(crate) fn altered(before: &Before<'_>, request: &IncrementalAlterConfigsRequest<'_>) -> Vec<Draft> {
-    let resources = request.resources.iter().filter(|_| !request.validate_only);
-    resources.map(|resource| draft(before, resource.resource_type, resource.resource_name)).collect()
+    if request.validate_only {
+        return Vec::new();
+    }
+    request
+        .resources
+        .iter()
+        .map(|resource| draft(before, resource.resource_type, resource.resource_name))
+        .collect()
 }
 
 /// The resource with settings that a request or a response names.

@@ -17,7 +17,10 @@ pub(crate) fn committed(before: &Before<'_>, request: &OffsetCommitRequest<'_>) 
     }
     let offsets = request.topics.iter().flat_map(|topic| {
         let name = topic_name(before, topic.name, topic.topic_id);
-        topic.partitions.iter().map(move |one| (name, one.partition_index, Some(one.committed_offset)))
+        topic
+            .partitions
+            .iter()
+            .map(move |partition| (name, partition.partition_index, Some(partition.committed_offset)))
     });
     drafts(before, request.group_id, offsets)
 }
@@ -32,21 +35,28 @@ pub(crate) fn committed_in_transaction(
     }
     let offsets = request.topics.iter().flat_map(|topic| {
         let name = topic_name(before, topic.name, topic.topic_id);
-        topic.partitions.iter().map(move |one| (name, one.partition_index, Some(one.committed_offset)))
+        topic
+            .partitions
+            .iter()
+            .map(move |partition| (name, partition.partition_index, Some(partition.committed_offset)))
     });
     drafts(before, request.group_id, offsets)
 }
 
 pub(crate) fn deleted(before: &Before<'_>, request: &OffsetDeleteRequest<'_>) -> Vec<Draft> {
     let topics = request.topics.iter();
-    let offsets =
-        topics.flat_map(|topic| topic.partitions.iter().map(|one| (topic.name, one.partition_index, None)));
+    let offsets = topics.flat_map(|topic| {
+        topic.partitions.iter().map(|partition| (topic.name, partition.partition_index, None))
+    });
     drafts(before, request.group_id, offsets)
 }
 
-/// Newer versions name a topic by its id.
+/// Returns the name of a topic in a request. Newer versions leave the name empty, and give the topic's id.
 fn topic_name<'a>(before: &Before<'a>, name: &'a str, id: TopicId) -> &'a str {
-    before.stored.image.topic_by_id(id).filter(|_| name.is_empty()).map_or(name, |found| &found.name)
+    if !name.is_empty() {
+        return name;
+    }
+    before.stored.image.topic_by_id(id).map_or(name, |found| &found.name)
 }
 
 /// `offsets`: topic, partition and new offset.
@@ -55,10 +65,12 @@ fn drafts<'a>(
     group_id: &str,
     offsets: impl Iterator<Item = (&'a str, i32, Option<i64>)>,
 ) -> Vec<Draft> {
-    let (groups, resource) = (before.stored.groups_of(group_id), Resource::group(group_id));
+    let groups = before.stored.groups_of(group_id);
+    let resource = Resource::group(group_id);
     let draft = |(topic, index, new): (&str, i32, Option<i64>)| {
         let old = groups.and_then(|groups| groups.committed_offset(group_id, topic, PartitionIndex(index)));
-        let (old, new) = (old.map(|offset| Value::Number(offset.0)), new.map(Value::Number));
+        let old = old.map(|offset| Value::Number(offset.0));
+        let new = new.map(Value::Number);
         let change = Change { name: partition_name(topic, index), old, new };
         Draft { resource: resource.clone(), what: What::Asked(vec![change]) }
     };

@@ -9,8 +9,10 @@ use crate::audit::subject::Subject;
 use crate::quotas::read_entity;
 
 pub(crate) fn altered(before: &Before<'_>, request: &AlterClientQuotasRequest<'_>) -> Vec<Draft> {
-    let entries = request.entries.iter().filter(|_| !request.validate_only);
-    entries.map(|entry| draft(before, entry)).collect()
+    if request.validate_only {
+        return Vec::new();
+    }
+    request.entries.iter().map(|entry| draft(before, entry)).collect()
 }
 
 fn draft(before: &Before<'_>, entry: &EntryData<'_>) -> Draft {

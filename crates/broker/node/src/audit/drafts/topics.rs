@@ -19,13 +19,17 @@ pub(in crate::audit) fn draft(before: &Before<'_>, name: &str) -> Draft {
 }
 
 pub(crate) fn created(before: &Before<'_>, request: &CreateTopicsRequest<'_>) -> Vec<Draft> {
-    let topics = request.topics.iter().filter(|_| !request.validate_only);
-    topics.map(|topic| draft(before, topic.name)).collect()
+    if request.validate_only {
+        return Vec::new();
+    }
+    request.topics.iter().map(|topic| draft(before, topic.name)).collect()
 }
 
 pub(crate) fn grown(before: &Before<'_>, request: &CreatePartitionsRequest<'_>) -> Vec<Draft> {
-    let topics = request.topics.iter().filter(|_| !request.validate_only);
-    topics.map(|topic| draft(before, topic.name)).collect()
+    if request.validate_only {
+        return Vec::new();
+    }
+    request.topics.iter().map(|topic| draft(before, topic.name)).collect()
 }
 
 pub(crate) fn deleted(before: &Before<'_>, request: &DeleteTopicsRequest<'_>) -> Vec<Draft> {

@@ -21,8 +21,8 @@ pub(crate) fn marked(_: &Before<'_>, request: &WriteTxnMarkersRequest<'_>) -> Ve
         let end = if marker.transaction_result { "committed" } else { "aborted" };
         for topic in &marker.topics {
             drafts.extend(topic.partition_indexes.iter().map(|index| {
-                let (name, value) =
-                    (partition_name(topic.name, *index), |text: &str| Value::Text(text.to_owned()));
+                let name = partition_name(topic.name, *index);
+                let value = |text: &str| Value::Text(text.to_owned());
                 let change = Change { name, old: Some(value("open")), new: Some(value(end)) };
                 let resource = Resource::new("producer", marker.producer_id.to_string());
                 Draft { resource, what: What::Asked(vec![change]) }

@@ -77,10 +77,12 @@ impl FetchPlan {
         self.topics.iter().flat_map(|topic| &topic.partitions).filter_map(|plan| plan.found.ok()).collect()
     }
 
-    /// Adds the partitions of the session that it continues. That waits for the first turn, because a small request may stand for
-    /// thousands of them. The session cannot change meanwhile: another request in it ends this one.
+    /// Adds the partitions of the session that the request continues. This waits for the request's first turn, because a small request
+    /// may stand for thousands of partitions. The session cannot change meanwhile: another request in the session ends this request.
     pub(super) fn add_session(&mut self, node: &Node, key: &RequestKey) {
-        if let Some(id) = self.continues().filter(|_| self.topics.is_empty()) {
+        if let Some(id) = self.continues()
+            && self.topics.is_empty()
+        {
             let topics = group_by_topic(
                 node.fetch_sessions().into_iter().flat_map(|sessions| sessions.partitions(id)),
             );
@@ -112,7 +114,8 @@ pub(super) fn plan(
         TopicKeys::Names => TopicKey::Name(name.into()),
         TopicKeys::Ids => TopicKey::Id(id),
     };
-    let (asked_at, reader) = (context.now.monotonic, reader(request));
+    let asked_at = context.now.monotonic;
+    let reader = reader(request);
     let id = SessionId(request.session_id);
     let is_own =
         node.fetch_sessions().is_some_and(|sessions| sessions.is_of(id, &context.key.session.principal));
@@ -128,8 +131,12 @@ pub(super) fn plan(
                 topics.map(|topic| (key(topic.topic, topic.topic_id), topic.partitions.iter().collect()));
             (session, topics.map(|topic| plan_topic(node, context.key, reader, topic)).collect())
         }
-        _ if !is_own => return Err(ErrorCode::FetchSessionIdNotFound),
         epoch => {
+            // Only the principal that has created a session may continue it.
+            if !is_own {
+                return Err(ErrorCode::FetchSessionIdNotFound);
+            }
+
             let partitions = request.topics.iter().flat_map(|topic| {
                 let key = key(topic.topic, topic.topic_id);
                 topic.partitions.iter().map(move |asked| (key.clone(), asked))
@@ -206,12 +213,12 @@ fn group_by_topic<'a>(partitions: impl Iterator<Item = &'a SessionPartition>) ->
 
 fn plan_topic(node: &Node, key: &RequestKey, reader: Reader, (topic, asked): AskedTopic<'_>) -> TopicPlan {
     let found = find_topic(node, key, reader, &topic);
-    let one = |asked: &FetchPartition| {
+    let plan_partition = |asked: &FetchPartition| {
         let partition =
             found.as_ref().map_err(|code| *code).and_then(|found| found.partition(asked.partition));
         PartitionPlan { asked: asked.clone(), found: partition.map(|partition| partition.id()) }
     };
-    TopicPlan { partitions: asked.into_iter().map(one).collect(), key: topic }
+    TopicPlan { partitions: asked.into_iter().map(plan_partition).collect(), key: topic }
 }
 
 /// The topic, if the client may read it now.
@@ -227,7 +234,7 @@ pub(super) fn find_topic<'k>(
     let access = match reader {
         Reader::Consumer => node.access(key),
         Reader::Replica => {
-            let access = node.access(key).of_replica();
+            let access = node.access(key).for_replica();
             // Without the right to act as a broker, a client does not even learn whether the topic exists.
             access.cluster().map_err(|_| ErrorCode::TopicAuthorizationFailed)?;
             access

@@ -121,7 +121,8 @@ impl Answers {
                 let partition =
                     found.as_ref().map_err(|code| *code).and_then(|found| found.partition(asked.partition));
                 let id = partition.as_ref().ok().map(PermittedPartition::id);
-                let read = partition.and_then(|it| read_one(node, &it, asked, plan.isolation_level, wanted));
+                let read =
+                    partition.and_then(|it| read_partition(node, &it, asked, plan.isolation_level, wanted));
                 if let (Some(id), Err(ErrorCode::OffsetOutOfRange)) = (id, &read)
                     && self.unfinished.is_none()
                 {
@@ -141,7 +142,8 @@ impl Answers {
     }
 
     fn wanted(&self, asked: &FetchPartition, (max_bytes, first): (usize, FirstBatch)) -> Wanted {
-        let earlier = self.partitions.last().filter(|_| self.unfinished.is_some());
+        // If the last partition is unfinished, the next piece continues where its previous piece has ended.
+        let earlier = if self.unfinished.is_some() { self.partitions.last() } else { None };
         let partition_max_bytes = usize::try_from(asked.partition_max_bytes).unwrap_or(0);
         let left_bytes = partition_max_bytes.saturating_sub(earlier.map_or(0, |earlier| earlier.bytes));
         Wanted {
@@ -195,7 +197,7 @@ impl Answers {
         let asked = plan.topics.iter().flat_map(|topic| &topic.partitions);
         asked
             .zip(&self.partitions)
-            .filter_map(|(one, answer)| Some((answer.source?, Offset(one.asked.fetch_offset)..answer.end?)))
+            .filter_map(|(plan, answer)| Some((answer.source?, Offset(plan.asked.fetch_offset)..answer.end?)))
     }
 
     /// Whether no partition has more than one piece.
@@ -241,7 +243,7 @@ pub(super) struct Visible {
 }
 
 impl Visible {
-    fn of(log: &PartitionLog, isolation: IsolationLevel) -> Self {
+    fn in_log(log: &PartitionLog, isolation: IsolationLevel) -> Self {
         let end = visible_end(log, isolation);
         Self { end, is_stable: end == log.high_watermark(), grown_bytes: log.grown_bytes() }
     }
@@ -295,7 +297,7 @@ fn visible_end(log: &PartitionLog, isolation: IsolationLevel) -> Offset {
 }
 
 /// The state of a partition, and its next piece if one is wanted.
-fn read_one(
+fn read_partition(
     node: &mut Node,
     partition: &PermittedPartition<'_>,
     asked: &FetchPartition,
@@ -304,7 +306,7 @@ fn read_one(
 ) -> Result<(Answer, Bytes), ErrorCode> {
     let log = node.partitions().log(partition)?;
     errors::check_leader_epoch(asked.current_leader_epoch, node.partitions().leader_epoch())?;
-    let visible = Visible::of(log, isolation);
+    let visible = Visible::in_log(log, isolation);
     let mut answer = Answer {
         error: ErrorCode::None,
         high_watermark: log.high_watermark().0,
@@ -318,9 +320,12 @@ fn read_one(
         aborted: (isolation == IsolationLevel::ReadCommitted).then(Vec::new),
         visible: Some(visible),
     };
-    let Some(wanted) = wanted.filter(|_| answer.diverging.is_none()) else {
+    // A client whose log has diverged gets no records, only the point at which the logs diverge.
+    if answer.diverging.is_some() {
         return Ok((answer, Bytes::new()));
-    };
+    }
+    let Some(wanted) = wanted else { return Ok((answer, Bytes::new())) };
+
     let source = if wanted.from < visible.end && !log.is_in_memory(wanted.from) {
         Source::Files
     } else {
@@ -329,7 +334,7 @@ fn read_one(
     match read_piece(node, partition, (wanted, source), isolation, &mut answer) {
         Ok(piece) => Ok((answer, piece)),
         Err(ReadError::NotLocal) => Ok((Answer { is_downloading: true, ..answer }, Bytes::new())),
-        Err(error) => Err(errors::of_read(&error)),
+        Err(error) => Err(errors::read_error_code(&error)),
     }
 }
 
@@ -368,7 +373,8 @@ fn read_piece(
     if isolation == IsolationLevel::ReadCommitted {
         answer.aborted = Some(node.records().aborted_transactions(partition, from, end)?);
     }
-    (answer.bytes, answer.end) = (piece.len(), Some(end));
+    answer.bytes = piece.len();
+    answer.end = Some(end);
     Ok(piece)
 }
 

@@ -82,7 +82,7 @@ fn transactional_producer(records: Option<&[u8]>) -> Option<ProducerIdentity> {
 
 /// The refusal of a partition that is not known to be part of the transaction. Older clients know fewer codes. With
 /// NOT_ENOUGH_REPLICAS every producer tries again without refreshing its metadata.
-pub(super) fn of_unverified(version: i16, unverified: Unverified) -> Refusal {
+pub(super) fn unverified_refusal(version: i16, unverified: Unverified) -> Refusal {
     let again = "could not verify the transaction; try again";
     match unverified {
         Unverified::NoAnswer => Refusal::with_message(ErrorCode::NotEnoughReplicas, again),
@@ -99,7 +99,9 @@ pub(super) fn of_unverified(version: i16, unverified: Unverified) -> Refusal {
             Refusal::with_message(ErrorCode::NotEnoughReplicas, error.to_string())
         }
         Unverified::Refused(TransactionError::ProducerFenced) => ErrorCode::InvalidProducerEpoch.into(),
-        Unverified::Refused(error) => Refusal::with_message(errors::of_transaction(error), error.to_string()),
+        Unverified::Refused(error) => {
+            Refusal::with_message(errors::transaction_error_code(error), error.to_string())
+        }
     }
 }
 

@@ -120,6 +120,8 @@ fn report_markers(node: &mut Node, now: Now, id: &Arc<str>) {
     // The next transaction may begin after the record that the coordinator has just written.
     if !node.parked.is_empty() {
         let waiting: Vec<_> = node.parked.waiting_for(WaitFor::Markers(id.to_string())).collect();
-        waiting.into_iter().for_each(|parked| node.wake(now, parked, Wake::Ready));
+        for parked in waiting {
+            node.wake(now, parked, Wake::Ready);
+        }
     }
 }

@@ -318,7 +318,7 @@ impl Node {
     /// What the other servers of a cluster must know, and what a hand-over depends on.
     #[must_use]
     pub fn cluster_status(&self, now: Instant) -> ClusterStatus<'_> {
-        status::of_cluster(self, now)
+        status::cluster_status(self, now)
     }
 
     /// Whether no request waits for the storage. Fetches may wait for records, and members for each other.

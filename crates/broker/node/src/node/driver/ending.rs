@@ -60,7 +60,9 @@ fn end_all(node: &mut Node, now: Now, why: GivenUp) -> bool {
     /// A request that is given up may wait for something else then, so each end starts the search again.
     fn end_each<T>(node: &mut Node, waits: Vec<T>, end: impl Fn(&mut Node, T)) -> bool {
         let is_some = !waits.is_empty();
-        waits.into_iter().for_each(|wait| end(node, wait));
+        for wait in waits {
+            end(node, wait);
+        }
         is_some
     }
     loop {
@@ -68,8 +70,9 @@ fn end_all(node: &mut Node, now: Now, why: GivenUp) -> bool {
         if end_each(node, parked, |node, id| node.wake(now, id, Wake::Ended(why))) {
             continue;
         }
-        let (disk, groups, transactions) =
-            (node.disk_waits.take_all(), node.group_waits.take_all(), node.transaction_waits.take_all());
+        let disk = node.disk_waits.take_all();
+        let groups = node.group_waits.take_all();
+        let transactions = node.transaction_waits.take_all();
         let has_ended = end_each(node, disk, |node, wait| refuse_durable(node, now, wait, why))
             | end_each(node, groups, |node, (asker, results)| node.finish_group_wait(now, asker, results))
             | end_each(node, transactions, |node, (asker, results)| {
@@ -138,7 +141,7 @@ fn audit_loss(node: &Node, successor: Option<&str>, cause: TakeoverCause) {
 /// Responds to every request that waits, because none of them may be acknowledged any more, and drops the state of the owner.
 fn drop_ownership(node: &mut Node, now: Now) {
     let Some(Ownership { logs, mut metadata, shards, history, .. }) = node.ownership.take() else { return };
-    let earlier = std::mem::replace(&mut node.last_known, LastKnown::of(&mut metadata, &logs));
+    let earlier = std::mem::replace(&mut node.last_known, LastKnown::capture(&mut metadata, &logs));
     end_all(node, now, GivenUp::Fenced);
     assert!(node.fetch_waits.is_empty(), "a fetch would be lost");
     node.fetch_waits = FetchWaits::default();

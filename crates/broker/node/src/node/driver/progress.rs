@@ -99,7 +99,9 @@ fn apply_metadata(node: &mut Node, now: Now, budget: &mut Budget<'_>) {
         node.logins().disconnect_deleted_users(&changes);
         adjust_history(node, now);
     }
-    changes.into_iter().for_each(|change| apply_change(node, now, change, budget));
+    for change in changes {
+        apply_change(node, now, change, budget);
+    }
     update_topic_logs(node, now, budget);
 }
 
@@ -183,7 +185,9 @@ fn delete_log(node: &mut Node, now: Now, partition: TopicPartition) {
     let complete = node
         .disk_waits
         .forget_partition(partition, |wait| wait.refuse(RefusalScope::In(partition), GivenUp::TopicDeleted));
-    complete.into_iter().for_each(|wait| wait.finish(node, now));
+    for wait in complete {
+        wait.finish(node, now);
+    }
     pass_markers(node, now, partition, None);
 }
 

@@ -31,7 +31,7 @@ pub struct ClusterStatus<'a> {
     pub expulsion: Option<&'a str>,
 }
 
-pub(super) fn of_cluster(node: &Node, now: Instant) -> ClusterStatus<'_> {
+pub(super) fn cluster_status(node: &Node, now: Instant) -> ClusterStatus<'_> {
     let image = node.image();
     ClusterStatus {
         id: node.placement.controller_id(),
@@ -76,8 +76,9 @@ pub(super) fn check_ready(node: &Node) -> Result<(), String> {
 }
 
 pub(super) fn counters(node: &Node) -> Counters {
-    let (connections, memory) = (node.connections.borrow(), node.memory());
-    let of_process = Counters {
+    let connections = node.connections.borrow();
+    let memory = node.memory();
+    let process_counters = Counters {
         requests: connections.request_counts().to_vec(),
         connections: connections.len(),
         logins: node.login_counts,
@@ -88,12 +89,12 @@ pub(super) fn counters(node: &Node) -> Counters {
         memory_limits: node.settings().memory,
         ..Counters::default()
     };
-    let Some(owned) = &node.ownership else { return of_process };
+    let Some(owned) = &node.ownership else { return process_counters };
     Counters {
         round_time: owned.round_times.latency().clone(),
         history: Some(owned.history.counts(&owned.logs, node.called_at())),
         background: Some(owned.tasks.background(&owned.logs, node.called_at())),
         storage: Some(StorageState { space: owned.logs.space(), device: owned.logs.device() }),
-        ..of_process.with_shards(&owned.shards)
+        ..process_counters.with_shards(&owned.shards)
     }
 }

@@ -181,7 +181,9 @@ fn release_loaded(node: &mut Node, now: Now, budget: &mut Budget<'_>) {
         return;
     }
     budget.begin_next_work();
-    while let Some(id) = first(node).filter(|_| budget.take()) {
+    while let Some(id) = first(node)
+        && budget.take()
+    {
         node.wake(now, id, Wake::Ready);
     }
 }
@@ -238,7 +240,8 @@ fn continue_collecting(node: &mut Node, now: Now, clock: Clock<'_>, done: Done<'
     if !node.collecting.as_ref().is_some_and(Collecting::has_work) {
         return;
     }
-    let (mut budget, until) = (Budget::new(METRICS_ENTRIES_PER_STEP), clock().plus_ms(METRICS_MS_PER_STEP));
+    let mut budget = Budget::new(METRICS_ENTRIES_PER_STEP);
+    let until = clock().plus_ms(METRICS_MS_PER_STEP);
     while let Some(collecting) = node.collecting.as_mut().filter(|collecting| collecting.has_work())
         && budget.take()
         && clock() < until
@@ -293,12 +296,17 @@ fn plan_next_step(node: &mut Node, now: Now) -> bool {
     let Some(owned) = &mut node.ownership else {
         return collects_on || node.opening.as_ref().is_some_and(OpenedLogs::can_continue);
     };
-    let pause_ms = match owned.logs.space() {
-        _ if node.phase == Phase::Stopping => STOP_POLL_MS,
-        Space::Full => FULL_DISK_POLL_MS,
-        Space::Ready => IDLE_POLL_MS,
+
+    let pause_ms = if node.phase == Phase::Stopping {
+        STOP_POLL_MS
+    } else {
+        match owned.logs.space() {
+            Space::Full => FULL_DISK_POLL_MS,
+            Space::Ready => IDLE_POLL_MS,
+        }
     };
     owned.next_poll = now.monotonic.plus_ms(pause_ms);
+
     collects_on
         || node.fetch_waits.has_woken()
         || node.fetch_waits.has_paused()
