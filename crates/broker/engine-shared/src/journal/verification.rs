@@ -307,8 +307,8 @@ impl Verification {
         let Settled { place: (volume, _), first_round, durable, trimmed_below, .. } = *written;
         let open = ClosedVolume { volume, first_round, rounds: durable.next().0 - first_round.0 };
         let all: Vec<_> = trimming.closed().chain([open]).collect();
-        let used = &all[all.iter().rposition(|object| object.first_round <= trimmed_below).unwrap_or(0)..];
-        let rounds = used.iter().flat_map(|object| object.rounds_in(&(trimmed_below..durable.next())));
+        let used = &all[all.iter().rposition(|closed| closed.first_round <= trimmed_below).unwrap_or(0)..];
+        let rounds = used.iter().flat_map(|closed| closed.rounds_in(&(trimmed_below..durable.next())));
         let firsts = (used[0].volume..=volume).map(|volume| keys::object(volume, 0));
         // Rounds that have overtaken others are acknowledged later.
         let is_later = |key: &&Key| keys::parse(key).is_some_and(|place| place > written.place);
@@ -412,7 +412,7 @@ impl Verification {
     }
 
     /// Returns the missing objects that a successor needs and that this server can write again, with their content. If all needed
-    /// objects that are missing are lost for good, the error describes the loss.
+    /// objects that are missing are lost for good, or the openings of the last two volumes are missing, the error describes the loss.
     fn rewrites(
         &self,
         missing: BTreeSet<Key>,
