@@ -9,8 +9,9 @@ pub enum Elsewhere {
 }
 
 impl Elsewhere {
-    /// That the offsets are a copy, and of what.
+    /// Returns a sentence that says that the committed offsets are a copy, and where the real position is.
     #[must_use]
+    #[deprecated(note = "RENAME description")]
     pub fn says(&self) -> String {
         let place = match self {
             Self::Table(table) => format!("the table {table} of the consumers' database"),
@@ -18,7 +19,7 @@ impl Elsewhere {
         format!("the committed offsets are only a copy; the real position is in {place}")
     }
 
-    /// How to move the consumers.
+    /// Returns advice on how to move the consumers, since a reset does not move them.
     #[must_use]
     pub fn how_to_move(&self) -> String {
         match self {

@@ -16,12 +16,15 @@ pub const NEAR_PART: i64 = 4;
 pub fn expires(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<Timestamp> {
     let clock_start = clock_start(group, partition)?;
     if let Some(own_expiry) = partition.commits?.expires {
-        return (group.retention != Retention::Forever).then_some(own_expiry);
+        if group.retention == Retention::Forever {
+            return None;
+        }
+        return Some(own_expiry);
     }
     Some(Timestamp(clock_start.0.saturating_add(retention_ms(facts, group)?)))
 }
 
-/// For an offset that only the members of its group keep: from when on it would expire as soon as they stop.
+/// Returns the time from which an offset would expire as soon as its group stops. `None` unless only the members keep it from expiring.
 pub(crate) fn expires_after_stop(
     facts: &Facts,
     group: &GroupFacts,
@@ -70,19 +73,25 @@ pub fn retention_ms(facts: &Facts, group: &GroupFacts) -> Option<i64> {
 
 /// The time from which on the retention time of an offset counts, by Kafka's rules (KIP-211). `None` while the offset cannot expire,
 /// and if unknown.
-fn clock_start(group: &GroupFacts, one: &PartitionFacts) -> Option<Timestamp> {
-    let commits = one.commits?;
-    let (state, members) = (group.state.as_deref()?, group.members?);
-    let is_subscribed = || group.subscribed.as_ref().is_none_or(|topics| topics.contains(&one.topic));
-    match group.kind? {
-        GroupKind::OffsetsOnly => Some(commits.last),
-        GroupKind::Classic | GroupKind::Connect | GroupKind::ClassicOther if state == "Empty" => {
-            Some(group.empty_since.unwrap_or(commits.last))
-        }
-        GroupKind::Classic => (state == "Stable" && !is_subscribed()).then_some(commits.last),
-        GroupKind::Connect | GroupKind::ClassicOther => None,
-        GroupKind::Consumer => (members == 0 || !is_subscribed()).then_some(commits.last),
+fn clock_start(group: &GroupFacts, partition: &PartitionFacts) -> Option<Timestamp> {
+    let commits = partition.commits?;
+    let state = group.state.as_deref()?;
+    let members = group.members?;
+    let kind = group.kind?;
+
+    if kind.counts_from_stop() && state == "Empty" {
+        return Some(group.empty_since.unwrap_or(commits.last));
     }
+
+    // A running group keeps the offsets of the topics that it subscribes to. An unknown subscription may include any topic.
+    let is_subscribed = group.subscribed.as_ref().is_none_or(|topics| topics.contains(&partition.topic));
+    let can_expire = match kind {
+        GroupKind::OffsetsOnly => true,
+        GroupKind::Classic => state == "Stable" && !is_subscribed,
+        GroupKind::Connect | GroupKind::ClassicOther => false,
+        GroupKind::Consumer => members == 0 || !is_subscribed,
+    };
+    if can_expire { Some(commits.last) } else { None }
 }
 
 #[cfg(test)]

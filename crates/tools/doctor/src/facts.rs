@@ -143,11 +143,8 @@ impl Earlier {
     }
 
     /// The partition in the earlier collection.
-    pub(crate) fn partition(&self, group: &str, one: &PartitionFacts) -> Option<&PartitionFacts> {
-        let partitions = &self.group(group)?.partitions;
-        let place = (&one.topic, one.partition);
-        let found = partitions.binary_search_by(|other| (&other.topic, other.partition).cmp(&place)).ok()?;
-        partitions.get(found)
+    pub(crate) fn partition(&self, group: &str, current: &PartitionFacts) -> Option<&PartitionFacts> {
+        self.group(group)?.partition(&current.topic, current.partition)
     }
 }
 
@@ -189,7 +186,7 @@ pub struct CommitFacts {
     pub rewinds: u32,
     /// The last commit that moved it back: the old offset, the new one, and the time.
     pub last_rewind: Option<(Offset, Offset, Timestamp)>,
-    /// The number of last commits that did not change it.
+    /// How many of the latest commits in a row did not change the offset.
     pub unmoved: u32,
 }
 
@@ -469,7 +466,7 @@ impl PartitionFacts {
         if let Position::Committed { offset, .. } = self.position { Some(offset) } else { None }
     }
 
-    /// The first and last offsets of the log, if they are known.
+    /// The start and the end of the log, if they are known. The end is the offset after the last record.
     pub(crate) fn ends(&self) -> Option<(Offset, Offset)> {
         if let Log::Ends { start, end, .. } = self.log { Some((start, end)) } else { None }
     }
@@ -477,7 +474,8 @@ impl PartitionFacts {
     /// The lag, if it is known and the offset is not after the end.
     pub(crate) fn lag(&self) -> Option<i64> {
         let (_, end) = self.ends()?;
-        Some(end.0 - self.committed()?.0).filter(|lag| *lag >= 0)
+        let lag = end.0 - self.committed()?.0;
+        if lag >= 0 { Some(lag) } else { None }
     }
 
     /// The number of waiting records, if it is known and not 0. The last offset may be the marker of a transaction, which is not a
@@ -515,6 +513,20 @@ impl GroupFacts {
         Self::is_name_for_one_run(name) || name.as_bytes().windows(UUID_LENGTH).any(is_uuid)
     }
 
+    /// Finds one of the group's partitions, which are sorted.
+    pub(crate) fn partition(&self, topic: &str, partition: PartitionIndex) -> Option<&PartitionFacts> {
+        let key = (topic, partition);
+        let found =
+            self.partitions.binary_search_by(|other| (other.topic.as_str(), other.partition).cmp(&key));
+        self.partitions.get(found.ok()?)
+    }
+
+    /// Whether the group is known to have members.
+    pub(crate) fn has_members(&self) -> bool {
+        self.members.is_some_and(|members| members > 0)
+    }
+
+    /// Whether retention waits for the group in this topic.
     pub(crate) fn is_protected_in(&self, topic: &str) -> bool {
         self.hold.as_ref().is_some_and(|hold| hold.topics.contains(topic))
     }

@@ -82,6 +82,7 @@ impl Command {
 
     /// Limits the command to this topic or partition.
     #[must_use]
+    #[deprecated(note = "RENAME with_topic")]
     pub fn of_topic(self, topic: impl Into<String>) -> Self {
         self.with(TOPIC, topic)
     }
@@ -119,36 +120,53 @@ impl Fix {
 const TOPIC: &str = "--topic";
 
 impl Fix {
-    /// Merges the fixes for several findings of a rule. `None` if they are different.
+    /// Merges the fixes for several findings of a rule. `None` if they differ in more than `--topic`.
+    ///
+    /// For example, the same command with `--topic t:0` and with `--topic t:2` becomes one command with `--topic t:0,2`.
     #[must_use]
     pub fn merged(fixes: &[&Self]) -> Option<Self> {
         let (first, rest) = fixes.split_first()?;
-        if rest.iter().all(|one| one == first) {
+        if rest.iter().all(|fix| fix == first) {
             return Some((*first).clone());
         }
-        let command =
-            |one: &&Self| if let Self::Milepost(command) = one { Some(command.clone()) } else { None };
-        let mut commands: Vec<Command> = fixes.iter().map(command).collect::<Option<_>>()?;
-        let mut topics: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for command in &mut commands {
-            let named: Vec<_> = command.flags.extract_if(.., |(flag, _)| *flag == TOPIC).collect();
-            for name in named.into_iter().filter_map(|(_, name)| name) {
-                let (topic, partitions) = name.split_once(':').unwrap_or((&name, ""));
-                let all = topics.entry(topic.to_owned()).or_default();
-                // The findings of one partition follow each other.
-                if all.last().is_none_or(|last| last != partitions) {
-                    all.push(partitions.to_owned());
-                }
+
+        let mut commands = Vec::new();
+        for fix in fixes {
+            let Self::Milepost(command) = fix else { return None };
+            commands.push(command.clone());
+        }
+
+        let topics = take_topics(&mut commands);
+        let mut merged = commands.pop()?;
+        if commands.iter().any(|command| *command != merged) {
+            return None;
+        }
+
+        for (topic, partitions) in topics {
+            let is_whole_topic = partitions.iter().any(String::is_empty);
+            let selection = if is_whole_topic { topic } else { format!("{topic}:{}", partitions.join(",")) };
+            merged = merged.with(TOPIC, selection);
+        }
+        Some(merged.into())
+    }
+}
+
+/// Removes all `--topic` flags from the commands, and returns the partitions that they selected, by topic.
+/// An empty text stands for a whole topic.
+fn take_topics(commands: &mut [Command]) -> BTreeMap<String, Vec<String>> {
+    let mut topics: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for command in commands {
+        for (_, selection) in command.flags.extract_if(.., |(flag, _)| *flag == TOPIC) {
+            let Some(selection) = selection else { continue };
+            let (topic, partitions) = selection.split_once(':').unwrap_or((&selection, ""));
+            let selected = topics.entry(topic.to_owned()).or_default();
+            // The findings of one partition follow each other, so a duplicate can only be the last entry.
+            if selected.last().is_none_or(|last| last != partitions) {
+                selected.push(partitions.to_owned());
             }
         }
-        let merged = commands.pop().filter(|last| commands.iter().all(|one| one == last))?;
-        let name = |(topic, partitions): (String, Vec<String>)| match partitions.iter().any(String::is_empty)
-        {
-            true => topic,
-            false => format!("{topic}:{}", partitions.join(",")),
-        };
-        Some(topics.into_iter().map(name).fold(merged, Command::of_topic).into())
     }
+    topics
 }
 
 /// A problem that a rule has found.

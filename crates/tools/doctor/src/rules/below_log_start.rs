@@ -23,18 +23,34 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let is_single = |one: &PartitionFacts| one.ends().map(|(start, _)| start.plus(-1)) == one.committed();
-    let mut hits = super::partitions(facts, |group, one| hit(group, one).filter(|_| !is_single(one)));
-    // Only if records wait can `auto.offset.reset` skip any.
-    let singles = super::partitions(facts, |group, one| {
-        hit(group, one).filter(|_| is_single(one) && one.waiting().is_some())
+    let mut hits = super::partitions(facts, |group, partition| {
+        if is_one_below_start(partition) {
+            return None;
+        }
+        hit(group, partition)
     });
-    hits.extend(singles.into_iter().map(|hit| Hit { severity: Some(Severity::Warning), ..hit }));
+
+    // A single deleted offset may have been the marker of a transaction, so it is only a warning.
+    let single_offsets = super::partitions(facts, |group, partition| {
+        // `auto.offset.reset` can skip records only if some are waiting.
+        if !is_one_below_start(partition) || partition.waiting().is_none() {
+            return None;
+        }
+        hit(group, partition)
+    });
+    hits.extend(single_offsets.into_iter().map(|hit| hit.with_severity(Severity::Warning)));
     hits
 }
 
-fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    let ((start, _), offset) = (one.ends()?, one.committed()?);
+/// Whether retention has deleted exactly one offset that the group has not read.
+fn is_one_below_start(partition: &PartitionFacts) -> bool {
+    let Some((start, _)) = partition.ends() else { return false };
+    partition.committed() == Some(start.plus(-1))
+}
+
+fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    let (start, _) = partition.ends()?;
+    let offset = partition.committed()?;
     if offset >= start {
         return None;
     }
@@ -42,8 +58,8 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     let message = format!(
         "retention deleted up to {deleted}: the committed offset is {offset}, but the log starts at {start}"
     );
-    let reset = Command::new("group reset", &[&group.group, "earliest"]).of_topic(one.name());
-    Some((message, super::moving(group, reset)))
+    let reset = Command::new("group reset", &[&group.group, "earliest"]).of_topic(partition.name());
+    Some((message, super::fix_to_move(group, reset)))
 }
 
 #[cfg(test)]

@@ -23,8 +23,9 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, hit)
 }
 
-fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    let ((start, end), offset) = (one.ends()?, one.committed()?);
+fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    let (start, end) = partition.ends()?;
+    let offset = partition.committed()?;
     if offset <= end {
         return None;
     }
@@ -36,8 +37,8 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
             counted(left, "record")
         ),
     };
-    let reset = Command::new("group reset", &[&group.group, "earliest"]).of_topic(one.name());
-    Some((message, super::moving(group, reset)))
+    let reset = Command::new("group reset", &[&group.group, "earliest"]).of_topic(partition.name());
+    Some((message, super::fix_to_move(group, reset)))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
 
 /// Ten commits a second: the consumer commits every record, or commits without a pause.
-const A_MINUTE_MIN: u32 = 600;
+const COMMITS_PER_MINUTE_MIN: u32 = 600;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -25,14 +25,14 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, hit)
 }
 
-fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    let count = one.commits?.most_a_minute;
-    if count < A_MINUTE_MIN {
+fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    let count = partition.commits?.most_a_minute;
+    if count < COMMITS_PER_MINUTE_MIN {
         return None;
     }
     let fix =
         format!("make the members of {} commit once per second or every few hundred records", group.group);
-    Some((format!("{} was committed {count} times within one minute", one.name()), Fix::ByHand(fix)))
+    Some((format!("{} was committed {count} times within one minute", partition.name()), Fix::ByHand(fix)))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
 
-/// A tool moves an offset less often than this.
+/// An offset that has moved this often belongs to a consumer. A tool moves an offset less often.
 const MOVES_MIN: u32 = 3;
 
 pub(super) const RULE: Rule = Rule {
@@ -25,24 +25,25 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, hit)
 }
 
-fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    let (
-        Position::Committed { leader_epoch: None, offset, .. },
-        Log::Ends { leader_epoch: Some(_), start, .. },
-    ) = (&one.position, one.log)
-    else {
+fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    let Position::Committed { leader_epoch: None, offset, .. } = partition.position else { return None };
+    let Log::Ends { leader_epoch: Some(_), start, .. } = partition.log else { return None };
+
+    // The leader epoch of a commit is that of the last record before its offset. At the log start there is no such record.
+    if offset <= start {
         return None;
-    };
-    // The leader epoch is that of the last record before the offset. At the log start there is none. Nobody starts from a copy.
-    if *offset <= start || group.elsewhere.is_some() {
+    }
+    // If the committed offsets are only a copy, no consumer starts from them.
+    if group.elsewhere.is_some() {
         return None;
     }
     // A commit with a retention time cannot have an epoch.
-    if one.commits.is_some_and(|commits| commits.expires.is_some()) {
+    if partition.commits.is_some_and(|commits| commits.expires.is_some()) {
         return None;
     }
     // Tools commit without an epoch, which says nothing about the group's client.
-    let has_consumer = one.has_reader || one.commits.is_some_and(|commits| commits.moves >= MOVES_MIN);
+    let has_consumer =
+        partition.has_reader || partition.commits.is_some_and(|commits| commits.moves >= MOVES_MIN);
     if !has_consumer {
         return None;
     }
@@ -50,7 +51,7 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
         "use a client for {} that commits leader epochs (KIP-320); if the application commits offsets itself, pass the epoch",
         group.group
     );
-    Some((format!("the committed offset of {} has no leader epoch", one.name()), Fix::ByHand(fix)))
+    Some((format!("the committed offset of {} has no leader epoch", partition.name()), Fix::ByHand(fix)))
 }
 
 #[cfg(test)]

@@ -19,11 +19,9 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let hit = || {
-        Hit::cluster(
-            "the disk of the server is full, so it refuses every commit".to_owned(),
-            Fix::ByHand(RULE.info.fix.to_owned()),
-        )
-    };
-    Vec::from_iter(facts.cluster.is_disk_full.then(hit))
+    if !facts.cluster.is_disk_full {
+        return Vec::new();
+    }
+    let message = "the disk of the server is full, so it refuses every commit".to_owned();
+    vec![Hit::cluster(message, Fix::ByHand(RULE.info.fix.to_owned()))]
 }

@@ -25,16 +25,19 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, hit)
 }
 
-fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    let commits = one.commits.filter(|commits| commits.unmoved >= UNMOVED_MIN)?;
-    let lag = one.waiting()?;
+fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    let commits = partition.commits?;
+    if commits.unmoved < UNMOVED_MIN {
+        return None;
+    }
+    let lag = partition.waiting()?;
     let message = format!(
         "{} was committed {} times at offset {} without progress (lag {lag})",
-        one.name(),
+        partition.name(),
         commits.unmoved,
         commits.offset
     );
-    Some((message, Command::new("group peek", &[&group.group]).of_topic(one.name()).into()))
+    Some((message, Command::new("group peek", &[&group.group]).of_topic(partition.name()).into()))
 }
 
 #[cfg(test)]

@@ -22,10 +22,10 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let mut workers = facts.groups.iter().filter(|group| group.kind == Some(GroupKind::Connect));
-    let Some(workers) = workers.find(|group| group.members.is_some_and(|members| members > 0)) else {
-        return Vec::new();
-    };
+    let running_workers =
+        facts.groups.iter().find(|group| group.kind == Some(GroupKind::Connect) && group.has_members());
+    let Some(workers) = running_workers else { return Vec::new() };
+
     super::groups(facts, |group| {
         let name = group.group.strip_prefix(PREFIX)?;
         let lag: i64 = group.partitions.iter().filter_map(PartitionFacts::waiting).sum();

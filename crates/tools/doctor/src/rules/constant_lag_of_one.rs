@@ -28,18 +28,20 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::groups(facts, |group| if has_just_moved(group, facts) { None } else { hit(group) })
 }
 
-/// A group that keeps up is often one record behind for a moment.
+/// Whether a running group has moved an offset within the last minute. A group that keeps up is often one record behind for a moment.
 fn has_just_moved(group: &GroupFacts, facts: &Facts) -> bool {
     let Some(now) = facts.now else { return false };
     let mut commits = group.partitions.iter().filter_map(|partition| partition.commits);
-    group.members.is_some_and(|members| members > 0)
-        && commits.any(|commits| now.0 - commits.reached.0 < SETTLED_MS)
+    group.has_members() && commits.any(|commits| now.0 - commits.reached.0 < SETTLED_MS)
 }
 
 fn hit(group: &GroupFacts) -> Option<(String, Fix)> {
-    let begun = group.partitions.iter().filter(|one| one.position != Position::Never);
-    let lags: Option<Vec<i64>> = begun.map(PartitionFacts::lag).collect();
-    let lags = lags.filter(|lags| lags.len() >= PARTITIONS_MIN && lags.iter().all(|lag| *lag == 1))?;
+    let committed = group.partitions.iter().filter(|partition| partition.position != Position::Never);
+    let lags: Vec<i64> = committed.map(PartitionFacts::lag).collect::<Option<_>>()?;
+    if lags.len() < PARTITIONS_MIN || lags.iter().any(|lag| *lag != 1) {
+        return None;
+    }
+
     let message = format!("all {} partitions have a lag of exactly 1", lags.len());
     let fix = "commit the offset of the last processed record plus one";
     Some((message, Fix::ByHand(fix.to_owned())))

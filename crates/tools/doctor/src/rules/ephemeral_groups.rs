@@ -22,19 +22,20 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let is_litter = |group: &&GroupFacts| {
+    let is_leftover = |group: &&GroupFacts| {
         group.state.as_deref() == Some("Empty") && GroupFacts::is_name_for_one_run(&group.group)
     };
-    let litter: Vec<&str> = facts.groups.iter().filter(is_litter).map(|group| group.group.as_str()).collect();
-    if litter.len() < GROUPS_MIN {
+    let leftovers: Vec<&str> =
+        facts.groups.iter().filter(is_leftover).map(|group| group.group.as_str()).collect();
+    if leftovers.len() < GROUPS_MIN {
         return Vec::new();
     }
     let message = format!(
         "{} empty groups were probably created for a single run, such as {}",
-        litter.len(),
-        litter[0]
+        leftovers.len(),
+        leftovers[0]
     );
-    let fix = Fix::milepost("group delete", &litter);
+    let fix = Fix::milepost("group delete", &leftovers);
     vec![Hit::cluster(message, fix)]
 }
 

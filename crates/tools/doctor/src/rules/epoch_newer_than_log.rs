@@ -22,24 +22,19 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, hit)
 }
 
-fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    let (
-        Position::Committed { leader_epoch: Some(epoch), .. },
-        Log::Ends { leader_epoch: Some(current), .. },
-    ) = (&one.position, one.log)
-    else {
-        return None;
-    };
-    if *epoch <= current {
+fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    let Position::Committed { leader_epoch: Some(epoch), .. } = partition.position else { return None };
+    let Log::Ends { leader_epoch: Some(current), .. } = partition.log else { return None };
+    if epoch <= current {
         return None;
     }
     let message = format!(
         "{} was committed with leader epoch {}, but its log is at epoch {}",
-        one.name(),
+        partition.name(),
         epoch.0,
         current.0
     );
-    Some((message, Fix::commit_again(&group.group).of_topic(one.name()).into()))
+    Some((message, Fix::commit_again(&group.group).of_topic(partition.name()).into()))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::{Hit, Rule};
 use crate::expiry::{expires_after_stop, is_near};
-use crate::facts::{Facts, GroupFacts, Log, PartitionFacts};
+use crate::facts::{Facts, GroupFacts, Log};
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
 use crate::time::moment;
@@ -28,18 +28,17 @@ fn check(facts: &Facts) -> Vec<Hit> {
 }
 
 fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
-    let near_end = |partition: &PartitionFacts| {
-        expires_after_stop(facts, group, partition).filter(|end| is_near(facts, group, partition, *end))
-    };
-    let old: Vec<&PartitionFacts> = group
-        .partitions
-        .iter()
-        .filter(|partition| partition.log != Log::Gone && near_end(partition).is_some())
-        .collect();
-    let (first_end, first) = old
-        .iter()
-        .filter_map(|partition| Some((near_end(partition)?, partition)))
-        .min_by_key(|(end, _)| *end)?;
+    // Each entry is a partition with an old commit, and the time from which its offset would expire at a stop.
+    let mut old = Vec::new();
+    for partition in &group.partitions {
+        if partition.log != Log::Gone
+            && let Some(end) = expires_after_stop(facts, group, partition)
+            && is_near(facts, group, partition, end)
+        {
+            old.push((partition, end));
+        }
+    }
+    let &(first, first_end) = old.iter().min_by_key(|(_, end)| *end)?;
 
     let others = if old.len() > 1 { format!(", and {} more", old.len() - 1) } else { String::new() };
     let message = format!(
@@ -50,7 +49,7 @@ fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
 
     // A quiet partition of a KIP-848 group is ordinary, and each new commit helps only for one retention time.
     let has_own_expiry =
-        old.iter().any(|partition| partition.commits.is_some_and(|commits| commits.expires.is_some()));
+        old.iter().any(|(partition, _)| partition.commits.is_some_and(|commits| commits.expires.is_some()));
     if !has_own_expiry {
         let fix = format!(
             "let the consumers of {} commit quiet partitions too, or keep the group with milepost ui --keep-offsets",
@@ -59,7 +58,7 @@ fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
         return Some(Hit::group(&group.group, message, Fix::ByHand(fix)));
     }
     let commit = Fix::commit_again(&group.group).flag("--all-topics").flag("--renew").flag("--live");
-    Some(Hit { severity: Some(Severity::Warning), ..Hit::group(&group.group, message, commit.into()) })
+    Some(Hit::group(&group.group, message, commit.into()).with_severity(Severity::Warning))
 }
 
 #[cfg(test)]

@@ -29,8 +29,9 @@ fn check(facts: &Facts) -> Vec<Hit> {
         let usual_ms = retention_ms(facts, group).unwrap_or(KAFKAS_DEFAULT_MS);
         let is_short =
             |commits: &CommitFacts| commits.expires.is_some_and(|end| end.0 - commits.last.0 < usual_ms);
-        let explicit = group.partitions.iter().filter_map(|partition| partition.commits).filter(is_short);
-        let explicit: Vec<_> = explicit.collect();
+        let all_commits = group.partitions.iter().filter_map(|partition| partition.commits);
+        let explicit: Vec<CommitFacts> = all_commits.filter(is_short).collect();
+
         let first = explicit.iter().min_by_key(|commits| commits.expires)?;
         let expires = first.expires?;
         let after = match expires.0 - first.last.0 {

@@ -19,17 +19,21 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let refused = super::suspects(facts, refused).into_iter();
-    let refused = refused.map(|hit| Hit { severity: Some(Severity::Notice), ..hit });
-    super::suspects(facts, stored).into_iter().chain(refused).collect()
+    let mut hits = super::suspects(facts, stored);
+    for hit in super::suspects(facts, refused) {
+        hits.push(hit.with_severity(Severity::Notice));
+    }
+    hits
 }
 
 fn stored(group: &GroupFacts, suspect: &SuspectFacts) -> Option<(String, Fix)> {
     if suspect.suspicion != Suspicion::ForeignStored {
         return None;
     }
-    let outcome =
-        suspect.before.map_or_else(|| "it was stored".to_owned(), |before| format!("it replaced {before}"));
+    let outcome = match suspect.before {
+        Some(before) => format!("it replaced {before}"),
+        None => "it was stored".to_owned(),
+    };
     Some((message(suspect, &outcome), Fix::group_setting(&group.group, "milepost.commit.guard.enable=true")))
 }
 
@@ -59,7 +63,7 @@ mod tests {
 
     #[test]
     fn a_foreign_commit_of_the_last_day_is_found_with_its_member() {
-        let with = |one| findings(&RULE, |facts| facts.groups[0].suspects = vec![one]);
+        let with = |commit| findings(&RULE, |facts| facts.groups[0].suspects = vec![commit]);
         assert_eq!(
             with(SuspectFacts { count: 3, ..suspect(Suspicion::ForeignStored) }),
             ["member z committed 1 for t:0, which another member owned, and it replaced 10 \

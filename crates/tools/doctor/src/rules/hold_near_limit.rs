@@ -20,11 +20,15 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let losses = super::groups(facts, given_up).into_iter();
-    let losses = losses.map(|hit| Hit { severity: Some(Severity::Critical), ..hit });
-    losses.chain(near_limit(facts)).collect()
+    let mut hits = Vec::new();
+    for hit in super::groups(facts, given_up) {
+        hits.push(hit.with_severity(Severity::Critical));
+    }
+    hits.extend(super::groups(facts, near_limit));
+    hits
 }
 
+/// Reports a hold that has already let retention delete records.
 fn given_up(group: &GroupFacts) -> Option<(String, Fix)> {
     let hold = group.hold.as_ref().filter(|hold| hold.given_up_offsets > 0)?;
     let message = format!(
@@ -37,28 +41,27 @@ fn given_up(group: &GroupFacts) -> Option<(String, Fix)> {
     Some((message, Fix::ByHand(fix.to_owned())))
 }
 
-fn near_limit(facts: &Facts) -> Vec<Hit> {
-    super::groups(facts, |group| {
-        let hold = group.hold.as_ref().filter(|hold| hold.held_bytes > 0 && hold.given_up_offsets == 0)?;
-        let (held, unread, limit) = (size(hold.held_bytes), size(hold.unread_bytes), size(hold.max_bytes));
-        if hold.is_disk_low {
-            return Some((
-                format!(
-                    "it holds {held} past retention, but the disk is nearly full, or all holds together near their limit"
-                ),
-                Fix::ByHand(
-                    "let the group read, free space on the disk, or raise milepost.holds.max.bytes"
-                        .to_owned(),
-                ),
-            ));
-        }
-        let raise = Command::new("group protect", &[&group.group])
-            .with("--max-bytes", hold.unread_bytes.saturating_mul(2).to_string());
-        (hold.unread_bytes >= hold.max_bytes / 5 * 4).then(|| {
-            (
-                format!("it has {unread} to read, and holds {held} past retention; the limit is {limit}"),
-                raise.into(),
-            )
-        })
-    })
+/// Reports a hold that keeps records past the retention, and may soon have to give them up.
+fn near_limit(group: &GroupFacts) -> Option<(String, Fix)> {
+    let hold = group.hold.as_ref().filter(|hold| hold.held_bytes > 0 && hold.given_up_offsets == 0)?;
+    let held = size(hold.held_bytes);
+
+    if hold.is_disk_low {
+        let message = format!(
+            "it holds {held} past retention, but the disk is nearly full, or all holds together near their limit"
+        );
+        let fix = "let the group read, free space on the disk, or raise milepost.holds.max.bytes";
+        return Some((message, Fix::ByHand(fix.to_owned())));
+    }
+
+    let warning_bytes = hold.max_bytes / 5 * 4;
+    if hold.unread_bytes < warning_bytes {
+        return None;
+    }
+    let unread = size(hold.unread_bytes);
+    let limit = size(hold.max_bytes);
+    let message = format!("it has {unread} to read, and holds {held} past retention; the limit is {limit}");
+    let new_limit = hold.unread_bytes.saturating_mul(2);
+    let raise = Command::new("group protect", &[&group.group]).with("--max-bytes", new_limit.to_string());
+    Some((message, raise.into()))
 }

@@ -35,21 +35,24 @@ fn check(facts: &Facts) -> Vec<Hit> {
     if partitions < PARTITIONS_MIN || busy.len() < GROUPS_MIN {
         return Vec::new();
     }
-    let mut homes: BTreeMap<PartitionIndex, Vec<&str>> = BTreeMap::new();
+
+    let mut groups_by_partition: BTreeMap<PartitionIndex, Vec<&str>> = BTreeMap::new();
     for group in &busy {
-        homes.entry(partition_for(&group.group, count)).or_default().push(&group.group);
+        groups_by_partition.entry(partition_for(&group.group, count)).or_default().push(&group.group);
     }
-    let Some((home, crowd)) = homes.into_iter().max_by_key(|(_, crowd)| crowd.len()) else {
+    let Some((hottest, groups)) = groups_by_partition.into_iter().max_by_key(|(_, groups)| groups.len())
+    else {
         return Vec::new();
     };
-    if crowd.len() * 2 <= busy.len() {
+    if groups.len() * 2 <= busy.len() {
         return Vec::new();
     }
+
     let message = format!(
-        "{} of {} active groups, such as {}, are stored in partition {home} of __consumer_offsets",
-        crowd.len(),
+        "{} of {} active groups, such as {}, are stored in partition {hottest} of __consumer_offsets",
+        groups.len(),
         busy.len(),
-        crowd[0]
+        groups[0]
     );
     let fix = "rename some of them (milepost group copy copies their offsets)";
     vec![Hit::offsets_topic(message, Fix::ByHand(fix.to_owned()))]
@@ -58,8 +61,8 @@ fn check(facts: &Facts) -> Vec<Hit> {
 /// Whether the group has members or has committed within the last hour.
 fn is_busy(group: &GroupFacts, facts: &Facts) -> bool {
     let is_recent = |last: i64| facts.now.is_some_and(|now| now.0 - last < HOUR_MS);
-    group.members.is_some_and(|members| members > 0)
-        || group.partitions.iter().filter_map(|one| one.commits).any(|commits| is_recent(commits.last.0))
+    let mut commits = group.partitions.iter().filter_map(|partition| partition.commits);
+    group.has_members() || commits.any(|commits| is_recent(commits.last.0))
 }
 
 #[cfg(test)]
@@ -75,8 +78,8 @@ mod tests {
         let with = |at_home: usize, elsewhere: usize| {
             findings(&RULE, |facts| {
                 let topic = facts.cluster.offsets_topic.as_mut().unwrap();
-                let one = topic.partitions[0];
-                topic.partitions = vec![one; 50];
+                let replicas = topic.partitions[0];
+                topic.partitions = vec![replicas; 50];
                 let named = |is_home: bool| {
                     (0..)
                         .map(|number| format!("g{number}"))

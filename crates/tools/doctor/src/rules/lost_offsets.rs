@@ -61,16 +61,14 @@ fn hit(facts: &Facts, group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
     } else {
         Command::new("group undelete", &[group])
     };
-    let is_running = facts
-        .groups
-        .iter()
-        .any(|other| other.group == group && other.members.is_some_and(|members| members > 0));
+    let is_running = facts.groups.iter().any(|other| other.group == group && other.has_members());
     if is_running || removed.iter().any(|removed| removed.has_reader) {
         fix = fix.flag("--live");
     }
+
     let is_certain = is_back || needed.iter().any(|removed| !removed.is_in_doubt);
     Some(Hit {
-        severity: (!is_certain).then_some(Severity::Warning),
+        severity: if is_certain { None } else { Some(Severity::Warning) },
         extent: Extent { since: Some(first.time), ..Extent::default() },
         ..Hit::group(group, message, fix.into())
     })

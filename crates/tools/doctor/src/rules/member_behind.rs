@@ -7,7 +7,7 @@ use crate::info::{Need, RuleInfo};
 use crate::time::span;
 
 /// By default members send a heartbeat every five seconds, and learn of a new epoch from the response.
-const BETWEEN_MIN_MS: i64 = 5_000;
+const INTERVAL_MIN_MS: i64 = 5_000;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -23,14 +23,19 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let Some(earlier) = facts.earlier.as_ref().filter(|earlier| earlier.ms >= BETWEEN_MIN_MS) else {
+    let Some(earlier) = facts.earlier.as_ref().filter(|earlier| earlier.ms >= INTERVAL_MIN_MS) else {
         return Vec::new();
     };
     super::groups(facts, |group| {
-        let (epoch, then) = (group.epoch?, earlier.group(&group.group)?);
-        let has_stayed = |(member, epoch): &(&String, &i32)| then.members_behind.get(*member) == Some(*epoch);
+        let epoch = group.epoch?;
+        let earlier_group = earlier.group(&group.group)?;
+
+        // A member that has reached a newer epoch since the earlier look makes progress, even if it is still behind.
+        let has_stayed =
+            |(member, epoch): &(&String, &i32)| earlier_group.members_behind.get(*member) == Some(*epoch);
         let stayed: Vec<_> = group.members_behind.iter().filter(has_stayed).collect();
         let (first, its_epoch) = *stayed.first()?;
+
         let more = match stayed.len() - 1 {
             0 => String::new(),
             more => format!(" and {more} more"),

@@ -22,15 +22,18 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::suspects(facts, hit)
 }
 
-fn hit(_: &GroupFacts, one: &SuspectFacts) -> Option<(String, Fix)> {
-    let before = one.before.filter(|_| one.suspicion == Suspicion::Rewind)?;
+fn hit(_: &GroupFacts, suspect: &SuspectFacts) -> Option<(String, Fix)> {
+    if suspect.suspicion != Suspicion::Rewind {
+        return None;
+    }
+    let before = suspect.before?;
     let message = format!(
         "member {} moved {}:{} back from {before} to {} ({})",
-        one.member_id,
-        one.topic,
-        one.partition,
-        one.offset,
-        one.how_often()
+        suspect.member_id,
+        suspect.topic,
+        suspect.partition,
+        suspect.offset,
+        suspect.how_often()
     );
     let fix = "keep one commit in flight, and never repeat a commit after a newer one";
     Some((message, Fix::ByHand(fix.to_owned())))

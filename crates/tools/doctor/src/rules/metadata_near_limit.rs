@@ -22,16 +22,16 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let default = (!facts.cluster.is_redpanda).then_some(KAFKAS_DEFAULT_BYTES);
+    let default = if facts.cluster.is_redpanda { None } else { Some(KAFKAS_DEFAULT_BYTES) };
     let Some(max) = facts.cluster.metadata_max_bytes.or(default) else { return Vec::new() };
-    super::partitions(facts, |_, one| {
-        let Position::Committed { metadata, .. } = &one.position else { return None };
+    super::partitions(facts, |_, partition| {
+        let Position::Committed { metadata, .. } = &partition.position else { return None };
         // Kafka counts UTF-16 code units, although the setting has `bytes` in its name.
         let length = i64::try_from(metadata.encode_utf16().count()).unwrap_or(i64::MAX);
         if length < max / 10 * 9 {
             return None;
         }
-        let message = format!("{} uses {length} of {max} bytes of commit metadata", one.name());
+        let message = format!("{} uses {length} of {max} bytes of commit metadata", partition.name());
         let fix = "raise offset.metadata.max.bytes on every broker, or make the consumer process fewer records out of order";
         Some((message, Fix::ByHand(fix.to_owned())))
     })

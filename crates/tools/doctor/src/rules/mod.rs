@@ -57,6 +57,8 @@ mod unread_topic;
 
 use std::collections::BTreeSet;
 
+use milepost_model::PartitionIndex;
+
 use crate::facts::{Facts, GroupFacts, PartitionFacts, SuspectFacts};
 use crate::finding::{Command, Extent, Finding, Fix, Severity, Subject};
 use crate::info::RuleInfo;
@@ -146,7 +148,7 @@ const NOT_FOR_REDPANDA: [&str; 8] = [
     hot_offsets_partition::RULE.info.id,
 ];
 
-/// A pause looks like these problems.
+/// These rules are silent about a paused group, because a pause looks like their problems.
 const NOT_IN_A_PAUSE: [&str; 7] = [
     stuck_rebalance::RULE.info.id,
     member_behind::RULE.info.id,
@@ -157,7 +159,7 @@ const NOT_IN_A_PAUSE: [&str; 7] = [
     unread_topic::RULE.info.id,
 ];
 
-/// The rules that compare a position with its log. Those are two answers of the cluster, so `ops::assess` confirms each finding.
+/// The rules that compare a position with its log. The cluster reports the two at different moments, so `ops::assess` confirms each finding.
 const ABOUT_POSITIONS: [Rule; 2] = [below_log_start::RULE, beyond_log_end::RULE];
 
 /// Applies all rules. The most severe findings come first, then the order is that of the rules.
@@ -191,6 +193,7 @@ pub fn is_about_position(id: &str) -> bool {
 }
 
 impl Rule {
+    /// Applies this rule, and completes each of its hits to a finding.
     pub(crate) fn find(&self, facts: &Facts) -> Vec<Finding> {
         let finding = |hit: Hit| {
             // Nobody returns to a group that a tool has made for one run.
@@ -217,7 +220,7 @@ pub(crate) struct Hit {
     message: String,
     fix: Fix,
     read: Option<Command>,
-    /// If it is not that of the rule.
+    /// The severity, if it differs from that of the rule.
     severity: Option<Severity>,
     extent: Extent,
 }
@@ -242,53 +245,69 @@ impl Hit {
     fn offsets_topic(message: String, fix: Fix) -> Self {
         Self::topic("__consumer_offsets", message, fix)
     }
+
+    fn partition(group: &str, topic: &str, partition: PartitionIndex, message: String, fix: Fix) -> Self {
+        let subject = Subject {
+            group: Some(group.to_owned()),
+            topic: Some(topic.to_owned()),
+            partition: Some(partition),
+        };
+        Self::new(subject, message, fix)
+    }
+
+    fn with_severity(self, severity: Severity) -> Self {
+        Self { severity: Some(severity), ..self }
+    }
 }
 
-/// A reset of the group, unless that would not move its consumers.
-fn moving(group: &GroupFacts, reset: Command) -> Fix {
-    group.elsewhere.as_ref().map_or_else(|| reset.into(), |elsewhere| Fix::ByHand(elsewhere.how_to_move()))
+/// Returns the fix that moves the consumers of a group. That is the reset, unless the committed offsets are only a copy.
+fn fix_to_move(group: &GroupFacts, reset: Command) -> Fix {
+    match &group.elsewhere {
+        Some(elsewhere) => Fix::ByHand(elsewhere.how_to_move()),
+        None => reset.into(),
+    }
 }
 
-/// Applies a function to each group.
+/// Calls `hit` for each group. It returns the message and the fix if the group has the problem.
 fn groups(facts: &Facts, hit: impl Fn(&GroupFacts) -> Option<(String, Fix)>) -> Vec<Hit> {
-    let of_one = |group: &GroupFacts| {
-        let (message, fix) = hit(group)?;
-        Some(Hit::group(&group.group, message, fix))
-    };
-    facts.groups.iter().filter_map(of_one).collect()
+    let mut hits = Vec::new();
+    for group in &facts.groups {
+        if let Some((message, fix)) = hit(group) {
+            hits.push(Hit::group(&group.group, message, fix));
+        }
+    }
+    hits
 }
 
-/// Applies a function to each partition of each group.
+/// Calls `hit` for each partition of each group. It returns the message and the fix if the partition has the problem.
 fn partitions(
     facts: &Facts,
     hit: impl Fn(&GroupFacts, &PartitionFacts) -> Option<(String, Fix)>,
 ) -> Vec<Hit> {
-    let of_group = |group| {
-        let hit = &hit;
-        let of_one = move |one: &PartitionFacts| {
-            let (message, fix) = hit(group, one)?;
-            let subject = Subject {
-                group: Some(group.group.clone()),
-                topic: Some(one.topic.clone()),
-                partition: Some(one.partition),
-            };
-            Some(Hit::new(subject, message, fix))
-        };
-        group.partitions.iter().filter_map(of_one)
-    };
-    facts.groups.iter().flat_map(of_group).collect()
+    let mut hits = Vec::new();
+    for group in &facts.groups {
+        for partition in &group.partitions {
+            if let Some((message, fix)) = hit(group, partition) {
+                hits.push(Hit::partition(&group.group, &partition.topic, partition.partition, message, fix));
+            }
+        }
+    }
+    hits
 }
 
-/// Applies a function to the suspect commits of the last day. The server remembers older ones, whose cause may be repaired.
+/// Calls `hit` for each suspect commit of the last day.
 fn suspects(facts: &Facts, hit: fn(&GroupFacts, &SuspectFacts) -> Option<(String, Fix)>) -> Vec<Hit> {
-    let all = facts.groups.iter().flat_map(|group| group.suspects.iter().map(move |one| (group, one)));
-    let recent = all.filter(|(_, one)| facts.now.is_none_or(|now| now < one.time.plus_ms(DAY_MS)));
-    let of_one = |(group, one): (&GroupFacts, &SuspectFacts)| {
-        let (message, fix) = hit(group, one)?;
-        let (topic, partition) = (Some(one.topic.clone()), Some(one.partition));
-        Some(Hit::new(Subject { group: Some(group.group.clone()), topic, partition }, message, fix))
-    };
-    recent.filter_map(of_one).collect()
+    let mut hits = Vec::new();
+    for group in &facts.groups {
+        for suspect in &group.suspects {
+            // The server also remembers older commits, whose cause may have been repaired.
+            let is_recent = facts.now.is_none_or(|now| now < suspect.time.plus_ms(DAY_MS));
+            if is_recent && let Some((message, fix)) = hit(group, suspect) {
+                hits.push(Hit::partition(&group.group, &suspect.topic, suspect.partition, message, fix));
+            }
+        }
+    }
+    hits
 }
 
 #[cfg(test)]

@@ -25,14 +25,14 @@ fn check(facts: &Facts) -> Vec<Hit> {
 
 fn hit(group: &GroupFacts) -> Option<(String, Fix)> {
     let members = group.members?;
-    let read = group.partitions.iter().filter(|one| one.has_reader).count();
-    if read == 0 || members <= read {
+    let assigned = group.partitions.iter().filter(|partition| partition.has_reader).count();
+    if assigned == 0 || members <= assigned {
         return None;
     }
-    let message = format!("the group has {members} members for {}", counted(read, "partition"));
+    let message = format!("the group has {members} members for {}", counted(assigned, "partition"));
     let fix = format!(
         "stop {} of {}, or add partitions to its topics",
-        counted(members - read, "member"),
+        counted(members - assigned, "member"),
         group.group
     );
     Some((message, Fix::ByHand(fix)))

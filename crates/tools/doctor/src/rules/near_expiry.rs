@@ -57,7 +57,8 @@ fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
         message += &format!("; the group has yet to read up to {} there", counted(waiting, "record"));
     }
 
-    // The offsets of a running group expire only in topics that it has stopped reading. A copy of positions is not where it starts.
+    // The offsets of a running group expire only in topics that it has stopped reading.
+    // A group whose offsets are only a copy does not start from them.
     let needs_offsets = group.members == Some(0) && group.elsewhere.is_none();
     let is_urgent =
         near.iter().any(|(partition, end)| end.0 - now.0 < DAY_MS && partition.waiting().is_some());
@@ -68,7 +69,7 @@ fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
     } else {
         Severity::Warning
     };
-    Some(Hit { severity: Some(severity), ..Hit::group(&group.group, message, fix(group)) })
+    Some(Hit::group(&group.group, message, fix(group)).with_severity(severity))
 }
 
 fn fix(group: &GroupFacts) -> Fix {

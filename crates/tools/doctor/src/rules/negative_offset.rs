@@ -22,12 +22,12 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, hit)
 }
 
-fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    if one.position != Position::Negative {
+fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    if partition.position != Position::Negative {
         return None;
     }
-    let fix = Command::new("group reset", &[&group.group, "earliest"]).of_topic(one.name());
-    Some((format!("{} has a negative committed offset", one.name()), fix.into()))
+    let fix = Command::new("group reset", &[&group.group, "earliest"]).of_topic(partition.name());
+    Some((format!("{} has a negative committed offset", partition.name()), fix.into()))
 }
 
 #[cfg(test)]

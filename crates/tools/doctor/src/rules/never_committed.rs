@@ -22,15 +22,17 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, |group, partition| hit(facts, group, partition))
 }
 
-fn hit(facts: &Facts, group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    if one.position != Position::Never || !one.has_reader {
+fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    if partition.position != Position::Never || !partition.has_reader {
         return None;
     }
-    if let Some(removed) = facts.removed_in(group, one) {
+    if let Some(removed) = facts.removed_in(group, partition) {
+        // The rule `lost-offsets` reports this partition.
         if lost_offsets::is_needed(removed) {
             return None;
         }
-        let message = format!("{} lost its offset with {}; no record waits there", one.name(), removed.cause);
+        let message =
+            format!("{} lost its offset with {}; no record waits there", partition.name(), removed.cause);
         return Some((message, Command::new("group undelete", &[&group.group]).flag("--live").into()));
     }
 
@@ -41,7 +43,7 @@ fn hit(facts: &Facts, group: &GroupFacts, one: &PartitionFacts) -> Option<(Strin
     if facts.cluster.is_milepost {
         fix += "; milepost group protect starts the group at the first record";
     }
-    Some((format!("{} has no committed offset", one.name()), Fix::ByHand(fix)))
+    Some((format!("{} has no committed offset", partition.name()), Fix::ByHand(fix)))
 }
 
 #[cfg(test)]
@@ -54,8 +56,8 @@ mod tests {
     fn an_assigned_partition_without_a_commit_is_found() {
         let with = |has_reader| {
             findings(&RULE, |facts| {
-                let one = &mut facts.groups[0].partitions[0];
-                (one.position, one.has_reader) = (Position::Never, has_reader);
+                let partition = &mut facts.groups[0].partitions[0];
+                (partition.position, partition.has_reader) = (Position::Never, has_reader);
             })
         };
         assert_eq!(with(true), ["t:0 has no committed offset"]);

@@ -24,14 +24,18 @@ pub(super) const RULE: Rule = Rule {
 };
 
 /// For each topic, the shortest retention time among its groups, and a group that has it.
-fn shortest(facts: &Facts) -> BTreeMap<&str, (i64, &GroupFacts)> {
+fn shortest_offset_retentions(facts: &Facts) -> BTreeMap<&str, (i64, &GroupFacts)> {
     let mut shortest = BTreeMap::new();
     for group in &facts.groups {
         let Some(ms) = retention_ms(facts, group) else { continue };
-        for one in group.partitions.iter().filter(|one| !is_repartition_topic(&one.topic, &group.group)) {
-            let known = shortest.entry(one.topic.as_str()).or_insert((ms, group));
-            if ms < known.0 {
-                *known = (ms, group);
+        for partition in &group.partitions {
+            if is_repartition_topic(&partition.topic, &group.group) {
+                continue;
+            }
+            let is_shortest =
+                shortest.get(partition.topic.as_str()).is_none_or(|(known_ms, _)| ms < *known_ms);
+            if is_shortest {
+                shortest.insert(partition.topic.as_str(), (ms, group));
             }
         }
     }
@@ -53,36 +57,46 @@ fn duration(ms: i64) -> String {
 }
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let shortest = shortest(facts);
-    let hit = |(name, topic): (&String, &TopicFacts)| {
-        let &(offsets_ms, group) = shortest.get(name.as_str())?;
-        // A topic that is only compacted keeps its records, so `retention.ms` has no effect.
-        let is_deleted = topic.cleanup_policy.as_deref().is_none_or(|policy| policy.contains("delete"));
-        let keeps_ms =
-            topic.retention_ms.filter(|_| is_deleted).map(|ms| if ms < 0 { i64::MAX } else { ms })?;
-        if keeps_ms <= offsets_ms {
-            return None;
+    let shortest = shortest_offset_retentions(facts);
+    let mut hits = Vec::new();
+    for (name, topic) in &facts.topics {
+        if let Some(&(offsets_ms, group)) = shortest.get(name.as_str()) {
+            hits.extend(hit(name, topic, group, offsets_ms));
         }
-        let keeps = if keeps_ms == i64::MAX {
-            if topic.has_size_limit { "of any age up to retention.bytes" } else { "forever" }.to_owned()
-        } else {
-            format!("for {}", duration(keeps_ms))
-        };
-        let (whose, fix) = if group.retention == Retention::OfCluster {
-            (
-                "an empty group",
-                "on every broker, set offsets.retention.minutes above the longest topic retention",
-            )
-        } else {
-            (group.group.as_str(), "raise the retention of the group with milepost group retention")
-        };
-        let message = format!(
-            "{name} keeps records {keeps}, but committed offsets of {whose} expire after {}",
-            duration(offsets_ms)
-        );
-        Some(Hit::topic(name, message, Fix::ByHand(fix.to_owned())))
+    }
+    hits
+}
+
+/// Reports a topic that keeps its records for longer than `offsets_ms`, the retention time of the offsets of `group`.
+fn hit(name: &str, topic: &TopicFacts, group: &GroupFacts, offsets_ms: i64) -> Option<Hit> {
+    // A topic that is only compacted keeps its records, so `retention.ms` has no effect.
+    let deletes_by_age = topic.cleanup_policy.as_deref().is_none_or(|policy| policy.contains("delete"));
+    if !deletes_by_age {
+        return None;
+    }
+    let configured_ms = topic.retention_ms?;
+    let records_ms = if configured_ms < 0 { i64::MAX } else { configured_ms };
+    if records_ms <= offsets_ms {
+        return None;
+    }
+
+    let keeps = if records_ms < i64::MAX {
+        format!("for {}", duration(records_ms))
+    } else if topic.has_size_limit {
+        "of any age up to retention.bytes".to_owned()
+    } else {
+        "forever".to_owned()
     };
-    facts.topics.iter().filter_map(hit).collect()
+    let (whose, fix) = if group.retention == Retention::OfCluster {
+        ("an empty group", "on every broker, set offsets.retention.minutes above the longest topic retention")
+    } else {
+        (group.group.as_str(), "raise the retention of the group with milepost group retention")
+    };
+    let message = format!(
+        "{name} keeps records {keeps}, but committed offsets of {whose} expire after {}",
+        duration(offsets_ms)
+    );
+    Some(Hit::topic(name, message, Fix::ByHand(fix.to_owned())))
 }
 
 #[cfg(test)]
@@ -113,7 +127,9 @@ mod tests {
                 let mut topic = facts.topics.remove("t").unwrap();
                 topic.retention_ms = Some(-1);
                 facts.topics.insert(name.to_owned(), topic);
-                facts.groups[0].partitions.iter_mut().for_each(|one| one.topic = name.to_owned());
+                for partition in &mut facts.groups[0].partitions {
+                    partition.topic = name.to_owned();
+                }
             })
             .len()
         };

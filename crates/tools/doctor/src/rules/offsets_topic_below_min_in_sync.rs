@@ -21,7 +21,7 @@ pub(super) const RULE: Rule = Rule {
 fn check(facts: &Facts) -> Vec<Hit> {
     let Some(topic) = &facts.cluster.offsets_topic else { return Vec::new() };
     let Some(min_in_sync) = topic.min_in_sync else { return Vec::new() };
-    let short = topic.partitions.iter().filter(|one| one.in_sync < min_in_sync).count();
+    let short = topic.partitions.iter().filter(|replicas| replicas.in_sync < min_in_sync).count();
     if short == 0 {
         return Vec::new();
     }

@@ -9,7 +9,7 @@ use crate::words::counted;
 /// The segments that a working cleaner leaves: the active one, as much again before a pass starts, and a reserve.
 const SEGMENTS_MAX: u64 = 4;
 /// The maximum number of records for each committed offset.
-const RECORDS_A_POSITION_MAX: usize = 10;
+const RECORDS_PER_OFFSET_MAX: usize = 10;
 /// The default of `offsets.topic.segment.bytes`.
 const KAFKAS_DEFAULT_BYTES: u64 = 100 << 20;
 
@@ -31,7 +31,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
     let segment_bytes = topic.and_then(|topic| topic.segment_bytes).unwrap_or(KAFKAS_DEFAULT_BYTES);
     let is_large = |log: &&crate::facts::LogFacts| {
         log.bytes > segment_bytes.saturating_mul(SEGMENTS_MAX)
-            && log.records / RECORDS_A_POSITION_MAX > log.live
+            && log.records / RECORDS_PER_OFFSET_MAX > log.live
     };
     let large: Vec<_> = facts.logs.iter().filter(is_large).collect();
     let Some(worst) = large.iter().max_by_key(|log| log.bytes) else { return Vec::new() };

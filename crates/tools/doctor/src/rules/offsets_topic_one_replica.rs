@@ -20,7 +20,7 @@ pub(super) const RULE: Rule = Rule {
 
 fn check(facts: &Facts) -> Vec<Hit> {
     let Some(topic) = &facts.cluster.offsets_topic else { return Vec::new() };
-    let alone = topic.partitions.iter().filter(|one| one.all == 1).count();
+    let alone = topic.partitions.iter().filter(|replicas| replicas.all == 1).count();
     if alone == 0 || facts.cluster.brokers < 2 {
         return Vec::new();
     }

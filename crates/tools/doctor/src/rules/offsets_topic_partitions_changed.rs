@@ -19,17 +19,17 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let there = facts.cluster.offsets_topic.as_ref().map(|topic| topic.partitions.len());
-    match (there, facts.cluster.offsets_partitions) {
-        (Some(there), Some(set)) if there != set => {
-            let message =
-                format!("__consumer_offsets has {there} partitions, but offsets.topic.num.partitions={set}");
-            let fix =
-                format!("set offsets.topic.num.partitions={there} on every broker, and never change it");
-            vec![Hit::offsets_topic(message, Fix::ByHand(fix))]
-        }
-        _ => Vec::new(),
+    let Some(topic) = &facts.cluster.offsets_topic else { return Vec::new() };
+    let Some(configured) = facts.cluster.offsets_partitions else { return Vec::new() };
+    let actual = topic.partitions.len();
+    if actual == configured {
+        return Vec::new();
     }
+
+    let message =
+        format!("__consumer_offsets has {actual} partitions, but offsets.topic.num.partitions={configured}");
+    let fix = format!("set offsets.topic.num.partitions={actual} on every broker, and never change it");
+    vec![Hit::offsets_topic(message, Fix::ByHand(fix))]
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ pub(super) const RULE: Rule = Rule {
 
 fn check(facts: &Facts) -> Vec<Hit> {
     let Some(topic) = &facts.cluster.offsets_topic else { return Vec::new() };
-    let lacking = topic.partitions.iter().filter(|one| one.in_sync < one.all).count();
+    let lacking = topic.partitions.iter().filter(|replicas| replicas.in_sync < replicas.all).count();
     if lacking == 0 {
         return Vec::new();
     }

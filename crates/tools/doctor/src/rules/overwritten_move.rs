@@ -2,7 +2,7 @@
 
 use super::{Hit, Rule};
 use crate::facts::Facts;
-use crate::finding::{Command, Extent, Severity, Subject};
+use crate::finding::{Command, Extent, Severity};
 use crate::info::{Need, RuleInfo};
 use crate::removed::OverwrittenFacts;
 use crate::time::moment;
@@ -30,7 +30,10 @@ fn check(facts: &Facts) -> Vec<Hit> {
 fn hit(overwritten: &OverwrittenFacts) -> Hit {
     let OverwrittenFacts { group, topic, partition, renewed, wanted, time, event } = overwritten;
     let name = format!("{topic}:{partition}");
-    let change = wanted.map_or_else(|| "a deletion".to_owned(), |wanted| format!("a move to {wanted}"));
+    let change = match wanted {
+        Some(wanted) => format!("a move to {wanted}"),
+        None => "a deletion".to_owned(),
+    };
     let message =
         format!("the renewal at {} wrote the offset {renewed} of {name} over {change}", moment(*time));
 
@@ -39,10 +42,8 @@ fn hit(overwritten: &OverwrittenFacts) -> Hit {
         (Some(wanted), None) => Command::new("group reset", &[group, &wanted.to_string()]).of_topic(name),
         (None, _) => Command::new("group delete-offsets", &[group]).of_topic(name),
     };
-    let subject =
-        Subject { group: Some(group.clone()), topic: Some(topic.clone()), partition: Some(*partition) };
     Hit {
         extent: Extent { since: Some(*time), ..Extent::default() },
-        ..Hit::new(subject, message, fix.into())
+        ..Hit::partition(group, topic, *partition, message, fix.into())
     }
 }

@@ -22,25 +22,34 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let idle = facts.groups.iter().filter(|group| group.members == Some(0));
-    idle.flat_map(|group| topics(group).filter_map(|topic| hit(facts, group, topic))).collect()
+    let mut hits = Vec::new();
+    for group in facts.groups.iter().filter(|group| group.members == Some(0)) {
+        for partitions in group.partitions.chunk_by(|left, right| left.topic == right.topic) {
+            hits.extend(hit(facts, group, partitions));
+        }
+    }
+    hits
 }
 
-/// The partitions of the group, topic by topic.
-fn topics(group: &GroupFacts) -> impl Iterator<Item = &[PartitionFacts]> {
-    group.partitions.chunk_by(|left, right| left.topic == right.topic)
-}
-
+/// Checks the partitions that a group has in one topic.
 fn hit(facts: &Facts, group: &GroupFacts, partitions: &[PartitionFacts]) -> Option<Hit> {
-    let topic =
-        &partitions.iter().find(|one| one.committed().is_some() && !group.is_protected_in(&one.topic))?.topic;
-    let lacking: Vec<(&PartitionFacts, i64)> = partitions
-        .iter()
-        .filter_map(|partition| Some((partition, unread(facts, group, partition)?)))
-        .collect();
-    let (first, _) = lacking.first()?;
-    let records: i64 = lacking.iter().map(|(_, records)| records).sum();
-    let numbers: Vec<String> = lacking.iter().map(|(one, _)| one.partition.to_string()).collect();
+    let topic = &partitions.first()?.topic;
+    let has_commit = partitions.iter().any(|partition| partition.committed().is_some());
+    if !has_commit || group.is_protected_in(topic) {
+        return None;
+    }
+
+    let mut uncommitted = Vec::new();
+    let mut records = 0;
+    for partition in partitions {
+        if let Some(unread) = unread_without_commit(facts, group, partition) {
+            uncommitted.push(partition);
+            records += unread;
+        }
+    }
+    let first = uncommitted.first()?;
+
+    let numbers: Vec<String> = uncommitted.iter().map(|partition| partition.partition.to_string()).collect();
     let names = format!("{topic}:{}", numbers.join(","));
     let message = format!(
         "{names} has no committed offset, though the group committed other partitions of the topic; unread records: {records}"
@@ -48,10 +57,12 @@ fn hit(facts: &Facts, group: &GroupFacts, partitions: &[PartitionFacts]) -> Opti
     let subject = Subject {
         group: Some(group.group.clone()),
         topic: Some(topic.clone()),
-        partition: (lacking.len() == 1).then_some(first.partition),
+        partition: if uncommitted.len() == 1 { Some(first.partition) } else { None },
     };
-    let has_deleted = lacking.iter().any(|(partition, _)| facts.removed_in(group, partition).is_some());
-    let fix = if has_deleted {
+
+    // If the history knows an offset that the group has lost, restoring it avoids reading the partition again from its start.
+    let has_lost_offset = uncommitted.iter().any(|partition| facts.removed_in(group, partition).is_some());
+    let fix = if has_lost_offset {
         Command::new("group undelete", &[&group.group]).of_topic(topic).into()
     } else {
         Command::new("group reset", &[&group.group, "earliest"]).of_topic(names).into()
@@ -60,13 +71,20 @@ fn hit(facts: &Facts, group: &GroupFacts, partitions: &[PartitionFacts]) -> Opti
 }
 
 /// The number of waiting records, if there are any and no offset is committed.
-fn unread(facts: &Facts, group: &GroupFacts, one: &PartitionFacts) -> Option<i64> {
-    if let Some(removed) = facts.removed_in(group, one) {
-        let is_reported = lost_offsets::is_needed(removed);
-        return (!is_reported && removed.waiting_records > 0).then_some(removed.waiting_records);
-    }
-    let (start, end) = one.ends().filter(|_| one.position == Position::Never)?;
-    Some(end.0 - start.0).filter(|records| *records > 0)
+fn unread_without_commit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<i64> {
+    let records = if let Some(removed) = facts.removed_in(group, partition) {
+        // The rule `lost-offsets` reports this partition.
+        if lost_offsets::is_needed(removed) {
+            return None;
+        }
+        removed.waiting_records
+    } else if partition.position == Position::Never {
+        let (start, end) = partition.ends()?;
+        end.0 - start.0
+    } else {
+        return None;
+    };
+    if records > 0 { Some(records) } else { None }
 }
 
 #[cfg(test)]

@@ -21,10 +21,8 @@ pub(super) const RULE: Rule = Rule {
 fn check(facts: &Facts) -> Vec<Hit> {
     super::groups(facts, |group| {
         let (member_id, host) = group.guest.as_ref()?;
-        Some((
-            format!("a command of milepost on {host} pauses the group"),
-            Fix::milepost("group remove-members", &[&group.group, member_id]),
-        ))
+        let message = format!("a command of milepost on {host} pauses the group");
+        Some((message, Fix::milepost("group remove-members", &[&group.group, member_id])))
     })
 }
 

@@ -22,12 +22,12 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, hit)
 }
 
-fn hit(_: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    if one.position != Position::Pending {
+fn hit(_: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    if partition.position != Position::Pending {
         return None;
     }
     let fix = Fix::Milepost(Command::new("cluster abort-hanging", &[]).of_topic("__consumer_offsets"));
-    Some((format!("an open transaction has a pending offset for {}", one.name()), fix))
+    Some((format!("an open transaction has a pending offset for {}", partition.name()), fix))
 }
 
 #[cfg(test)]

@@ -24,16 +24,16 @@ pub(super) const RULE: Rule = Rule {
 
 fn check(facts: &Facts) -> Vec<Hit> {
     let Some(now) = facts.now else { return Vec::new() };
-    super::partitions(facts, |group, one| hit(group, one, now.0))
+    super::partitions(facts, |group, partition| hit(group, partition, now.0))
 }
 
-fn hit(group: &GroupFacts, one: &PartitionFacts, now_ms: i64) -> Option<(String, Fix)> {
-    let ago_ms = now_ms - one.commits?.last.0;
-    let lag = one.waiting()?;
-    if !one.has_reader || ago_ms < LONG_MS {
+fn hit(group: &GroupFacts, partition: &PartitionFacts, now_ms: i64) -> Option<(String, Fix)> {
+    let ago_ms = now_ms - partition.commits?.last.0;
+    let lag = partition.waiting()?;
+    if !partition.has_reader || ago_ms < LONG_MS {
         return None;
     }
-    let message = format!("{} was last committed {} ago (lag {lag})", one.name(), span(ago_ms));
+    let message = format!("{} was last committed {} ago (lag {lag})", partition.name(), span(ago_ms));
     let fix = format!(
         "make sure that the members of {} process records and commit (enable.auto.commit, or a commit after each poll)",
         group.group
@@ -52,9 +52,9 @@ mod tests {
     fn a_member_that_has_not_committed_for_an_hour_is_found() {
         let with = |has_reader, ago_ms: i64| {
             findings(&RULE, |facts| {
-                let one = &mut facts.groups[0].partitions[0];
-                one.has_reader = has_reader;
-                one.commits.as_mut().unwrap().last = Timestamp(NOW.0 - ago_ms);
+                let partition = &mut facts.groups[0].partitions[0];
+                partition.has_reader = has_reader;
+                partition.commits.as_mut().unwrap().last = Timestamp(NOW.0 - ago_ms);
             })
         };
         assert_eq!(with(true, 7_200_000), ["t:0 was last committed 2 hours ago (lag 5)"]);

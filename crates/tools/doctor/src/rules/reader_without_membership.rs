@@ -30,12 +30,9 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if group.kind != Some(GroupKind::OffsetsOnly) || group.members != Some(0) {
             return None;
         }
-        let read = group
-            .partitions
-            .iter()
-            .filter_map(|one| one.commits)
-            .filter(|commits| commits.moves >= MOVES_MIN);
-        let last = read.map(|commits| commits.last).max()?;
+        let all_commits = group.partitions.iter().filter_map(|partition| partition.commits);
+        let commits_of_readers = all_commits.filter(|commits| commits.moves >= MOVES_MIN);
+        let last = commits_of_readers.map(|commits| commits.last).max()?;
         let ago_ms = (now.0 - last.0).max(0);
         if ago_ms > RECENT_MS {
             return None;

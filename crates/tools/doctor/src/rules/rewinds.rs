@@ -6,7 +6,7 @@ use crate::finding::{Command, Fix, Severity};
 use crate::info::{Need, RuleInfo};
 use crate::time::moment;
 
-/// A single time may have been a reset.
+/// The minimum number of rewinds. A single rewind may have been a reset.
 const REWINDS_MIN: u32 = 2;
 
 pub(super) const RULE: Rule = Rule {
@@ -26,17 +26,17 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, hit)
 }
 
-fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    let commits = one.commits.filter(|commits| commits.rewinds >= REWINDS_MIN)?;
+fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    let commits = partition.commits.filter(|commits| commits.rewinds >= REWINDS_MIN)?;
     let (from, to, time) = commits.last_rewind?;
     let message = format!(
         "the committed offset of {} went back {} times, last from {from} to {to} at {}",
-        one.name(),
+        partition.name(),
         commits.rewinds,
         moment(time)
     );
     let fix = Command::new("offsets history", &[]).with("--group", group.group.as_str());
-    let fix = fix.of_topic(one.topic.as_str()).into();
+    let fix = fix.of_topic(partition.topic.as_str()).into();
     Some((message, fix))
 }
 

@@ -25,37 +25,46 @@ pub(super) const RULE: Rule = Rule {
 
 fn check(facts: &Facts) -> Vec<Hit> {
     let Some(earlier) = facts.earlier.as_ref().filter(|earlier| earlier.ms > 0) else { return Vec::new() };
-    super::partitions(facts, |group, one| {
-        let (before, now) = (margin(earlier.partition(&group.group, one)?)?, margin(one)?);
-        let lost = before - now;
-        // A group without lag loses nothing, and the log start follows a protected one.
-        if lost <= 0 || one.lag()? == 0 || group.is_protected_in(&one.topic) {
+    super::partitions(facts, |group, partition| {
+        let earlier_margin = margin(earlier.partition(&group.group, partition)?)?;
+        let current_margin = margin(partition)?;
+        let lost = earlier_margin - current_margin;
+        if lost <= 0 {
             return None;
         }
-        // Between two commits of a member that keeps up, the start comes closer too.
-        if one.has_reader && one.lag()? < now / 10 {
+
+        // A group without lag loses nothing, and retention waits for a protected group.
+        let lag = partition.lag()?;
+        if lag == 0 || group.is_protected_in(&partition.topic) {
             return None;
         }
-        let left_ms = now.saturating_mul(earlier.ms) / lost;
+        // The log start also comes closer between two commits of a member that keeps up.
+        if partition.has_reader && lag < current_margin / 10 {
+            return None;
+        }
+
+        let left_ms = current_margin.saturating_mul(earlier.ms) / lost;
         if left_ms > SOON_MS {
             return None;
         }
+
         let message = format!(
             "retention came {} closer to the committed offset of {} within {}; at this rate it gets there in {}",
             counted(lost, "record"),
-            one.name(),
+            partition.name(),
             span(earlier.ms),
             span(left_ms)
         );
-        let fix = Fix::topic_setting(&one.topic, "retention.ms=-1");
+        let fix = Fix::topic_setting(&partition.topic, "retention.ms=-1");
         Some((message, fix))
     })
 }
 
-/// The number of records between the log start and the committed offset.
-fn margin(one: &PartitionFacts) -> Option<i64> {
-    let (start, _) = one.ends()?;
-    Some(one.committed()?.0 - start.0).filter(|margin| *margin >= 0)
+/// The number of records between the log start and the committed offset. `None` if unknown, or if the start has passed the offset.
+fn margin(partition: &PartitionFacts) -> Option<i64> {
+    let (start, _) = partition.ends()?;
+    let margin = partition.committed()?.0 - start.0;
+    if margin >= 0 { Some(margin) } else { None }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use milepost_model::{Offset, PartitionIndex};
 
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, SkipFacts};
-use crate::finding::{Command, Extent, Fix, Severity, Subject};
+use crate::finding::{Command, Extent, Fix, Severity};
 use crate::info::{Need, RuleInfo};
 use crate::time::moment;
 use crate::words::counted;
@@ -24,56 +24,126 @@ pub(super) const RULE: Rule = Rule {
     check,
 };
 
-fn check(facts: &Facts) -> Vec<Hit> {
-    facts.groups.iter().flat_map(of_group).collect()
+/// A skip from the history, and the current facts about its partition.
+struct Skip<'a> {
+    /// The skip, without any offsets beyond the end of the log.
+    facts: SkipFacts,
+    partition: Option<&'a PartitionFacts>,
 }
 
-fn of_group(group: &GroupFacts) -> Vec<Hit> {
-    let partition = |skip: &SkipFacts| {
-        let key = (skip.topic.as_str(), skip.partition);
-        let found = group.partitions.binary_search_by(|one| (one.topic.as_str(), one.partition).cmp(&key));
-        found.ok().map(|index| &group.partitions[index])
-    };
-    let skips = group.skips.iter().map(|skip| (skip, partition(skip)));
-    let skips = skips.map(|(skip, one)| (within_log(skip, one), one));
-    let skips: Vec<_> =
-        skips.filter(|(skip, one)| count(skip, *one) > 0 && is_open(group, skip, *one)).collect();
-    let mut totals: BTreeMap<(&str, bool), (usize, i64)> = BTreeMap::new();
-    for (skip, one) in &skips {
-        let (partitions, records) = totals.entry((&skip.event, skip.is_overtaken)).or_default();
-        (*partitions, *records) = (*partitions + 1, records.saturating_add(count(skip, *one)));
+/// What one event has made a group skip in all partitions together.
+#[derive(Clone, Copy, Default)]
+struct EventTotal {
+    partitions: usize,
+    records: i64,
+}
+
+impl<'a> Skip<'a> {
+    fn new(group: &'a GroupFacts, recorded: &SkipFacts) -> Self {
+        let partition = group.partition(&recorded.topic, recorded.partition);
+        let mut facts = recorded.clone();
+        // A reset can go beyond the end of the log, where there are no records to skip.
+        if let Some((_, log_end)) = partition.and_then(PartitionFacts::ends) {
+            facts.offsets.end = facts.offsets.end.min(log_end);
+        }
+        Self { facts, partition }
+    }
+
+    fn partition_key(&self) -> (&str, PartitionIndex) {
+        (&self.facts.topic, self.facts.partition)
+    }
+
+    /// Skips with the same key are added up in one [`EventTotal`].
+    fn total_key(&self) -> (&str, bool) {
+        (&self.facts.event, self.facts.is_overtaken)
+    }
+
+    /// The first skipped offset that retention has not deleted, or the end of the skip if all are deleted.
+    /// `None` if the start of the log is unknown.
+    fn first_remaining(&self) -> Option<Offset> {
+        let offsets = &self.facts.offsets;
+        if self.facts.is_overtaken {
+            return Some(offsets.end);
+        }
+        let (log_start, _) = self.partition?.ends()?;
+        Some(log_start.clamp(offsets.start, offsets.end))
+    }
+
+    /// The most records that the group can have skipped. An offset counts as a record unless the log shows that it has none.
+    fn record_count(&self) -> i64 {
+        let offsets = &self.facts.offsets;
+        let Some(records_in_log) = self.facts.records_left else {
+            return offsets.end.0 - offsets.start.0;
+        };
+        let deleted_offsets = self.first_remaining().map_or(0, |first| first.0 - offsets.start.0);
+        records_in_log + deleted_offsets
+    }
+
+    /// Whether the skip is still worth a finding.
+    fn is_open(&self, group: &GroupFacts) -> bool {
+        let Some(partition) = self.partition else {
+            // The skip is closed only if the group is known, and has no partition of the topic any more.
+            return group.state.is_none()
+                || group.partitions.iter().any(|other| other.topic == self.facts.topic);
+        };
+        // The rule `below-log-start` reports a group that has not moved since retention overtook it.
+        let is_still_below_start =
+            self.facts.is_overtaken && partition.committed() == Some(self.facts.offsets.start);
+        partition.log != Log::Gone && !is_still_below_start
+    }
+}
+
+fn check(facts: &Facts) -> Vec<Hit> {
+    facts.groups.iter().flat_map(hits_in_group).collect()
+}
+
+/// Returns a hit for each open skip of a group, except that repeated losses to retention in a partition become one hit.
+fn hits_in_group(group: &GroupFacts) -> Vec<Hit> {
+    let all_skips = group.skips.iter().map(|recorded| Skip::new(group, recorded));
+    let skips: Vec<Skip<'_>> =
+        all_skips.filter(|skip| skip.record_count() > 0 && skip.is_open(group)).collect();
+
+    let mut totals: BTreeMap<(&str, bool), EventTotal> = BTreeMap::new();
+    for skip in &skips {
+        let total = totals.entry(skip.total_key()).or_default();
+        total.partitions += 1;
+        total.records = total.records.saturating_add(skip.record_count());
     }
     let fixes = fixes(&group.group, &skips);
-    let hit = |(skip, one): &(SkipFacts, Option<&PartitionFacts>)| {
-        let fix = fixes.get(&(skip.topic.as_str(), skip.partition));
-        hit(group, skip, *one, totals[&(skip.event.as_str(), skip.is_overtaken)], fix)
-    };
-    let same_partition = |(skip, _): &(SkipFacts, _), (next, _): &(SkipFacts, _)| {
-        (&skip.topic, skip.partition) == (&next.topic, next.partition)
-    };
-    let mut hits = Vec::new();
-    for of_partition in skips.chunk_by(same_partition) {
-        let overtaken = of_partition.iter().filter(|(skip, _)| skip.is_overtaken);
-        let overtakings: BTreeSet<&str> = overtaken.map(|(skip, _)| skip.event.as_str()).collect();
-        let (continuing, single): (Vec<_>, Vec<_>) = of_partition
-            .iter()
-            .partition(|(skip, _)| overtakings.len() > 1 && overtakings.contains(skip.event.as_str()));
 
-        hits.extend(continuing_loss(continuing.into_iter().map(hit).collect(), overtakings.len()));
-        hits.extend(single.into_iter().map(hit));
+    let mut hits = Vec::new();
+    for partition_skips in skips.chunk_by(|skip, next| skip.partition_key() == next.partition_key()) {
+        let overtaken = partition_skips.iter().filter(|skip| skip.facts.is_overtaken);
+        let retention_events: BTreeSet<&str> = overtaken.map(|skip| skip.facts.event.as_str()).collect();
+
+        let mut repeated_losses = Vec::new();
+        let mut other_hits = Vec::new();
+        for skip in partition_skips {
+            let hit = hit(group, skip, totals[&skip.total_key()], fixes.get(&skip.partition_key()));
+            if retention_events.len() > 1 && retention_events.contains(skip.facts.event.as_str()) {
+                repeated_losses.push(hit);
+            } else {
+                other_hits.push(hit);
+            }
+        }
+
+        hits.extend(continuing_loss(repeated_losses, retention_events.len()));
+        hits.extend(other_hits);
     }
     hits
 }
 
-/// Retention overtakes a slow group again and again. That is one finding, with the total first.
-fn continuing_loss(steps: Vec<Hit>, overtakings: usize) -> Option<Hit> {
+/// Merges the hits of a slow group that retention overtakes again and again. The message gives the total, and then the last step.
+/// Returns `None` if there are no steps.
+fn continuing_loss(mut steps: Vec<Hit>, overtakings: usize) -> Option<Hit> {
     let since = steps.first()?.extent.since?;
     let total: u64 = steps.iter().filter_map(|step| step.extent.missed_records).sum();
+    // Only an uncertain skip has a severity of its own.
     let is_certain = steps.iter().any(|step| step.severity.is_none());
-    // The fix of a step whose records still exist brings all that is left back.
+    // The fix of a step whose records still exist brings back all records that are left.
     let fix = steps.iter().find(|step| step.read.is_some()).map(|step| step.fix.clone());
 
-    let last = steps.into_iter().next_back()?;
+    let last = steps.pop()?;
     let message = format!(
         "{} up to {} since {}, as retention overtook the group {overtakings} times; the last time, it {}",
         if is_certain { "skipped" } else { "may have skipped" },
@@ -86,126 +156,116 @@ fn continuing_loss(steps: Vec<Hit>, overtakings: usize) -> Option<Hit> {
         message,
         fix: fix.unwrap_or(last.fix),
         read: last.read,
-        severity: (!is_certain).then_some(Severity::Warning),
+        severity: if is_certain { None } else { Some(Severity::Warning) },
         extent: Extent { since: Some(since), loss_at: None, missed_records: Some(total) },
     })
 }
 
-/// A reset can go beyond the end of the log, where there are no records to skip.
-fn within_log(skip: &SkipFacts, one: Option<&PartitionFacts>) -> SkipFacts {
-    let end =
-        one.and_then(PartitionFacts::ends).map_or(skip.offsets.end, |(_, end)| end.min(skip.offsets.end));
-    SkipFacts { offsets: skip.offsets.start..end, ..skip.clone() }
-}
+/// Returns for each partition the command that goes back to the oldest skip whose records may still exist.
+/// That command brings back the later skips too, whereas the undo of a later skip would pass over the oldest again.
+fn fixes<'a>(group: &str, skips: &'a [Skip<'_>]) -> BTreeMap<(&'a str, PartitionIndex), Command> {
+    let mut recoverable: Vec<(&SkipFacts, Offset)> = Vec::new();
+    for skip in skips {
+        let first = skip.first_remaining().unwrap_or(skip.facts.offsets.start);
+        if first < skip.facts.offsets.end {
+            recoverable.push((&skip.facts, first));
+        }
+    }
+    let events: BTreeSet<&str> = recoverable.iter().map(|(skip, _)| skip.event.as_str()).collect();
+    let is_single_event = events.len() == 1;
 
-/// For each partition, the command that goes back to the oldest skip with records left. That brings back the later ones too, and the
-/// undo of a later one would skip the oldest again.
-fn fixes<'a>(
-    group: &str,
-    skips: &'a [(SkipFacts, Option<&PartitionFacts>)],
-) -> BTreeMap<(&'a str, PartitionIndex), Command> {
-    let left = skips.iter().map(|(skip, one)| (skip, first_left(skip, *one).unwrap_or(skip.offsets.start)));
-    let left: Vec<_> = left.filter(|(skip, first)| *first < skip.offsets.end).collect();
-    let is_one_event = left.windows(2).all(|pair| pair[0].0.event == pair[1].0.event);
     let mut fixes = BTreeMap::new();
-    for (skip, first) in left {
+    for (skip, first) in recoverable {
         let name = format!("{}:{}", skip.topic, skip.partition);
         let undo = Command::new("group undo", &[group]).with("--event", &skip.event);
-        let command = match (skip.is_undoable, is_one_event) {
-            (true, true) => undo,
-            // The event may have moved other partitions, which need another event.
-            (true, false) => undo.of_topic(name),
-            (false, _) => Command::new("group reset", &[group, &first.to_string()]).of_topic(name),
+        let command = if !skip.is_undoable {
+            Command::new("group reset", &[group, &first.to_string()]).of_topic(name)
+        } else if is_single_event {
+            undo
+        } else {
+            // The event may also have moved other partitions, whose fix is the undo of another event.
+            undo.of_topic(name)
         };
+        // The skips of a partition are ordered by time, so the first command is that of the oldest skip.
         fixes.entry((skip.topic.as_str(), skip.partition)).or_insert(command);
     }
     fixes
 }
 
-/// The first of the offsets that retention has not deleted, or their end. `None` if the start of the log is unknown.
-fn first_left(skip: &SkipFacts, one: Option<&PartitionFacts>) -> Option<Offset> {
-    if skip.is_overtaken {
-        return Some(skip.offsets.end);
-    }
-    Some(one?.ends()?.0.clamp(skip.offsets.start, skip.offsets.end))
-}
-
-/// The records in the log, and each offset of which it is not known whether it had one.
-fn count(skip: &SkipFacts, one: Option<&PartitionFacts>) -> i64 {
-    match skip.records_left {
-        Some(left) => left + first_left(skip, one).map_or(0, |first| first.0 - skip.offsets.start.0),
-        None => skip.offsets.end.0 - skip.offsets.start.0,
-    }
-}
-
-/// Whether a skip is still worth a finding.
-fn is_open(group: &GroupFacts, skip: &SkipFacts, one: Option<&PartitionFacts>) -> bool {
-    let Some(one) = one else {
-        return group.state.is_none() || group.partitions.iter().any(|one| one.topic == skip.topic);
-    };
-    // `below-log-start` reports a group that is still there.
-    one.log != Log::Gone && !(skip.is_overtaken && one.committed() == Some(skip.offsets.start))
-}
-
-fn hit(
-    group: &GroupFacts,
-    skip: &SkipFacts,
-    one: Option<&PartitionFacts>,
-    total: (usize, i64),
-    fix: Option<&Command>,
-) -> Hit {
-    let (first, end) = (skip.offsets.start, skip.offsets.end);
-    let start = first_left(skip, one);
-    let left = start.unwrap_or(first);
-    let state = match start {
-        None => "whether they still exist is unknown".to_owned(),
-        Some(_) if left == first => "they still exist".to_owned(),
-        Some(_) if left == end => "retention has deleted them".to_owned(),
-        Some(_) => format!("retention has deleted {} of them", left.0 - first.0),
-    };
-    let verb = match skip.records_left {
-        _ if !skip.is_certain => "may have skipped up to",
-        Some(_) if left == first && !skip.is_bound => "skipped",
-        _ => "skipped up to",
-    };
-    let in_all = match total {
-        (1, _) => String::new(),
-        (partitions, records) => format!("; {records} in all {partitions} partitions"),
-    };
-    let message = format!(
-        "{verb} {} of {}:{} (offsets {first} to {}{in_all}) with {}; {state}",
-        counted(count(skip, one), "record"),
-        skip.topic,
-        skip.partition,
-        end.plus(-1),
-        skip.cause
-    );
-    let read = (left < end).then(|| {
-        let command = Command::new("consume", &[&skip.topic]).with("--partition", skip.partition.to_string());
-        command
-            .with("--from", left.to_string())
-            .with("--until", end.to_string())
-            .with("--isolation", "read-committed")
-    });
-    let fix = match fix.filter(|_| read.is_some()) {
-        Some(command) => command.clone().into(),
-        None => {
-            Fix::ByHand("produce the records again from their source, if the group needs them; then run milepost group acknowledge".to_owned())
+/// Describes one skip. `go_back` is the command that returns to the oldest remaining records of its partition.
+fn hit(group: &GroupFacts, skip: &Skip<'_>, total: EventTotal, go_back: Option<&Command>) -> Hit {
+    let facts = &skip.facts;
+    let read = read_command(skip);
+    let fix = match go_back {
+        Some(command) if read.is_some() => command.clone().into(),
+        _ => {
+            let advice = "produce the records again from their source, if the group needs them; then run milepost group acknowledge";
+            Fix::ByHand(advice.to_owned())
         }
     };
-    let (topic, partition) = (Some(skip.topic.clone()), Some(skip.partition));
+
     Hit {
-        subject: Subject { group: Some(group.group.clone()), topic, partition },
-        message,
-        fix,
         read,
-        severity: (!skip.is_certain).then_some(Severity::Warning),
+        severity: if facts.is_certain { None } else { Some(Severity::Warning) },
         extent: Extent {
-            since: Some(skip.time),
+            since: Some(facts.time),
             loss_at: None,
-            missed_records: count(skip, one).try_into().ok(),
+            missed_records: skip.record_count().try_into().ok(),
         },
+        ..Hit::partition(&group.group, &facts.topic, facts.partition, message(skip, total), fix)
     }
+}
+
+/// Returns the command that prints the skipped records, or `None` if retention has deleted them all.
+fn read_command(skip: &Skip<'_>) -> Option<Command> {
+    let facts = &skip.facts;
+    let from = skip.first_remaining().unwrap_or(facts.offsets.start);
+    if from >= facts.offsets.end {
+        return None;
+    }
+    let command = Command::new("consume", &[&facts.topic])
+        .with("--partition", facts.partition.to_string())
+        .with("--from", from.to_string())
+        .with("--until", facts.offsets.end.to_string())
+        .with("--isolation", "read-committed");
+    Some(command)
+}
+
+fn message(skip: &Skip<'_>, total: EventTotal) -> String {
+    let facts = &skip.facts;
+    let first = facts.offsets.start;
+    let end = facts.offsets.end;
+    let first_remaining = skip.first_remaining();
+
+    let state = match first_remaining {
+        None => "whether they still exist is unknown".to_owned(),
+        Some(remaining) if remaining == first => "they still exist".to_owned(),
+        Some(remaining) if remaining == end => "retention has deleted them".to_owned(),
+        Some(remaining) => format!("retention has deleted {} of them", remaining.0 - first.0),
+    };
+
+    // The count is exact only if the records were counted in the log, none was deleted, and the group has read none of them.
+    let has_deleted_offsets = first_remaining.is_some_and(|remaining| remaining != first);
+    let is_exact = facts.records_left.is_some() && !has_deleted_offsets && !facts.is_bound;
+    let verb = if !facts.is_certain {
+        "may have skipped up to"
+    } else if is_exact {
+        "skipped"
+    } else {
+        "skipped up to"
+    };
+
+    let EventTotal { partitions, records } = total;
+    let in_all =
+        if partitions == 1 { String::new() } else { format!("; {records} in all {partitions} partitions") };
+    format!(
+        "{verb} {} of {}:{} (offsets {first} to {}{in_all}) with {}; {state}",
+        counted(skip.record_count(), "record"),
+        facts.topic,
+        facts.partition,
+        end.plus(-1),
+        facts.cause
+    )
 }
 
 #[cfg(test)]

@@ -20,13 +20,13 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    // That explains every stalled task, and commits fail.
+    // A store that does not answer explains every stalled task, so it is the only finding. It is critical because commits fail.
     if facts.cluster.is_store_unreachable {
         let message = "the store does not answer the owner, so commits and records are refused".to_owned();
         let fix = Fix::ByHand(
             "start the store, or repair the network to it; the owner's log has the error".to_owned(),
         );
-        return vec![Hit { severity: Some(Severity::Critical), ..Hit::cluster(message, fix) }];
+        return vec![Hit::cluster(message, fix).with_severity(Severity::Critical)];
     }
 
     let stalled = facts.cluster.server.stalled_tasks.iter().map(|task| {

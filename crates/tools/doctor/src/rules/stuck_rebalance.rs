@@ -9,7 +9,7 @@ use crate::time::span;
 /// The states in which members wait for each other, with Kafka's names.
 const REBALANCING: [&str; 4] = ["PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"];
 /// A shorter rebalance is normal.
-const BETWEEN_MIN_MS: i64 = 5_000;
+const INTERVAL_MIN_MS: i64 = 5_000;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -25,13 +25,13 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let Some(earlier) = facts.earlier.as_ref().filter(|earlier| earlier.ms >= BETWEEN_MIN_MS) else {
+    let Some(earlier) = facts.earlier.as_ref().filter(|earlier| earlier.ms >= INTERVAL_MIN_MS) else {
         return Vec::new();
     };
     super::groups(facts, |group| {
         let then = earlier.group(&group.group)?.state.as_deref()?;
         let now = group.state.as_deref()?;
-        if ![then, now].iter().all(|state| REBALANCING.contains(state)) {
+        if !REBALANCING.contains(&then) || !REBALANCING.contains(&now) {
             return None;
         }
         let message = format!("the group was in state {then}, and {} later in state {now}", span(earlier.ms));

@@ -22,15 +22,13 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, hit)
 }
 
-fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    if one.log != Log::Gone {
+fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    if partition.log != Log::Gone {
         return None;
     }
-    let message = format!("{} does not exist", one.name());
-    Some((
-        message,
-        Command::new("group delete-offsets", &[&group.group]).flag("--gone").flag("--rebuild").into(),
-    ))
+    let message = format!("{} does not exist", partition.name());
+    let delete = Command::new("group delete-offsets", &[&group.group]).flag("--gone").flag("--rebuild");
+    Some((message, delete.into()))
 }
 
 #[cfg(test)]

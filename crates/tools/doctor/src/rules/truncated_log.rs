@@ -20,20 +20,21 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    super::partitions(facts, |group, one| {
-        let (end, offset) =
-            (*Some(&group.diverged).filter(|all| !all.is_empty())?.get(&one.name())?, one.committed()?);
-        let records = counted(offset.0 - end.0, "record");
+    super::partitions(facts, |group, partition| {
+        // Few groups have diverged, so this saves building the name of every partition.
+        if group.diverged.is_empty() {
+            return None;
+        }
+        let epoch_end = *group.diverged.get(&partition.name())?;
+        let offset = partition.committed()?;
+
+        let records = counted(offset.0 - epoch_end.0, "record");
         let message = format!(
-            "may skip up to {records} of {}: the offset {offset} was committed with a leader epoch that ends at {end}",
-            one.name()
+            "may skip up to {records} of {}: the offset {offset} was committed with a leader epoch that ends at {epoch_end}",
+            partition.name()
         );
-        Some((
-            message,
-            super::moving(
-                group,
-                Command::new("group reset", &[&group.group, &end.to_string()]).of_topic(one.name()),
-            ),
-        ))
+        let reset =
+            Command::new("group reset", &[&group.group, &epoch_end.to_string()]).of_topic(partition.name());
+        Some((message, super::fix_to_move(group, reset)))
     })
 }

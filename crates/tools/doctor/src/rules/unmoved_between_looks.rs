@@ -7,7 +7,7 @@ use crate::info::{Need, RuleInfo};
 use crate::time::span;
 
 /// By default consumers commit every five seconds. Twice that time must show progress.
-const BETWEEN_MIN_MS: i64 = 10_000;
+const INTERVAL_MIN_MS: i64 = 10_000;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -23,24 +23,24 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let Some(earlier) = facts.earlier.as_ref().filter(|earlier| earlier.ms >= BETWEEN_MIN_MS) else {
+    let Some(earlier) = facts.earlier.as_ref().filter(|earlier| earlier.ms >= INTERVAL_MIN_MS) else {
         return Vec::new();
     };
-    super::partitions(facts, |group, one| {
-        let then = earlier.partition(&group.group, one)?;
-        then.waiting()?;
-        let lag = one.waiting()?;
-        let has_moved = then.committed()? != one.committed()?;
-        if has_moved || !(then.has_reader && one.has_reader) {
+    super::partitions(facts, |group, partition| {
+        let before = earlier.partition(&group.group, partition)?;
+        let was_waiting = before.has_reader && before.waiting().is_some();
+        if !was_waiting || !partition.has_reader {
             return None;
         }
-        let message = format!(
-            "{} stayed at offset {} for {} (lag {lag})",
-            one.name(),
-            one.committed()?,
-            span(earlier.ms)
-        );
-        Some((message, Command::new("group peek", &[&group.group]).of_topic(one.name()).into()))
+        let lag = partition.waiting()?;
+        let offset = partition.committed()?;
+        if before.committed()? != offset {
+            return None;
+        }
+
+        let message =
+            format!("{} stayed at offset {offset} for {} (lag {lag})", partition.name(), span(earlier.ms));
+        Some((message, Command::new("group peek", &[&group.group]).of_topic(partition.name()).into()))
     })
 }
 

@@ -20,22 +20,28 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    super::partitions(facts, |group, one| hit(facts, group, one))
+    super::partitions(facts, |group, partition| hit(facts, group, partition))
 }
 
-fn hit(facts: &Facts, group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
-    let is_read = group.subscribed.as_ref()?.contains(&one.topic) || one.has_reader;
-    let lag = one.lag().filter(|lag| *lag > 0)?;
+fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+    let is_read = group.subscribed.as_ref()?.contains(&partition.topic) || partition.has_reader;
+    let lag = partition.lag().filter(|lag| *lag > 0)?;
     if is_read || group.members? == 0 {
         return None;
     }
-    let before = facts.earlier.as_ref().and_then(|earlier| {
-        let more = lag - earlier.partition(&group.group, one)?.lag()?;
+    let growth = facts.earlier.as_ref().and_then(|earlier| {
+        let more = lag - earlier.partition(&group.group, partition)?.lag()?;
         Some(format!(", {more} more than {} ago", span(earlier.ms)))
     });
-    let message =
-        format!("no member reads {}, which has a lag of {lag}{}", one.topic, before.unwrap_or_default());
-    Some((message, Command::new("group delete-offsets", &[&group.group]).of_topic(one.topic.as_str()).into()))
+    let message = format!(
+        "no member reads {}, which has a lag of {lag}{}",
+        partition.topic,
+        growth.unwrap_or_default()
+    );
+    Some((
+        message,
+        Command::new("group delete-offsets", &[&group.group]).of_topic(partition.topic.as_str()).into(),
+    ))
 }
 
 #[cfg(test)]
