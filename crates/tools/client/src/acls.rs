@@ -17,7 +17,7 @@ use crate::error::ClientError;
 /// The number in a filter that matches every value.
 const ANY: i8 = 1;
 /// The most rules in one request. Kafka's controller refuses more than 10,000.
-const RULES_A_REQUEST: usize = 1000;
+const RULES_PER_REQUEST: usize = 1000;
 
 /// The rules of a cluster.
 #[derive(Clone, Debug, Default)]
@@ -46,11 +46,11 @@ pub fn list(cluster: &mut Cluster) -> Result<Listed, ClientError> {
     cluster.with(Target::Any, deadline, |connection| {
         let version = connection.version(ApiKey::DescribeAcls)?;
         let answer: DescribeAclsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-        ClientError::of_code("cannot list the ACLs", answer.error_code, answer.error_message)?;
+        ClientError::check_code("cannot list the ACLs", answer.error_code, answer.error_message)?;
         let mut listed = Listed::default();
         for resource in &answer.resources {
-            for one in &resource.acls {
-                match rule(resource, one) {
+            for entry in &resource.acls {
+                match rule(resource, entry) {
                     Some(rule) => listed.rules.push(rule),
                     None => listed.unknown += 1,
                 }
@@ -61,15 +61,15 @@ pub fn list(cluster: &mut Cluster) -> Result<Listed, ClientError> {
     })
 }
 
-fn rule(resource: &DescribeAclsResource<'_>, one: &AclDescription<'_>) -> Option<Acl> {
+fn rule(resource: &DescribeAclsResource<'_>, entry: &AclDescription<'_>) -> Option<Acl> {
     Some(Acl {
         resource_type: ResourceType::from_code(resource.resource_type)?,
         name: resource.resource_name.to_owned(),
         pattern_type: PatternType::from_code(resource.pattern_type)?,
-        principal: one.principal.to_owned(),
-        host: one.host.to_owned(),
-        operation: AclOperation::from_code(one.operation)?,
-        permission: Permission::from_code(one.permission_type)?,
+        principal: entry.principal.to_owned(),
+        host: entry.host.to_owned(),
+        operation: AclOperation::from_code(entry.operation)?,
+        permission: Permission::from_code(entry.permission_type)?,
     })
 }
 
@@ -78,7 +78,7 @@ fn rule(resource: &DescribeAclsResource<'_>, one: &AclDescription<'_>) -> Option
 /// # Errors
 /// If the cluster refuses a rule or does not answer.
 pub fn create(cluster: &mut Cluster, rules: &[Acl]) -> Result<(), ClientError> {
-    for part in rules.chunks(RULES_A_REQUEST) {
+    for part in rules.chunks(RULES_PER_REQUEST) {
         let creations = part.iter().map(|rule| AclCreation {
             resource_type: rule.resource_type as i8,
             resource_name: &rule.name,
@@ -88,11 +88,16 @@ pub fn create(cluster: &mut Cluster, rules: &[Acl]) -> Result<(), ClientError> {
             operation: rule.operation.code(),
             permission_type: rule.permission as i8,
         });
-        let (deadline, request) = (cluster.deadline(), CreateAclsRequest { creations: creations.collect() });
+        let request = CreateAclsRequest { creations: creations.collect() };
+        let deadline = cluster.deadline();
         cluster.with(Target::Any, deadline, |connection| {
             let version = connection.version(ApiKey::CreateAcls)?;
             let answer: CreateAclsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-            check("create", rules.len(), answer.results.iter().map(|one| (one.error_code, one.error_message)))
+            check(
+                "create",
+                rules.len(),
+                answer.results.iter().map(|result| (result.error_code, result.error_message)),
+            )
         })?;
     }
     Ok(())
@@ -103,7 +108,7 @@ pub fn create(cluster: &mut Cluster, rules: &[Acl]) -> Result<(), ClientError> {
 /// # Errors
 /// If the cluster refuses a rule or does not answer.
 pub fn delete(cluster: &mut Cluster, rules: &[Acl]) -> Result<(), ClientError> {
-    for part in rules.chunks(RULES_A_REQUEST) {
+    for part in rules.chunks(RULES_PER_REQUEST) {
         let filters = part.iter().map(|rule| DeleteAclsFilter {
             resource_type_filter: rule.resource_type as i8,
             resource_name_filter: Some(&rule.name),
@@ -113,13 +118,14 @@ pub fn delete(cluster: &mut Cluster, rules: &[Acl]) -> Result<(), ClientError> {
             operation: rule.operation.code(),
             permission_type: rule.permission as i8,
         });
-        let (deadline, request) = (cluster.deadline(), DeleteAclsRequest { filters: filters.collect() });
+        let request = DeleteAclsRequest { filters: filters.collect() };
+        let deadline = cluster.deadline();
         cluster.with(Target::Any, deadline, |connection| {
             let version = connection.version(ApiKey::DeleteAcls)?;
             let answer: DeleteAclsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
             let results = answer.filter_results.iter().flat_map(|filter| {
-                let of_rules = filter.matching_acls.iter().map(|one| (one.error_code, one.error_message));
-                of_rules.chain([(filter.error_code, filter.error_message)])
+                let rule_results = filter.matching_acls.iter().map(|acl| (acl.error_code, acl.error_message));
+                rule_results.chain([(filter.error_code, filter.error_message)])
             });
             check("delete", rules.len(), results)
         })?;
@@ -127,7 +133,7 @@ pub fn delete(cluster: &mut Cluster, rules: &[Acl]) -> Result<(), ClientError> {
     Ok(())
 }
 
-/// The first error. Kafka decides each rule by itself, so the message says how many failed.
+/// Returns the first error among the results. Kafka decides each rule by itself, so the message says how many failed.
 fn check<'a>(
     verb: &str,
     total: usize,

@@ -29,6 +29,7 @@ struct Task<'a, W, T> {
 }
 
 impl<W, T> Task<'_, W, T> {
+    /// Opens a connection if there is none, calls `ask`, and stores the outcome in the task.
     fn run(
         &mut self,
         options: &Options,
@@ -39,7 +40,10 @@ impl<W, T> Task<'_, W, T> {
             Some(connection) => connection,
             None => match Connection::open(self.address, options, deadline) {
                 Ok(connection) => connection,
-                Err(error) => return self.outcome = Err(error),
+                Err(error) => {
+                    self.outcome = Err(error);
+                    return;
+                }
             },
         };
         self.outcome = ask(&mut connection, self.work, deadline, &mut self.found);
@@ -71,18 +75,21 @@ impl Cluster {
             };
             tasks.push(Task { address, work, connection, until, found: T::default(), outcome });
         }
+
         let options = &self.options;
-        for part in tasks.chunks_mut(BROKERS_AT_ONCE) {
-            if let [task] = part {
+        for chunk in tasks.chunks_mut(BROKERS_AT_ONCE) {
+            // A single broker needs no thread.
+            if let [task] = chunk {
                 task.run(options, &ask);
                 continue;
             }
             thread::scope(|scope| {
-                for task in part {
+                for task in chunk {
                     scope.spawn(|| task.run(options, &ask));
                 }
             });
         }
+
         let mut answers = Vec::with_capacity(tasks.len());
         for task in tasks {
             if let Some(connection) = task.connection {

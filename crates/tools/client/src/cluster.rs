@@ -64,14 +64,14 @@ impl Cluster {
             silent_brokers: SilentBrokers::default(),
         };
         let deadline = cluster.deadline();
-        cluster.any(deadline)?;
+        cluster.any_broker(deadline)?;
         Ok(cluster)
     }
 
     /// Creates another instance with its own connections and its own stop, for another thread.
     ///
     /// # Errors
-    /// Those of [`Cluster::connect`].
+    /// The same as for [`Cluster::connect`].
     pub fn another(&self, stop: Stop) -> Result<Self, ClientError> {
         Self::connect(self.bootstrap.clone(), Options { stop, ..self.options.clone() })
     }
@@ -156,7 +156,7 @@ impl Cluster {
         let mut backoff = Backoff::default();
         loop {
             let metadata = self.metadata(Some(topics))?;
-            match all_led(&metadata, topics) {
+            match check_leaders(&metadata, topics) {
                 Ok(()) => return Ok(metadata),
                 Err(error) if error.is_transient() => backoff.wait(deadline, &self.options.stop, error)?,
                 Err(error) => return Err(error),
@@ -174,12 +174,12 @@ impl Cluster {
         deadline: Deadline,
     ) -> Result<&mut Connection, ClientError> {
         let address = match target {
-            Target::Any => self.any(deadline)?,
+            Target::Any => self.any_broker(deadline)?,
             Target::Controller => self.controller(deadline)?,
             Target::Coordinator(group) => self.coordinator(group, deadline)?,
             Target::Broker(address) => address.clone(),
         };
-        self.to(&address, deadline)
+        self.connection_to(&address, deadline)
     }
 
     /// Returns the coordinator of a group, from memory or from the cluster.
@@ -208,6 +208,7 @@ impl Cluster {
                 coordinators::find(connection, &unknown, deadline)
             })?;
         }
+
         for (group, address) in &found {
             if let Ok(address) = address {
                 self.remember_coordinator(group, address);
@@ -241,12 +242,17 @@ impl Cluster {
         self.connections.retain(|_, connection| is_idle(connection));
     }
 
-    /// The connection to a broker with an unanswered request.
-    pub(crate) fn connection_as_it_is(&mut self, address: &Address) -> Option<&mut Connection> {
+    /// Returns the open connection to a broker, even if it has an unanswered request. The caller can then receive the answer.
+    pub(crate) fn existing_connection(&mut self, address: &Address) -> Option<&mut Connection> {
         self.connections.get_mut(address)
     }
 
-    fn to(&mut self, address: &Address, deadline: Deadline) -> Result<&mut Connection, ClientError> {
+    /// Returns an idle connection to a broker. A connection that is broken or still waits for an answer is replaced.
+    fn connection_to(
+        &mut self,
+        address: &Address,
+        deadline: Deadline,
+    ) -> Result<&mut Connection, ClientError> {
         if !self.connections.get(address).is_some_and(is_idle) {
             self.connections.remove(address);
             let connection = Connection::open(address, &self.options, deadline)?;
@@ -256,24 +262,25 @@ impl Cluster {
     }
 
     /// Returns a connected broker, or the first one that can be connected.
-    fn any(&mut self, deadline: Deadline) -> Result<Address, ClientError> {
+    fn any_broker(&mut self, deadline: Deadline) -> Result<Address, ClientError> {
         if let Some((address, _)) = self.connections.iter().find(|(_, connection)| is_idle(connection)) {
             return Ok(address.clone());
         }
         let others = self.brokers.iter().filter(|address| !self.bootstrap.contains(address));
         let addresses: Vec<Address> = self.bootstrap.iter().chain(others).cloned().collect();
-        let mut last = None;
-        for (place, address) in addresses.iter().enumerate() {
+        let mut last_error = None;
+        for (index, address) in addresses.iter().enumerate() {
             // A broker that accepts the connection and does not answer must leave time for the following ones.
-            let behind = u32::try_from(addresses.len() - place).unwrap_or(u32::MAX);
-            let share = deadline.left().unwrap_or_default() / behind;
-            match self.to(address, deadline.or_after(share)) {
+            let addresses_left = u32::try_from(addresses.len() - index).unwrap_or(u32::MAX);
+            let share = deadline.left().unwrap_or_default() / addresses_left;
+            match self.connection_to(address, deadline.or_after(share)) {
                 Ok(_) => return Ok(address.clone()),
                 Err(ClientError::Stopped) => return Err(ClientError::Stopped),
-                Err(error) => last = Some(error),
+                Err(error) => last_error = Some(error),
             }
         }
-        Err(last.unwrap_or_else(|| ClientError::refused("the cluster", ErrorCode::BrokerNotAvailable, None)))
+        Err(last_error
+            .unwrap_or_else(|| ClientError::refused("the cluster", ErrorCode::BrokerNotAvailable, None)))
     }
 
     fn controller(&mut self, deadline: Deadline) -> Result<Address, ClientError> {
@@ -284,7 +291,7 @@ impl Cluster {
         // A cluster without a controller in its metadata forwards such requests itself.
         match &self.controller {
             Some(address) => Ok(address.clone()),
-            None => self.any(deadline),
+            None => self.any_broker(deadline),
         }
     }
 }
@@ -294,17 +301,14 @@ pub(crate) fn is_idle(connection: &Connection) -> bool {
     connection.is_usable() && connection.unanswered() == 0
 }
 
-fn all_led(metadata: &Metadata, topics: &[&str]) -> Result<(), ClientError> {
+/// Checks that these topics exist, and that each of their partitions has a leader or is offline.
+fn check_leaders(metadata: &Metadata, topics: &[&str]) -> Result<(), ClientError> {
     for name in topics {
-        let found = metadata.topic(name);
-        let error = found.map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
-        if error != ErrorCode::None {
-            return Err(ClientError::refused(*name, error, None));
-        }
-        for partition in found.into_iter().flat_map(|topic| &topic.partitions) {
-            match metadata.leader(name, partition.index) {
-                Err(error) if !error.is_offline() => return Err(error),
-                _ => {}
+        for partition in &metadata.existing_topic(name)?.partitions {
+            if let Err(error) = metadata.leader(name, partition.index)
+                && !error.is_offline()
+            {
+                return Err(error);
             }
         }
     }

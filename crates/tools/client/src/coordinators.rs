@@ -15,7 +15,7 @@ use crate::error::ClientError;
 /// The first version with several groups in one request.
 const MANY_KEYS_FROM: i16 = 4;
 /// The number of groups in one request.
-const KEYS_A_REQUEST: usize = 500;
+const KEYS_PER_REQUEST: usize = 500;
 
 type Found = BTreeMap<String, Result<Address, ClientError>>;
 
@@ -28,14 +28,14 @@ pub(crate) fn find(
     let version = connection.version(ApiKey::FindCoordinator)?;
     let mut found: Found = BTreeMap::new();
     if version >= MANY_KEYS_FROM {
-        let requests = groups.chunks(KEYS_A_REQUEST).map(|part| FindCoordinatorRequest {
+        let requests = groups.chunks(KEYS_PER_REQUEST).map(|part| FindCoordinatorRequest {
             coordinator_keys: part.to_vec(),
             ..FindCoordinatorRequest::default()
         });
         connection.pipeline(requests, version, deadline, |answer| {
             let answer: FindCoordinatorResponse<'_> = answer.decode()?;
-            for one in &answer.coordinators {
-                found.insert(one.key.to_owned(), read(one.key, one));
+            for coordinator in &answer.coordinators {
+                found.insert(coordinator.key.to_owned(), read_address(coordinator.key, coordinator));
             }
             Ok(())
         })?;
@@ -44,7 +44,7 @@ pub(crate) fn find(
         let requests = groups.iter().map(|group| FindCoordinatorRequest { key: group, ..Default::default() });
         connection.pipeline(requests, version, deadline, |answer| {
             let answer: FindCoordinatorResponse<'_> = answer.decode()?;
-            let one = Coordinator {
+            let coordinator = Coordinator {
                 key: "",
                 node_id: answer.node_id,
                 host: answer.host,
@@ -54,7 +54,7 @@ pub(crate) fn find(
             };
             // The answers have the order of the requests.
             if let Some(group) = asked.next() {
-                found.insert((*group).to_owned(), read(group, &one));
+                found.insert((*group).to_owned(), read_address(group, &coordinator));
             }
             Ok(())
         })?;
@@ -69,14 +69,14 @@ pub(crate) fn find(
 
 /// The error for a group that is missing in the answer.
 pub(crate) fn missing(group: &str) -> ClientError {
-    ClientError::Incomplete { what: "FindCoordinator".to_owned(), lacks: group.to_owned() }
+    ClientError::incomplete("FindCoordinator", group)
 }
 
-fn read(group: &str, one: &Coordinator<'_>) -> Result<Address, ClientError> {
+fn read_address(group: &str, coordinator: &Coordinator<'_>) -> Result<Address, ClientError> {
     let what = || format!("coordinator of group {group}");
-    if one.error_code != ErrorCode::None {
-        return Err(ClientError::refused(what(), one.error_code, one.error_message));
+    if coordinator.error_code != ErrorCode::None {
+        return Err(ClientError::refused(what(), coordinator.error_code, coordinator.error_message));
     }
-    Address::advertised(one.host, one.port)
+    Address::advertised(coordinator.host, coordinator.port)
         .ok_or_else(|| ClientError::refused(what(), ErrorCode::CoordinatorNotAvailable, None))
 }

@@ -10,12 +10,13 @@ use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::cluster::Cluster;
 use crate::error::ClientError;
-use crate::leaders::{PerPartition, each_partition};
+use crate::leaders::{Asked, PerPartition, each_partition};
 use crate::offsets::{self, Moment};
+use crate::sentinel::non_negative;
 use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The number of partitions in one request.
-const PARTITIONS_A_REQUEST: usize = 2000;
+const PARTITIONS_PER_REQUEST: usize = 2000;
 
 /// The end of a leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,37 +35,19 @@ pub fn ends(
     cluster: &mut Cluster,
     asked: &BTreeMap<TopicPartition, LeaderEpoch>,
 ) -> Result<PerPartition<Option<EpochEnd>>, ClientError> {
-    each_partition(cluster, asked, |connection, of_it, deadline, found| {
+    each_partition(cluster, asked, |connection, partitions_of_leader, deadline, found| {
         let version = connection.version(ApiKey::OffsetForLeaderEpoch)?;
-        let requests = of_it.chunks(PARTITIONS_A_REQUEST).map(|part| OffsetForLeaderEpochRequest {
-            // This means a consumer, not a replica.
-            replica_id: -1,
-            topics: by_topic(part.iter().copied())
-                .into_iter()
-                .map(|(topic, partitions)| OffsetForLeaderTopic {
-                    topic,
-                    partitions: partitions
-                        .into_iter()
-                        .map(|(index, epoch)| question(index, *epoch))
-                        .collect(),
-                })
-                .collect(),
-        });
+        let requests = partitions_of_leader.chunks(PARTITIONS_PER_REQUEST).map(request);
         connection.pipeline(requests, version, deadline, |answer| {
             let answer: OffsetForLeaderEpochResponse<'_> = answer.decode()?;
             for topic in &answer.topics {
-                for one in &topic.partitions {
-                    let place = TopicPartition::new(topic.topic, PartitionIndex(one.partition));
-                    let outcome = match one.error_code {
-                        ErrorCode::None => {
-                            Ok((one.leader_epoch >= 0 && one.end_offset >= 0).then_some(EpochEnd {
-                                epoch: LeaderEpoch(one.leader_epoch),
-                                end: Offset(one.end_offset),
-                            }))
-                        }
-                        code => Err(ClientError::refused(place.to_string(), code, None)),
+                for result in &topic.partitions {
+                    let partition = TopicPartition::new(topic.topic, PartitionIndex(result.partition));
+                    let outcome = match result.error_code {
+                        ErrorCode::None => Ok(epoch_end(result.leader_epoch, result.end_offset)),
+                        code => Err(ClientError::refused(partition.to_string(), code, None)),
                     };
-                    found.insert(place, outcome);
+                    found.insert(partition, outcome);
                 }
             }
             Ok(())
@@ -72,21 +55,54 @@ pub fn ends(
     })
 }
 
-fn question(index: PartitionIndex, epoch: LeaderEpoch) -> OffsetForLeaderPartition {
-    OffsetForLeaderPartition {
-        partition: index.0,
-        leader_epoch: epoch.0,
-        ..OffsetForLeaderPartition::default()
+fn request<'a>(asked: &[Asked<'a, LeaderEpoch>]) -> OffsetForLeaderEpochRequest<'a> {
+    let mut topics = Vec::new();
+    for (topic, epochs) in by_topic(asked.iter().copied()) {
+        let partitions = epochs.into_iter().map(|(index, epoch)| OffsetForLeaderPartition {
+            partition: index.0,
+            leader_epoch: epoch.0,
+            ..OffsetForLeaderPartition::default()
+        });
+        topics.push(OffsetForLeaderTopic { topic, partitions: partitions.collect() });
     }
+    // The replica id −1 means that a consumer asks.
+    OffsetForLeaderEpochRequest { replica_id: -1, topics }
+}
+
+fn epoch_end(epoch: i32, end_offset: i64) -> Option<EpochEnd> {
+    Some(EpochEnd { epoch: LeaderEpoch(non_negative(epoch)?), end: Offset(non_negative(end_offset)?) })
 }
 
 /// The state of the search for one offset.
 struct Search {
     offset: Offset,
-    /// The epoch is higher than this one.
+    /// The wanted epoch is higher than this epoch.
     above: i32,
-    /// The epoch is this one or a lower one.
-    up_to: EpochEnd,
+    /// The wanted epoch is this epoch or a lower one.
+    up_to: LeaderEpoch,
+}
+
+impl Search {
+    /// The next epoch whose end is requested.
+    fn middle(&self) -> LeaderEpoch {
+        let middle = self.above + (self.up_to.0 - self.above) / 2;
+        LeaderEpoch(middle.max(self.above + 1).max(0))
+    }
+
+    /// Halves the range with the end of the epoch `asked`.
+    fn narrow(&mut self, asked: LeaderEpoch, answer: EpochEnd) {
+        // An epoch that ends at the offset or later has the record before the offset, or follows the epoch that has it.
+        if answer.end >= self.offset {
+            self.up_to = answer.epoch;
+        } else {
+            self.above = asked.0;
+        }
+    }
+
+    /// Whether `up_to` is the only epoch left.
+    fn is_done(&self) -> bool {
+        self.above + 1 >= self.up_to.0
+    }
 }
 
 /// The leader epoch of the record before each offset, which a consumer commits with the offset. `None` if there is no record before
@@ -101,48 +117,44 @@ pub fn before(
     offsets: &BTreeMap<TopicPartition, Offset>,
 ) -> Result<BTreeMap<TopicPartition, Option<LeaderEpoch>>, ClientError> {
     let mut found: BTreeMap<TopicPartition, Option<LeaderEpoch>> =
-        offsets.keys().map(|one| (one.clone(), None)).collect();
+        offsets.keys().map(|partition| (partition.clone(), None)).collect();
     let starts = offsets::look_up_all(cluster, offsets.keys().cloned(), Moment::Earliest)?;
     let latest = offsets::look_up_all(cluster, offsets.keys().cloned(), Moment::Latest)?;
-    let mut open: BTreeMap<TopicPartition, Search> = BTreeMap::new();
-    for (one, offset) in offsets {
-        let (Some(Ok(Some(start))), Some(Ok(Some(end)))) = (starts.get(one), latest.get(one)) else {
-            continue;
-        };
-        let (Some(first), Some(current)) = (start.leader_epoch, end.leader_epoch) else { continue };
+
+    let mut searches: BTreeMap<TopicPartition, Search> = BTreeMap::new();
+    for (partition, offset) in offsets {
+        let Some(Ok(Some(start))) = starts.get(partition) else { continue };
+        let Some(Ok(Some(end))) = latest.get(partition) else { continue };
+        let Some(first_epoch) = start.leader_epoch else { continue };
+        let Some(current_epoch) = end.leader_epoch else { continue };
         if *offset > start.offset && *offset <= end.offset {
-            let up_to = EpochEnd { epoch: current, end: end.offset };
-            // For epochs below the first one in the log, a broker returns the requested epoch.
-            open.insert(one.clone(), Search { offset: *offset, above: first.0 - 1, up_to });
+            // For epochs below the first one in the log, a broker returns the requested epoch. So the search begins at the first one.
+            searches.insert(
+                partition.clone(),
+                Search { offset: *offset, above: first_epoch.0 - 1, up_to: current_epoch },
+            );
         }
     }
-    while !open.is_empty() {
-        let middles = open.iter().map(|(one, search)| (one.clone(), LeaderEpoch(middle(search)))).collect();
+
+    while !searches.is_empty() {
+        let middles =
+            searches.iter().map(|(partition, search)| (partition.clone(), search.middle())).collect();
         let answers = ends(cluster, &middles)?;
-        open.retain(|one, search| {
-            let (Some(Ok(Some(answer))), Some(asked)) = (answers.get(one), middles.get(one)) else {
-                return false;
-            };
-            // Otherwise a broken broker could keep the search from ending.
-            if answer.epoch > *asked {
-                return false;
+
+        for (partition, mut search) in std::mem::take(&mut searches) {
+            let Some(Ok(Some(answer))) = answers.get(&partition) else { continue };
+            let asked = search.middle();
+            // Only a broken broker answers with a higher epoch, which could keep the search from ending.
+            if answer.epoch > asked {
+                continue;
             }
-            if answer.end >= search.offset {
-                search.up_to = *answer;
+            search.narrow(asked, *answer);
+            if search.is_done() {
+                found.insert(partition, Some(search.up_to));
             } else {
-                search.above = asked.0;
+                searches.insert(partition, search);
             }
-            if search.above + 1 < search.up_to.epoch.0 {
-                return true;
-            }
-            found.insert(one.clone(), Some(search.up_to.epoch));
-            false
-        });
+        }
     }
     Ok(found)
-}
-
-fn middle(search: &Search) -> i32 {
-    let (above, up_to) = (search.above, search.up_to.epoch.0);
-    (above + (up_to - above) / 2).max(above + 1).max(0)
 }

@@ -1,5 +1,6 @@
 //! The errors of requests to a cluster, with messages for people.
 
+use std::fmt;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -202,8 +203,13 @@ impl ClientError {
         Self::Refused { what: what.into(), code, message: message.map(str::to_owned) }
     }
 
-    /// Converts the error code of an operation to a result.
-    pub(crate) fn of_code(
+    /// The error for a response to `what` that lacks a necessary part.
+    pub(crate) fn incomplete(what: &str, lacks: impl fmt::Display) -> Self {
+        Self::Incomplete { what: what.to_owned(), lacks: lacks.to_string() }
+    }
+
+    /// Returns a refusal, unless the code means success.
+    pub(crate) fn check_code(
         what: impl Into<String>,
         code: ErrorCode,
         message: Option<&str>,
@@ -305,14 +311,14 @@ pub fn explain(code: ErrorCode, message: Option<&str>) -> String {
     };
     let name = code.name();
     let shown = if words.is_empty() { format!("[{name}]") } else { format!("{words} [{name}]") };
-    match message.filter(|message| !message.is_empty() && !is_complete(code)) {
-        Some(message) => format!("{shown}: {message}"),
-        None => shown,
+    match message {
+        Some(message) if !message.is_empty() && !message_repeats_code(code) => format!("{shown}: {message}"),
+        _ => shown,
     }
 }
 
 /// Whether the broker's message only repeats the meaning of the code.
-fn is_complete(code: ErrorCode) -> bool {
+fn message_repeats_code(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::TopicAlreadyExists

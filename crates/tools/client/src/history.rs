@@ -7,6 +7,7 @@ use milepost_wire::messages::read_history::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
+use crate::sentinel::non_negative;
 use crate::{ClientError, Cluster, Target};
 
 pub use milepost_wire::messages::acknowledge_skips::SkippedRange;
@@ -23,9 +24,9 @@ pub struct Asked<'a> {
     pub from: Timestamp,
     /// The [`Page::next`] of the last page; the default for the first one.
     pub cursor: Cursor,
-    /// `None`: all. Too many names mean all too.
+    /// The wanted groups. `None` means all groups, and so do more names than a request can have.
     pub groups: Option<Vec<&'a str>>,
-    /// The topics whose logs are wanted, in the same way.
+    /// The topics whose logs are wanted. `None` means all topics, and so do more names than a request can have.
     pub topics: Option<Vec<&'a str>>,
 }
 
@@ -36,9 +37,9 @@ pub struct Cursor(Option<i64>);
 /// Whether a server records its history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It does.
+    /// The server records its history.
     Recording,
-    /// Its settings say no.
+    /// The server's settings disable the history.
     Disabled,
     /// The format level of its cluster is too low.
     BelowFormatLevel,
@@ -47,9 +48,9 @@ pub enum State {
 /// Why a server cannot tell whether a group was given the records that it has committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Doubt {
-    /// They went to a client that reads for other groups too.
+    /// The records went to a client that reads for other groups too.
     SharedClient,
-    /// They went to a client without a group.
+    /// The records went to a client without a group.
     ReaderWithoutGroup,
 }
 
@@ -68,15 +69,15 @@ pub struct Page {
     pub is_disk_full: bool,
     /// On the first page of events: whether the log has each event from before the request, or a gap.
     pub is_current: bool,
-    /// The time until which it has.
+    /// The time until which the log has each event, or a gap.
     pub through: Option<Timestamp>,
     /// On a first page: the named groups that the client may not describe.
     pub refused_groups: Vec<String>,
     /// On the first page of events: the groups that the server has lately been unable to check for skips.
     pub unchecked_groups: Vec<(String, Doubt)>,
-    /// There may be none although more follow.
+    /// The chunks of this page. There may be none although more pages follow.
     pub chunks: Vec<Vec<u8>>,
-    /// `None` at the end.
+    /// Where the next page begins; `None` at the end of the log.
     pub next: Option<Cursor>,
 }
 
@@ -112,10 +113,10 @@ pub fn page(cluster: &mut Cluster, asked: &Asked<'_>) -> Result<Option<Page>, Cl
         let version = connection.version(ApiKey::ReadHistory)?;
         let answer = connection.call(&request, version, deadline)?;
         let answer: ReadHistoryResponse<'_> = answer.decode()?;
-        ClientError::of_code(WHAT, answer.error_code, answer.error_message)?;
+        ClientError::check_code(WHAT, answer.error_code, answer.error_message)?;
         if answer.has_more && answer.next_offset <= request.offset {
-            // The server still downloads it.
-            ClientError::of_code(WHAT, ErrorCode::RequestTimedOut, None)?;
+            // The page has made no progress, because the server still downloads this part of the log. A timeout makes `with` ask again.
+            return Err(ClientError::refused(WHAT, ErrorCode::RequestTimedOut, None));
         }
         Ok(Some(Page {
             state: match answer.state {
@@ -125,7 +126,7 @@ pub fn page(cluster: &mut Cluster, asked: &Asked<'_>) -> Result<Option<Page>, Cl
             },
             is_current: answer.is_current,
             is_disk_full: answer.is_disk_full,
-            through: (answer.through_timestamp >= 0).then_some(Timestamp(answer.through_timestamp)),
+            through: non_negative(answer.through_timestamp).map(Timestamp),
             refused_groups: answer.refused_groups.iter().map(|group| group.group_id.to_owned()).collect(),
             unchecked_groups: answer
                 .unchecked_groups
@@ -133,7 +134,7 @@ pub fn page(cluster: &mut Cluster, asked: &Asked<'_>) -> Result<Option<Page>, Cl
                 .map(|group| (group.group_id.to_owned(), Doubt::from_wire(group.reason)))
                 .collect(),
             chunks: answer.chunks.iter().map(|chunk| chunk.to_vec()).collect(),
-            next: answer.has_more.then_some(Cursor(Some(answer.next_offset))),
+            next: if answer.has_more { Some(Cursor(Some(answer.next_offset))) } else { None },
         }))
     })
 }
@@ -154,15 +155,12 @@ pub fn acknowledge(
     let deadline = cluster.deadline();
     cluster.with(Target::Any, deadline, |connection| {
         if !connection.has(ApiKey::AcknowledgeSkips) {
-            return ClientError::of_code(
-                WHAT,
-                ErrorCode::UnsupportedVersion,
-                Some("update the server to 0.1.3 or later"),
-            );
+            let advice = "update the server to 0.1.3 or later";
+            return Err(ClientError::refused(WHAT, ErrorCode::UnsupportedVersion, Some(advice)));
         }
         let version = connection.version(ApiKey::AcknowledgeSkips)?;
         let answer = connection.call(&request, version, deadline)?;
         let answer: AcknowledgeSkipsResponse<'_> = answer.decode()?;
-        ClientError::of_code(WHAT, answer.error_code, answer.error_message)
+        ClientError::check_code(WHAT, answer.error_code, answer.error_message)
     })
 }

@@ -6,8 +6,6 @@ use milepost_batch::BatchView;
 use milepost_model::{Offset, ProducerId};
 use milepost_wire::messages::fetch::AbortedTransaction;
 
-use crate::offsets::Moment;
-
 /// Which records of transactions are read (`isolation.level`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Isolation {
@@ -19,15 +17,6 @@ pub enum Isolation {
 }
 
 impl Isolation {
-    /// The end of the readable records.
-    #[must_use]
-    pub fn end(self) -> Moment {
-        match self {
-            Self::ReadUncommitted => Moment::Latest,
-            Self::ReadCommitted => Moment::LatestStable,
-        }
-    }
-
     pub(crate) fn on_the_wire(self) -> i8 {
         match self {
             Self::ReadUncommitted => 0,
@@ -41,7 +30,9 @@ pub(crate) fn aborted_batches<'a>(
     batches: impl Iterator<Item = BatchView<'a>>,
     aborted: &[AbortedTransaction],
 ) -> BTreeSet<Offset> {
-    let aborted = aborted.iter().map(|one| (ProducerId(one.producer_id), Offset(one.first_offset)));
+    let aborted = aborted
+        .iter()
+        .map(|transaction| (ProducerId(transaction.producer_id), Offset(transaction.first_offset)));
     milepost_batch::aborted_batches(batches, aborted)
 }
 

@@ -10,7 +10,6 @@ use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
-use crate::metadata::Metadata;
 use crate::topic_partition::TopicPartition;
 
 /// How long to wait for a partition that no broker can use: enough for another replica to become the leader.
@@ -34,80 +33,97 @@ pub(crate) fn each_partition<A: Sync, T: Send>(
     + Sync,
 ) -> Result<PerPartition<T>, ClientError> {
     let deadline = cluster.deadline();
-    let until = cluster.silent_brokers.until(deadline);
-    let until_if_offline = until.or_after(OFFLINE_WAIT);
+    let retry_deadline = cluster.silent_brokers.until(deadline);
+    let offline_deadline = retry_deadline.or_after(OFFLINE_WAIT);
     let mut backoff = Backoff::default();
     let mut settled: PerPartition<T> = BTreeMap::new();
+
     loop {
-        let open: Vec<Asked<'_, A>> = asked.iter().filter(|(one, _)| !settled.contains_key(*one)).collect();
-        if open.is_empty() {
+        let pending: Vec<Asked<'_, A>> =
+            asked.iter().filter(|(partition, _)| !settled.contains_key(*partition)).collect();
+        if pending.is_empty() {
             return Ok(settled);
         }
-        let mut names: Vec<&str> = open.iter().map(|(one, _)| &*one.topic).collect();
-        names.dedup();
-        let metadata = cluster.metadata(Some(&names))?;
+
         let mut failed: BTreeMap<TopicPartition, ClientError> = BTreeMap::new();
-        let mut found: PerPartition<T> = BTreeMap::new();
-        let of_each = by_leader(&metadata, &open, &mut found);
-        let answers = cluster.at_once(
-            &of_each,
-            deadline,
-            |connection, of_it: &Vec<Asked<'_, A>>, deadline, found: &mut PerPartition<T>| {
-                ask(connection, of_it, deadline, found)
-            },
-        )?;
-        for (of_it, (of_one, outcome)) in of_each.into_values().zip(answers) {
-            found.extend(of_one.into_iter().filter(|(one, _)| asked.contains_key(one)));
-            let error = match outcome {
-                Err(error) => error,
-                Ok(()) => ClientError::Incomplete {
-                    what: "leader's".to_owned(),
-                    lacks: of_it.first().map_or_else(String::new, |(one, _)| one.to_string()),
-                },
-            };
-            for (one, _) in of_it {
-                found.entry(one.clone()).or_insert_with(|| Err(error.clone()));
-            }
-        }
-        for (one, outcome) in found {
+        for (partition, outcome) in ask_leaders(cluster, asked, &pending, deadline, &ask)? {
             match outcome {
                 Err(error) if error.is_transient() => {
-                    failed.insert(one, error);
+                    failed.insert(partition, error);
                 }
                 outcome => {
-                    settled.insert(one, outcome);
+                    settled.insert(partition, outcome);
                 }
             }
         }
         let Some(error) = failed.values().next().cloned() else { continue };
-        let stop = cluster.options().stop.clone();
-        let is_offline = failed.values().all(ClientError::is_offline);
-        match backoff.wait(if is_offline { until_if_offline } else { until }, &stop, error) {
+
+        // A partition may stay offline until a disk is repaired, so the wait for it is short.
+        let are_all_offline = failed.values().all(ClientError::is_offline);
+        let until = if are_all_offline { offline_deadline } else { retry_deadline };
+        match backoff.wait(until, &cluster.options().stop, error) {
             Ok(()) => {}
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+            // There is no time for another round, so each failed partition keeps its last error.
             Err(_) => {
-                if !is_offline {
+                if !are_all_offline {
                     cluster.silent_brokers.give_up();
                 }
-                settled.extend(failed.into_iter().map(|(one, error)| (one, Err(error))));
+                settled.extend(failed.into_iter().map(|(partition, error)| (partition, Err(error))));
             }
         }
     }
 }
 
-fn by_leader<'a, A, T>(
-    metadata: &Metadata,
-    open: &[Asked<'a, A>],
-    found: &mut PerPartition<T>,
-) -> BTreeMap<Address, Vec<Asked<'a, A>>> {
+/// Finds the leaders of the pending partitions, and asks each of them once. Every pending partition gets a result.
+fn ask_leaders<A: Sync, T: Send>(
+    cluster: &mut Cluster,
+    asked: &BTreeMap<TopicPartition, A>,
+    pending: &[Asked<'_, A>],
+    deadline: Deadline,
+    ask: &(
+         impl Fn(&mut Connection, &[Asked<'_, A>], Deadline, &mut PerPartition<T>) -> Result<(), ClientError>
+         + Sync
+     ),
+) -> Result<PerPartition<T>, ClientError> {
+    let mut topics: Vec<&str> = pending.iter().map(|(partition, _)| &*partition.topic).collect();
+    topics.dedup();
+    let metadata = cluster.metadata(Some(&topics))?;
+
+    let mut outcomes: PerPartition<T> = BTreeMap::new();
     let mut by_leader: BTreeMap<Address, Vec<Asked<'_, A>>> = BTreeMap::new();
-    for (one, what) in open {
-        match metadata.leader(&one.topic, one.partition) {
-            Ok(leader) => by_leader.entry(leader.clone()).or_default().push((one, what)),
+    for &(partition, argument) in pending {
+        match metadata.leader(&partition.topic, partition.partition) {
+            Ok(leader) => by_leader.entry(leader.clone()).or_default().push((partition, argument)),
             Err(error) => {
-                found.insert((*one).clone(), Err(error));
+                outcomes.insert(partition.clone(), Err(error));
             }
         }
     }
-    by_leader
+
+    let answers = cluster.at_once(
+        &by_leader,
+        deadline,
+        |connection, partitions: &Vec<Asked<'_, A>>, deadline, found: &mut PerPartition<T>| {
+            ask(connection, partitions, deadline, found)
+        },
+    )?;
+
+    for (partitions, (found, request_outcome)) in by_leader.into_values().zip(answers) {
+        // An answer about a partition that the caller has not asked for is dropped.
+        outcomes.extend(found.into_iter().filter(|(partition, _)| asked.contains_key(partition)));
+
+        // A partition without an answer gets the error of the request, or else an error about the incomplete response.
+        let error = match request_outcome {
+            Err(error) => error,
+            Ok(()) => {
+                let first = partitions.first().map(|(partition, _)| partition.to_string());
+                ClientError::incomplete("leader's", first.unwrap_or_default())
+            }
+        };
+        for (partition, _) in partitions {
+            outcomes.entry(partition.clone()).or_insert_with(|| Err(error.clone()));
+        }
+    }
+    Ok(outcomes)
 }

@@ -2,7 +2,8 @@
 //!
 //! It connects, agrees on versions, finds leaders and coordinators, repeats requests after temporary errors, and limits the memory
 //! for everything that it stores. [`Connection`] is one socket, [`Cluster`] has all of them. [`topics`], [`offsets`], [`groups`], [`epochs`],
-//! [`stamps`], [`settings`], [`users`], [`acls`], [`Producer`], [`Reader`] and [`GroupMember`] are the operations on a cluster. ADR 13 explains why there is no async runtime.
+//! [`stamps`], [`settings`], [`users`], [`acls`], [`Producer`], [`Reader`] and [`GroupMember`] are the operations on a cluster.
+//! ADR 13 explains why there is no async runtime.
 //!
 //! The crate does not know the broker, prints nothing, and reads neither flags nor the environment. It never guesses: what the cluster
 //! did not report is an error or an `Option`. The command line and `bench` call it.
@@ -12,6 +13,7 @@ mod address;
 mod at_once;
 mod backoff;
 mod cluster;
+mod committed_offset;
 mod connection;
 mod coordinators;
 mod deadline;
@@ -32,8 +34,8 @@ mod producer;
 mod read_back;
 mod reader;
 mod renewed;
-mod sasl;
 mod security;
+mod sentinel;
 pub mod servers;
 pub mod settings;
 mod silent_brokers;

@@ -12,6 +12,7 @@ use crate::address::Address;
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
+use crate::sentinel::non_negative;
 use crate::topic_partition::TopicPartition;
 
 /// The first version in which a client can prevent the creation of missing topics.
@@ -101,12 +102,11 @@ impl Metadata {
     /// # Errors
     /// If it does not exist, or the user may not describe it.
     pub fn existing_topic(&self, name: &str) -> Result<&TopicMetadata, ClientError> {
-        let found = self.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition);
-        let usable = found.and_then(|topic| match topic.error {
-            ErrorCode::None => Ok(topic),
-            error => Err(error),
-        });
-        usable.map_err(|error| ClientError::refused(name, error, None))
+        let Some(topic) = self.topic(name) else {
+            return Err(ClientError::refused(name, ErrorCode::UnknownTopicOrPartition, None));
+        };
+        ClientError::check_code(name, topic.error, None)?;
+        Ok(topic)
     }
 
     /// All partitions of a topic.
@@ -115,7 +115,7 @@ impl Metadata {
     /// If the topic does not exist.
     pub fn partitions_of(&self, name: &str) -> Result<Vec<TopicPartition>, ClientError> {
         let partitions = &self.existing_topic(name)?.partitions;
-        Ok(partitions.iter().map(|one| TopicPartition::new(name, one.index)).collect())
+        Ok(partitions.iter().map(|partition| TopicPartition::new(name, partition.index)).collect())
     }
 
     /// The address of the leader of a partition.
@@ -129,7 +129,7 @@ impl Metadata {
         if found.error != ErrorCode::None {
             return refused(found.error);
         }
-        let Some(partition) = look_up(&found.partitions, |one| one.index.cmp(&partition)) else {
+        let Some(partition) = look_up(&found.partitions, |candidate| candidate.index.cmp(&partition)) else {
             return refused(ErrorCode::UnknownTopicOrPartition);
         };
         if partition.is_offline() {
@@ -147,7 +147,7 @@ fn look_up<T>(sorted: &[T], mut compare: impl FnMut(&T) -> Ordering) -> Option<&
         tests::COMPARISONS.with(|count| count.set(count.get() + 1));
         compare(entry)
     };
-    sorted.binary_search_by(counted).ok().map(|place| &sorted[place])
+    sorted.binary_search_by(counted).ok().map(|index| &sorted[index])
 }
 
 /// Requests topics from one broker; `None` means all of them. Never creates a topic, if the broker supports that.
@@ -175,17 +175,12 @@ pub(crate) fn ask(
 }
 
 fn read(answer: &MetadataResponse<'_>) -> Metadata {
-    let mut brokers: Vec<Broker> = answer
-        .brokers
-        .iter()
-        .filter_map(|one| {
-            Some(Broker {
-                id: one.node_id,
-                address: Address::advertised(one.host, one.port)?,
-                rack: one.rack.map(str::to_owned),
-            })
-        })
-        .collect();
+    let mut brokers = Vec::new();
+    for broker in &answer.brokers {
+        if let Some(address) = Address::advertised(broker.host, broker.port) {
+            brokers.push(Broker { id: broker.node_id, address, rack: broker.rack.map(str::to_owned) });
+        }
+    }
     brokers.sort_by_key(|broker| broker.id);
     let mut topics: Vec<TopicMetadata> = answer.topics.iter().filter_map(topic).collect();
     topics.sort_by(|left, right| left.name.cmp(&right.name));
@@ -203,7 +198,7 @@ fn topic(answer: &MetadataResponseTopic<'_>) -> Option<TopicMetadata> {
     partitions.sort_by_key(|partition| partition.index);
     Some(TopicMetadata {
         name: answer.name?.to_owned(),
-        id: (!answer.topic_id.is_zero()).then_some(answer.topic_id),
+        id: if answer.topic_id.is_zero() { None } else { Some(answer.topic_id) },
         is_internal: answer.is_internal,
         error: answer.error_code,
         partitions,
@@ -213,8 +208,8 @@ fn topic(answer: &MetadataResponseTopic<'_>) -> Option<TopicMetadata> {
 fn partition(answer: &MetadataResponsePartition) -> PartitionMetadata {
     PartitionMetadata {
         index: PartitionIndex(answer.partition_index),
-        leader: (answer.leader_id >= 0).then_some(answer.leader_id),
-        leader_epoch: (answer.leader_epoch >= 0).then_some(LeaderEpoch(answer.leader_epoch)),
+        leader: non_negative(answer.leader_id),
+        leader_epoch: non_negative(answer.leader_epoch).map(LeaderEpoch),
         replicas: answer.replica_nodes.clone(),
         in_sync: answer.isr_nodes.clone(),
         offline: answer.offline_replicas.clone(),

@@ -13,10 +13,12 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
+use crate::committed_offset::{Committed, Pending};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
-use crate::groups::{Committed, Pending, PerGroup};
+use crate::groups::PerGroup;
+use crate::sentinel::non_negative;
 use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The first version in which null means all topics.
@@ -26,7 +28,7 @@ const STABLE_FROM: i16 = 7;
 /// The first version with several groups in one request.
 const GROUPS_FROM: i16 = 8;
 /// The number of groups in one request. A group may have thousands of partitions, and the answer is one frame.
-const GROUPS_A_REQUEST: usize = 50;
+const GROUPS_PER_REQUEST: usize = 50;
 
 /// The result for each partition; `None` if no offset is committed.
 pub(crate) type Offsets = BTreeMap<TopicPartition, Result<Option<Committed>, ClientError>>;
@@ -55,10 +57,10 @@ pub(crate) fn ask(
         return Err(ClientError::refused(what, ErrorCode::UnsupportedVersion, None));
     }
     let require_stable = version >= STABLE_FROM && pending == Pending::Refused;
-    let names = named(wanted);
+    let names = partitions_by_topic(wanted);
     if version >= GROUPS_FROM {
-        let requests = groups.chunks(GROUPS_A_REQUEST).map(|part| OffsetFetchRequest {
-            groups: part.iter().map(|group| about(group, names.as_deref())).collect(),
+        let requests = groups.chunks(GROUPS_PER_REQUEST).map(|part| OffsetFetchRequest {
+            groups: part.iter().map(|group| group_request(group, names.as_deref())).collect(),
             require_stable,
             ..OffsetFetchRequest::default()
         });
@@ -78,7 +80,7 @@ pub(crate) fn ask(
             let answer = answer.decode()?;
             // The answers have the order of the requests.
             if let Some(group) = asked.next() {
-                found.insert((*group).to_owned(), read_one(&answer, group, wanted));
+                found.insert((*group).to_owned(), read_single_group(&answer, group, wanted));
             }
             Ok(())
         })
@@ -86,14 +88,18 @@ pub(crate) fn ask(
 }
 
 /// The partitions by topic; `None` means all.
-fn named(wanted: Wanted<'_>) -> Option<Vec<(&str, Vec<i32>)>> {
+fn partitions_by_topic(wanted: Wanted<'_>) -> Option<Vec<(&str, Vec<i32>)>> {
     let Wanted::Named(partitions) = wanted else { return None };
-    let topics = by_topic(partitions.iter().map(|one| (one, ())));
-    let indexes = |of_it: Vec<(PartitionIndex, ())>| of_it.into_iter().map(|(index, ())| index.0).collect();
-    Some(topics.into_iter().map(|(name, of_it)| (name, indexes(of_it))).collect())
+    let topics = by_topic(partitions.iter().map(|partition| (partition, ())));
+    let indexes =
+        |partitions: Vec<(PartitionIndex, ())>| partitions.into_iter().map(|(index, ())| index.0).collect();
+    Some(topics.into_iter().map(|(name, partitions)| (name, indexes(partitions))).collect())
 }
 
-fn about<'a>(group_id: &'a str, names: Option<&[(&'a str, Vec<i32>)]>) -> OffsetFetchRequestGroup<'a> {
+fn group_request<'a>(
+    group_id: &'a str,
+    names: Option<&[(&'a str, Vec<i32>)]>,
+) -> OffsetFetchRequestGroup<'a> {
     let topic = |(name, indexes): &(&'a str, Vec<i32>)| OffsetFetchRequestTopics {
         name,
         partition_indexes: indexes.clone(),
@@ -115,16 +121,17 @@ fn topics_of_one_group<'a>(names: &[(&'a str, Vec<i32>)]) -> Vec<OffsetFetchRequ
 }
 
 /// The result for a group with an error. Kafka answers for a group that does not exist with no offsets, other brokers with an error.
-fn of_error(group: &str, code: ErrorCode, wanted: Wanted<'_>) -> Result<Offsets, ClientError> {
+fn offsets_after_error(group: &str, code: ErrorCode, wanted: Wanted<'_>) -> Result<Offsets, ClientError> {
     match (code, wanted) {
         (ErrorCode::GroupIdNotFound, Wanted::All) => Ok(Offsets::new()),
         (ErrorCode::GroupIdNotFound, Wanted::Named(partitions)) => {
-            Ok(partitions.iter().map(|one| (one.clone(), Ok(None))).collect())
+            Ok(partitions.iter().map(|partition| (partition.clone(), Ok(None))).collect())
         }
         _ => Err(ClientError::refused(format!("offsets of group {group}"), code, None)),
     }
 }
 
+/// Reads a response of a version that has several groups.
 fn read_groups(answer: &OffsetFetchResponse<'_>, wanted: Wanted<'_>, found: &mut PerGroup<Offsets>) {
     // The groups share the names of their topics, which saves memory and comparisons.
     let mut names: BTreeSet<Arc<str>> = BTreeSet::new();
@@ -135,54 +142,65 @@ fn read_groups(answer: &OffsetFetchResponse<'_>, wanted: Wanted<'_>, found: &mut
                 for topic in &group.topics {
                     let name = names.get(topic.name).cloned().unwrap_or_else(|| topic.name.into());
                     names.insert(Arc::clone(&name));
-                    for one in &topic.partitions {
-                        let epoch = one.committed_leader_epoch;
-                        let place =
-                            TopicPartition::new(Arc::clone(&name), PartitionIndex(one.partition_index));
-                        put(&mut offsets, place, one.error_code, (one.committed_offset, epoch, one.metadata));
+                    for result in &topic.partitions {
+                        let partition =
+                            TopicPartition::new(Arc::clone(&name), PartitionIndex(result.partition_index));
+                        let committed = read_committed(
+                            result.committed_offset,
+                            result.committed_leader_epoch,
+                            result.metadata,
+                        );
+                        insert_offset(&mut offsets, partition, result.error_code, committed);
                     }
                 }
                 Ok(offsets)
             }
-            code => of_error(group.group_id, code, wanted),
+            code => offsets_after_error(group.group_id, code, wanted),
         };
         found.insert(group.group_id.to_owned(), outcome);
     }
 }
 
-fn read_one(
+/// Reads a response of a version that has only one group.
+fn read_single_group(
     answer: &OffsetFetchResponse<'_>,
     group: &str,
     wanted: Wanted<'_>,
 ) -> Result<Offsets, ClientError> {
     if answer.error_code != ErrorCode::None {
-        return of_error(group, answer.error_code, wanted);
+        return offsets_after_error(group, answer.error_code, wanted);
     }
     let mut offsets = Offsets::new();
     for topic in &answer.topics {
-        for one in &topic.partitions {
-            let place = TopicPartition::new(topic.name, PartitionIndex(one.partition_index));
-            let words = (one.committed_offset, one.committed_leader_epoch, one.metadata);
-            put(&mut offsets, place, one.error_code, words);
+        for result in &topic.partitions {
+            let partition = TopicPartition::new(topic.name, PartitionIndex(result.partition_index));
+            let committed =
+                read_committed(result.committed_offset, result.committed_leader_epoch, result.metadata);
+            insert_offset(&mut offsets, partition, result.error_code, committed);
         }
     }
     Ok(offsets)
 }
 
-fn put(
+/// Returns `None` for a negative offset, which means that nothing is committed.
+fn read_committed(offset: i64, leader_epoch: i32, metadata: Option<&str>) -> Option<Committed> {
+    Some(Committed {
+        offset: Offset(non_negative(offset)?),
+        leader_epoch: non_negative(leader_epoch).map(LeaderEpoch),
+        metadata: metadata.unwrap_or_default().to_owned(),
+    })
+}
+
+fn insert_offset(
     offsets: &mut Offsets,
-    place: TopicPartition,
+    partition: TopicPartition,
     code: ErrorCode,
-    (offset, epoch, metadata): (i64, i32, Option<&str>),
+    committed: Option<Committed>,
 ) {
     let outcome = match code {
-        ErrorCode::None => Ok((offset >= 0).then(|| Committed {
-            offset: Offset(offset),
-            leader_epoch: (epoch >= 0).then_some(LeaderEpoch(epoch)),
-            metadata: metadata.unwrap_or_default().to_owned(),
-        })),
+        ErrorCode::None => Ok(committed),
         ErrorCode::GroupIdNotFound => Ok(None),
-        code => Err(ClientError::refused(place.to_string(), code, None)),
+        code => Err(ClientError::refused(partition.to_string(), code, None)),
     };
-    offsets.insert(place, outcome);
+    offsets.insert(partition, outcome);
 }

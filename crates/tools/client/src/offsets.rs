@@ -14,10 +14,11 @@ use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::isolation::Isolation;
 use crate::leaders::{Asked, PerPartition, each_partition};
+use crate::sentinel::non_negative;
 use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The number of partitions in one request.
-const PARTITIONS_A_REQUEST: usize = 2000;
+const PARTITIONS_PER_REQUEST: usize = 2000;
 /// The values for the end and the beginning of the log in a request.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -52,6 +53,17 @@ impl Moment {
     }
 }
 
+impl Isolation {
+    /// The end of the readable records.
+    #[must_use]
+    pub fn end(self) -> Moment {
+        match self {
+            Self::ReadUncommitted => Moment::Latest,
+            Self::ReadCommitted => Moment::LatestStable,
+        }
+    }
+}
+
 /// A position in a log with its offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Found {
@@ -71,11 +83,12 @@ pub fn look_up(
     cluster: &mut Cluster,
     asked: &BTreeMap<TopicPartition, Moment>,
 ) -> Result<PerPartition<Option<Found>>, ClientError> {
-    each_partition(cluster, asked, |connection, of_it, deadline, found| {
+    each_partition(cluster, asked, |connection, partitions, deadline, found| {
+        // A request has one isolation level for all its partitions.
         for isolation in [Isolation::ReadUncommitted, Isolation::ReadCommitted] {
-            let of_it: Vec<Asked<'_, Moment>> =
-                of_it.iter().copied().filter(|(_, moment)| moment.isolation() == isolation).collect();
-            ask(connection, &of_it, isolation, deadline, found)?;
+            let partitions: Vec<Asked<'_, Moment>> =
+                partitions.iter().copied().filter(|(_, moment)| moment.isolation() == isolation).collect();
+            ask(connection, &partitions, isolation, deadline, found)?;
         }
         Ok(())
     })
@@ -84,13 +97,13 @@ pub fn look_up(
 /// Like [`look_up`], for the same position in many partitions.
 ///
 /// # Errors
-/// Those of [`look_up`].
+/// The same as for [`look_up`].
 pub fn look_up_all(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
     moment: Moment,
 ) -> Result<PerPartition<Option<Found>>, ClientError> {
-    look_up(cluster, &partitions.into_iter().map(|one| (one, moment)).collect())
+    look_up(cluster, &partitions.into_iter().map(|partition| (partition, moment)).collect())
 }
 
 /// Finds the offsets of these positions. `None` if no record is that late.
@@ -102,7 +115,7 @@ pub fn list(
     asked: &BTreeMap<TopicPartition, Moment>,
 ) -> Result<BTreeMap<TopicPartition, Option<Offset>>, ClientError> {
     let found = look_up(cluster, asked)?;
-    found.into_iter().map(|(one, found)| Ok((one, found?.map(|found| found.offset)))).collect()
+    found.into_iter().map(|(partition, found)| Ok((partition, found?.map(|found| found.offset)))).collect()
 }
 
 /// The first and last offsets of a log.
@@ -124,57 +137,54 @@ pub fn bounds(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
 ) -> Result<PerPartition<Bounds>, ClientError> {
-    let asked: BTreeMap<TopicPartition, ()> = partitions.into_iter().map(|one| (one, ())).collect();
-    each_partition(cluster, &asked, |connection, of_it, deadline, found| {
+    let asked: BTreeMap<TopicPartition, ()> =
+        partitions.into_iter().map(|partition| (partition, ())).collect();
+    each_partition(cluster, &asked, |connection, partitions, deadline, found| {
         let mut at = |moment: Moment| {
-            let of_it: Vec<Asked<'_, Moment>> = of_it.iter().map(|(one, ())| (*one, &moment)).collect();
+            let partitions: Vec<Asked<'_, Moment>> =
+                partitions.iter().map(|(partition, ())| (*partition, &moment)).collect();
             let mut answers = PerPartition::new();
-            ask(connection, &of_it, moment.isolation(), deadline, &mut answers)?;
+            ask(connection, &partitions, moment.isolation(), deadline, &mut answers)?;
             Ok::<_, ClientError>(answers)
         };
         let mut starts = at(Moment::Earliest)?;
-        let stable = match at(Moment::LatestStable) {
+        let stable_ends = match at(Moment::LatestStable) {
+            // An old broker has no last stable offsets, but can still return the other two.
             Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => PerPartition::new(),
             other => other?,
         };
-        for (one, end) in at(Moment::Latest)? {
-            let start = starts.remove(&one).unwrap_or(Ok(None));
-            let stable = stable.get(&one).and_then(|found| found.as_ref().ok().copied().flatten());
-            let outcome = both(&one, start, end).map(|(start, end)| Bounds {
-                start,
-                end,
-                stable_end: stable.map(|found| found.offset),
-            });
-            found.insert(one, outcome);
+
+        for (partition, end) in at(Moment::Latest)? {
+            let start = starts.remove(&partition).unwrap_or(Ok(None));
+            let stable_end = match stable_ends.get(&partition) {
+                Some(Ok(Some(stable_end))) => Some(stable_end.offset),
+                _ => None,
+            };
+            let outcome = match (start, end) {
+                (Err(error), _) | (_, Err(error)) => Err(error),
+                (Ok(Some(start)), Ok(Some(end))) => Ok(Bounds { start, end, stable_end }),
+                _ => Err(ClientError::incomplete("ListOffsets", &partition)),
+            };
+            found.insert(partition, outcome);
         }
         Ok(())
     })
 }
 
-fn both(
-    one: &TopicPartition,
-    start: Result<Option<Found>, ClientError>,
-    end: Result<Option<Found>, ClientError>,
-) -> Result<(Found, Found), ClientError> {
-    match (start?, end?) {
-        (Some(start), Some(end)) => Ok((start, end)),
-        _ => Err(ClientError::Incomplete { what: "ListOffsets".to_owned(), lacks: one.to_string() }),
-    }
-}
-
 /// Returns the log start offset and the high watermark of these partitions.
 ///
 /// # Errors
-/// Those of [`list`].
+/// The same as for [`list`].
 pub fn ends(
     cluster: &mut Cluster,
     partitions: &[TopicPartition],
 ) -> Result<BTreeMap<TopicPartition, (Offset, Offset)>, ClientError> {
-    let found = bounds(cluster, partitions.iter().cloned())?;
-    found
-        .into_iter()
-        .map(|(one, found)| found.map(|bounds| (one, (bounds.start.offset, bounds.end.offset))))
-        .collect()
+    let mut ends = BTreeMap::new();
+    for (partition, outcome) in bounds(cluster, partitions.iter().cloned())? {
+        let bounds = outcome?;
+        ends.insert(partition, (bounds.start.offset, bounds.end.offset));
+    }
+    Ok(ends)
 }
 
 fn ask(
@@ -189,7 +199,7 @@ fn ask(
         let what = format!("{} cannot return the last stable offset", connection.address());
         return Err(ClientError::refused(what, ErrorCode::UnsupportedVersion, None));
     }
-    let requests = asked.chunks(PARTITIONS_A_REQUEST).map(|part| ListOffsetsRequest {
+    let requests = asked.chunks(PARTITIONS_PER_REQUEST).map(|part| ListOffsetsRequest {
         replica_id: -1,
         isolation_level: isolation.on_the_wire(),
         topics: by_topic(part.iter().copied())
@@ -216,17 +226,17 @@ fn partition(index: PartitionIndex, moment: Moment) -> ListOffsetsPartition {
 fn read(answer: Answer<'_>, found: &mut PerPartition<Option<Found>>) -> Result<(), ClientError> {
     let answer: ListOffsetsResponse<'_> = answer.decode()?;
     for topic in &answer.topics {
-        for one in &topic.partitions {
-            let place = TopicPartition::new(topic.name, PartitionIndex(one.partition_index));
-            let outcome = match one.error_code {
-                ErrorCode::None => Ok((one.offset >= 0).then_some(Found {
-                    offset: Offset(one.offset),
-                    timestamp: (one.timestamp >= 0).then_some(Timestamp(one.timestamp)),
-                    leader_epoch: (one.leader_epoch >= 0).then_some(LeaderEpoch(one.leader_epoch)),
+        for result in &topic.partitions {
+            let partition = TopicPartition::new(topic.name, PartitionIndex(result.partition_index));
+            let outcome = match result.error_code {
+                ErrorCode::None => Ok(non_negative(result.offset).map(|offset| Found {
+                    offset: Offset(offset),
+                    timestamp: non_negative(result.timestamp).map(Timestamp),
+                    leader_epoch: non_negative(result.leader_epoch).map(LeaderEpoch),
                 })),
-                code => Err(ClientError::refused(place.to_string(), code, None)),
+                code => Err(ClientError::refused(partition.to_string(), code, None)),
             };
-            found.insert(place, outcome);
+            found.insert(partition, outcome);
         }
     }
     Ok(())

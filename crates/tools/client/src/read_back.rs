@@ -9,12 +9,13 @@ use crate::error::ClientError;
 /// Asks again and again until `is_visible` is true.
 ///
 /// # Errors
-/// Those of `is_visible`, and a timeout.
+/// Any error of `is_visible`, and a timeout.
 pub fn read_back(
     cluster: &mut Cluster,
     mut is_visible: impl FnMut(&mut Cluster) -> Result<bool, ClientError>,
 ) -> Result<(), ClientError> {
-    let (deadline, mut backoff) = (cluster.deadline(), Backoff::default());
+    let deadline = cluster.deadline();
+    let mut backoff = Backoff::default();
     while !is_visible(cluster)? {
         let late = ClientError::refused("the change is not visible", ErrorCode::RequestTimedOut, None);
         backoff.wait(deadline, &cluster.options().stop, late)?;

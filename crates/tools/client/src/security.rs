@@ -75,10 +75,10 @@ pub type AwsSigner = Arc<dyn Fn(&str) -> Result<String, String> + Send + Sync>;
 /// The trusted certificate authorities.
 #[derive(Clone, Debug, Default)]
 pub enum Roots {
-    /// Those of the operating system.
+    /// The authorities that the operating system trusts.
     #[default]
     System,
-    /// Only those in the text of a PEM file.
+    /// Only the authorities in this text of a PEM file.
     Pem(Vec<u8>),
 }
 

@@ -12,6 +12,7 @@ use milepost_wire::{ApiKey, ErrorCode};
 use crate::address::Address;
 use crate::cluster::{Cluster, Target};
 use crate::error::ClientError;
+use crate::sentinel::non_negative;
 
 /// The pause between two looks at a hand-over.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -98,23 +99,23 @@ impl Status {
     }
 
     fn new(answer: &DescribeServersResponse<'_>) -> Self {
-        let servers = answer.servers.iter().map(|one| Server {
-            id: one.broker_id,
-            name: one.name.to_owned(),
-            state: one.state.to_owned(),
-            address: one
-                .host
-                .zip(u16::try_from(one.port).ok())
-                .map(|(host, port)| Address { host: host.to_owned(), port }),
-            rack: one.rack.map(str::to_owned),
-            version: one.program_version.map(str::to_owned),
-            format_level_max: Some(one.format_level_max).filter(|level| *level >= 0),
+        let servers = answer.servers.iter().map(|server| Server {
+            id: server.broker_id,
+            name: server.name.to_owned(),
+            state: server.state.to_owned(),
+            address: match (server.host, u16::try_from(server.port)) {
+                (Some(host), Ok(port)) => Some(Address { host: host.to_owned(), port }),
+                _ => None,
+            },
+            rack: server.rack.map(str::to_owned),
+            version: server.program_version.map(str::to_owned),
+            format_level_max: non_negative(server.format_level_max),
         });
-        let takeovers = answer.takeovers.iter().map(|one| Takeover {
-            epoch: one.epoch,
-            server: one.server.to_owned(),
-            time: Timestamp(one.timestamp),
-            cause: one.cause.to_owned(),
+        let takeovers = answer.takeovers.iter().map(|takeover| Takeover {
+            epoch: takeover.epoch,
+            server: takeover.server.to_owned(),
+            time: Timestamp(takeover.timestamp),
+            cause: takeover.cause.to_owned(),
         });
         Self {
             cluster_id: answer.cluster_id.to_owned(),
@@ -122,7 +123,7 @@ impl Status {
             epoch: answer.epoch,
             format_level: answer.format_level,
             is_store_reachable: answer.is_store_reachable,
-            store_has_standby: (answer.store_has_standby >= 0).then_some(answer.store_has_standby > 0),
+            store_has_standby: non_negative(answer.store_has_standby).map(|flag| flag > 0),
             successor: answer.successor.map(str::to_owned),
             hand_over_failure: answer.hand_over_failure.map(str::to_owned),
             servers: servers.collect(),
@@ -136,11 +137,12 @@ impl Status {
 /// # Errors
 /// If the cluster refuses or does not answer.
 pub fn status(cluster: &mut Cluster) -> Result<Status, ClientError> {
-    let (deadline, request) = (cluster.deadline(), DescribeServersRequest { include_takeovers: true });
+    let request = DescribeServersRequest { include_takeovers: true };
+    let deadline = cluster.deadline();
     cluster.with(Target::Any, deadline, |connection| {
         let version = connection.version(ApiKey::DescribeServers)?;
         let answer: DescribeServersResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-        ClientError::of_code("cannot describe the servers", answer.error_code, answer.error_message)?;
+        ClientError::check_code("cannot describe the servers", answer.error_code, answer.error_message)?;
         Ok(Status::new(&answer))
     })
 }
@@ -150,17 +152,18 @@ pub fn status(cluster: &mut Cluster) -> Result<Status, ClientError> {
 /// # Errors
 /// If the cluster refuses, or the hand-over fails or takes too long.
 pub fn hand_over(cluster: &mut Cluster, successor: &str) -> Result<Status, ClientError> {
-    let (deadline, what) = (cluster.deadline(), format!("cannot hand over to {successor}"));
-    alter(
-        cluster,
-        &what,
-        &AlterClusterRequest { action: HAND_OVER, server: successor, ..AlterClusterRequest::default() },
-    )?;
+    let deadline = cluster.deadline();
+    let what = format!("cannot hand over to {successor}");
+    let request =
+        AlterClusterRequest { action: HAND_OVER, server: successor, ..AlterClusterRequest::default() };
+    alter(cluster, &what, &request)?;
+
     loop {
         let status = status(cluster)?;
         if status.owner == successor {
             return Ok(status);
         }
+        // The owner is another server, and plans no hand-over any more, so this one has failed.
         if status.successor.is_none() {
             let why = status.hand_over_failure.as_deref().unwrap_or("it did not take over");
             let why = format!("{why}; {} owns the journal", status.owner);
@@ -198,6 +201,6 @@ fn alter(cluster: &mut Cluster, what: &str, request: &AlterClusterRequest<'_>) -
     cluster.with(Target::Any, deadline, |connection| {
         let version = connection.version(ApiKey::AlterCluster)?;
         let answer: AlterClusterResponse<'_> = connection.call(request, version, deadline)?.decode()?;
-        ClientError::of_code(what, answer.error_code, answer.error_message)
+        ClientError::check_code(what, answer.error_code, answer.error_message)
     })
 }

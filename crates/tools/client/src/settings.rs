@@ -73,7 +73,7 @@ pub fn describe(
 ) -> Result<BTreeMap<String, Setting>, ClientError> {
     let read = |result: &DescribeConfigsResult<'_>| -> BTreeMap<String, Setting> {
         let settings = result.configs.iter().map(|config| {
-            let value = config.value.filter(|_| !config.is_sensitive).map(str::to_owned);
+            let value = if config.is_sensitive { None } else { config.value.map(str::to_owned) };
             (config.name.to_owned(), Setting { value, is_own: config.config_source == kind.own_source() })
         });
         settings.collect()
@@ -81,7 +81,7 @@ pub fn describe(
     let deadline = cluster.deadline();
     let found = cluster.with(Target::Any, deadline, |connection| {
         let mut answers = describe_configs(connection, kind as i8, &[name], deadline, read)?;
-        answers.pop().unwrap_or_else(|| Err(lacking("DescribeConfigs", name)))
+        answers.pop().unwrap_or_else(|| Err(ClientError::incomplete("DescribeConfigs", name)))
     });
     match found {
         Err(error) if kind == Kind::Group && error.code() == Some(ErrorCode::InvalidRequest) => {
@@ -116,12 +116,11 @@ pub fn alter(
         let version = connection.version(ApiKey::IncrementalAlterConfigs)?;
         let answer: IncrementalAlterConfigsResponse<'_> =
             connection.call(&request, version, deadline)?.decode()?;
-        let result = answer.responses.first().ok_or_else(|| lacking("IncrementalAlterConfigs", name))?;
+        let result = answer
+            .responses
+            .first()
+            .ok_or_else(|| ClientError::incomplete("IncrementalAlterConfigs", name))?;
         let what = format!("cannot change the settings of {name}");
-        ClientError::of_code(what, result.error_code, result.error_message)
+        ClientError::check_code(what, result.error_code, result.error_message)
     })
-}
-
-fn lacking(what: &str, lacks: &str) -> ClientError {
-    ClientError::Incomplete { what: what.to_owned(), lacks: lacks.to_owned() }
 }

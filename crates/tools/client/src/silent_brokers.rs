@@ -29,9 +29,9 @@ pub(crate) struct SilentBrokers {
 }
 
 impl SilentBrokers {
-    /// The deadline for temporary errors in an operation.
+    /// The deadline until which an operation retries after temporary errors. It is short if another operation has just waited in vain.
     pub(crate) fn until(&self, deadline: Deadline) -> Deadline {
-        if self.is_lost() { deadline.or_after(SHORT) } else { deadline }
+        if self.has_given_up() { deadline.or_after(SHORT) } else { deadline }
     }
 
     /// The deadline for a request to this broker.
@@ -44,11 +44,14 @@ impl SilentBrokers {
         deadline: Deadline,
         now: Instant,
     ) -> Result<Deadline, ClientError> {
-        match self.silent.get(address).filter(|_| self.is_lost()) {
-            None => Ok(deadline),
-            Some((asked, _)) if now.duration_since(*asked) >= TRIED_AGAIN => Ok(deadline.or_after(SHORT)),
-            Some((_, error)) => Err(error.clone()),
+        if !self.has_given_up() {
+            return Ok(deadline);
         }
+        let Some((last_asked, error)) = self.silent.get(address) else { return Ok(deadline) };
+        if now.duration_since(*last_asked) < TRIED_AGAIN {
+            return Err(error.clone());
+        }
+        Ok(deadline.or_after(SHORT))
     }
 
     /// Notes the result of a request to a broker.
@@ -57,19 +60,22 @@ impl SilentBrokers {
             Err(error) if error.is_connection() => {
                 self.silent.insert(address.clone(), (now, error.clone()));
             }
-            _ => drop(self.silent.remove(address)),
+            _ => {
+                self.silent.remove(address);
+            }
         }
     }
 
     /// Notes that an operation has reached its deadline without some answers.
     pub(crate) fn give_up(&mut self) {
         // Operations that follow at once do not extend the time: it counts from the one that waited.
-        if !self.is_lost() {
+        if !self.has_given_up() {
             self.gave_up = Some(Instant::now());
         }
     }
 
-    fn is_lost(&self) -> bool {
+    /// Whether an operation has waited in vain until its deadline within the last [`REMEMBERED`].
+    fn has_given_up(&self) -> bool {
         self.gave_up.is_some_and(|at| at.elapsed() < REMEMBERED)
     }
 }

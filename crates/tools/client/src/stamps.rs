@@ -17,11 +17,11 @@ use crate::error::ClientError;
 use crate::isolation::Isolation;
 use crate::leaders::{Asked, PerPartition, each_partition};
 use crate::reader::Fetched;
-use crate::reader::answer::{self, Verdict};
+use crate::reader::answer::{self, PartitionResult};
 use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The number of partitions in one Fetch.
-const PARTITIONS_A_REQUEST: usize = 50;
+const PARTITIONS_PER_REQUEST: usize = 50;
 /// The maximum size of the records of one partition. The first batch of a response is always complete.
 const PARTITION_BYTES: i32 = 64 << 10;
 /// The maximum size of one response, with the same exception.
@@ -72,17 +72,25 @@ pub fn last_in(
     cluster: &mut Cluster,
     ranges: &BTreeMap<TopicPartition, Range<Offset>>,
 ) -> Result<PerPartition<Option<Stamp>>, ClientError> {
-    let last = |fetched: &Fetched| last_record(fetched, ranges[fetched.partition()].end).map(Some);
-    let mut found: PerPartition<Option<Stamp>> = ranges.keys().map(|one| (one.clone(), Ok(None))).collect();
-    let mut open: Vec<_> = ranges.iter().filter(|(_, range)| !range.is_empty()).collect();
-    let mut back = 1;
-    while !open.is_empty() && back <= BACK_MAX {
-        let from = |range: &Range<Offset>| Offset(range.end.0.saturating_sub(back)).max(range.start);
-        let asked = open.iter().map(|(one, range)| ((*one).clone(), from(range))).collect();
-        let answers = read_at(cluster, &asked, Isolation::ReadCommitted, &last)?;
-        found.extend(answers.into_iter().map(|(one, answer)| (one, answer.map(Option::flatten))));
-        open.retain(|(one, range)| matches!(found[*one], Ok(None)) && from(range) > range.start);
-        back *= 2;
+    // The outer `Some` ends the search of `read_at` after the first batches, even if they have no record in the range.
+    let read_last = |fetched: &Fetched| last_record(fetched, ranges[fetched.partition()].end).map(Some);
+    let mut found: PerPartition<Option<Stamp>> =
+        ranges.keys().map(|partition| (partition.clone(), Ok(None))).collect();
+    let mut pending: Vec<_> = ranges.iter().filter(|(_, range)| !range.is_empty()).collect();
+
+    // A range may end with markers and aborted records, so each round begins twice as far before the end.
+    let mut distance = 1;
+    while !pending.is_empty() && distance <= BACK_MAX {
+        let from = |range: &Range<Offset>| Offset(range.end.0.saturating_sub(distance)).max(range.start);
+        let asked = pending.iter().map(|(partition, range)| ((*partition).clone(), from(range))).collect();
+        for (partition, answer) in read_at(cluster, &asked, Isolation::ReadCommitted, &read_last)? {
+            found.insert(partition, answer.map(Option::flatten));
+        }
+
+        // The search goes on where it has found neither a record nor an error, and has not reached the start of the range.
+        pending
+            .retain(|(partition, range)| matches!(found[*partition], Ok(None)) && from(range) > range.start);
+        distance *= 2;
     }
     Ok(found)
 }
@@ -109,31 +117,38 @@ pub fn next_at_each(
 ) -> Result<BTreeMap<(TopicPartition, Offset), Next>, ClientError> {
     let mut found = BTreeMap::new();
     loop {
-        let round: BTreeMap<TopicPartition, Offset> =
-            open.iter().filter_map(|(one, offsets)| Some((one.clone(), *offsets.first()?))).collect();
+        // Each round fetches every partition at its lowest offset that has no answer yet.
+        let round: BTreeMap<TopicPartition, Offset> = open
+            .iter()
+            .filter_map(|(partition, offsets)| Some((partition.clone(), *offsets.first()?)))
+            .collect();
         if round.is_empty() {
             return Ok(found);
         }
-        let read = |fetched: &Fetched| covered(fetched, &open[fetched.partition()]).map(Some);
+        let read = |fetched: &Fetched| next_at_covered_offsets(fetched, &open[fetched.partition()]).map(Some);
         let mut answers = read_at(cluster, &round, isolation, &read)?;
-        for (one, offsets) in &mut open {
-            let nexts = match answers.remove(one) {
+        for (partition, offsets) in &mut open {
+            let nexts = match answers.remove(partition) {
                 Some(Ok(Some(nexts))) => nexts,
+                // Such an error concerns the whole partition, so it is the answer for all its offsets.
                 Some(Err(error)) if error.code() != Some(ErrorCode::OffsetOutOfRange) => {
                     vec![Next::Unknown(Some(error)); offsets.len()]
                 }
+                // The log has nothing at this offset. The next round tries the following offset.
                 _ => vec![Next::Unknown(None)],
             };
-            found.extend(
-                nexts.into_iter().map_while(|next| Some(((one.clone(), offsets.pop_first()?), next))),
-            );
+            for next in nexts {
+                let Some(offset) = offsets.pop_first() else { break };
+                found.insert((partition.clone(), offset), next);
+            }
         }
     }
 }
 
 /// What these batches have at the first of these offsets, and at as many further ones as they cover.
-fn covered(fetched: &Fetched, offsets: &BTreeSet<Offset>) -> Result<Vec<Next>, ClientError> {
-    let (mut open, mut nexts) = (offsets.iter().peekable(), Vec::new());
+fn next_at_covered_offsets(fetched: &Fetched, offsets: &BTreeSet<Offset>) -> Result<Vec<Next>, ClientError> {
+    let mut open = offsets.iter().peekable();
+    let mut nexts = Vec::new();
     let _ = fetched.each::<ClientError>(|record| {
         while open.next_if(|offset| **offset <= record.offset).is_some() {
             nexts.push(Next::Record(Stamp { offset: record.offset, timestamp: record.timestamp }));
@@ -155,31 +170,35 @@ pub fn sizes_at(
     asked: &BTreeMap<TopicPartition, Offset>,
 ) -> Result<PerPartition<Option<(usize, i64)>>, ClientError> {
     read_at(cluster, asked, Isolation::ReadUncommitted, &|fetched| {
+        let Some(first_batch) = fetched.batches().next() else { return Ok(None) };
+        let first = first_batch.base_offset().min(asked[fetched.partition()]);
+        let spanned_offsets = fetched.next_offset().0.saturating_sub(first.0);
         let bytes = fetched.batches().map(|batch| batch.size_bytes()).sum();
-        let first = fetched.batches().next().map(|batch| batch.base_offset().min(asked[fetched.partition()]));
-        Ok(first.map(|first| (bytes, fetched.next_offset().0.saturating_sub(first.0))))
+        Ok(Some((bytes, spanned_offsets)))
     })
 }
 
 /// Finds something in fetched batches; `None` if it must be looked for after them.
 type Read<'a, T> = &'a (dyn Fn(&Fetched) -> Result<Option<T>, ClientError> + Sync);
 
+/// Fetches each partition from its offset on, until `read` finds something. The result is `None` if the log ends before that.
 fn read_at<T: Send>(
     cluster: &mut Cluster,
     asked: &BTreeMap<TopicPartition, Offset>,
     isolation: Isolation,
     read: Read<'_, T>,
 ) -> Result<PerPartition<Option<T>>, ClientError> {
-    each_partition(cluster, asked, |connection, of_it, deadline, found| {
-        for part in of_it.chunks(PARTITIONS_A_REQUEST) {
+    each_partition(cluster, asked, |connection, partitions, deadline, found| {
+        for part in partitions.chunks(PARTITIONS_PER_REQUEST) {
             read_part(connection, part, isolation, deadline, read, found)?;
         }
         Ok(())
     })
 }
 
-/// Repeats the request until every partition has a result. Only the first partition of a Fetch always gets a whole batch;
-/// one that got none comes first in the next request. Only the end of a log proves that there is no record: an empty answer does not.
+/// Repeats the Fetch until every partition has a result, or the attempts are used up. Only the first partition of a Fetch always gets a
+/// whole batch, and a partition that got none moves up as others are finished. Only the end of a log proves that there is no record:
+/// an empty answer does not.
 fn read_part<T>(
     connection: &mut Connection,
     part: &[Asked<'_, Offset>],
@@ -189,61 +208,79 @@ fn read_part<T>(
     found: &mut PerPartition<Option<T>>,
 ) -> Result<(), ClientError> {
     let mut open: BTreeMap<TopicPartition, Offset> =
-        part.iter().map(|(one, from)| ((*one).clone(), **from)).collect();
+        part.iter().map(|(partition, from)| ((*partition).clone(), **from)).collect();
     let mut attempt = 0;
     while !open.is_empty() && attempt < WAITS_MS.len() {
         let before = open.clone();
         let wait_ms = WAITS_MS[attempt].min(deadline.left_ms() / 2);
-        let Reply { verdicts, ends, throttle } = fetch(connection, &open, isolation, wait_ms, deadline)?;
-        for verdict in verdicts {
-            let (Verdict::Refused { partition, .. } | Verdict::Records { partition, .. }) = &verdict;
+        let Reply { results, ends, throttle } = fetch(connection, &open, isolation, wait_ms, deadline)?;
+        for result in results {
+            let (PartitionResult::Refused { partition, .. } | PartitionResult::Records { partition, .. }) =
+                &result;
             let Some((partition, from)) = open.remove_entry(partition) else { continue };
-            match search(verdict, from, read) {
-                Ok(ControlFlow::Continue(next)) => drop(open.insert(partition, next)),
-                Ok(ControlFlow::Break(value)) => drop(found.insert(partition, Ok(Some(value)))),
-                Err(error) => drop(found.insert(partition, Err(error))),
+            match search(result, from, read) {
+                Ok(ControlFlow::Continue(next)) => {
+                    open.insert(partition, next);
+                }
+                Ok(ControlFlow::Break(value)) => {
+                    found.insert(partition, Ok(Some(value)));
+                }
+                Err(error) => {
+                    found.insert(partition, Err(error));
+                }
             }
         }
-        let at_end = open.extract_if(.., |one, from| ends.get(one).is_some_and(|end| *end <= *from));
-        found.extend(at_end.map(|(one, _)| (one, Ok(None))));
-        if open != before {
+
+        let at_end =
+            open.extract_if(.., |partition, from| ends.get(partition).is_some_and(|end| *end <= *from));
+        found.extend(at_end.map(|(partition, _)| (partition, Ok(None))));
+
+        let has_progressed = open != before;
+        if has_progressed {
             attempt = 0;
         } else if throttle.is_zero() {
             attempt += 1;
         } else if deadline.left().is_some_and(|left| left > throttle) {
+            // A quota explains the empty answer, so this attempt does not count.
             backoff::sleep(throttle, connection.stop())?;
         } else {
             break;
         }
     }
-    for (one, from) in open {
-        let lacks = format!("the records of {one} at offset {from}; a quota or slow storage can cause this");
-        found.insert(one, Err(ClientError::Incomplete { what: "Fetch".to_owned(), lacks }));
+    for (partition, from) in open {
+        let lacks =
+            format!("the records of {partition} at offset {from}; a quota or slow storage can cause this");
+        found.insert(partition, Err(ClientError::incomplete("Fetch", lacks)));
     }
     Ok(())
 }
 
 /// What the answer for a partition has, or the offset at which the search goes on.
 fn search<T>(
-    verdict: Verdict,
+    result: PartitionResult,
     from: Offset,
     read: Read<'_, T>,
 ) -> Result<ControlFlow<T, Offset>, ClientError> {
-    match verdict {
-        Verdict::Refused { partition, code } => Err(ClientError::refused(partition.to_string(), code, None)),
-        Verdict::Records { partition, bytes, aborted } => {
+    match result {
+        PartitionResult::Refused { partition, code } => {
+            Err(ClientError::refused(partition.to_string(), code, None))
+        }
+        PartitionResult::Records { partition, bytes, aborted } => {
             let Some(fetched) = Fetched::new(partition, from, bytes)? else {
                 return Ok(ControlFlow::Continue(from));
             };
             let fetched = fetched.without(&aborted);
-            Ok(read(&fetched)?.map_or(ControlFlow::Continue(fetched.next_offset()), ControlFlow::Break))
+            match read(&fetched)? {
+                Some(value) => Ok(ControlFlow::Break(value)),
+                None => Ok(ControlFlow::Continue(fetched.next_offset())),
+            }
         }
     }
 }
 
 /// A Fetch response.
 struct Reply {
-    verdicts: Vec<Verdict>,
+    results: Vec<PartitionResult>,
     /// Where each log ends for this reader.
     ends: BTreeMap<TopicPartition, Offset>,
     /// The pause that a quota demands.
@@ -264,13 +301,14 @@ fn fetch(
         partition_max_bytes: PARTITION_BYTES,
         ..FetchPartition::default()
     };
-    let topics = by_topic(open.iter()).into_iter().map(|(topic, of_it)| FetchTopic {
+    let topics = by_topic(open.iter()).into_iter().map(|(topic, offsets)| FetchTopic {
         topic,
-        partitions: of_it.into_iter().map(partition).collect(),
+        partitions: offsets.into_iter().map(partition).collect(),
         ..FetchTopic::default()
     });
     let request = FetchRequest {
         max_wait_ms,
+        // A broker waits for records only if the request demands some bytes.
         min_bytes: i32::from(max_wait_ms > 0),
         max_bytes: ANSWER_BYTES,
         isolation_level: isolation.on_the_wire(),
@@ -280,19 +318,19 @@ fn fetch(
     let response: FetchResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
     let mut ends = BTreeMap::new();
     for topic in &response.responses {
-        for one in &topic.partitions {
-            let is_stable = isolation == Isolation::ReadCommitted && one.last_stable_offset >= 0;
-            let end = if is_stable { one.last_stable_offset } else { one.high_watermark };
+        for result in &topic.partitions {
+            let is_stable = isolation == Isolation::ReadCommitted && result.last_stable_offset >= 0;
+            let end = if is_stable { result.last_stable_offset } else { result.high_watermark };
             if end >= 0 {
                 ends.insert(
-                    TopicPartition::new(topic.topic, PartitionIndex(one.partition_index)),
+                    TopicPartition::new(topic.topic, PartitionIndex(result.partition_index)),
                     Offset(end),
                 );
             }
         }
     }
     let throttle = Duration::from_millis(u64::try_from(response.throttle_time_ms).unwrap_or(0));
-    Ok(Reply { verdicts: answer::verdicts(&response)?, ends, throttle })
+    Ok(Reply { results: answer::partition_results(&response)?, ends, throttle })
 }
 
 fn last_record(fetched: &Fetched, end: Offset) -> Result<Option<Stamp>, ClientError> {

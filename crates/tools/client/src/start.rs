@@ -35,7 +35,7 @@ pub fn positions(
 ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
     let since = match start {
         Start::Since(time) => {
-            let asked = partitions.iter().map(|one| (one.clone(), Moment::Time(time))).collect();
+            let asked = partitions.iter().map(|partition| (partition.clone(), Moment::Time(time))).collect();
             offsets::list(cluster, &asked)?
         }
         _ => BTreeMap::new(),
@@ -79,8 +79,8 @@ pub fn partitions(
             metadata.leader(name, partition)?;
             partitions.push(TopicPartition::new(name, partition));
         } else {
-            let of_topic = metadata.topic(name).into_iter().flat_map(|topic| &topic.partitions);
-            partitions.extend(of_topic.map(|one| TopicPartition::new(name, one.index)));
+            let topic_partitions = metadata.topic(name).into_iter().flat_map(|topic| &topic.partitions);
+            partitions.extend(topic_partitions.map(|partition| TopicPartition::new(name, partition.index)));
         }
     }
     partitions.sort();

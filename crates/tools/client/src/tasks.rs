@@ -5,6 +5,7 @@ use milepost_wire::messages::describe_tasks::{DescribeTasksRequest, DescribeTask
 
 use crate::cluster::{Cluster, Target};
 use crate::error::ClientError;
+use crate::sentinel::non_negative;
 
 /// The background work of the server that owns the journal. Sizes are in bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,10 +72,10 @@ impl Background {
             journal_max_bytes: answer.journal_max_bytes,
             refuses_producers: answer.refuses_producers,
             checkpoint_bytes: answer.checkpoint_bytes,
-            checkpoint_max_bytes: known(answer.checkpoint_max_bytes),
+            checkpoint_max_bytes: non_negative(answer.checkpoint_max_bytes),
             is_memory_full: answer.is_memory_full,
             state_bytes: answer.state_bytes,
-            state_max_bytes: known(answer.state_max_bytes),
+            state_max_bytes: non_negative(answer.state_max_bytes),
         }
     }
 }
@@ -95,15 +96,11 @@ impl Task {
             backlog: task.backlog,
             waiting_ms: task.waiting_ms,
             is_stalled: task.is_stalled,
-            success_age_ms: known(task.success_age_ms),
+            success_age_ms: non_negative(task.success_age_ms),
             last_error: task.last_error.map(str::to_owned),
-            error_age_ms: known(task.error_age_ms),
+            error_age_ms: non_negative(task.error_age_ms),
         }
     }
-}
-
-fn known(number: i64) -> Option<i64> {
-    (number >= 0).then_some(number)
 }
 
 /// Asks for the background work. `None` if the brokers are not milepost's, or are too old to tell.
@@ -119,7 +116,7 @@ pub fn background(cluster: &mut Cluster, wanted: Wanted) -> Result<Option<Backgr
         }
         let version = connection.version(ApiKey::DescribeTasks)?;
         let answer: DescribeTasksResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-        ClientError::of_code("cannot describe the background tasks", answer.error_code, None)?;
+        ClientError::check_code("cannot describe the background tasks", answer.error_code, None)?;
         Ok(Some(Background::new(&answer)))
     })
 }

@@ -53,10 +53,12 @@ pub(crate) fn by_topic<'a, T>(
     partitions: impl Iterator<Item = (&'a TopicPartition, T)>,
 ) -> Vec<(&'a str, Vec<(PartitionIndex, T)>)> {
     let mut topics: Vec<(&str, Vec<(PartitionIndex, T)>)> = Vec::new();
-    for (one, value) in partitions {
+    for (partition, value) in partitions {
         match topics.last_mut() {
-            Some((topic, of_it)) if *topic == &*one.topic => of_it.push((one.partition, value)),
-            _ => topics.push((&one.topic, vec![(one.partition, value)])),
+            Some((topic, entries)) if *topic == &*partition.topic => {
+                entries.push((partition.partition, value));
+            }
+            _ => topics.push((&partition.topic, vec![(partition.partition, value)])),
         }
     }
     topics

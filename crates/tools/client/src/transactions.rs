@@ -20,11 +20,13 @@ use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::leaders::each_partition;
+use crate::sentinel::non_negative;
 use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The number of partitions in one request.
-const PARTITIONS_A_REQUEST: usize = 2000;
-/// A coordinator hides the ids that a user may not describe, so their transactions would seem to hang. Only a right on all ids covers this one.
+const PARTITIONS_PER_REQUEST: usize = 2000;
+/// A transactional id that nobody uses. Only a right on all ids covers it, so describing it tests for that right.
+/// A coordinator hides the ids that a user may not describe, and their transactions would seem to hang.
 const UNUSED_ID: &str = "__milepost_unused_id";
 
 /// A transaction that is open in a partition.
@@ -43,14 +45,16 @@ pub struct OpenTransaction {
 }
 
 impl OpenTransaction {
+    /// Returns `None` if the producer has no open transaction in the partition.
     fn new(partition: &TopicPartition, state: &ProducerState) -> Option<Self> {
+        let first_offset = Offset(non_negative(state.current_txn_start_offset)?);
         let epoch = ProducerEpoch(i16::try_from(state.producer_epoch).ok()?);
-        (state.current_txn_start_offset >= 0).then(|| Self {
+        Some(Self {
             partition: partition.clone(),
             producer: ProducerIdentity { id: ProducerId(state.producer_id), epoch },
-            first_offset: Offset(state.current_txn_start_offset),
+            first_offset,
             last_timestamp: Timestamp(state.last_timestamp),
-            // It is −1 before the producer's first marker.
+            // The coordinator epoch is −1 before the producer's first marker.
             coordinator_epoch: state.coordinator_epoch.max(0),
         })
     }
@@ -64,10 +68,10 @@ pub fn open(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
 ) -> Result<Vec<OpenTransaction>, ClientError> {
-    let asked: BTreeMap<_, ()> = partitions.into_iter().map(|one| (one, ())).collect();
-    let found = each_partition(cluster, &asked, |connection, of_it, deadline, found| {
+    let asked: BTreeMap<_, ()> = partitions.into_iter().map(|partition| (partition, ())).collect();
+    let found = each_partition(cluster, &asked, |connection, partitions, deadline, found| {
         let version = connection.version(ApiKey::DescribeProducers)?;
-        let requests = of_it.chunks(PARTITIONS_A_REQUEST).map(|part| {
+        let requests = partitions.chunks(PARTITIONS_PER_REQUEST).map(|part| {
             let topics = by_topic(part.iter().copied()).into_iter().map(|(name, partitions)| TopicRequest {
                 name,
                 partition_indexes: partitions.iter().map(|(index, _)| index.0).collect(),
@@ -77,16 +81,18 @@ pub fn open(
         connection.pipeline(requests, version, deadline, |answer| {
             let answer: DescribeProducersResponse<'_> = answer.decode()?;
             for topic in &answer.topics {
-                for one in &topic.partitions {
-                    let place = TopicPartition::new(topic.name, PartitionIndex(one.partition_index));
-                    let outcome = match one.error_code {
+                for result in &topic.partitions {
+                    let partition = TopicPartition::new(topic.name, PartitionIndex(result.partition_index));
+                    let outcome = match result.error_code {
                         ErrorCode::None => {
-                            let states = one.active_producers.iter();
-                            Ok(Vec::from_iter(states.filter_map(|state| OpenTransaction::new(&place, state))))
+                            let states = result.active_producers.iter();
+                            Ok(Vec::from_iter(
+                                states.filter_map(|state| OpenTransaction::new(&partition, state)),
+                            ))
                         }
-                        code => Err(ClientError::refused(place.to_string(), code, one.error_message)),
+                        code => Err(ClientError::refused(partition.to_string(), code, result.error_message)),
                     };
-                    found.insert(place, outcome);
+                    found.insert(partition, outcome);
                 }
             }
             Ok(())
@@ -95,7 +101,7 @@ pub fn open(
     Ok(found.into_values().collect::<Result<Vec<_>, _>>()?.concat())
 }
 
-/// Those of these transactions that hang.
+/// Returns the transactions in `among` that no coordinator knows, and that are still open.
 ///
 /// # Errors
 /// If the user may describe only some transactional ids, or a broker refuses or does not answer.
@@ -106,22 +112,25 @@ pub fn hanging(
     if among.is_empty() {
         return Ok(among);
     }
-    let (deadline, producers) =
-        (cluster.deadline(), BTreeSet::from_iter(among.iter().map(|one| one.producer.id.0)));
+
+    let deadline = cluster.deadline();
+    let producers: BTreeSet<i64> = among.iter().map(|transaction| transaction.producer.id.0).collect();
     for broker in cluster.metadata(Some(&[]))?.brokers {
         let known = cluster.with(Target::Broker(&broker.address), deadline, |connection| {
-            coordinated(connection, &producers, deadline)
+            transactions_known_to_coordinator(connection, &producers, deadline)
         })?;
-        among.retain(|one| !known.contains(&(one.producer.id, one.partition.clone())));
+        among
+            .retain(|transaction| !known.contains(&(transaction.producer.id, transaction.partition.clone())));
     }
-    // One that has ended meanwhile is unknown to its coordinator too.
-    let still_open = open(cluster, among.iter().map(|one| one.partition.clone()))?;
-    among.retain(|one| still_open.contains(one));
+
+    // A transaction that has ended meanwhile is unknown to its coordinator too, but does not hang.
+    let still_open = open(cluster, among.iter().map(|transaction| transaction.partition.clone()))?;
+    among.retain(|transaction| still_open.contains(transaction));
     Ok(among)
 }
 
 /// The partitions in which the coordinators of a broker will end the transactions of these producers.
-fn coordinated(
+fn transactions_known_to_coordinator(
     connection: &mut Connection,
     producers: &BTreeSet<i64>,
     deadline: Deadline,
@@ -130,26 +139,31 @@ fn coordinated(
     let request = ListTransactionsRequest { producer_id_filters, ..ListTransactionsRequest::default() };
     let version = connection.version(ApiKey::ListTransactions)?;
     let listed: ListTransactionsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-    ClientError::of_code("cannot list the transactions", listed.error_code, None)?;
-    let ids: Vec<_> = listed.transaction_states.iter().map(|one| one.transactional_id.to_owned()).collect();
+    ClientError::check_code("cannot list the transactions", listed.error_code, None)?;
+
+    let ids: Vec<_> =
+        listed.transaction_states.iter().map(|transaction| transaction.transactional_id.to_owned()).collect();
     let transactional_ids = ids.iter().map(String::as_str).chain([UNUSED_ID]).collect();
     let request = DescribeTransactionsRequest { transactional_ids };
     let version = connection.version(ApiKey::DescribeTransactions)?;
     let described: DescribeTransactionsResponse<'_> =
         connection.call(&request, version, deadline)?.decode()?;
+
     let mut known = BTreeSet::new();
-    for one in &described.transaction_states {
-        if one.transactional_id == UNUSED_ID {
-            let denial =
-                Some(one.error_code).filter(|code| *code == ErrorCode::TransactionalIdAuthorizationFailed);
-            let what = "cannot tell running transactions from hanging ones without Describe on all transactional ids";
-            ClientError::of_code(what, denial.unwrap_or(ErrorCode::None), None)?;
+    for transaction in &described.transaction_states {
+        if transaction.transactional_id == UNUSED_ID {
+            if transaction.error_code == ErrorCode::TransactionalIdAuthorizationFailed {
+                let what = "cannot tell running transactions from hanging ones without Describe on all transactional ids";
+                return Err(ClientError::refused(what, transaction.error_code, None));
+            }
             continue;
         }
-        ClientError::of_code("cannot describe a transaction", one.error_code, None)?;
-        for topic in &one.topics {
-            let place = |index: &i32| TopicPartition::new(topic.topic, PartitionIndex(*index));
-            known.extend(topic.partitions.iter().map(|index| (ProducerId(one.producer_id), place(index))));
+        ClientError::check_code("cannot describe a transaction", transaction.error_code, None)?;
+        for topic in &transaction.topics {
+            for index in &topic.partitions {
+                let partition = TopicPartition::new(topic.topic, PartitionIndex(*index));
+                known.insert((ProducerId(transaction.producer_id), partition));
+            }
         }
     }
     Ok(known)
@@ -173,13 +187,14 @@ pub fn abort(cluster: &mut Cluster, transaction: &OpenTransaction) -> Result<(),
             coordinator_epoch: *coordinator_epoch,
             transaction_version: 0,
         };
-        let (request, version) =
-            (WriteTxnMarkersRequest { markers: vec![marker] }, connection.version(ApiKey::WriteTxnMarkers)?);
+        let request = WriteTxnMarkersRequest { markers: vec![marker] };
+        let version = connection.version(ApiKey::WriteTxnMarkers)?;
         let answer: WriteTxnMarkersResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-        for one in answer.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions)
-        {
+
+        let topics = answer.markers.iter().flat_map(|marker| &marker.topics);
+        for result in topics.flat_map(|topic| &topic.partitions) {
             let what = format!("cannot abort the transaction in {partition}");
-            found.insert(partition.clone(), ClientError::of_code(&what, one.error_code, None));
+            found.insert(partition.clone(), ClientError::check_code(&what, result.error_code, None));
         }
         Ok(())
     })?;

@@ -53,26 +53,26 @@ impl Transport {
         if let Some(network) = &options.network {
             return Ok(Self { kind: Kind::Other(network.connect(address).map_err(failed)?), slice: SLICE });
         }
-        let numbers = (address.host.as_str(), address.port).to_socket_addrs().map_err(failed)?;
-        let mut last = io::Error::new(ErrorKind::NotFound, "the host name has no address");
-        for number in numbers {
+        let socket_addresses = (address.host.as_str(), address.port).to_socket_addrs().map_err(failed)?;
+        let mut last_error = io::Error::new(ErrorKind::NotFound, "the host name has no address");
+        for socket_address in socket_addresses {
             let Some(left) = deadline.left() else {
-                last = ErrorKind::TimedOut.into();
+                last_error = ErrorKind::TimedOut.into();
                 break;
             };
-            match TcpStream::connect_timeout(&number, left) {
+            match TcpStream::connect_timeout(&socket_address, left) {
                 Ok(stream) => {
-                    let stream = sliced(stream).map_err(failed)?;
+                    let stream = with_slice_timeouts(stream).map_err(failed)?;
                     let kind = match &options.security.tls {
                         None => Kind::Plain(stream),
-                        Some(tls) => encrypted(stream, tls, address, (deadline, &options.stop))?,
+                        Some(tls) => tls_handshake(stream, tls, address, deadline, &options.stop)?,
                     };
                     return Ok(Self { kind, slice: SLICE });
                 }
-                Err(error) => last = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(failed(last))
+        Err(failed(last_error))
     }
 
     /// Lets reads block for at most `wait`, and never longer than a slice.
@@ -91,7 +91,7 @@ impl Transport {
     }
 }
 
-fn sliced(stream: TcpStream) -> io::Result<TcpStream> {
+fn with_slice_timeouts(stream: TcpStream) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(SLICE))?;
     stream.set_write_timeout(Some(SLICE))?;
@@ -100,11 +100,12 @@ fn sliced(stream: TcpStream) -> io::Result<TcpStream> {
 
 /// Performs the handshake at once, not with the first request, so that the error names an untrusted certificate as
 /// the reason.
-fn encrypted(
+fn tls_handshake(
     mut stream: TcpStream,
     tls: &Tls,
     address: &Address,
-    (deadline, stop): (Deadline, &Stop),
+    deadline: Deadline,
+    stop: &Stop,
 ) -> Result<Kind, ClientError> {
     let failed = |source: io::Error| ClientError::Connect { address: address.clone(), source: source.into() };
     let name = ServerName::try_from(address.host.clone())
@@ -114,7 +115,7 @@ fn encrypted(
     while connection.is_handshaking() {
         match connection.complete_io(&mut stream) {
             Ok(_) => {}
-            Err(error) if is_pause(&error) => {
+            Err(error) if is_slice_over(&error) => {
                 if stop.is_set() {
                     return Err(ClientError::Stopped);
                 }
@@ -122,7 +123,11 @@ fn encrypted(
                     return Err(ClientError::TimedOut { address: address.clone(), after: deadline.whole() });
                 }
             }
-            Err(error) => return Err(disliked(address, &error).unwrap_or_else(|| failed(in_words(error)))),
+            Err(error) => {
+                return Err(
+                    client_certificate_refusal(address, &error).unwrap_or_else(|| failed(in_words(error)))
+                );
+            }
         }
     }
     Ok(Kind::Tls(Box::new(StreamOwned::new(connection, stream))))
@@ -130,12 +135,12 @@ fn encrypted(
 
 /// The error if the broker has closed the connection because of this client's certificate. With TLS 1.3 this becomes visible
 /// only when the client waits for the first answer.
-pub(crate) fn disliked(address: &Address, error: &io::Error) -> Option<ClientError> {
+pub(crate) fn client_certificate_refusal(address: &Address, error: &io::Error) -> Option<ClientError> {
     let alert = match error.get_ref()?.downcast_ref::<TlsError>()? {
         TlsError::AlertReceived(alert) => *alert,
         _ => return None,
     };
-    let is_about_it = matches!(
+    let is_about_certificate = matches!(
         alert,
         AlertDescription::CertificateRequired
             | AlertDescription::BadCertificate
@@ -146,15 +151,19 @@ pub(crate) fn disliked(address: &Address, error: &io::Error) -> Option<ClientErr
             | AlertDescription::UnknownCA
             | AlertDescription::AccessDenied
     );
+    if !is_about_certificate {
+        return None;
+    }
+
     let why = format!(
         "the broker requires a client certificate that it trusts; set ssl.certificate.location and \
          ssl.key.location, or ssl.keystore.location [{alert:?}]"
     );
-    is_about_it.then(|| ClientError::Authentication { address: address.clone(), why })
+    Some(ClientError::Authentication { address: address.clone(), why })
 }
 
 /// Whether a read or write only reached the end of its time slice.
-pub(crate) fn is_pause(error: &io::Error) -> bool {
+pub(crate) fn is_slice_over(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted)
 }
 

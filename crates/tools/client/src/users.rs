@@ -53,14 +53,17 @@ pub fn list(cluster: &mut Cluster) -> Result<Users, ClientError> {
         let version = connection.version(ApiKey::DescribeUserScramCredentials)?;
         let answer: DescribeUserScramCredentialsResponse<'_> =
             connection.call(&request, version, deadline)?.decode()?;
-        ClientError::of_code("cannot list the users", answer.error_code, answer.error_message)?;
+        ClientError::check_code("cannot list the users", answer.error_code, answer.error_message)?;
         let mut users = Users::new();
-        for one in &answer.results {
-            ClientError::of_code(one.user, one.error_code, one.error_message)?;
-            let known = one.credential_infos.iter().filter_map(|info| {
-                Some((HASHES.into_iter().find(|hash| code(*hash) == info.mechanism)?, info.iterations))
-            });
-            users.insert(one.user.to_owned(), known.collect());
+        for result in &answer.results {
+            ClientError::check_code(result.user, result.error_code, result.error_message)?;
+            let mut mechanisms = BTreeMap::new();
+            for info in &result.credential_infos {
+                if let Some(hash) = HASHES.into_iter().find(|hash| code(*hash) == info.mechanism) {
+                    mechanisms.insert(hash, info.iterations);
+                }
+            }
+            users.insert(result.user.to_owned(), mechanisms);
         }
         Ok(users)
     })
@@ -119,10 +122,10 @@ fn alter(
         let version = connection.version(ApiKey::AlterUserScramCredentials)?;
         let answer: AlterUserScramCredentialsResponse<'_> =
             connection.call(request, version, deadline)?.decode()?;
-        let result = answer.results.first().ok_or_else(|| ClientError::Incomplete {
-            what: "AlterUserScramCredentials".to_owned(),
-            lacks: "the user".to_owned(),
-        })?;
-        ClientError::of_code(what, result.error_code, result.error_message)
+        let result = answer
+            .results
+            .first()
+            .ok_or_else(|| ClientError::incomplete("AlterUserScramCredentials", "the user"))?;
+        ClientError::check_code(what, result.error_code, result.error_message)
     })
 }

@@ -12,7 +12,7 @@ use crate::error::ClientError;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Versions {
     /// The lowest and highest version, by API key.
-    of: BTreeMap<i16, (i16, i16)>,
+    ranges: BTreeMap<i16, (i16, i16)>,
 }
 
 /// The highest version that this client uses, if that is below the highest known one.
@@ -31,15 +31,15 @@ fn highest(api: ApiKey) -> i16 {
 
 impl Versions {
     /// Reads an ApiVersions response. Unknown APIs are ignored.
-    pub(crate) fn of(answer: &[ApiVersion]) -> Self {
+    pub(crate) fn from_response(answer: &[ApiVersion]) -> Self {
         let is_known = |code: i16| ADVERTISED.iter().chain(KNOWN).any(|range| range.key.code() == code);
         let known = answer.iter().filter(|api| is_known(api.api_key));
-        Self { of: known.map(|api| (api.api_key, (api.min_version, api.max_version))).collect() }
+        Self { ranges: known.map(|api| (api.api_key, (api.min_version, api.max_version))).collect() }
     }
 
     /// Whether the broker supports the API in any version.
     pub(crate) fn has(&self, api: ApiKey) -> bool {
-        self.of.contains_key(&api.code())
+        self.ranges.contains_key(&api.code())
     }
 
     /// The highest version that both sides support.
@@ -47,18 +47,24 @@ impl Versions {
         self.common_up_to(api, highest(api), address)
     }
 
+    /// The highest version up to `version_max` that both sides support.
     pub(crate) fn common_up_to(
         &self,
         api: ApiKey,
         version_max: i16,
         address: &Address,
     ) -> Result<i16, ClientError> {
-        let ours = (api.range().min_served, version_max);
-        let none = |theirs: String| ClientError::NoVersion { address: address.clone(), api, ours, theirs };
-        let Some(&(min, max)) = self.of.get(&api.code()) else { return Err(none("no version".to_owned())) };
-        let version = max.min(ours.1);
-        if version < min.max(ours.0) {
-            return Err(none(format!("versions {min} to {max}")));
+        let version_min = api.range().min_served;
+        let ours = (version_min, version_max);
+        let no_version =
+            |theirs: String| ClientError::NoVersion { address: address.clone(), api, ours, theirs };
+
+        let Some(&(min, max)) = self.ranges.get(&api.code()) else {
+            return Err(no_version("no version".to_owned()));
+        };
+        let version = max.min(version_max);
+        if version < min.max(version_min) {
+            return Err(no_version(format!("versions {min} to {max}")));
         }
         Ok(version)
     }
@@ -69,7 +75,7 @@ mod tests {
     use super::*;
 
     fn broker(api: ApiKey, min_version: i16, max_version: i16) -> Versions {
-        Versions::of(&[ApiVersion { api_key: api.code(), min_version, max_version }])
+        Versions::from_response(&[ApiVersion { api_key: api.code(), min_version, max_version }])
     }
 
     fn common(api: ApiKey, min: i16, max: i16) -> Option<i16> {

@@ -8,10 +8,10 @@ use milepost_wire::messages::offset_commit::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
+use crate::committed_offset::Committed;
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
-use crate::groups::Committed;
 use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The result of a commit.
@@ -28,7 +28,8 @@ pub enum CommitOutcome {
 pub(super) fn commit(
     connection: &mut Connection,
     group: &str,
-    (generation, member_id): (Generation, &str),
+    generation: Generation,
+    member_id: &str,
     offsets: &BTreeMap<TopicPartition, Committed>,
     deadline: Deadline,
 ) -> Result<CommitOutcome, ClientError> {
@@ -47,11 +48,14 @@ pub(super) fn commit(
         ..OffsetCommitRequest::default()
     };
     let answer: OffsetCommitResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+
     let mut stored = BTreeSet::new();
     for topic in &answer.topics {
         for partition in &topic.partitions {
             match partition.error_code {
-                ErrorCode::None => _ = stored.insert((topic.name, partition.partition_index)),
+                ErrorCode::None => {
+                    stored.insert((topic.name, partition.partition_index));
+                }
                 code @ (ErrorCode::IllegalGeneration
                 | ErrorCode::UnknownMemberId
                 | ErrorCode::FencedInstanceId
@@ -63,8 +67,9 @@ pub(super) fn commit(
             }
         }
     }
-    match offsets.keys().find(|one| !stored.contains(&(&*one.topic, one.partition.0))) {
+
+    match offsets.keys().find(|partition| !stored.contains(&(&*partition.topic, partition.partition.0))) {
         None => Ok(CommitOutcome::Stored),
-        Some(one) => Err(ClientError::Incomplete { what: "OffsetCommit".to_owned(), lacks: one.to_string() }),
+        Some(partition) => Err(ClientError::incomplete("OffsetCommit", partition)),
     }
 }

@@ -30,9 +30,9 @@ pub fn committed(
     let found = cluster
         .with(Target::Coordinator(group), deadline, |connection| ask(connection, group, &sorted, deadline))?;
     // A partition that is missing in the answer may still have an offset.
-    let missing = sorted.iter().find(|one| !found.contains_key(*one));
+    let missing = sorted.iter().find(|partition| !found.contains_key(*partition));
     match missing {
-        Some(one) => Err(ClientError::Incomplete { what: "OffsetFetch".to_owned(), lacks: one.to_string() }),
+        Some(partition) => Err(ClientError::incomplete("OffsetFetch", partition)),
         None => Ok(found),
     }
 }
@@ -52,10 +52,10 @@ fn ask(
         deadline,
         &mut found,
     )?;
-    let incomplete = || ClientError::Incomplete { what: "OffsetFetch".to_owned(), lacks: group.to_owned() };
+    let incomplete = || ClientError::incomplete("OffsetFetch", group);
     let offsets = found.remove(group).ok_or_else(incomplete)??;
     offsets
         .into_iter()
-        .map(|(place, outcome)| Ok((place, outcome?.map(|committed| committed.offset))))
+        .map(|(partition, outcome)| Ok((partition, outcome?.map(|committed| committed.offset))))
         .collect()
 }

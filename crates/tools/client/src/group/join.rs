@@ -12,7 +12,7 @@ use milepost_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProt
 use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
 use milepost_wire::{ApiKey, ErrorCode};
 
-use super::assignor::{self, Shares, Wishes};
+use super::assignor::{self, Assignments, Subscriptions};
 use super::{GroupOptions, wire_ms};
 use crate::backoff::Backoff;
 use crate::cluster::{Cluster, Target};
@@ -48,14 +48,23 @@ struct Joined {
     member_id: String,
     protocol: String,
     /// The subscriptions of all members, if this one is the leader.
-    wishes: Option<Wishes>,
+    subscriptions: Option<Subscriptions>,
 }
 
-/// The next step after a refusal.
-enum Next {
-    /// Join again, with the same or a new member id.
-    As(String),
-    Fail(ClientError),
+/// How one attempt to join has ended, unless its error is final.
+enum Attempt {
+    Joined(Membership),
+    /// The coordinator asks the member to join again with this member id, which is a normal step of the protocol.
+    Rejoin(String),
+    /// A temporary error, such as a coordinator that has moved.
+    Failed(ClientError),
+}
+
+/// The coordinator's answer to JoinGroup or SyncGroup, unless it is an error.
+enum Step<T> {
+    Accepted(T),
+    /// The member must join again with this member id.
+    Rejoin(String),
 }
 
 /// Joins the next generation with this member id, or as a new member if it is empty. The id is updated at once,
@@ -73,12 +82,12 @@ pub(super) fn join(
     let stop = cluster.options().stop.clone();
     let mut refusals = 0;
     loop {
-        let error = match attempt(cluster, options, topics, member_id, deadline)? {
-            Ok(membership) => {
+        match attempt(cluster, options, topics, member_id, deadline)? {
+            Attempt::Joined(membership) => {
                 member_id.clone_from(&membership.member_id);
                 return Ok(membership);
             }
-            Err(Next::As(id)) => {
+            Attempt::Rejoin(id) => {
                 *member_id = id;
                 refusals += 1;
                 if refusals > REFUSALS_AT_ONCE {
@@ -86,52 +95,56 @@ pub(super) fn join(
                     backoff.wait(deadline, &stop, error)?;
                 }
                 retry_deadline = cluster.deadline();
-                continue;
             }
-            Err(Next::Fail(error)) => error,
-        };
-        cluster.forget(Target::Coordinator(&options.group));
-        backoff.wait(retry_deadline, &stop, error)?;
+            Attempt::Failed(error) => {
+                cluster.forget(Target::Coordinator(&options.group));
+                backoff.wait(retry_deadline, &stop, error)?;
+            }
+        }
     }
 }
 
-/// One attempt. The outer error is final.
+/// Sends JoinGroup, assigns the partitions if this member is the leader, and sends SyncGroup. An `Err` is final.
 fn attempt(
     cluster: &mut Cluster,
     options: &GroupOptions,
     topics: &[String],
     member_id: &str,
     deadline: Deadline,
-) -> Result<Result<Membership, Next>, ClientError> {
+) -> Result<Attempt, ClientError> {
     let target = Target::Coordinator(&options.group);
     let joined = cluster
         .connection(target, deadline)
         .and_then(|connection| join_once(connection, options, topics, member_id, deadline));
     let joined = match joined {
-        Ok(Ok(joined)) => joined,
-        Ok(Err(id)) => return Ok(Err(Next::As(id))),
-        Err(error) if error.is_transient() => return Ok(Err(Next::Fail(error))),
+        Ok(Step::Accepted(joined)) => joined,
+        Ok(Step::Rejoin(id)) => return Ok(Attempt::Rejoin(id)),
+        Err(error) if error.is_transient() => return Ok(Attempt::Failed(error)),
         Err(error) => return Err(error),
     };
-    let shares = match &joined.wishes {
-        Some(wishes) => share_out(cluster, wishes)?,
-        None => Shares::new(),
+
+    let assignments = match &joined.subscriptions {
+        Some(subscriptions) => assign_partitions(cluster, subscriptions)?,
+        None => Assignments::new(),
     };
+
     let synced = cluster
         .connection(target, deadline)
-        .and_then(|connection| sync_once(connection, options, &joined, &shares, deadline));
+        .and_then(|connection| sync_once(connection, options, &joined, &assignments, deadline));
     match synced {
-        Ok(Ok(partitions)) => {
-            Ok(Ok(Membership { generation: joined.generation, member_id: joined.member_id, partitions }))
-        }
-        Ok(Err(id)) => Ok(Err(Next::As(id))),
-        Err(error) if error.is_transient() => Ok(Err(Next::Fail(error))),
+        Ok(Step::Accepted(partitions)) => Ok(Attempt::Joined(Membership {
+            generation: joined.generation,
+            member_id: joined.member_id,
+            partitions,
+        })),
+        Ok(Step::Rejoin(id)) => Ok(Attempt::Rejoin(id)),
+        Err(error) if error.is_transient() => Ok(Attempt::Failed(error)),
         Err(error) => Err(error),
     }
 }
 
-/// The member id for the next attempt after a normal refusal.
-fn next_id(code: ErrorCode, given: &str, current: &str) -> Option<String> {
+/// The member id for the next attempt, or `None` if the code is a real error. `given` is the id in the coordinator's answer.
+fn next_member_id(code: ErrorCode, given: &str, current: &str) -> Option<String> {
     match code {
         ErrorCode::MemberIdRequired => Some(given.to_owned()),
         ErrorCode::UnknownMemberId => Some(String::new()),
@@ -146,7 +159,7 @@ fn join_once(
     topics: &[String],
     member_id: &str,
     deadline: Deadline,
-) -> Result<Result<Joined, String>, ClientError> {
+) -> Result<Step<Joined>, ClientError> {
     let version = connection.version(ApiKey::JoinGroup)?;
     let metadata =
         encode_subscription(topics.iter().map(String::as_str)).map_err(|error| unwritable(&error))?;
@@ -161,48 +174,59 @@ fn join_once(
     };
     let answer: JoinGroupResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
     if answer.error_code != ErrorCode::None {
-        return match next_id(answer.error_code, answer.member_id, member_id) {
-            Some(id) => Ok(Err(id)),
+        return match next_member_id(answer.error_code, answer.member_id, member_id) {
+            Some(id) => Ok(Step::Rejoin(id)),
             None => Err(ClientError::refused(group(options), answer.error_code, None)),
         };
     }
-    let wishes = (answer.leader == answer.member_id).then(|| wishes(&answer)).transpose();
-    Ok(Ok(Joined {
+
+    let is_leader = answer.leader == answer.member_id;
+    let subscriptions = if is_leader {
+        Some(read_subscriptions(&answer).map_err(|error| unreadable(options, &error))?)
+    } else {
+        None
+    };
+    Ok(Step::Accepted(Joined {
         generation: Generation(answer.generation_id),
         member_id: answer.member_id.to_owned(),
         protocol: answer.protocol_name.unwrap_or(assignor::NAME).to_owned(),
-        wishes: wishes.map_err(|error| unreadable(options, &error))?,
+        subscriptions,
     }))
 }
 
-fn wishes(answer: &JoinGroupResponse<'_>) -> Result<Wishes, DecodeError> {
-    let wish = |member: &milepost_wire::messages::join_group::JoinGroupResponseMember<'_>| {
+fn read_subscriptions(answer: &JoinGroupResponse<'_>) -> Result<Subscriptions, DecodeError> {
+    let mut subscriptions = Subscriptions::new();
+    for member in &answer.members {
         let topics = subscribed_topics(member.metadata)?;
-        Ok((member.member_id.to_owned(), topics.into_iter().map(str::to_owned).collect()))
-    };
-    answer.members.iter().map(wish).collect()
+        subscriptions.insert(member.member_id.to_owned(), topics.into_iter().map(str::to_owned).collect());
+    }
+    Ok(subscriptions)
 }
 
-fn share_out(cluster: &mut Cluster, wishes: &Wishes) -> Result<Shares, ClientError> {
-    let mut names: Vec<&str> = wishes.values().flatten().map(String::as_str).collect();
+/// Does the leader's work: looks up the subscribed topics, and assigns the partitions of those that exist.
+fn assign_partitions(
+    cluster: &mut Cluster,
+    subscriptions: &Subscriptions,
+) -> Result<Assignments, ClientError> {
+    let mut names: Vec<&str> = subscriptions.values().flatten().map(String::as_str).collect();
     names.sort_unstable();
     names.dedup();
     let metadata = cluster.metadata(Some(&names))?;
-    let there = metadata.topics.iter().filter(|topic| topic.error == ErrorCode::None);
+    let existing = metadata.topics.iter().filter(|topic| topic.error == ErrorCode::None);
     let partitions: BTreeMap<String, usize> =
-        there.map(|topic| (topic.name.clone(), topic.partitions.len())).collect();
-    Ok(assignor::assign(wishes, &partitions))
+        existing.map(|topic| (topic.name.clone(), topic.partitions.len())).collect();
+    Ok(assignor::assign(subscriptions, &partitions))
 }
 
 fn sync_once(
     connection: &mut Connection,
     options: &GroupOptions,
     joined: &Joined,
-    shares: &Shares,
+    assignments: &Assignments,
     deadline: Deadline,
-) -> Result<Result<Vec<TopicPartition>, String>, ClientError> {
+) -> Result<Step<Vec<TopicPartition>>, ClientError> {
     let version = connection.version(ApiKey::SyncGroup)?;
-    let assignments = encode_shares(options, shares)?;
+    let assignments = encode_assignments(options, assignments)?;
     let request = SyncGroupRequest {
         group_id: &options.group,
         generation_id: joined.generation.0,
@@ -217,32 +241,31 @@ fn sync_once(
     };
     let answer: SyncGroupResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
     if answer.error_code != ErrorCode::None {
-        return match next_id(answer.error_code, "", &joined.member_id) {
-            Some(id) => Ok(Err(id)),
+        return match next_member_id(answer.error_code, "", &joined.member_id) {
+            Some(id) => Ok(Step::Rejoin(id)),
             None => Err(ClientError::refused(group(options), answer.error_code, None)),
         };
     }
     let assignment = Assignment::decode(answer.assignment).map_err(|error| unreadable(options, &error))?;
-    let mut partitions: Vec<TopicPartition> = assignment
-        .partitions
-        .iter()
-        .flat_map(|of| of.partitions.iter().map(|partition| TopicPartition::new(of.topic, *partition)))
-        .collect();
+    let mut partitions = Vec::new();
+    for topic in &assignment.partitions {
+        partitions.extend(topic.partitions.iter().map(|index| TopicPartition::new(topic.topic, *index)));
+    }
     partitions.sort();
-    Ok(Ok(partitions))
+    Ok(Step::Accepted(partitions))
 }
 
-fn encode_shares<'a>(
+fn encode_assignments<'a>(
     options: &GroupOptions,
-    shares: &'a Shares,
+    assignments: &'a Assignments,
 ) -> Result<Vec<(&'a str, Vec<u8>)>, ClientError> {
     let assigned = |(topic, partitions): (&'a String, &Vec<PartitionIndex>)| AssignedTopic {
         topic,
         partitions: partitions.clone(),
     };
-    let mut encoded = Vec::with_capacity(shares.len());
-    for (member, share) in shares {
-        let partitions = share.iter().map(assigned).collect();
+    let mut encoded = Vec::with_capacity(assignments.len());
+    for (member, member_topics) in assignments {
+        let partitions = member_topics.iter().map(assigned).collect();
         let assignment = Assignment { partitions, user_data: None };
         encoded.push((member.as_str(), assignment.encode().map_err(|error| unwritable(&error))?));
     }

@@ -25,8 +25,8 @@ pub(super) fn leave(
         request.member_id = member_id;
     }
     let answer: LeaveGroupResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-    let of_member = answer.members.first().map_or(ErrorCode::None, |member| member.error_code);
-    let code = if answer.error_code == ErrorCode::None { of_member } else { answer.error_code };
+    let member_code = answer.members.first().map_or(ErrorCode::None, |member| member.error_code);
+    let code = if answer.error_code == ErrorCode::None { member_code } else { answer.error_code };
     match code {
         ErrorCode::None | ErrorCode::UnknownMemberId => Ok(()),
         code => Err(ClientError::refused(format!("cannot leave group {group}"), code, None)),

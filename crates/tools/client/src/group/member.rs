@@ -10,12 +10,12 @@ use milepost_model::{Generation, Offset};
 use milepost_wire::ErrorCode;
 
 use super::commit::{self, CommitOutcome};
-use super::heart::{Heart, Pulse};
+use super::heartbeats::{GroupStatus, Heartbeats};
 use super::join::{self, Membership};
 use super::{GroupOptions, ResetPolicy, committed, leave};
 use crate::cluster::{Cluster, Target};
+use crate::committed_offset::Committed;
 use crate::error::ClientError;
-use crate::groups::Committed;
 use crate::offsets::{self, Moment};
 use crate::reader::{Polled, Reader};
 use crate::topic_partition::TopicPartition;
@@ -36,11 +36,11 @@ pub enum GroupEvent {
 
 /// The state of a member.
 #[derive(Debug)]
-enum Place {
+enum State {
     /// It has no membership.
     Outside,
     /// It is in this generation, which is current.
-    Held(Membership),
+    Active(Membership),
     /// It is in this generation, which is ending: commits still count, but nothing is read.
     Ending(Membership),
 }
@@ -52,9 +52,9 @@ pub struct GroupMember {
     topics: Vec<String>,
     /// The id from the coordinator; empty before the first join.
     member_id: String,
-    place: Place,
+    state: State,
     reader: Reader,
-    heart: Heart,
+    heartbeats: Heartbeats,
 }
 
 impl GroupMember {
@@ -65,27 +65,27 @@ impl GroupMember {
     pub fn new(cluster: &mut Cluster, options: GroupOptions, topics: &[String]) -> Result<Self, ClientError> {
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
         cluster.topics_with_leaders(&names)?;
-        let heart = Heart::start(cluster, &options)?;
+        let heartbeats = Heartbeats::start(cluster, &options)?;
         let reader = Reader::new(cluster.options(), options.isolation);
         let topics = topics.to_vec();
-        Ok(Self { options, topics, member_id: String::new(), place: Place::Outside, reader, heart })
+        Ok(Self { options, topics, member_id: String::new(), state: State::Outside, reader, heartbeats })
     }
 
     /// The assigned partitions.
     #[must_use]
     pub fn partitions(&self) -> &[TopicPartition] {
-        match &self.place {
-            Place::Held(membership) | Place::Ending(membership) => &membership.partitions,
-            Place::Outside => &[],
+        match &self.state {
+            State::Active(membership) | State::Ending(membership) => &membership.partitions,
+            State::Outside => &[],
         }
     }
 
     /// The current generation of this member, if it has one.
     #[must_use]
     pub fn generation(&self) -> Option<Generation> {
-        match &self.place {
-            Place::Held(membership) | Place::Ending(membership) => Some(membership.generation),
-            Place::Outside => None,
+        match &self.state {
+            State::Active(membership) | State::Ending(membership) => Some(membership.generation),
+            State::Outside => None,
         }
     }
 
@@ -94,22 +94,22 @@ impl GroupMember {
     /// # Errors
     /// If the group refuses this member permanently, or the cluster does not answer in time.
     pub fn poll(&mut self, cluster: &mut Cluster, wait: Duration) -> Result<GroupEvent, ClientError> {
-        let membership = match std::mem::replace(&mut self.place, Place::Outside) {
-            Place::Held(membership) => membership,
-            Place::Outside | Place::Ending(_) => return self.join(cluster).map(GroupEvent::Assigned),
+        let membership = match std::mem::replace(&mut self.state, State::Outside) {
+            State::Active(membership) => membership,
+            State::Outside | State::Ending(_) => return self.join(cluster).map(GroupEvent::Assigned),
         };
-        match self.heart.pulse() {
-            Pulse::Steady => {
-                self.place = Place::Held(membership);
+        match self.heartbeats.status() {
+            GroupStatus::Stable => {
+                self.state = State::Active(membership);
                 self.reader.poll(cluster, wait).map(GroupEvent::Records)
             }
-            Pulse::Rebalance => {
-                self.place = Place::Ending(membership);
+            GroupStatus::Rebalancing => {
+                self.state = State::Ending(membership);
                 self.reader.assign([]);
                 Ok(GroupEvent::Rebalancing)
             }
-            Pulse::Lost(code) => {
-                self.lose(code);
+            GroupStatus::Lost(code) => {
+                self.lose_membership(code);
                 Ok(GroupEvent::Lost(code))
             }
         }
@@ -118,7 +118,7 @@ impl GroupMember {
     /// Whether all records before these offsets were returned, for the assigned partitions.
     #[must_use]
     pub fn has_reached(&self, ends: &BTreeMap<TopicPartition, Offset>) -> bool {
-        matches!(self.place, Place::Held(_)) && self.reader.has_reached(ends)
+        matches!(self.state, State::Active(_)) && self.reader.has_reached(ends)
     }
 
     /// Commits the next offset to read of each partition, with the leader epoch of the record before it (KIP-320). Call this only after
@@ -134,17 +134,16 @@ impl GroupMember {
         if offsets.is_empty() {
             return Ok(CommitOutcome::Stored);
         }
-        let (Place::Held(membership) | Place::Ending(membership)) = &self.place else {
+        let (State::Active(membership) | State::Ending(membership)) = &self.state else {
             return Ok(CommitOutcome::Fenced(ErrorCode::UnknownMemberId));
         };
-        let identity = (membership.generation, membership.member_id.as_str());
         let group = self.options.group.as_str();
         let deadline = cluster.deadline();
         let outcome = cluster.with(Target::Coordinator(group), deadline, |connection| {
-            commit::commit(connection, group, identity, offsets, deadline)
+            commit::commit(connection, group, membership.generation, &membership.member_id, offsets, deadline)
         })?;
         if let CommitOutcome::Fenced(code) = outcome {
-            self.lose(code);
+            self.lose_membership(code);
         }
         Ok(outcome)
     }
@@ -154,7 +153,7 @@ impl GroupMember {
     /// # Errors
     /// If the coordinator does not answer in time or refuses. The session then ends by its timeout.
     pub fn leave(mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        self.heart.set_member(None);
+        self.heartbeats.set_member(None);
         let member_id = std::mem::take(&mut self.member_id);
         if member_id.is_empty() {
             return Ok(());
@@ -167,11 +166,11 @@ impl GroupMember {
     }
 
     fn join(&mut self, cluster: &mut Cluster) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
-        self.heart.set_member(None);
+        self.heartbeats.set_member(None);
         let membership = join::join(cluster, &self.options, &self.topics, &mut self.member_id)?;
-        self.heart.set_member(Some((membership.generation, membership.member_id.clone())));
+        self.heartbeats.set_member(Some((membership.generation, membership.member_id.clone())));
         let positions = self.positions(cluster, &membership.partitions)?;
-        self.place = Place::Held(membership);
+        self.state = State::Active(membership);
         self.reader.assign(positions.clone());
         Ok(positions)
     }
@@ -183,7 +182,7 @@ impl GroupMember {
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
         let mut positions = BTreeMap::new();
-        let mut fresh = BTreeMap::new();
+        let mut uncommitted = BTreeMap::new();
         let moment = match self.options.reset {
             ResetPolicy::Earliest => Moment::Earliest,
             ResetPolicy::Latest => self.options.isolation.end(),
@@ -194,22 +193,21 @@ impl GroupMember {
                     positions.insert(partition, offset);
                 }
                 None => {
-                    fresh.insert(partition, moment);
+                    uncommitted.insert(partition, moment);
                 }
             }
         }
-        for (partition, offset) in offsets::list(cluster, &fresh)? {
-            let lacks =
-                || ClientError::Incomplete { what: "ListOffsets".to_owned(), lacks: partition.to_string() };
-            let offset = offset.ok_or_else(lacks)?;
+        for (partition, offset) in offsets::list(cluster, &uncommitted)? {
+            let offset = offset.ok_or_else(|| ClientError::incomplete("ListOffsets", &partition))?;
             positions.insert(partition, offset);
         }
         Ok(positions)
     }
 
-    fn lose(&mut self, code: ErrorCode) {
-        self.place = Place::Outside;
-        self.heart.set_member(None);
+    /// Stops reading after the group has gone on without this member. If the group no longer accepts its id, the next join gets a new id.
+    fn lose_membership(&mut self, code: ErrorCode) {
+        self.state = State::Outside;
+        self.heartbeats.set_member(None);
         self.reader.assign([]);
         if matches!(code, ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId) {
             self.member_id.clear();

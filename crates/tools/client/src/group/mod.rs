@@ -3,7 +3,7 @@
 mod assignor;
 mod commit;
 mod committed;
-mod heart;
+mod heartbeats;
 mod join;
 mod leave;
 mod member;

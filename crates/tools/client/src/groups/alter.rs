@@ -9,9 +9,9 @@ use milepost_wire::messages::offset_commit::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use super::commits::Committed;
 use super::remove::{Removal, call_after};
 use crate::cluster::{Cluster, Target};
+use crate::committed_offset::Committed;
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
@@ -20,9 +20,9 @@ use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The number of partitions in one request. All of them are one batch in the coordinator's log, whose size the cluster
 /// limits (max.message.bytes, by default 1 MiB). With the longest metadata, each needs four kilobytes.
-const PARTITIONS_A_REQUEST: usize = 1000;
+const PARTITIONS_PER_REQUEST: usize = 1000;
 /// The size of the metadata in one request.
-const METADATA_A_REQUEST_BYTES: usize = 256 << 10;
+const METADATA_PER_REQUEST_BYTES: usize = 256 << 10;
 
 /// The last version of OffsetCommit with a retention time. It has no leader epoch.
 const RETENTION_VERSION_MAX: i16 = 4;
@@ -62,6 +62,7 @@ pub fn check_retention_commits(cluster: &mut Cluster, group: &str) -> Result<(),
     })
 }
 
+/// Like [`alter`], on behalf of any sender.
 pub(crate) fn alter_as(
     cluster: &mut Cluster,
     group: &str,
@@ -69,7 +70,7 @@ pub(crate) fn alter_as(
     offsets: &BTreeMap<TopicPartition, Committed>,
 ) -> Result<PerPartition<()>, ClientError> {
     let mut altered = PerPartition::new();
-    for part in parts(offsets) {
+    for part in split_into_requests(offsets) {
         let deadline = cluster.deadline();
         let outcome = cluster.with(Target::Coordinator(group), deadline, |connection| {
             commit(connection, group, sender, &part, deadline, &mut altered)
@@ -77,52 +78,52 @@ pub(crate) fn alter_as(
         match outcome {
             Err(ClientError::Stopped) if altered.is_empty() => return Err(ClientError::Stopped),
             Err(error) => {
-                refuse_others(&mut altered, offsets, |_| error.clone());
+                fail_remaining(&mut altered, offsets, |_| error.clone());
                 return Ok(altered);
             }
             Ok(()) => {}
         }
     }
-    refuse_others(&mut altered, offsets, |one| ClientError::Incomplete {
-        what: "OffsetCommit".to_owned(),
-        lacks: one.to_string(),
-    });
+    fail_remaining(&mut altered, offsets, |partition| ClientError::incomplete("OffsetCommit", partition));
     Ok(altered)
 }
 
 /// Adds an error for each offset without a result.
-fn refuse_others(
+fn fail_remaining(
     altered: &mut PerPartition<()>,
     offsets: &BTreeMap<TopicPartition, Committed>,
     error: impl Fn(&TopicPartition) -> ClientError,
 ) {
-    for one in offsets.keys() {
-        if !altered.contains_key(one) {
-            altered.insert(one.clone(), Err(error(one)));
+    for partition in offsets.keys() {
+        if !altered.contains_key(partition) {
+            altered.insert(partition.clone(), Err(error(partition)));
         }
     }
 }
 
+/// The offsets of one request.
 type Part<'a> = Vec<(&'a TopicPartition, &'a Committed)>;
 
-fn parts(offsets: &BTreeMap<TopicPartition, Committed>) -> Vec<Part<'_>> {
+/// Splits offsets so that each request keeps the limits on partitions and on metadata. A request has at least one offset.
+fn split_into_requests(offsets: &BTreeMap<TopicPartition, Committed>) -> Vec<Part<'_>> {
     let mut parts: Vec<Part<'_>> = Vec::new();
-    let mut bytes = 0;
-    for entry in offsets {
-        bytes += entry.1.metadata.len();
-        match parts.last_mut() {
-            Some(part) if part.len() < PARTITIONS_A_REQUEST && bytes <= METADATA_A_REQUEST_BYTES => {
-                part.push(entry);
-            }
-            _ => {
-                bytes = entry.1.metadata.len();
-                parts.push(vec![entry]);
-            }
+    let mut metadata_bytes = 0;
+    for (partition, committed) in offsets {
+        metadata_bytes += committed.metadata.len();
+        if let Some(part) = parts.last_mut()
+            && part.len() < PARTITIONS_PER_REQUEST
+            && metadata_bytes <= METADATA_PER_REQUEST_BYTES
+        {
+            part.push((partition, committed));
+        } else {
+            metadata_bytes = committed.metadata.len();
+            parts.push(vec![(partition, committed)]);
         }
     }
     parts
 }
 
+/// Sends one OffsetCommit, and adds its results to `altered`. An error of the coordinator is also returned, so that the caller retries.
 fn commit(
     connection: &mut Connection,
     group: &str,
@@ -136,8 +137,8 @@ fn commit(
         Sender::Outside(_) | Sender::Member(..) => connection.version(ApiKey::OffsetCommit)?,
     };
     let mut topics = Vec::new();
-    for (name, of_it) in by_topic(part.iter().copied()) {
-        let partitions = of_it.into_iter().map(|(index, committed)| committed.in_request(index));
+    for (name, topic_offsets) in by_topic(part.iter().copied()) {
+        let partitions = topic_offsets.into_iter().map(|(index, committed)| committed.in_request(index));
         topics.push(OffsetCommitRequestTopic {
             name,
             partitions: partitions.collect(),
@@ -152,30 +153,35 @@ fn commit(
             None
         }
         Sender::Member(id, generation) => {
-            (request.member_id, request.generation_id_or_member_epoch) = (id, generation);
+            request.member_id = id;
+            request.generation_id_or_member_epoch = generation;
             None
         }
     };
+
     let answer: OffsetCommitResponse<'_> =
-        call_after(connection, (group, removal), &request, version, deadline)?.decode()?;
+        call_after(connection, group, removal, &request, version, deadline)?.decode()?;
     let mut transient = None;
     for topic in &answer.topics {
-        for one in &topic.partitions {
-            let place = TopicPartition::new(topic.name, PartitionIndex(one.partition_index));
-            let outcome = ClientError::of_code(place.to_string(), one.error_code, None);
+        for result in &topic.partitions {
+            let partition = TopicPartition::new(topic.name, PartitionIndex(result.partition_index));
+            let outcome = ClientError::check_code(partition.to_string(), result.error_code, None);
             if let Err(error) = &outcome
-                && is_of_the_whole(error)
+                && is_coordinator_error(error)
             {
                 transient.get_or_insert_with(|| error.clone());
             }
-            altered.insert(place, outcome);
+            altered.insert(partition, outcome);
         }
     }
-    transient.map_or(Ok(()), Err)
+    match transient {
+        Some(error) => Err(error),
+        None => Ok(()),
+    }
 }
 
 /// Whether the whole request can be repeated, because the coordinator has changed or is not ready yet.
-fn is_of_the_whole(error: &ClientError) -> bool {
+fn is_coordinator_error(error: &ClientError) -> bool {
     matches!(
         error.code(),
         Some(

@@ -14,7 +14,7 @@ use crate::leaders::PerPartition;
 use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The number of partitions in one request.
-const PARTITIONS_A_REQUEST: usize = 1000;
+const PARTITIONS_PER_REQUEST: usize = 1000;
 
 /// Deletes the group's offsets for these partitions, which must be sorted.
 ///
@@ -26,17 +26,15 @@ pub fn delete_offsets(
     partitions: &[TopicPartition],
 ) -> Result<PerPartition<()>, ClientError> {
     let mut deleted = PerPartition::new();
-    for part in partitions.chunks(PARTITIONS_A_REQUEST) {
+    for part in partitions.chunks(PARTITIONS_PER_REQUEST) {
         let deadline = cluster.deadline();
         cluster.with(Target::Coordinator(group), deadline, |connection| {
             ask(connection, group, part, deadline, &mut deleted)
         })?;
     }
-    for one in partitions {
-        if !deleted.contains_key(one) {
-            let lacks = one.to_string();
-            deleted
-                .insert(one.clone(), Err(ClientError::Incomplete { what: "OffsetDelete".to_owned(), lacks }));
+    for partition in partitions {
+        if !deleted.contains_key(partition) {
+            deleted.insert(partition.clone(), Err(ClientError::incomplete("OffsetDelete", partition)));
         }
     }
     Ok(deleted)
@@ -50,9 +48,9 @@ fn ask(
     deleted: &mut PerPartition<()>,
 ) -> Result<(), ClientError> {
     let version = connection.version(ApiKey::OffsetDelete)?;
-    let topics = by_topic(part.iter().map(|one| (one, ()))).into_iter().map(|(name, of_it)| {
+    let topics = by_topic(part.iter().map(|partition| (partition, ()))).into_iter().map(|(name, indexes)| {
         let partitions =
-            of_it.into_iter().map(|(index, ())| OffsetDeleteRequestPartition { partition_index: index.0 });
+            indexes.into_iter().map(|(index, ())| OffsetDeleteRequestPartition { partition_index: index.0 });
         OffsetDeleteRequestTopic { name, partitions: partitions.collect() }
     });
     let request = OffsetDeleteRequest { group_id: group, topics: topics.collect() };
@@ -61,10 +59,10 @@ fn ask(
         return Err(ClientError::refused(format!("offsets of group {group}"), answer.error_code, None));
     }
     for topic in &answer.topics {
-        for one in &topic.partitions {
-            let place = TopicPartition::new(topic.name, PartitionIndex(one.partition_index));
-            let outcome = ClientError::of_code(place.to_string(), one.error_code, None);
-            deleted.insert(place, outcome);
+        for result in &topic.partitions {
+            let partition = TopicPartition::new(topic.name, PartitionIndex(result.partition_index));
+            let outcome = ClientError::check_code(partition.to_string(), result.error_code, None);
+            deleted.insert(partition, outcome);
         }
     }
     Ok(())

@@ -25,59 +25,35 @@ pub(super) fn each_group<T: Send>(
     ask: impl Fn(&mut Connection, &[&str], Deadline, &mut PerGroup<T>) -> Result<(), ClientError> + Sync,
 ) -> Result<PerGroup<T>, ClientError> {
     let deadline = cluster.deadline();
-    let until = cluster.silent_brokers.until(deadline);
+    let retry_deadline = cluster.silent_brokers.until(deadline);
     let mut backoff = Backoff::default();
     let mut settled: PerGroup<T> = BTreeMap::new();
-    let mut open: Vec<&str> = groups.to_vec();
-    open.sort_unstable();
-    open.dedup();
+    let mut pending: Vec<&str> = groups.to_vec();
+    pending.sort_unstable();
+    pending.dedup();
+
     loop {
         let mut failed: BTreeMap<String, ClientError> = BTreeMap::new();
-        let (of_each, without) = by_coordinator(cluster, &open, deadline)?;
-        for (group, error) in without {
-            if is_worth_another(&error) {
-                failed.insert(group.to_owned(), error);
-            } else {
-                settled.insert(group.to_owned(), Err(error));
-            }
-        }
-        let answers = cluster.at_once(
-            &of_each,
-            deadline,
-            |connection, of_it: &Vec<&str>, deadline, found: &mut PerGroup<T>| {
-                ask(connection, of_it, deadline, found)
-            },
-        )?;
-        for (of_it, (mut found, asked)) in of_each.into_values().zip(answers) {
-            for group in of_it {
-                let outcome = match (found.remove(group), &asked) {
-                    (Some(outcome), _) => outcome,
-                    (None, Err(error)) => Err(error.clone()),
-                    (None, Ok(())) => {
-                        let (what, lacks) = ("coordinator's".to_owned(), group.to_owned());
-                        Err(ClientError::Incomplete { what, lacks })
-                    }
-                };
-                match outcome {
-                    Err(error) if is_worth_another(&error) => {
-                        failed.insert(group.to_owned(), error);
-                    }
-                    outcome => {
-                        settled.insert(group.to_owned(), outcome);
-                    }
+        for (group, outcome) in ask_coordinators(cluster, &pending, deadline, &ask)? {
+            match outcome {
+                Err(error) if is_worth_retrying(&error) => {
+                    failed.insert(group, error);
+                }
+                outcome => {
+                    settled.insert(group, outcome);
                 }
             }
         }
         let Some(error) = failed.values().next().cloned() else { return Ok(settled) };
+
+        // The coordinators of the failed groups may have moved, so the next round looks them up again.
         for group in failed.keys() {
             cluster.forget(Target::Coordinator(group));
         }
-        let stop = cluster.options().stop.clone();
-        match backoff.wait(until, &stop, error) {
-            Ok(()) => {
-                open.retain(|group| failed.contains_key(*group));
-            }
+        match backoff.wait(retry_deadline, &cluster.options().stop, error) {
+            Ok(()) => pending.retain(|group| failed.contains_key(*group)),
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+            // There is no time for another round, so each failed group keeps its last error.
             Err(_) => {
                 cluster.silent_brokers.give_up();
                 settled.extend(failed.into_iter().map(|(group, error)| (group, Err(error))));
@@ -87,28 +63,49 @@ pub(super) fn each_group<T: Send>(
     }
 }
 
-/// Whether to repeat the request. A rebalance or an open transaction is a valid answer for the caller.
-fn is_worth_another(error: &ClientError) -> bool {
+/// Whether to repeat the request. That an open transaction is about to change an offset is a valid answer for the caller.
+fn is_worth_retrying(error: &ClientError) -> bool {
     error.is_transient() && error.code() != Some(ErrorCode::UnstableOffsetCommit)
 }
 
-/// The groups of each coordinator, and the groups without one, with the reason.
-type Homes<'a> = (BTreeMap<Address, Vec<&'a str>>, Vec<(&'a str, ClientError)>);
-
-fn by_coordinator<'a>(
+/// Finds the coordinators of these groups, and asks each of them once.
+fn ask_coordinators<T: Send>(
     cluster: &mut Cluster,
-    groups: &[&'a str],
+    groups: &[&str],
     deadline: Deadline,
-) -> Result<Homes<'a>, ClientError> {
-    let mut found = cluster.coordinators(groups, deadline)?;
-    let mut by_address: BTreeMap<Address, Vec<&'a str>> = BTreeMap::new();
-    let mut without = Vec::new();
-    for group in groups {
-        match found.remove(*group) {
-            Some(Ok(address)) => by_address.entry(address).or_default().push(group),
-            Some(Err(error)) => without.push((*group, error)),
+    ask: &(impl Fn(&mut Connection, &[&str], Deadline, &mut PerGroup<T>) -> Result<(), ClientError> + Sync),
+) -> Result<PerGroup<T>, ClientError> {
+    let mut outcomes = PerGroup::new();
+    let mut coordinators = cluster.coordinators(groups, deadline)?;
+    let mut by_coordinator: BTreeMap<Address, Vec<&str>> = BTreeMap::new();
+    for &group in groups {
+        match coordinators.remove(group) {
+            Some(Ok(address)) => by_coordinator.entry(address).or_default().push(group),
+            Some(Err(error)) => {
+                outcomes.insert(group.to_owned(), Err(error));
+            }
             None => {}
         }
     }
-    Ok((by_address, without))
+
+    let answers = cluster.at_once(
+        &by_coordinator,
+        deadline,
+        |connection, groups: &Vec<&str>, deadline, found: &mut PerGroup<T>| {
+            ask(connection, groups, deadline, found)
+        },
+    )?;
+
+    for (asked_groups, (mut found, request_outcome)) in by_coordinator.into_values().zip(answers) {
+        for group in asked_groups {
+            // A coordinator may have answered for some of its groups before a request failed.
+            let outcome = match (found.remove(group), &request_outcome) {
+                (Some(outcome), _) => outcome,
+                (None, Err(error)) => Err(error.clone()),
+                (None, Ok(())) => Err(ClientError::incomplete("coordinator's", group)),
+            };
+            outcomes.insert(group.to_owned(), outcome);
+        }
+    }
+    Ok(outcomes)
 }

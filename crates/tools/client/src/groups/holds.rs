@@ -26,7 +26,7 @@ pub struct Hold {
     pub given_up_offsets: i64,
     /// Whether the hold gives way to the disk, or will soon.
     pub is_disk_low: bool,
-    /// Those of its topics that the user may describe.
+    /// What is kept in each protected topic that the user may describe.
     pub topics: BTreeMap<String, Held>,
 }
 
@@ -43,17 +43,17 @@ impl Hold {
     /// The sum over its topics.
     #[must_use]
     pub fn held(&self) -> Held {
-        self.topics.values().fold(Held::default(), |sum, one| Held {
-            bytes: sum.bytes.saturating_add(one.bytes),
-            offsets: sum.offsets.saturating_add(one.offsets),
+        self.topics.values().fold(Held::default(), |sum, held| Held {
+            bytes: sum.bytes.saturating_add(held.bytes),
+            offsets: sum.offsets.saturating_add(held.offsets),
         })
     }
 
-    fn new(one: &DescribedHold<'_>, is_disk_low: bool) -> Self {
-        let topics = one.topics.iter().map(|topic| {
+    fn new(hold: &DescribedHold<'_>, is_disk_low: bool) -> Self {
+        let topics = hold.topics.iter().map(|topic| {
             (topic.name.to_owned(), Held { bytes: topic.held_bytes, offsets: topic.held_offsets })
         });
-        let DescribedHold { max_bytes, unread_bytes, spanned_offsets, given_up_offsets, .. } = *one;
+        let DescribedHold { max_bytes, unread_bytes, spanned_offsets, given_up_offsets, .. } = *hold;
         Self {
             max_bytes,
             unread_bytes,
@@ -72,19 +72,27 @@ impl Hold {
 pub fn holds(cluster: &mut Cluster) -> Result<BTreeMap<String, Hold>, ClientError> {
     let deadline = cluster.deadline();
     cluster.with(Target::Any, deadline, |connection| {
-        let (mut all, mut has_more) = (BTreeMap::new(), connection.has(ApiKey::DescribeHolds));
-        while has_more {
-            let request =
-                DescribeHoldsRequest { after_group: all.keys().next_back().map_or("", String::as_str) };
-            let (version, before) = (connection.version(ApiKey::DescribeHolds)?, all.len());
-            let page: DescribeHoldsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-            ClientError::of_code("protected groups", page.error_code, None)?;
-            all.extend(
-                page.holds.iter().map(|one| (one.group_id.to_owned(), Hold::new(one, page.is_disk_low))),
-            );
-            has_more = page.has_more && all.len() > before;
+        let mut holds = BTreeMap::new();
+        if !connection.has(ApiKey::DescribeHolds) {
+            return Ok(holds);
         }
-        Ok(all)
+        let version = connection.version(ApiKey::DescribeHolds)?;
+
+        loop {
+            let after_group = holds.keys().next_back().map_or("", String::as_str);
+            let request = DescribeHoldsRequest { after_group };
+            let page: DescribeHoldsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+            ClientError::check_code("protected groups", page.error_code, None)?;
+
+            let count_before = holds.len();
+            for hold in &page.holds {
+                holds.insert(hold.group_id.to_owned(), Hold::new(hold, page.is_disk_low));
+            }
+            // After a page without a new group, the next request would be the same, and the loop would never end.
+            if !page.has_more || holds.len() == count_before {
+                return Ok(holds);
+            }
+        }
     })
 }
 

@@ -60,27 +60,31 @@ pub struct Listed {
 pub fn list(cluster: &mut Cluster, filter: &ListFilter) -> Result<Listed, ClientError> {
     let deadline = cluster.deadline();
     let brokers = cluster.metadata(Some(&[]))?.brokers;
-    let listed =
-        if cluster.with(Target::Any, deadline, |connection| Ok(connection.has(ApiKey::DescribeServers)))? {
-            ask_owner(cluster, filter, deadline)?
-        } else {
-            ask_each(cluster, brokers, filter, deadline)?
-        };
+    let is_milepost_cluster =
+        cluster.with(Target::Any, deadline, |connection| Ok(connection.has(ApiKey::DescribeServers)))?;
+    let listed = if is_milepost_cluster {
+        ask_owner(cluster, filter, deadline)?
+    } else {
+        ask_each(cluster, brokers, filter, deadline)?
+    };
+
     for group in listed.groups.values() {
         cluster.remember_coordinator(&group.group, &group.coordinator);
     }
     Ok(listed)
 }
 
-/// The owner is the controller. A server that has just handed over lists nothing, so an empty list counts only if the owner has stayed.
+/// Asks the owner of a milepost cluster's journal, which the metadata names as the controller.
 fn ask_owner(cluster: &mut Cluster, filter: &ListFilter, deadline: Deadline) -> Result<Listed, ClientError> {
     let answer = cluster.with(Target::Controller, deadline, |connection| {
         let groups = ask(connection, filter, deadline)?;
-        if groups.is_empty()
-            && metadata::ask(connection, Some(&[]), deadline)?
-                .controller
-                .is_some_and(|owner| owner != *connection.address())
-        {
+        if !groups.is_empty() {
+            return Ok(groups);
+        }
+
+        // A server that has just handed over lists nothing, so an empty list counts only if this server is still the owner.
+        let owner = metadata::ask(connection, Some(&[]), deadline)?.controller;
+        if owner.is_some_and(|owner| owner != *connection.address()) {
             let what = format!("groups of {}", connection.address());
             return Err(ClientError::refused(what, ErrorCode::NotCoordinator, None));
         }
@@ -88,13 +92,16 @@ fn ask_owner(cluster: &mut Cluster, filter: &ListFilter, deadline: Deadline) -> 
     });
     let mut listed = Listed::default();
     match answer {
-        Ok(groups) => listed.groups.extend(groups.into_iter().map(|one| (one.group.clone(), one))),
+        Ok(groups) => {
+            listed.groups.extend(groups.into_iter().map(|listing| (listing.group.clone(), listing)));
+        }
         Err(ClientError::Stopped) => return Err(ClientError::Stopped),
         Err(error) => listed.refused.push(error),
     }
     Ok(listed)
 }
 
+/// Asks all brokers, and asks those with temporary errors again until the deadline.
 fn ask_each(
     cluster: &mut Cluster,
     brokers: Vec<Broker>,
@@ -104,33 +111,40 @@ fn ask_each(
     let until = cluster.silent_brokers.until(deadline);
     let stop = cluster.options().stop.clone();
     let mut backoff = Backoff::default();
-    let mut open: BTreeMap<Address, ()> = brokers.into_iter().map(|broker| (broker.address, ())).collect();
+    let mut pending: BTreeMap<Address, ()> = brokers.into_iter().map(|broker| (broker.address, ())).collect();
     let mut listed = Listed::default();
-    while !open.is_empty() {
-        let answers =
-            cluster.at_once(&open, deadline, |connection, (), deadline, found: &mut Vec<GroupListing>| {
+    while !pending.is_empty() {
+        let answers = cluster.at_once(
+            &pending,
+            deadline,
+            |connection, (), deadline, found: &mut Vec<GroupListing>| {
                 *found = ask(connection, filter, deadline)?;
                 Ok(())
-            })?;
+            },
+        )?;
         let mut failed = BTreeMap::new();
-        for (address, (groups, outcome)) in open.into_keys().zip(answers) {
-            listed.groups.extend(groups.into_iter().map(|one| (one.group.clone(), one)));
+        for (address, (groups, outcome)) in pending.into_keys().zip(answers) {
+            listed.groups.extend(groups.into_iter().map(|listing| (listing.group.clone(), listing)));
             match outcome {
-                Err(error) if error.is_transient() => drop(failed.insert(address, error)),
+                Err(error) if error.is_transient() => {
+                    failed.insert(address, error);
+                }
                 Err(error) => listed.refused.push(error),
                 Ok(()) => {}
             }
         }
+
         let Some(error) = failed.values().next().cloned() else { break };
-        open = match backoff.wait(until, &stop, error) {
-            Ok(()) => failed.into_keys().map(|address| (address, ())).collect(),
+        match backoff.wait(until, &stop, error) {
+            Ok(()) => pending = failed.into_keys().map(|address| (address, ())).collect(),
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+            // There is no time for another round, so the groups of the failed brokers stay missing.
             Err(_) => {
                 cluster.silent_brokers.give_up();
                 listed.refused.extend(failed.into_values());
-                BTreeMap::new()
+                break;
             }
-        };
+        }
     }
     Ok(listed)
 }
@@ -163,11 +177,11 @@ fn ask(
     if answer.error_code != ErrorCode::None {
         return Err(ClientError::refused(format!("groups of {address}"), answer.error_code, None));
     }
-    let groups = answer.groups.iter().map(|one| GroupListing {
-        group: one.group_id.to_owned(),
-        kind: (version >= TYPES_FROM).then(|| GroupKind::from_name(one.group_type)),
-        protocol_type: one.protocol_type.to_owned(),
-        state: (version >= STATES_FROM).then(|| one.group_state.to_owned()),
+    let groups = answer.groups.iter().map(|listing| GroupListing {
+        group: listing.group_id.to_owned(),
+        kind: (version >= TYPES_FROM).then(|| GroupKind::from_name(listing.group_type)),
+        protocol_type: listing.protocol_type.to_owned(),
+        state: (version >= STATES_FROM).then(|| listing.group_state.to_owned()),
         coordinator: address.clone(),
     });
     Ok(groups.collect())

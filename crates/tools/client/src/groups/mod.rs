@@ -17,8 +17,9 @@ mod retention;
 mod share_offsets;
 mod suspect_commits;
 
+pub use crate::committed_offset::{Committed, Pending};
 pub use alter::{alter, check_retention_commits};
-pub use commits::{Commits, Committed, Pending, committed};
+pub use commits::{Commits, committed};
 pub use delete::delete;
 pub use delete_offsets::delete_offsets;
 pub use describe::{

@@ -1,4 +1,4 @@
-//! Removes members from a classic group or a consumer group. One that still runs joins again.
+//! Removes members from a classic group or a consumer group. A removed consumer that still runs joins again.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ pub(crate) struct Removal<'a> {
 }
 
 impl<'a> Removal<'a> {
-    pub(crate) fn of(members: &'a [MemberDescription]) -> Self {
+    pub(crate) fn new(members: &'a [MemberDescription]) -> Self {
         Self { members, refusals: RefCell::default() }
     }
 
@@ -47,7 +47,8 @@ impl<'a> Removal<'a> {
             return Ok(errors);
         }
 
-        // An unknown member has usually left by itself. But some coordinators answer this for each member of a consumer group.
+        // An unknown member has usually left by itself. But some coordinators answer UNKNOWN_MEMBER_ID for each member of a
+        // consumer group, so the description must show whether the member is gone.
         for MemberDescription { member_id, .. } in describe_one(cluster, group)?.members {
             if unknown.contains(&member_id) {
                 errors.insert(member_id.clone(), ClientError::NotRemoved { member_id });
@@ -78,7 +79,7 @@ pub fn remove_members(
     group: &str,
     members: &[MemberDescription],
 ) -> Result<BTreeMap<String, ClientError>, ClientError> {
-    let removal = Removal::of(members);
+    let removal = Removal::new(members);
     let deadline = cluster.deadline();
     cluster.with(Target::Coordinator(group), deadline, |connection| {
         send(connection, group, members, deadline)?;
@@ -87,10 +88,12 @@ pub fn remove_members(
     removal.errors(cluster, group)
 }
 
-/// Sends a request right behind the removal, so that it arrives before the members are back.
+/// Sends the removal, if there is one, and `request` right behind it, so that `request` arrives before the members are back.
+/// Returns the answer to `request`.
 pub(crate) fn call_after<'c, 'r>(
     connection: &'c mut Connection,
-    (group, removal): (&str, Option<&Removal<'_>>),
+    group: &str,
+    removal: Option<&Removal<'_>>,
     request: &impl Request<'r>,
     version: i16,
     deadline: Deadline,
@@ -100,7 +103,7 @@ pub(crate) fn call_after<'c, 'r>(
     };
     send(connection, group, removal.members, deadline)?;
     connection.send(request, version, deadline)?;
-    // The second answer shows whether a member has stayed, and the first one why.
+    // The answer to `request` shows whether a member has stayed. The answer to the removal, which arrives first, tells why.
     receive(connection, group, removal, deadline)?;
     connection.receive(deadline)
 }
@@ -114,7 +117,7 @@ fn send(
     let version = connection.version(ApiKey::LeaveGroup)?;
     if version < MEMBERS_FROM {
         return Err(ClientError::refused(
-            what(group),
+            failure_context(group),
             ErrorCode::UnsupportedVersion,
             Some("this needs Kafka 2.4"),
         ));
@@ -128,6 +131,7 @@ fn send(
     connection.send(&request, version, deadline)
 }
 
+/// Receives the answer to a removal, and stores in `removal` which members the coordinator has refused.
 fn receive(
     connection: &mut Connection,
     group: &str,
@@ -135,14 +139,13 @@ fn receive(
     deadline: Deadline,
 ) -> Result<(), ClientError> {
     let answer: LeaveGroupResponse<'_> = connection.receive(deadline)?.decode()?;
-    ClientError::of_code(what(group), answer.error_code, None)?;
+    ClientError::check_code(failure_context(group), answer.error_code, None)?;
     let refused = answer.members.iter().filter(|member| member.error_code != ErrorCode::None);
-    removal
-        .refusals
-        .replace(refused.map(|member| (member.member_id.to_owned(), member.error_code)).collect());
+    let refusals = refused.map(|member| (member.member_id.to_owned(), member.error_code)).collect();
+    removal.refusals.replace(refusals);
     Ok(())
 }
 
-fn what(group: &str) -> String {
+fn failure_context(group: &str) -> String {
     format!("cannot remove members of group {group}")
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::settings::{self, Kind, Mode};
 use milepost_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
 };
@@ -14,13 +13,14 @@ use milepost_wire::{ApiKey, ErrorCode};
 use super::{PROTECTED_TOPICS, PerGroup, protected_topics};
 use crate::cluster::{Cluster, Target};
 use crate::error::ClientError;
+use crate::settings::{self, Kind, Mode};
 
 const SETTING: &str = "offsets.retention.minutes";
 /// The resource type of groups, and the config source of a value that was set for the group itself.
 const GROUP: i8 = 32;
 const SET_ON_THE_GROUP: i8 = 8;
 /// The most groups in one request.
-const GROUPS_A_REQUEST: usize = 500;
+const GROUPS_PER_REQUEST: usize = 500;
 
 /// How long unused offsets are kept. A longer time is greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,21 +36,22 @@ pub enum Retention {
 pub struct GroupRetention {
     /// What was set for the group.
     pub own: Option<Retention>,
-    /// That of groups without their own.
+    /// The retention of groups that have no setting of their own.
     pub default: Retention,
     /// Whether the group is protected, which overrides both.
     pub is_protected: bool,
 }
 
 impl GroupRetention {
-    /// The one that applies.
+    /// The retention that applies to the group.
     #[must_use]
     pub fn effective(self) -> Retention {
         self.of_group().unwrap_or(self.default)
     }
 
-    /// The same, unless it is the default.
+    /// The retention that the group's protection or its own setting gives it. `None` if the default applies.
     #[must_use]
+    #[deprecated(note = "RENAME overriding_default")]
     pub fn of_group(self) -> Option<Retention> {
         if self.is_protected { Some(Retention::Forever) } else { self.own }
     }
@@ -61,14 +62,14 @@ impl GroupRetention {
 /// # Errors
 /// If the cluster does not answer, or refuses.
 pub fn with_settings(cluster: &mut Cluster) -> Result<BTreeSet<String>, ClientError> {
-    let (deadline, request) =
-        (cluster.deadline(), ListConfigResourcesRequest { resource_types: vec![GROUP] });
+    let request = ListConfigResourcesRequest { resource_types: vec![GROUP] };
+    let deadline = cluster.deadline();
     cluster.with(Target::Any, deadline, |connection| {
         let version = connection.version(ApiKey::ListConfigResources)?;
         let answer: ListConfigResourcesResponse<'_> =
             connection.call(&request, version, deadline)?.decode()?;
-        ClientError::of_code("groups with settings", answer.error_code, None)?;
-        Ok(answer.config_resources.iter().map(|one| one.resource_name.to_owned()).collect())
+        ClientError::check_code("groups with settings", answer.error_code, None)?;
+        Ok(answer.config_resources.iter().map(|resource| resource.resource_name.to_owned()).collect())
     })
 }
 
@@ -81,7 +82,7 @@ pub fn retention(
     names: &[&str],
 ) -> Result<PerGroup<Option<GroupRetention>>, ClientError> {
     let mut found = PerGroup::new();
-    for part in names.chunks(GROUPS_A_REQUEST) {
+    for part in names.chunks(GROUPS_PER_REQUEST) {
         let resources = part.iter().map(|name| DescribeConfigsResource {
             resource_type: GROUP,
             resource_name: name,
@@ -93,16 +94,19 @@ pub fn retention(
             ..Default::default()
         };
         let deadline = cluster.deadline();
-        found.extend(cluster.with(Target::Any, deadline, |connection| {
+        cluster.with(Target::Any, deadline, |connection| {
             let version = connection.version(ApiKey::DescribeConfigs)?;
             let answer: DescribeConfigsResponse<'_> =
                 connection.call(&request, version, deadline)?.decode()?;
-            let of_one = |name: &&str| {
-                let result = answer.results.iter().find(|one| one.resource_name == *name);
-                ((*name).to_owned(), result.ok_or_else(|| lacking("DescribeConfigs", name)).and_then(read))
-            };
-            Ok(part.iter().map(of_one).collect::<Vec<_>>())
-        })?);
+            for &name in part {
+                let outcome = match answer.results.iter().find(|result| result.resource_name == name) {
+                    Some(result) => read(result),
+                    None => Err(ClientError::incomplete("DescribeConfigs", name)),
+                };
+                found.insert(name.to_owned(), outcome);
+            }
+            Ok(())
+        })?;
     }
     Ok(found)
 }
@@ -112,22 +116,29 @@ fn read(result: &DescribeConfigsResult<'_>) -> Result<Option<GroupRetention>, Cl
     if result.error_code == ErrorCode::InvalidRequest {
         return Ok(None);
     }
-    ClientError::of_code(
+    ClientError::check_code(
         format!("settings of {}", result.resource_name),
         result.error_code,
         result.error_message,
     )?;
     let Some(config) = result.configs.iter().find(|config| config.name == SETTING) else { return Ok(None) };
-    let value = |is_own: bool| {
-        let synonym = config.synonyms.iter().find(|one| (one.source == SET_ON_THE_GROUP) == is_own)?;
-        let minutes = synonym.value?.trim().parse().ok()?;
-        Some(if minutes < 0 { Retention::Forever } else { Retention::Minutes(minutes) })
-    };
-    let default = value(false).ok_or_else(|| lacking("DescribeConfigs", SETTING))?;
+
+    // The synonyms have the setting's value at each level at which it is set: the group, and the levels below it.
+    let own = config.synonyms.iter().find(|synonym| synonym.source == SET_ON_THE_GROUP);
+    let own = own.and_then(|synonym| parse_minutes(synonym.value?));
+    let default = config.synonyms.iter().find(|synonym| synonym.source != SET_ON_THE_GROUP);
+    let default = default.and_then(|synonym| parse_minutes(synonym.value?));
+    let default = default.ok_or_else(|| ClientError::incomplete("DescribeConfigs", SETTING))?;
+
     let topics =
         result.configs.iter().find(|config| config.name == PROTECTED_TOPICS).and_then(|config| config.value);
     let is_protected = protected_topics(topics.unwrap_or_default()).next().is_some();
-    Ok(Some(GroupRetention { own: value(true), default, is_protected }))
+    Ok(Some(GroupRetention { own, default, is_protected }))
+}
+
+fn parse_minutes(value: &str) -> Option<Retention> {
+    let minutes = value.trim().parse().ok()?;
+    Some(if minutes < 0 { Retention::Forever } else { Retention::Minutes(minutes) })
 }
 
 /// Sets the retention of a group, or removes its own with `None`.
@@ -140,8 +151,4 @@ pub fn set_retention(cluster: &mut Cluster, group: &str, own: Option<Retention>)
         Retention::Forever => "-1".to_owned(),
     });
     settings::alter(cluster, (Kind::Group, group), &[(SETTING, value.as_deref())], Mode::Write)
-}
-
-fn lacking(what: &str, lacks: &str) -> ClientError {
-    ClientError::Incomplete { what: what.to_owned(), lacks: lacks.to_owned() }
 }

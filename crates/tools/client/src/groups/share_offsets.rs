@@ -1,5 +1,5 @@
 //! The start offsets of share groups. These groups commit no offsets: for each partition the broker stores which records are
-//! processed. All records before the start offset are, and any number after it.
+//! processed. All records before the start offset are processed, and any number of records after it may be.
 
 use std::collections::BTreeMap;
 
@@ -19,10 +19,11 @@ use super::each::{PerGroup, each_group};
 use crate::cluster::{Cluster, Target};
 use crate::error::ClientError;
 use crate::leaders::PerPartition;
+use crate::sentinel::non_negative;
 use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The number of groups in one request.
-const GROUPS_A_REQUEST: usize = 50;
+const GROUPS_PER_REQUEST: usize = 50;
 
 /// The start offset of a share group in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,13 +44,13 @@ pub type ShareOffsets = BTreeMap<TopicPartition, Result<Option<ShareStart>, Clie
 /// # Errors
 /// If the cluster does not answer. Each group and partition has its own error.
 pub fn share_offsets(cluster: &mut Cluster, groups: &[&str]) -> Result<PerGroup<ShareOffsets>, ClientError> {
-    each_group(cluster, groups, |connection, of_it, deadline, found| {
+    each_group(cluster, groups, |connection, groups, deadline, found| {
         if !connection.has(ApiKey::DescribeShareGroupOffsets) {
-            found.extend(of_it.iter().map(|group| ((*group).to_owned(), Ok(ShareOffsets::new()))));
+            found.extend(groups.iter().map(|group| ((*group).to_owned(), Ok(ShareOffsets::new()))));
             return Ok(());
         }
         let version = connection.version(ApiKey::DescribeShareGroupOffsets)?;
-        let requests = of_it.chunks(GROUPS_A_REQUEST).map(|part| DescribeShareGroupOffsetsRequest {
+        let requests = groups.chunks(GROUPS_PER_REQUEST).map(|part| DescribeShareGroupOffsetsRequest {
             groups: part
                 .iter()
                 .map(|group| DescribeShareGroupOffsetsRequestGroup { group_id: group, topics: None })
@@ -57,15 +58,15 @@ pub fn share_offsets(cluster: &mut Cluster, groups: &[&str]) -> Result<PerGroup<
         });
         connection.pipeline(requests, version, deadline, |answer| {
             let answer: DescribeShareGroupOffsetsResponse<'_> = answer.decode()?;
-            for one in &answer.groups {
-                let outcome = match one.error_code {
-                    ErrorCode::None => Ok(starts(one)),
+            for group in &answer.groups {
+                let outcome = match group.error_code {
+                    ErrorCode::None => Ok(starts(group)),
                     ErrorCode::GroupIdNotFound
                     | ErrorCode::InvalidGroupId
                     | ErrorCode::UnsupportedVersion => Ok(ShareOffsets::new()),
-                    code => Err(ClientError::refused(one.group_id, code, one.error_message)),
+                    code => Err(ClientError::refused(group.group_id, code, group.error_message)),
                 };
-                found.insert(one.group_id.to_owned(), outcome);
+                found.insert(group.group_id.to_owned(), outcome);
             }
             Ok(())
         })
@@ -73,20 +74,21 @@ pub fn share_offsets(cluster: &mut Cluster, groups: &[&str]) -> Result<PerGroup<
 }
 
 fn starts(group: &DescribeShareGroupOffsetsResponseGroup<'_>) -> ShareOffsets {
-    let of_topic = group.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|one| {
-            let place = TopicPartition::new(topic.topic_name, PartitionIndex(one.partition_index));
-            let known = ClientError::of_code(place.to_string(), one.error_code, one.error_message);
-            (place, known.map(|()| start(one)))
-        })
-    });
-    of_topic.collect()
+    let mut starts = ShareOffsets::new();
+    for topic in &group.topics {
+        for result in &topic.partitions {
+            let partition = TopicPartition::new(topic.topic_name, PartitionIndex(result.partition_index));
+            let checked =
+                ClientError::check_code(partition.to_string(), result.error_code, result.error_message);
+            starts.insert(partition, checked.map(|()| start(result)));
+        }
+    }
+    starts
 }
 
-fn start(one: &DescribeShareGroupOffsetsResponsePartition<'_>) -> Option<ShareStart> {
-    let is_known = |number: &i64| *number >= 0;
-    let offset = Some(one.start_offset).filter(is_known)?;
-    Some(ShareStart { offset: Offset(offset), lag: Some(one.lag).filter(is_known) })
+fn start(result: &DescribeShareGroupOffsetsResponsePartition<'_>) -> Option<ShareStart> {
+    let offset = non_negative(result.start_offset)?;
+    Some(ShareStart { offset: Offset(offset), lag: non_negative(result.lag) })
 }
 
 /// Sets the start offsets of a share group without members, or creates the group. `None` takes a start offset away. The broker
@@ -99,38 +101,43 @@ pub fn alter_share_offsets(
     group: &str,
     starts: &BTreeMap<TopicPartition, Option<Offset>>,
 ) -> Result<PerPartition<()>, ClientError> {
-    let topics = by_topic(starts.iter()).into_iter().map(|(topic_name, of_it)| {
-        let partitions = of_it.into_iter().map(|(index, start)| AlterShareGroupOffsetsRequestPartition {
-            partition_index: index.0,
-            start_offset: start.map_or(-1, |start| start.0),
-        });
+    let topics = by_topic(starts.iter()).into_iter().map(|(topic_name, topic_starts)| {
+        let partitions =
+            topic_starts.into_iter().map(|(index, start)| AlterShareGroupOffsetsRequestPartition {
+                partition_index: index.0,
+                start_offset: start.map_or(-1, |start| start.0),
+            });
         AlterShareGroupOffsetsRequestTopic { topic_name, partitions: partitions.collect() }
     });
     let request = AlterShareGroupOffsetsRequest { group_id: group, topics: topics.collect() };
-    let (deadline, mut results) = (cluster.deadline(), PerPartition::new());
+
+    let deadline = cluster.deadline();
+    let mut results = PerPartition::new();
     cluster.with(Target::Coordinator(group), deadline, |connection| {
         let version = connection.version(ApiKey::AlterShareGroupOffsets)?;
         let answer: AlterShareGroupOffsetsResponse<'_> =
             connection.call(&request, version, deadline)?.decode()?;
-        ClientError::of_code(
+        ClientError::check_code(
             format!("start offsets of group {group}"),
             answer.error_code,
             answer.error_message,
         )?;
         for topic in &answer.responses {
-            for one in &topic.partitions {
-                let place = TopicPartition::new(topic.topic_name, PartitionIndex(one.partition_index));
-                let result = ClientError::of_code(place.to_string(), one.error_code, one.error_message);
-                results.insert(place, result);
+            for result in &topic.partitions {
+                let partition = TopicPartition::new(topic.topic_name, PartitionIndex(result.partition_index));
+                let outcome =
+                    ClientError::check_code(partition.to_string(), result.error_code, result.error_message);
+                results.insert(partition, outcome);
             }
         }
         Ok(())
     })?;
-    let result = |one: &TopicPartition| {
-        let lacking = || {
-            Err(ClientError::Incomplete { what: "AlterShareGroupOffsets".to_owned(), lacks: one.to_string() })
-        };
-        (one.clone(), results.remove(one).unwrap_or_else(lacking))
-    };
-    Ok(starts.keys().map(result).collect())
+
+    // The caller gets exactly one result for each partition that it has asked for.
+    let mut altered = PerPartition::new();
+    for partition in starts.keys() {
+        let missing = || Err(ClientError::incomplete("AlterShareGroupOffsets", partition));
+        altered.insert(partition.clone(), results.remove(partition).unwrap_or_else(missing));
+    }
+    Ok(altered)
 }

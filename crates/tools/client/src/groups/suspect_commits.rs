@@ -10,10 +10,11 @@ use milepost_wire::messages::describe_suspect_commits::{
 use super::each::{PerGroup, each_group};
 use crate::cluster::Cluster;
 use crate::error::ClientError;
+use crate::sentinel::non_negative;
 use crate::topic_partition::TopicPartition;
 
 /// The number of groups in one request.
-const GROUPS_A_REQUEST: usize = 500;
+const GROUPS_PER_REQUEST: usize = 500;
 
 /// Why a commit of a member is suspect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,41 +54,41 @@ pub fn suspect_commits(
     cluster: &mut Cluster,
     groups: &[&str],
 ) -> Result<PerGroup<Vec<SuspectCommits>>, ClientError> {
-    each_group(cluster, groups, |connection, of_it, deadline, found| {
+    each_group(cluster, groups, |connection, groups, deadline, found| {
         if !connection.has(ApiKey::DescribeSuspectCommits) {
-            found.extend(of_it.iter().map(|group| ((*group).to_owned(), Ok(Vec::new()))));
+            found.extend(groups.iter().map(|group| ((*group).to_owned(), Ok(Vec::new()))));
             return Ok(());
         }
         let version = connection.version(ApiKey::DescribeSuspectCommits)?;
-        let requests = of_it
-            .chunks(GROUPS_A_REQUEST)
+        let requests = groups
+            .chunks(GROUPS_PER_REQUEST)
             .map(|part| DescribeSuspectCommitsRequest { groups: part.to_vec() });
         connection.pipeline(requests, version, deadline, |answer| {
             let answer: DescribeSuspectCommitsResponse<'_> = answer.decode()?;
-            for one in &answer.groups {
-                let known = ClientError::of_code(one.group_id, one.error_code, None);
-                let commits = known.map(|()| one.commits.iter().filter_map(read).collect());
-                found.insert(one.group_id.to_owned(), commits);
+            for group in &answer.groups {
+                let known = ClientError::check_code(group.group_id, group.error_code, None);
+                let commits = known.map(|()| group.commits.iter().filter_map(read).collect());
+                found.insert(group.group_id.to_owned(), commits);
             }
             Ok(())
         })
     })
 }
 
-/// `None` for a kind that only a later version knows.
-fn read(one: &DescribedSuspectCommits<'_>) -> Option<SuspectCommits> {
+/// Converts the server's entry. Returns `None` for a kind of suspicion that only a later version knows.
+fn read(commits: &DescribedSuspectCommits<'_>) -> Option<SuspectCommits> {
     Some(SuspectCommits {
-        suspicion: match one.kind {
+        suspicion: match commits.kind {
             FOREIGN_STORED => Suspicion::ForeignStored,
             FOREIGN_REFUSED => Suspicion::ForeignRefused,
             REWIND => Suspicion::Rewind,
             _ => return None,
         },
-        count: one.count,
-        time: Timestamp(one.timestamp),
-        member_id: one.member_id.to_owned(),
-        partition: TopicPartition::new(one.topic, PartitionIndex(one.partition)),
-        offset: Offset(one.offset),
-        before: (one.offset_before >= 0).then_some(Offset(one.offset_before)),
+        count: commits.count,
+        time: Timestamp(commits.timestamp),
+        member_id: commits.member_id.to_owned(),
+        partition: TopicPartition::new(commits.topic, PartitionIndex(commits.partition)),
+        offset: Offset(commits.offset),
+        before: non_negative(commits.offset_before).map(Offset),
     })
 }

@@ -19,14 +19,12 @@ const UNUSED_NAME: &str = "milepost-probe";
 /// # Errors
 /// If it may not, or the cluster does not tell.
 pub fn check_rights(cluster: &mut Cluster, group: &str, topics: &[&str]) -> Result<(), ClientError> {
+    // Removing no members changes nothing, but needs the same right as a real removal.
     remove_members(cluster, group, &[])?;
+
+    let topics = topics.iter().map(|name| MetadataRequestTopic { name: Some(name), ..Default::default() });
     let request = MetadataRequest {
-        topics: Some(
-            topics
-                .iter()
-                .map(|name| MetadataRequestTopic { name: Some(name), ..Default::default() })
-                .collect(),
-        ),
+        topics: Some(topics.collect()),
         allow_auto_topic_creation: false,
         include_topic_authorized_operations: true,
         ..MetadataRequest::default()
@@ -35,25 +33,23 @@ pub fn check_rights(cluster: &mut Cluster, group: &str, topics: &[&str]) -> Resu
     cluster.with(Target::Any, deadline, |connection| {
         let version = connection.version(ApiKey::Metadata)?;
         let answer: MetadataResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-        answer.topics.iter().try_for_each(|topic| {
+        for topic in &answer.topics {
             let name = topic.name.unwrap_or_default();
-            ClientError::of_code(name, topic.error_code, None)?;
+            ClientError::check_code(name, topic.error_code, None)?;
             if topic.topic_authorized_operations & READ == 0 {
-                return Err(ClientError::refused(
-                    format!("a commit needs Read on {name}"),
-                    ErrorCode::TopicAuthorizationFailed,
-                    None,
-                ));
+                let what = format!("a commit needs Read on {name}");
+                return Err(ClientError::refused(what, ErrorCode::TopicAuthorizationFailed, None));
             }
-            Ok(())
-        })
+        }
+        Ok(())
     })
 }
 
 /// The first of these assignors that all members of a classic group support.
 ///
-/// A description has the assignor only between rebalances, and a group in a crash loop hardly ever gets there. But a coordinator
-/// checks the assignor of a join before the member id, so its refusal of an unknown member tells.
+/// A description has the assignor only between rebalances, and a group in a crash loop hardly ever gets there. So this function tries
+/// to join with a member id that does not exist. A coordinator checks the assignor of a join before the member id, so the error code
+/// of its refusal shows whether the group supports the assignor.
 ///
 /// # Errors
 /// If the coordinator would not admit a guest for another reason, such as the size of the group.
@@ -75,8 +71,11 @@ pub fn common_assignor<'a>(
         };
         for assignor in assignors {
             if is_supported(*assignor)? {
-                // A coordinator that checks in another order supports any name.
-                return Ok((!is_supported(UNUSED_NAME)?).then_some(*assignor));
+                // A coordinator that checks the member id first seems to support any name, so its answers prove nothing.
+                if is_supported(UNUSED_NAME)? {
+                    return Ok(None);
+                }
+                return Ok(Some(*assignor));
             }
         }
         Ok(None)

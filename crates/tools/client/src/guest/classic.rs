@@ -22,7 +22,7 @@ const PROTOCOL_TYPE: &str = "consumer";
 const SESSION_TIMEOUT_MS: i32 = 10_000;
 /// A rebalance waits for the slowest member. Nobody has a partition meanwhile.
 const REBALANCE_TIMEOUT: Duration = Duration::from_secs(3_600);
-/// As a subscription and as an assignment: version 0, no topics, and user data of length 0, because some clients fail on null.
+/// An empty subscription, and also an empty assignment: version 0, no topics, and user data of length 0, because some clients fail on null.
 const NOTHING: &[u8] = &[0; 10];
 
 pub(super) fn join_request<'a>(
@@ -53,7 +53,8 @@ impl<'a> Leader<'a> {
         Self { group, assignor, topics, membership: Membership::default() }
     }
 
-    /// Joins until a generation has its assignment.
+    /// Joins and syncs until a generation is complete. Returns `None` if another member has become the leader.
+    /// Only the first JoinGroup is sent behind the removal.
     fn rebalance(
         &mut self,
         connection: &mut Connection,
@@ -66,15 +67,17 @@ impl<'a> Leader<'a> {
             let mut request = join_request(self.group, &self.membership.member_id, self.assignor);
             request.protocols[0].metadata = &subscription;
             let joined: JoinGroupResponse<'_> =
-                call_after(connection, (self.group, removal.take()), &request, JOIN_VERSION, deadline)?
+                call_after(connection, self.group, removal.take(), &request, JOIN_VERSION, deadline)?
                     .decode()?;
-            ClientError::of_code("JoinGroup", joined.error_code, None)?;
+            ClientError::check_code("JoinGroup", joined.error_code, None)?;
             if joined.leader != joined.member_id {
                 return Ok(None);
             }
+
             self.membership =
                 Membership { member_id: joined.member_id.to_owned(), generation: joined.generation_id };
-            let members: Vec<String> = joined.members.iter().map(|one| one.member_id.to_owned()).collect();
+            let members: Vec<String> =
+                joined.members.iter().map(|member| member.member_id.to_owned()).collect();
             let request = SyncGroupRequest {
                 group_id: self.group,
                 generation_id: self.membership.generation,
@@ -89,8 +92,9 @@ impl<'a> Leader<'a> {
             };
             let version = connection.version(ApiKey::SyncGroup)?;
             let synced: SyncGroupResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+            // If the next rebalance has begun meanwhile, the guest must join again.
             if synced.error_code != ErrorCode::RebalanceInProgress {
-                ClientError::of_code("SyncGroup", synced.error_code, None)?;
+                ClientError::check_code("SyncGroup", synced.error_code, None)?;
                 return Ok(Some(self.membership.clone()));
             }
         }
@@ -105,11 +109,8 @@ impl Member for Leader<'_> {
     ) -> Result<Option<Membership>, ClientError> {
         let deadline = cluster.deadline();
         self.membership = Membership::default();
-        self.rebalance(
-            cluster.connection(Target::Coordinator(self.group), deadline)?,
-            Some(removal),
-            deadline,
-        )
+        let connection = cluster.connection(Target::Coordinator(self.group), deadline)?;
+        self.rebalance(connection, Some(removal), deadline)
     }
 
     fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<Option<Membership>, ClientError> {

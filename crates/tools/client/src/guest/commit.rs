@@ -18,7 +18,7 @@ use crate::topic_partition::TopicPartition;
 pub enum Committer<'a> {
     /// Somebody outside a group without members.
     Outside,
-    /// The same, with a retention time in milliseconds. Such a commit has no leader epoch.
+    /// Somebody outside a group without members, with a retention time in milliseconds. Such a commit has no leader epoch.
     Retaining(i64),
     /// Somebody outside, who removes all members and commits before they are back.
     Evicting,
@@ -37,7 +37,8 @@ impl Committer<'_> {
         group: &str,
         offsets: &BTreeMap<TopicPartition, Committed>,
     ) -> Result<PerPartition<()>, ClientError> {
-        let (deadline, mut evictions) = (cluster.deadline(), 0);
+        let deadline = cluster.deadline();
+        let mut evictions = 0;
         loop {
             let results = match self {
                 Self::Outside => return alter(cluster, group, offsets),
@@ -47,17 +48,17 @@ impl Committer<'_> {
                 Self::Evicting => {
                     let members = describe_one(cluster, group)?.members;
                     evictions += 1;
-                    evict_and_commit(cluster, group, &Removal::of(&members), offsets)?
+                    evict_and_commit(cluster, group, &Removal::new(&members), offsets)?
                 }
                 Self::Guest(guest) => {
                     let Membership { member_id, generation } = guest.membership(cluster)?;
                     alter_as(cluster, group, Sender::Member(&member_id, generation), offsets)?
                 }
             };
-            if !results.values().any(|result| result.as_ref().is_err_and(is_fenced))
-                || evictions == ATTEMPTS
-                || deadline.left().is_none()
-            {
+
+            let was_fenced = results.values().any(|result| result.as_ref().is_err_and(is_fenced));
+            let may_retry = evictions < ATTEMPTS && deadline.left().is_some();
+            if !was_fenced || !may_retry {
                 return Ok(results);
             }
             cluster.pause(HEARTBEAT_INTERVAL)?;
@@ -65,7 +66,8 @@ impl Committer<'_> {
     }
 }
 
-/// Where a member that cannot be removed has fenced the commit, the result is the error of that member.
+/// Removes the members, and commits before they are back.
+/// If a member that cannot be removed has fenced the commit of a partition, the result for that partition is the member's error.
 fn evict_and_commit(
     cluster: &mut Cluster,
     group: &str,

@@ -26,7 +26,7 @@ pub(super) struct Owner<'a> {
     group: &'a str,
     topics: Vec<&'a str>,
     membership: Membership,
-    /// All that it was ever assigned.
+    /// All partitions that the guest was ever assigned. It keeps reporting them as its own.
     owned: BTreeMap<TopicId, BTreeSet<i32>>,
 }
 
@@ -40,6 +40,7 @@ impl<'a> Owner<'a> {
         }
     }
 
+    /// Sends a heartbeat, behind the removal if there is one, and notes the new member epoch and any new partitions.
     fn send(
         &mut self,
         connection: &mut Connection,
@@ -61,8 +62,8 @@ impl<'a> Owner<'a> {
         };
         let version = connection.version(ApiKey::ConsumerGroupHeartbeat)?;
         let answer: ConsumerGroupHeartbeatResponse<'_> =
-            call_after(connection, (self.group, removal), &request, version, deadline)?.decode()?;
-        ClientError::of_code("ConsumerGroupHeartbeat", answer.error_code, answer.error_message)?;
+            call_after(connection, self.group, removal, &request, version, deadline)?.decode()?;
+        ClientError::check_code("ConsumerGroupHeartbeat", answer.error_code, answer.error_message)?;
         self.membership.generation = answer.member_epoch;
         for topic in answer.assignment.into_iter().flat_map(|assignment| assignment.topic_partitions) {
             self.owned.entry(topic.topic_id).or_default().extend(topic.partitions);
@@ -83,9 +84,10 @@ impl Member for Owner<'_> {
         self.owned.clear();
         let deadline = cluster.deadline();
         self.send(cluster.connection(Target::Coordinator(self.group), deadline)?, Some(removal), deadline)?;
+
         let assigned_by = deadline.or_after(ASSIGNMENT_TIMEOUT);
         while self.owned.values().map(BTreeSet::len).sum::<usize>() < partitions {
-            // A part means that another member has the rest.
+            // If the guest has got only some of the partitions, another member has the rest.
             if !self.owned.is_empty() || assigned_by.left().is_none() {
                 return Ok(None);
             }

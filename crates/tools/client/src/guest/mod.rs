@@ -27,13 +27,13 @@ pub use commit::Committer;
 
 /// The longest stay of a guest.
 pub const STAY_MAX: Duration = Duration::from_secs(24 * 3_600);
-/// How often the members are removed if one of them is faster than the guest.
+/// The most attempts to remove the members. An attempt fails if a consumer is back before the guest has joined or committed.
 const ATTEMPTS: usize = 5;
 /// Kafka computes at most one assignment a second.
 const RETRY_PAUSE: Duration = Duration::from_millis(1_100);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// By then the session of a classic guest has ended anyway.
+/// How long the guest tries to leave. After this time the session of a classic guest has ended anyway.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How a guest joins.
@@ -58,7 +58,7 @@ pub enum Purpose {
 #[derive(Clone, Debug, Default)]
 struct Membership {
     member_id: String,
-    /// Or the member epoch.
+    /// The generation in a classic group, and the member epoch in a consumer group.
     generation: i32,
 }
 
@@ -73,7 +73,7 @@ trait Member {
     fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<Option<Membership>, ClientError>;
 }
 
-/// `None` until the guest has joined.
+/// What the thread shares with the handle: `None` until the guest has joined or failed, and then its membership or its error.
 type State = Mutex<Option<Result<Membership, ClientError>>>;
 
 /// The handle of a guest.
@@ -98,7 +98,8 @@ impl Guest {
     ) -> Result<Self, ClientError> {
         let random =
             getrandom::u32().map_err(|error| ClientError::Guest(format!("no random number: {error}")))?;
-        let (stop, state) = (Stop::default(), Arc::new(State::default()));
+        let stop = Stop::default();
+        let state = Arc::new(State::default());
         let prefix = match purpose {
             Purpose::Move => GUEST_PREFIX,
             Purpose::Pause => PAUSING_GUEST_PREFIX,
@@ -109,7 +110,9 @@ impl Guest {
             ..cluster.options().clone()
         };
         let mut cluster = Cluster::connect(cluster.bootstrap().to_vec(), options)?;
-        let (group, shared) = (group.to_owned(), Arc::clone(&state));
+
+        let group = group.to_owned();
+        let shared = Arc::clone(&state);
         let thread = std::thread::spawn(move || {
             let Err(error) = match &protocol {
                 Protocol::Classic(assignor) => {
@@ -148,9 +151,8 @@ impl Guest {
     /// If the guest may stay until its session ends.
     pub fn leave(&mut self) -> Result<(), ClientError> {
         self.stop.set();
-        self.thread
-            .take()
-            .map_or(Ok(()), |thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        let Some(thread) = self.thread.take() else { return Ok(()) };
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 }
 
@@ -165,6 +167,7 @@ fn lock<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Joins the group, and then sends heartbeats and publishes the membership in `state`. It ends only with an error, which may be the stop.
 fn stay(
     cluster: &mut Cluster,
     group: &str,
@@ -181,18 +184,23 @@ fn stay(
     }
 }
 
+/// Removes the members and joins, and repeats that if a consumer was back first.
 fn enter(cluster: &mut Cluster, group: &str, member: &mut dyn Member) -> Result<Membership, ClientError> {
-    let mut last =
+    let mut last_error =
         ClientError::Guest(format!("a consumer joined before milepost, {ATTEMPTS} times in a row"));
     for _ in 0..ATTEMPTS {
         let members = describe_one(cluster, group)?.members;
-        if members.iter().any(|one| is_guest(&one.member_id) && one.client_id != cluster.options().client_id)
-        {
+        let own_client_id = &cluster.options().client_id;
+        let has_other_guest =
+            members.iter().any(|other| is_guest(&other.member_id) && other.client_id != *own_client_id);
+        if has_other_guest {
             return Err(ClientError::Guest("another command pauses the group".to_owned()));
         }
-        let removal = Removal::of(&members);
+
+        let removal = Removal::new(&members);
         match member.join(cluster, &removal) {
             Ok(Some(membership)) => return Ok(membership),
+            // Another member may have partitions. Another attempt helps only if that member can be removed.
             Ok(None) => {
                 if let Some(error) = removal.lasting_error(cluster, group)? {
                     return Err(error);
@@ -200,14 +208,15 @@ fn enter(cluster: &mut Cluster, group: &str, member: &mut dyn Member) -> Result<
             }
             Err(error) if error.is_transient() || commit::is_fenced(&error) => {
                 cluster.forget(Target::Coordinator(group));
-                last = error;
+                last_error = error;
             }
             Err(error) => return Err(error),
         }
+
         remove_self(cluster, group)?;
         cluster.pause(RETRY_PAUSE.min(cluster.options().timeout))?;
     }
-    Err(last)
+    Err(last_error)
 }
 
 fn leave(cluster: &mut Cluster, group: &str) -> Result<(), ClientError> {
@@ -215,9 +224,13 @@ fn leave(cluster: &mut Cluster, group: &str) -> Result<(), ClientError> {
     remove_self(cluster, group)
 }
 
-/// A guest whose join had no answer knows only its client id.
+/// Removes the guest from the group. The guest is found by its client id, because it has no member id if its join had no answer.
 fn remove_self(cluster: &mut Cluster, group: &str) -> Result<(), ClientError> {
     let mut members = describe_one(cluster, group)?.members;
-    members.retain(|one| one.client_id == cluster.options().client_id);
-    remove_members(cluster, group, &members)?.into_values().next().map_or(Ok(()), Err)
+    members.retain(|member| member.client_id == cluster.options().client_id);
+    let errors = remove_members(cluster, group, &members)?;
+    match errors.into_values().next() {
+        Some(error) => Err(error),
+        None => Ok(()),
+    }
 }

@@ -57,7 +57,7 @@ impl PendingBatch {
         let mut builder = BatchBuilder::new(BatchOptions {
             codec,
             producer,
-            base_sequence: producer.map(|_| base_sequence),
+            base_sequence: if producer.is_some() { Some(base_sequence) } else { None },
             ..BatchOptions::default()
         });
         for record in &self.records {

@@ -54,7 +54,7 @@ pub struct Delivery {
 
 /// The batches of one partition.
 #[derive(Debug, Default)]
-struct Lane {
+struct PartitionQueue {
     /// The batches, oldest first. Only the first one may be sent.
     batches: VecDeque<PendingBatch>,
     next_sequence: i32,
@@ -67,10 +67,10 @@ pub struct Producer {
     options: ProducerOptions,
     identity: Option<ProducerIdentity>,
     metadata: Metadata,
-    lanes: BTreeMap<PartitionIndex, Lane>,
+    queues: BTreeMap<PartitionIndex, PartitionQueue>,
     partition_count: i32,
     /// The next partition for records without a key.
-    turn: i32,
+    next_keyless_partition: i32,
     buffered_bytes: usize,
     delivery: Delivery,
 }
@@ -93,15 +93,18 @@ impl Producer {
         let partition_count = i32::try_from(count).unwrap_or(i32::MAX);
         let identity = identity(cluster)?;
         // Each producer begins with another partition, so that many short runs also use all of them.
-        let turn = identity.map_or(0, |one| one.id.0.rem_euclid(i64::from(partition_count.max(1))) as i32);
+        let next_keyless_partition = match identity {
+            Some(identity) => identity.id.0.rem_euclid(i64::from(partition_count.max(1))) as i32,
+            None => 0,
+        };
         Ok(Self {
             topic: topic.to_owned(),
             options,
             identity,
             metadata,
-            lanes: BTreeMap::new(),
+            queues: BTreeMap::new(),
             partition_count,
-            turn,
+            next_keyless_partition,
             buffered_bytes: 0,
             delivery: Delivery::default(),
         })
@@ -110,7 +113,7 @@ impl Producer {
     /// Adds a record. If enough records are waiting, sends them and waits for their acknowledgements.
     ///
     /// # Errors
-    /// [`ClientError::RecordTooLarge`]: the record was not added. Others: those of [`Producer::flush`].
+    /// [`ClientError::RecordTooLarge`]: the record was not added. Other errors come from [`Producer::flush`].
     pub fn send(&mut self, cluster: &mut Cluster, record: OutgoingRecord) -> Result<(), ClientError> {
         self.send_to(cluster, None, record)
     }
@@ -118,7 +121,7 @@ impl Producer {
     /// Like [`Producer::send`], but the caller can choose the partition.
     ///
     /// # Errors
-    /// Those of [`Producer::send`], and an error if the partition does not exist.
+    /// Any error of [`Producer::send`], and an error if the partition does not exist.
     pub fn send_to(
         &mut self,
         cluster: &mut Cluster,
@@ -129,21 +132,24 @@ impl Producer {
         if bytes > RECORD_BYTES_MAX {
             return Err(ClientError::RecordTooLarge { bytes, max: RECORD_BYTES_MAX });
         }
-        let partition = self.place(partition, &record)?;
-        let lane = self.lanes.entry(partition).or_default();
-        let mut is_full = false;
-        match lane.batches.back_mut().filter(|batch| !batch.is_sealed) {
-            Some(batch) if batch.bytes + bytes <= BATCH_BYTES => batch.push(record),
-            open => {
-                is_full = open.is_some();
-                lane.batches.push_back(PendingBatch::from(vec![record]));
-            }
+        let partition = self.choose_partition(partition, &record)?;
+        let queue = self.queues.entry(partition).or_default();
+
+        let open_batch = queue.batches.back_mut().filter(|batch| !batch.is_sealed);
+        let is_full = open_batch.as_ref().is_some_and(|batch| batch.bytes + bytes > BATCH_BYTES);
+        match open_batch {
+            Some(batch) if !is_full => batch.push(record),
+            _ => queue.batches.push_back(PendingBatch::from(vec![record])),
         }
         self.buffered_bytes += bytes;
-        if is_full || self.buffered_bytes >= BUFFERED_BYTES_MAX { self.flush(cluster) } else { Ok(()) }
+
+        if is_full || self.buffered_bytes >= BUFFERED_BYTES_MAX {
+            self.flush(cluster)?;
+        }
+        Ok(())
     }
 
-    fn place(
+    fn choose_partition(
         &mut self,
         wanted: Option<PartitionIndex>,
         record: &OutgoingRecord,
@@ -157,10 +163,10 @@ impl Producer {
         }
         Ok(match (self.options.partitioning, &record.key) {
             (Partitioning::Fixed(partition), _) => partition,
-            (Partitioning::ByKey, Some(key)) => partitioner::of_key(key, self.partition_count),
+            (Partitioning::ByKey, Some(key)) => partitioner::partition_for_key(key, self.partition_count),
             (Partitioning::ByKey, None) => {
-                let partition = PartitionIndex(self.turn);
-                self.turn = (self.turn + 1) % self.partition_count.max(1);
+                let partition = PartitionIndex(self.next_keyless_partition);
+                self.next_keyless_partition = (self.next_keyless_partition + 1) % self.partition_count.max(1);
                 partition
             }
         })
@@ -184,7 +190,7 @@ impl Producer {
     /// The number of records that are neither acknowledged nor refused.
     #[must_use]
     pub fn waiting(&self) -> u64 {
-        let records = self.lanes.values().flat_map(|lane| &lane.batches).map(|batch| batch.records.len());
+        let records = self.queues.values().flat_map(|queue| &queue.batches).map(|batch| batch.records.len());
         records.sum::<usize>() as u64
     }
 }

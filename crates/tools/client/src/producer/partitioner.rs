@@ -15,7 +15,7 @@ pub enum Partitioning {
 
 /// The partition of a key, as in Kafka's Java client: the hash without its sign, modulo the number
 /// of partitions.
-pub(super) fn of_key(key: &[u8], count: i32) -> PartitionIndex {
+pub(super) fn partition_for_key(key: &[u8], count: i32) -> PartitionIndex {
     PartitionIndex((murmur2(key) & i32::MAX) % count.max(1))
 }
 
@@ -61,7 +61,7 @@ mod tests {
         for (key, hash) in known {
             assert_eq!(murmur2(key), hash, "{key:?}");
         }
-        assert_eq!(of_key(b"abc", 10), PartitionIndex(7));
-        assert!((0..7).contains(&of_key(b"21", 7).0));
+        assert_eq!(partition_for_key(b"abc", 10), PartitionIndex(7));
+        assert!((0..7).contains(&partition_for_key(b"21", 7).0));
     }
 }

@@ -9,7 +9,7 @@ use milepost_wire::messages::produce::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use super::{Lane, Producer};
+use super::{PartitionQueue, Producer};
 use crate::address::Address;
 use crate::backoff::Backoff;
 use crate::cluster::{Cluster, Target};
@@ -24,11 +24,15 @@ const REPLICATION_TIMEOUT_MS: i32 = 30_000;
 /// The broker answers when all in-sync replicas have the batch.
 const ALL_REPLICAS: i16 = -1;
 
-/// The leader's result for each batch.
-type Results = Vec<(PartitionIndex, ErrorCode, Option<String>)>;
+/// The leader's result for the batch of one partition.
+struct BatchResult {
+    partition: PartitionIndex,
+    code: ErrorCode,
+    message: Option<String>,
+}
 
 /// An encoded batch.
-struct Ready {
+struct EncodedBatch {
     partition: PartitionIndex,
     bytes: Vec<u8>,
 }
@@ -38,13 +42,15 @@ pub(super) fn flush(producer: &mut Producer, cluster: &mut Cluster) -> Result<()
     let mut deadline = cluster.deadline();
     let mut backoff = Backoff::default();
     while producer.buffered_bytes > 0 {
-        let settled = producer.waiting();
-        let error = round(producer, cluster, deadline);
-        if producer.waiting() < settled {
+        let waiting_before = producer.waiting();
+        let outcome = send_round(producer, cluster, deadline);
+        // The timeout limits the time without progress, not the time for all records.
+        if producer.waiting() < waiting_before {
             deadline = cluster.deadline();
             backoff = Backoff::default();
         }
-        match error {
+
+        match outcome {
             Ok(()) => {}
             Err(error) if error.is_transient() => {
                 let stop = cluster.options().stop.clone();
@@ -63,52 +69,74 @@ pub(super) fn flush(producer: &mut Producer, cluster: &mut Cluster) -> Result<()
 }
 
 /// Sends one request to each leader. Returns the first error after all have answered or failed.
-fn round(producer: &mut Producer, cluster: &mut Cluster, deadline: Deadline) -> Result<(), ClientError> {
-    let by_leader = gather(producer)?;
-    let mut outcome = Ok(());
+fn send_round(producer: &mut Producer, cluster: &mut Cluster, deadline: Deadline) -> Result<(), ClientError> {
+    let by_leader = next_batches_by_leader(producer)?;
+    let mut errors = Vec::new();
+
+    // All requests are sent before the first answer is awaited, so that the leaders work at the same time.
     let mut asked = Vec::with_capacity(by_leader.len());
-    for (leader, ready) in by_leader {
-        match send(producer, cluster, &leader, &ready, deadline) {
-            Ok(()) => asked.push((leader, ready.iter().map(|one| one.partition).collect::<BTreeSet<_>>())),
-            Err(error) => outcome = outcome.and(Err(error)),
-        }
-    }
-    for (leader, partitions) in asked {
-        let results = cluster
-            .connection_as_it_is(&leader)
-            .ok_or_else(|| ClientError::refused(leader.to_string(), ErrorCode::NetworkException, None))
-            .and_then(|connection| receive(connection, &producer.topic, deadline));
-        match results {
-            Ok(mut results) => {
-                // Each batch has one result. A second one would count for the next batch, which was not sent.
-                let mut unanswered = partitions;
-                results.retain(|(partition, ..)| unanswered.remove(partition));
-                let lacks = unanswered.first().map(|partition| format!("{}:{partition}", producer.topic));
-                outcome = outcome.and(settle(producer, results));
-                if let Some(lacks) = lacks {
-                    outcome = outcome.and(Err(ClientError::Incomplete { what: "Produce".to_owned(), lacks }));
-                }
+    for (leader, batches) in by_leader {
+        match send(producer, cluster, &leader, &batches, deadline) {
+            Ok(()) => {
+                let partitions: BTreeSet<PartitionIndex> =
+                    batches.iter().map(|batch| batch.partition).collect();
+                asked.push((leader, partitions));
             }
-            Err(error) => outcome = outcome.and(Err(error)),
+            Err(error) => errors.push(error),
         }
     }
-    outcome
+
+    for (leader, partitions) in asked {
+        if let Err(error) = await_leader(producer, cluster, &leader, partitions, deadline) {
+            errors.push(error);
+        }
+    }
+
+    match errors.into_iter().next() {
+        Some(error) => Err(error),
+        None => Ok(()),
+    }
 }
 
-/// The first batch of each partition, by leader. These batches must not change from now on.
-fn gather(producer: &mut Producer) -> Result<BTreeMap<Address, Vec<Ready>>, ClientError> {
-    let mut by_leader: BTreeMap<Address, Vec<Ready>> = BTreeMap::new();
-    for (partition, lane) in &mut producer.lanes {
-        let Some(batch) = lane.batches.front_mut() else { continue };
+/// Receives a leader's answer for the batches of the `unanswered` partitions, and applies its results.
+fn await_leader(
+    producer: &mut Producer,
+    cluster: &mut Cluster,
+    leader: &Address,
+    mut unanswered: BTreeSet<PartitionIndex>,
+    deadline: Deadline,
+) -> Result<(), ClientError> {
+    let Some(connection) = cluster.existing_connection(leader) else {
+        return Err(ClientError::refused(leader.to_string(), ErrorCode::NetworkException, None));
+    };
+    let mut results = receive(connection, &producer.topic, deadline)?;
+
+    // Only the first result for a partition is kept. A second one would count for the next batch, which was not sent.
+    results.retain(|result| unanswered.remove(&result.partition));
+    apply_results(producer, results)?;
+
+    match unanswered.first() {
+        Some(partition) => Err(ClientError::incomplete("Produce", format!("{}:{partition}", producer.topic))),
+        None => Ok(()),
+    }
+}
+
+/// Encodes the first batch of each partition, as far as they fit into one request for each leader, and seals those batches.
+fn next_batches_by_leader(
+    producer: &mut Producer,
+) -> Result<BTreeMap<Address, Vec<EncodedBatch>>, ClientError> {
+    let mut by_leader: BTreeMap<Address, Vec<EncodedBatch>> = BTreeMap::new();
+    for (partition, queue) in &mut producer.queues {
+        let Some(batch) = queue.batches.front_mut() else { continue };
         let leader = producer.metadata.leader(&producer.topic, *partition)?;
         let bytes = batch
-            .encode(producer.options.codec, producer.identity, lane.next_sequence)
+            .encode(producer.options.codec, producer.identity, queue.next_sequence)
             .map_err(|_| ClientError::RecordTooLarge { bytes: batch.bytes, max: super::RECORD_BYTES_MAX })?;
-        let of_leader = by_leader.entry(leader.clone()).or_default();
-        let size: usize = of_leader.iter().map(|ready| ready.bytes.len()).sum();
-        if of_leader.is_empty() || size + bytes.len() <= REQUEST_BYTES {
+        let leader_batches = by_leader.entry(leader.clone()).or_default();
+        let size: usize = leader_batches.iter().map(|ready| ready.bytes.len()).sum();
+        if leader_batches.is_empty() || size + bytes.len() <= REQUEST_BYTES {
             batch.is_sealed = true;
-            of_leader.push(Ready { partition: *partition, bytes });
+            leader_batches.push(EncodedBatch { partition: *partition, bytes });
         }
     }
     Ok(by_leader)
@@ -118,13 +146,14 @@ fn send(
     producer: &Producer,
     cluster: &mut Cluster,
     leader: &Address,
-    ready: &[Ready],
+    ready: &[EncodedBatch],
     deadline: Deadline,
 ) -> Result<(), ClientError> {
     let connection = cluster.connection(Target::Broker(leader), deadline)?;
     let version = connection.version(ApiKey::Produce)?;
-    let partition_data =
-        ready.iter().map(|one| PartitionProduceData { index: one.partition.0, records: Some(&one.bytes) });
+    let partition_data = ready
+        .iter()
+        .map(|batch| PartitionProduceData { index: batch.partition.0, records: Some(&batch.bytes) });
     let request = ProduceRequest {
         acks: ALL_REPLICAS,
         timeout_ms: REPLICATION_TIMEOUT_MS,
@@ -138,43 +167,53 @@ fn send(
     connection.send(&request, version, deadline)
 }
 
-fn receive(connection: &mut Connection, topic: &str, deadline: Deadline) -> Result<Results, ClientError> {
+fn receive(
+    connection: &mut Connection,
+    topic: &str,
+    deadline: Deadline,
+) -> Result<Vec<BatchResult>, ClientError> {
     let answer: ProduceResponse<'_> = connection.receive(deadline)?.decode()?;
-    let of_topic = answer.responses.iter().filter(|one| one.name == topic);
-    let results: Results = of_topic
-        .flat_map(|one| &one.partition_responses)
-        .map(|one| (PartitionIndex(one.index), one.error_code, message(one)))
+    let topic_responses = answer.responses.iter().filter(|response| response.name == topic);
+    let results: Vec<BatchResult> = topic_responses
+        .flat_map(|response| &response.partition_responses)
+        .map(|response| BatchResult {
+            partition: PartitionIndex(response.index),
+            code: response.error_code,
+            message: message(response),
+        })
         .collect();
     if results.is_empty() {
-        return Err(ClientError::Incomplete { what: "Produce".to_owned(), lacks: topic.to_owned() });
+        return Err(ClientError::incomplete("Produce", topic));
     }
     Ok(results)
 }
 
 /// The broker's message about the batch, or about the first refused record.
 fn message(response: &PartitionProduceResponse<'_>) -> Option<String> {
-    let of_record = || response.record_errors.iter().find_map(|one| one.batch_index_error_message);
-    response.error_message.or_else(of_record).map(str::to_owned)
+    let record_message = response.record_errors.iter().find_map(|error| error.batch_index_error_message);
+    response.error_message.or(record_message).map(str::to_owned)
 }
 
-/// Removes the batches whose result is known.
-fn settle(producer: &mut Producer, results: Results) -> Result<(), ClientError> {
+/// Removes the batches that are stored or refused for good, and keeps the others for the next round. Returns the first error of a
+/// partition. A refusal of the records themselves is only counted in the delivery.
+fn apply_results(producer: &mut Producer, results: Vec<BatchResult>) -> Result<(), ClientError> {
     let mut outcome = Ok(());
-    for (partition, code, message) in results {
-        let Some(lane) = producer.lanes.get_mut(&partition) else { continue };
-        let Some(batch) = lane.batches.pop_front() else { continue };
+    for BatchResult { partition, code, message } in results {
+        let Some(queue) = producer.queues.get_mut(&partition) else { continue };
+        let Some(batch) = queue.batches.pop_front() else { continue };
         let count = batch.records.len() as u64;
         match code {
             // A duplicate was stored by an earlier request whose answer was lost.
             ErrorCode::None | ErrorCode::DuplicateSequenceNumber => {
                 producer.delivery.acknowledged += count;
                 producer.buffered_bytes -= batch.bytes;
-                step(lane, batch.records.len());
+                advance_sequence(queue, batch.records.len());
             }
+            // The halves of a batch that is too large may fit.
             ErrorCode::MessageTooLarge if count > 1 => {
                 let (first, second) = batch.split();
-                lane.batches.push_front(second);
-                lane.batches.push_front(first);
+                queue.batches.push_front(second);
+                queue.batches.push_front(first);
             }
             ErrorCode::MessageTooLarge
             | ErrorCode::RecordListTooLarge
@@ -189,10 +228,12 @@ fn settle(producer: &mut Producer, results: Results) -> Result<(), ClientError> 
                     producer.delivery.failed += count;
                     producer.buffered_bytes -= batch.bytes;
                 } else {
-                    lane.batches.push_front(batch);
+                    queue.batches.push_front(batch);
                 }
-                let what = format!("{}:{partition}", producer.topic);
-                outcome = outcome.and(Err(ClientError::refused(what, code, message.as_deref())));
+                if outcome.is_ok() {
+                    let what = format!("{}:{partition}", producer.topic);
+                    outcome = Err(ClientError::refused(what, code, message.as_deref()));
+                }
             }
         }
     }
@@ -212,6 +253,6 @@ fn is_refusal(code: ErrorCode) -> bool {
     )
 }
 
-fn step(lane: &mut Lane, records: usize) {
-    lane.next_sequence = sequence_plus(lane.next_sequence, i32::try_from(records).unwrap_or(i32::MAX));
+fn advance_sequence(queue: &mut PartitionQueue, records: usize) {
+    queue.next_sequence = sequence_plus(queue.next_sequence, i32::try_from(records).unwrap_or(i32::MAX));
 }

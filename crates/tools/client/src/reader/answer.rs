@@ -12,7 +12,7 @@ use crate::topic_partition::TopicPartition;
 
 /// The result for one partition.
 #[derive(Debug)]
-pub(crate) enum Verdict {
+pub(crate) enum PartitionResult {
     /// Batches. The last one may be truncated.
     Records {
         /// The partition.
@@ -32,29 +32,29 @@ pub(crate) enum Verdict {
 }
 
 /// Decodes a response. Omits partitions without new data.
-pub(crate) fn read(answer: Answer<'_>) -> Result<Vec<Verdict>, ClientError> {
-    verdicts(&answer.decode()?)
+pub(crate) fn read(answer: Answer<'_>) -> Result<Vec<PartitionResult>, ClientError> {
+    partition_results(&answer.decode()?)
 }
 
 /// As [`read`], for a decoded response.
-pub(crate) fn verdicts(answer: &FetchResponse<'_>) -> Result<Vec<Verdict>, ClientError> {
+pub(crate) fn partition_results(answer: &FetchResponse<'_>) -> Result<Vec<PartitionResult>, ClientError> {
     if answer.error_code != ErrorCode::None {
         return Err(ClientError::refused("Fetch", answer.error_code, None));
     }
-    let mut verdicts = Vec::new();
+    let mut results = Vec::new();
     for topic in &answer.responses {
         let name: Arc<str> = topic.topic.into();
-        for one in &topic.partitions {
-            let partition = TopicPartition::new(Arc::clone(&name), PartitionIndex(one.partition_index));
-            match (one.error_code, one.records.unwrap_or_default()) {
+        for result in &topic.partitions {
+            let partition = TopicPartition::new(Arc::clone(&name), PartitionIndex(result.partition_index));
+            match (result.error_code, result.records.unwrap_or_default()) {
                 (ErrorCode::None, []) => {}
                 (ErrorCode::None, bytes) => {
-                    let aborted = one.aborted_transactions.clone().unwrap_or_default();
-                    verdicts.push(Verdict::Records { partition, bytes: bytes.to_vec(), aborted });
+                    let aborted = result.aborted_transactions.clone().unwrap_or_default();
+                    results.push(PartitionResult::Records { partition, bytes: bytes.to_vec(), aborted });
                 }
-                (code, _) => verdicts.push(Verdict::Refused { partition, code }),
+                (code, _) => results.push(PartitionResult::Refused { partition, code }),
             }
         }
     }
-    Ok(verdicts)
+    Ok(results)
 }

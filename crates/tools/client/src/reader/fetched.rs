@@ -7,9 +7,10 @@ use milepost_batch::{BatchError, BatchView, Headers};
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 use milepost_wire::messages::fetch::AbortedTransaction;
 
+use crate::committed_offset::Committed;
 use crate::error::ClientError;
-use crate::groups::Committed;
 use crate::isolation::aborted_batches;
+use crate::sentinel::non_negative;
 use crate::topic_partition::TopicPartition;
 
 /// One record, borrowed from the fetched bytes.
@@ -46,7 +47,7 @@ pub struct Fetched {
 }
 
 impl Fetched {
-    /// Returns `None` if there is no whole batch.
+    /// Keeps the whole and valid batches at the start of `bytes`. Returns `None` if they do not reach past the offset `from`.
     pub(crate) fn new(
         partition: TopicPartition,
         from: Offset,
@@ -56,41 +57,44 @@ impl Fetched {
         let mut last_epoch = None;
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
-            match BatchView::parse(rest) {
-                // The batches before damage count. The next fetch begins with it, and fails.
-                Ok((batch, _)) if next > from && !batch.crc_matches() => break,
-                Err(_) if next > from => break,
-                Ok((batch, behind)) if !batch.crc_matches() => {
-                    // The damage may be in the header, so the next batch tells the end better.
-                    let end =
-                        BatchView::parse(behind).map_or(batch.next_offset(), |(next, _)| next.base_offset());
-                    return Err(ClientError::Damaged {
-                        partition: partition.to_string(),
-                        offset: batch.base_offset().0,
-                        end: end.0,
-                        bytes: rest[..batch.size_bytes()].into(),
-                    });
-                }
-                Ok((batch, behind)) => {
-                    next = next.max(batch.next_offset());
-                    last_epoch = epoch_of(&batch);
-                    rest = behind;
-                }
+            // Good batches before damage are returned first. The next fetch then begins with the damage, and fails.
+            let has_good_batches = next > from;
+            let (batch, following) = match BatchView::parse(rest) {
+                Ok(parsed) => parsed,
                 // Brokers truncate the response at its size limit, even within a batch.
                 Err(BatchError::Truncated { .. }) => break,
+                Err(_) if has_good_batches => break,
                 Err(source) => return Err(unreadable(&partition, next, source)),
+            };
+
+            if !batch.crc_matches() {
+                if has_good_batches {
+                    break;
+                }
+                // The damage may be in the header, so the following batch tells better where this batch ends.
+                let end = match BatchView::parse(following) {
+                    Ok((following_batch, _)) => following_batch.base_offset(),
+                    Err(_) => batch.next_offset(),
+                };
+                return Err(ClientError::Damaged {
+                    partition: partition.to_string(),
+                    offset: batch.base_offset().0,
+                    end: end.0,
+                    bytes: rest[..batch.size_bytes()].into(),
+                });
             }
+
+            next = next.max(batch.next_offset());
+            last_epoch = leader_epoch(&batch);
+            rest = following;
         }
-        let whole = bytes.len() - rest.len();
-        bytes.truncate(whole);
-        Ok((next > from).then_some(Self {
-            partition,
-            from,
-            next,
-            last_epoch,
-            bytes,
-            aborted: BTreeSet::new(),
-        }))
+
+        if next <= from {
+            return Ok(None);
+        }
+        let whole_bytes = bytes.len() - rest.len();
+        bytes.truncate(whole_bytes);
+        Ok(Some(Self { partition, from, next, last_epoch, bytes, aborted: BTreeSet::new() }))
     }
 
     /// Skips the records of these aborted transactions.
@@ -123,8 +127,8 @@ impl Fetched {
     pub fn batches(&self) -> impl Iterator<Item = BatchView<'_>> {
         let mut rest = self.bytes.as_slice();
         std::iter::from_fn(move || {
-            let (batch, behind) = BatchView::parse(rest).ok()?;
-            rest = behind;
+            let (batch, following) = BatchView::parse(rest).ok()?;
+            rest = following;
             Some(batch)
         })
     }
@@ -137,9 +141,9 @@ impl Fetched {
         &self,
         mut take: impl FnMut(&Record<'_>) -> Result<ControlFlow<()>, E>,
     ) -> Result<ControlFlow<()>, E> {
-        let counts =
+        let has_readable_records =
             |batch: &BatchView<'_>| !batch.is_control() && !self.aborted.contains(&batch.base_offset());
-        for batch in self.batches().filter(counts) {
+        for batch in self.batches().filter(has_readable_records) {
             let fail = |source| unreadable(&self.partition, batch.base_offset(), source);
             let records = batch.records().map_err(fail)?;
             for record in &records {
@@ -150,11 +154,11 @@ impl Fetched {
                 let record = Record {
                     partition: &self.partition,
                     offset: record.offset,
-                    timestamp: (record.timestamp.0 >= 0).then_some(record.timestamp),
+                    timestamp: non_negative(record.timestamp.0).map(Timestamp),
                     key: record.key,
                     value: record.value,
                     headers: record.headers,
-                    leader_epoch: epoch_of(&batch),
+                    leader_epoch: leader_epoch(&batch),
                 };
                 if take(&record)?.is_break() {
                     return Ok(ControlFlow::Break(()));
@@ -175,8 +179,8 @@ impl Record<'_> {
     }
 }
 
-fn epoch_of(batch: &BatchView<'_>) -> Option<LeaderEpoch> {
-    Some(batch.leader_epoch()).filter(|epoch| epoch.0 >= 0)
+fn leader_epoch(batch: &BatchView<'_>) -> Option<LeaderEpoch> {
+    non_negative(batch.leader_epoch().0).map(LeaderEpoch)
 }
 
 fn unreadable(partition: &TopicPartition, offset: Offset, source: BatchError) -> ClientError {

@@ -26,7 +26,7 @@ use crate::isolation::Isolation;
 use crate::offsets;
 use crate::options::Options;
 use crate::topic_partition::{TopicPartition, by_topic};
-use answer::Verdict;
+use answer::PartitionResult;
 
 /// How long a broker may wait for records before it returns none. A stop is noticed meanwhile.
 const WAIT_MS: i32 = 500;
@@ -37,7 +37,7 @@ const PARTITION_BYTES: i32 = 1 << 20;
 /// The first version that supports readers of committed records.
 const ISOLATION_FROM: i16 = 4;
 /// How long to wait for one leader before the next one is checked, if there are several.
-const GLANCE: Duration = Duration::from_millis(5);
+const WAIT_PER_LEADER: Duration = Duration::from_millis(5);
 /// How long a broker may take for a Fetch beyond the requested wait.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -74,11 +74,12 @@ struct Position {
     leader: Option<Address>,
 }
 
+/// The reader's own connection to one leader.
 #[derive(Debug)]
 struct Fetcher {
     connection: Connection,
-    /// The deadline for the unanswered Fetch.
-    on_the_way: Option<Deadline>,
+    /// The deadline for the unanswered Fetch; `None` if no Fetch is unanswered.
+    answer_deadline: Option<Deadline>,
 }
 
 /// Reads partitions from given offsets on.
@@ -112,21 +113,24 @@ impl Reader {
 
     /// Reads only these partitions, from these offsets on.
     pub fn assign(&mut self, positions: impl IntoIterator<Item = (TopicPartition, Offset)>) {
-        let position = |(one, next)| (one, Position { next, leader: None });
+        let position = |(partition, next)| (partition, Position { next, leader: None });
         self.positions = positions.into_iter().map(position).collect();
         // Pending responses belong to the previous partitions.
-        self.fetchers.retain(|_, fetcher| fetcher.on_the_way.is_none());
+        self.fetchers.retain(|_, fetcher| fetcher.answer_deadline.is_none());
     }
 
     /// Whether all records before these offsets were returned, for the partitions that are read.
     #[must_use]
     pub fn has_reached(&self, ends: &BTreeMap<TopicPartition, Offset>) -> bool {
-        self.positions.iter().all(|(one, position)| ends.get(one).is_none_or(|end| position.next >= *end))
+        self.positions
+            .iter()
+            .all(|(partition, position)| ends.get(partition).is_none_or(|end| position.next >= *end))
     }
 
     /// Reads no further in the partitions that have reached these offsets.
     pub fn stop_at(&mut self, ends: &BTreeMap<TopicPartition, Offset>) {
-        self.positions.retain(|one, position| ends.get(one).is_none_or(|end| position.next < *end));
+        self.positions
+            .retain(|partition, position| ends.get(partition).is_none_or(|end| position.next < *end));
     }
 
     /// Requests records, and waits up to `wait` for some.
@@ -143,6 +147,7 @@ impl Reader {
                 Ok(polled)
             }
             Err(error) if error.is_transient() => {
+                // Any leader may have changed, so the next poll looks them all up again.
                 for position in self.positions.values_mut() {
                     position.leader = None;
                 }
@@ -155,19 +160,22 @@ impl Reader {
         }
     }
 
+    /// Keeps a Fetch going to each leader, until one has records, a leader is unknown, or the deadline has passed.
     fn poll_once(&mut self, cluster: &mut Cluster, deadline: Deadline) -> Result<Polled, ClientError> {
         self.find_leaders(cluster)?;
         self.send_fetches()?;
         loop {
             let addresses: Vec<Address> = self.fetchers.keys().cloned().collect();
-            let glance = if addresses.len() > 1 { deadline.or_after(GLANCE) } else { deadline };
+            let leader_deadline =
+                if addresses.len() > 1 { deadline.or_after(WAIT_PER_LEADER) } else { deadline };
             for address in &addresses {
-                let verdicts = self.look(address, glance)?;
-                let polled = self.judge(cluster, verdicts)?;
+                let results = self.receive(address, leader_deadline)?;
+                let polled = self.apply_results(cluster, results)?;
                 if !polled.is_empty() {
                     return Ok(polled);
                 }
             }
+
             if self.options.stop.is_set() {
                 return Err(ClientError::Stopped);
             }
@@ -175,22 +183,24 @@ impl Reader {
                 let pause = deadline.left().unwrap_or_default();
                 crate::backoff::sleep(pause, &self.options.stop)?;
             }
-            if deadline.left().is_none() || self.positions.values().any(|one| one.leader.is_none()) {
+            if deadline.left().is_none() || self.positions.values().any(|position| position.leader.is_none())
+            {
                 return Ok(Polled::default());
             }
             self.send_fetches()?;
         }
     }
 
+    /// Looks up the leaders of all partitions if any is unknown, and closes the connections that are no longer needed or usable.
     fn find_leaders(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         if self.positions.values().all(|position| position.leader.is_some()) {
             return Ok(());
         }
-        let mut names: Vec<&str> = self.positions.keys().map(|one| &*one.topic).collect();
+        let mut names: Vec<&str> = self.positions.keys().map(|partition| &*partition.topic).collect();
         names.dedup();
         let metadata = cluster.metadata(Some(&names))?;
-        for (one, position) in &mut self.positions {
-            position.leader = Some(metadata.leader(&one.topic, one.partition)?.clone());
+        for (partition, position) in &mut self.positions {
+            position.leader = Some(metadata.leader(&partition.topic, partition.partition)?.clone());
         }
         let leads = |address: &Address| {
             self.positions.values().any(|position| position.leader.as_ref() == Some(address))
@@ -202,9 +212,9 @@ impl Reader {
     /// Sends a Fetch to every leader without an unanswered one.
     fn send_fetches(&mut self) -> Result<(), ClientError> {
         let mut by_leader: BTreeMap<&Address, Vec<(&TopicPartition, Offset)>> = BTreeMap::new();
-        for (one, position) in &self.positions {
+        for (partition, position) in &self.positions {
             if let Some(leader) = &position.leader {
-                by_leader.entry(leader).or_default().push((one, position.next));
+                by_leader.entry(leader).or_default().push((partition, position.next));
             }
         }
         self.turn = self.turn.wrapping_add(1);
@@ -212,26 +222,32 @@ impl Reader {
             if !self.fetchers.contains_key(leader) {
                 let deadline = Deadline::after(self.options.timeout);
                 let connection = Connection::open(leader, &self.options, deadline)?;
-                self.fetchers.insert(leader.clone(), Fetcher { connection, on_the_way: None });
+                self.fetchers.insert(leader.clone(), Fetcher { connection, answer_deadline: None });
             }
             let Some(fetcher) = self.fetchers.get_mut(leader) else { continue };
-            if fetcher.on_the_way.is_none() {
-                let first = self.turn % partitions.len();
-                partitions.rotate_left(first);
-                let sent = fetcher.send(&partitions, self.isolation);
-                if sent.is_err() {
-                    self.fetchers.remove(leader);
-                }
-                sent?;
+            if fetcher.answer_deadline.is_some() {
+                continue;
+            }
+
+            // The first partitions can fill a response, so each Fetch begins with another partition.
+            let first = self.turn % partitions.len();
+            partitions.rotate_left(first);
+            if let Err(error) = fetcher.send(&partitions, self.isolation) {
+                self.fetchers.remove(leader);
+                return Err(error);
             }
         }
         Ok(())
     }
 
-    /// Checks whether a leader has answered.
-    fn look(&mut self, address: &Address, deadline: Deadline) -> Result<Vec<Verdict>, ClientError> {
+    /// Returns a leader's answer, or nothing if it has not arrived by the deadline. After an error, the connection is closed.
+    fn receive(
+        &mut self,
+        address: &Address,
+        deadline: Deadline,
+    ) -> Result<Vec<PartitionResult>, ClientError> {
         let Some(fetcher) = self.fetchers.get_mut(address) else { return Ok(Vec::new()) };
-        let outcome = fetcher.look(deadline);
+        let outcome = fetcher.receive(deadline);
         if outcome.is_err() {
             self.fetchers.remove(address);
         }
@@ -239,22 +255,26 @@ impl Reader {
     }
 
     /// Advances the positions after the fetched batches, and handles errors.
-    fn judge(&mut self, cluster: &mut Cluster, verdicts: Vec<Verdict>) -> Result<Polled, ClientError> {
+    fn apply_results(
+        &mut self,
+        cluster: &mut Cluster,
+        results: Vec<PartitionResult>,
+    ) -> Result<Polled, ClientError> {
         let mut polled = Polled::default();
         let mut transient = None;
-        for verdict in verdicts {
-            match verdict {
-                Verdict::Records { partition, bytes, aborted } => {
+        for result in results {
+            match result {
+                PartitionResult::Records { partition, bytes, aborted } => {
                     let Some(position) = self.positions.get_mut(&partition) else { continue };
                     if let Some(fetched) = Fetched::new(partition, position.next, bytes)? {
                         position.next = fetched.next_offset();
                         polled.fetched.push(fetched.without(&aborted));
                     }
                 }
-                Verdict::Refused { partition, code: ErrorCode::OffsetOutOfRange } => {
-                    polled.moved.extend(self.move_up(cluster, &partition)?);
+                PartitionResult::Refused { partition, code: ErrorCode::OffsetOutOfRange } => {
+                    polled.moved.extend(self.skip_deleted_records(cluster, &partition)?);
                 }
-                Verdict::Refused { partition, code } => {
+                PartitionResult::Refused { partition, code } => {
                     let error = ClientError::refused(partition.to_string(), code, None);
                     // If a broker does not know the partition, another one may have become its leader.
                     if !error.is_transient() && code != ErrorCode::UnknownTopicOrPartition {
@@ -268,6 +288,8 @@ impl Reader {
                 }
             }
         }
+
+        // Records that have arrived must not be dropped. The partition that failed has no leader, so the next poll looks it up.
         match transient {
             Some(error) if polled.is_empty() => Err(error),
             _ => Ok(polled),
@@ -275,7 +297,7 @@ impl Reader {
     }
 
     /// Continues at the log start if the next records were deleted.
-    fn move_up(
+    fn skip_deleted_records(
         &mut self,
         cluster: &mut Cluster,
         partition: &TopicPartition,
@@ -292,8 +314,11 @@ impl Reader {
                 end: end.0,
             });
         }
-        position.next = from.max(start);
-        Ok((from < start).then(|| Moved { partition: partition.clone(), from, to: start }))
+        if from >= start {
+            return Ok(None);
+        }
+        position.next = start;
+        Ok(Some(Moved { partition: partition.clone(), from, to: start }))
     }
 }
 
@@ -308,16 +333,16 @@ impl Fetcher {
             let what = format!("{} cannot read committed records only", self.connection.address());
             return Err(ClientError::refused(what, ErrorCode::UnsupportedVersion, None));
         }
-        let topics = by_topic(partitions.iter().map(|(one, offset)| (*one, *offset)));
+        let topics = by_topic(partitions.iter().map(|(partition, offset)| (*partition, *offset)));
         let partition = |(index, offset): (milepost_model::PartitionIndex, Offset)| FetchPartition {
             partition: index.0,
             fetch_offset: offset.0,
             partition_max_bytes: PARTITION_BYTES,
             ..FetchPartition::default()
         };
-        let topics = topics.into_iter().map(|(topic, of_it)| FetchTopic {
+        let topics = topics.into_iter().map(|(topic, offsets)| FetchTopic {
             topic,
-            partitions: of_it.into_iter().map(partition).collect(),
+            partitions: offsets.into_iter().map(partition).collect(),
             ..FetchTopic::default()
         });
         let request = FetchRequest {
@@ -330,20 +355,21 @@ impl Fetcher {
         };
         let deadline = Deadline::after(ANSWER_TIMEOUT);
         self.connection.send(&request, version, deadline)?;
-        self.on_the_way = Some(deadline);
+        self.answer_deadline = Some(deadline);
         Ok(())
     }
 
-    fn look(&mut self, deadline: Deadline) -> Result<Vec<Verdict>, ClientError> {
-        let Some(must_answer) = self.on_the_way else { return Ok(Vec::new()) };
+    /// Waits for the answer until `deadline`. A missing answer is an error only after the Fetch's own, longer deadline.
+    fn receive(&mut self, deadline: Deadline) -> Result<Vec<PartitionResult>, ClientError> {
+        let Some(answer_deadline) = self.answer_deadline else { return Ok(Vec::new()) };
         let address = self.connection.address().clone();
         match self.connection.receive_if_there(deadline)? {
             Some(answer) => {
-                let verdicts = answer::read(answer)?;
-                self.on_the_way = None;
-                Ok(verdicts)
+                let results = answer::read(answer)?;
+                self.answer_deadline = None;
+                Ok(results)
             }
-            None if must_answer.left().is_none() => {
+            None if answer_deadline.left().is_none() => {
                 Err(ClientError::TimedOut { address, after: ANSWER_TIMEOUT })
             }
             None => Ok(Vec::new()),

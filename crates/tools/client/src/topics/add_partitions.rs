@@ -66,10 +66,10 @@ fn request(
         validate_only: mode == Mode::Validate,
     };
     let answer: CreatePartitionsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-    let Some(result) = answer.results.iter().find(|one| one.name == name) else {
-        return Err(ClientError::Incomplete { what: "CreatePartitions".to_owned(), lacks: name.to_owned() });
+    let Some(result) = answer.results.iter().find(|result| result.name == name) else {
+        return Err(ClientError::incomplete("CreatePartitions", name));
     };
-    ClientError::of_code(name, result.error_code, result.error_message)
+    ClientError::check_code(name, result.error_code, result.error_message)
 }
 
 /// Waits for the partitions, because brokers learn of them a moment after the controller has added them. Returns

@@ -19,7 +19,7 @@ const BROKER: i8 = 4;
 /// The config source of a value that was set for the topic itself.
 const SET_ON_THE_TOPIC: i8 = 1;
 /// The most topics in one request.
-const TOPICS_A_REQUEST: usize = 500;
+const TOPICS_PER_REQUEST: usize = 500;
 
 /// A setting of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,10 +42,11 @@ pub fn settings_of_topics(
     names: &[&str],
 ) -> Result<BTreeMap<String, Result<Settings, ClientError>>, ClientError> {
     let mut found = BTreeMap::new();
-    for part in names.chunks(TOPICS_A_REQUEST) {
+    for part in names.chunks(TOPICS_PER_REQUEST) {
         let deadline = cluster.deadline();
-        let answers = cluster
-            .with(Target::Any, deadline, |connection| ask(connection, TOPIC, part, deadline, holding))?;
+        let answers = cluster.with(Target::Any, deadline, |connection| {
+            ask(connection, TOPIC, part, deadline, visible_settings)
+        })?;
         found.extend(part.iter().map(|name| (*name).to_owned()).zip(answers));
     }
     Ok(found)
@@ -65,10 +66,12 @@ pub fn settings_of_a_broker(
         let id = broker.id.to_string();
         let connection = cluster.connection(Target::Broker(&broker.address), deadline);
         let outcome = connection
-            .and_then(|connection| ask(connection, BROKER, &[&id], deadline, holding))
+            .and_then(|connection| ask(connection, BROKER, &[&id], deadline, visible_settings))
             .and_then(|answers| {
-                let lacking = ClientError::Incomplete { what: "DescribeConfigs".to_owned(), lacks: id };
-                answers.into_iter().next().unwrap_or(Err(lacking))
+                answers
+                    .into_iter()
+                    .next()
+                    .unwrap_or_else(|| Err(ClientError::incomplete("DescribeConfigs", id)))
             });
         match outcome {
             Err(error) if error.is_connection() => last = Some(Err(error)),
@@ -78,13 +81,13 @@ pub fn settings_of_a_broker(
     last
 }
 
-fn holding(result: &DescribeConfigsResult<'_>) -> Settings {
+fn visible_settings(result: &DescribeConfigsResult<'_>) -> Settings {
     let known = result.configs.iter().filter(|config| !config.is_sensitive);
     known.filter_map(|config| Some((config.name.to_owned(), config.value?.to_owned()))).collect()
 }
 
 /// The settings that were set for each of these topics, in the order of `topics`, without defaults.
-pub(crate) fn set_on(
+pub(crate) fn own_settings(
     connection: &mut Connection,
     topics: &[&str],
     deadline: Deadline,
@@ -94,7 +97,7 @@ pub(crate) fn set_on(
         let mut own: Vec<TopicConfig> = own
             .map(|config| TopicConfig {
                 name: config.name.to_owned(),
-                value: config.value.map(str::to_owned).filter(|_| !config.is_sensitive),
+                value: if config.is_sensitive { None } else { config.value.map(str::to_owned) },
             })
             .collect();
         own.sort_by(|left, right| left.name.cmp(&right.name));
@@ -123,10 +126,9 @@ pub(crate) fn ask<T>(
         ..DescribeConfigsRequest::default()
     };
     let answer: DescribeConfigsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-    let of_one = |name: &&str| {
-        let Some(result) = answer.results.iter().find(|one| one.resource_name == *name) else {
-            let lacks = (*name).to_owned();
-            return Err(ClientError::Incomplete { what: "DescribeConfigs".to_owned(), lacks });
+    let read_resource = |name: &&str| {
+        let Some(result) = answer.results.iter().find(|result| result.resource_name == *name) else {
+            return Err(ClientError::incomplete("DescribeConfigs", name));
         };
         if result.error_code != ErrorCode::None {
             let what = format!("settings of {name}");
@@ -134,5 +136,5 @@ pub(crate) fn ask<T>(
         }
         Ok(read(result))
     };
-    Ok(names.iter().map(of_one).collect())
+    Ok(names.iter().map(read_resource).collect())
 }

@@ -62,13 +62,13 @@ fn create_once(
     let request =
         CreateTopicsRequest { topics: vec![creatable], timeout_ms: deadline.left_ms(), validate_only: false };
     let answer: CreateTopicsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-    let Some(result) = answer.topics.iter().find(|one| one.name == topic.name) else {
-        return Err(ClientError::Incomplete { what: "CreateTopics".to_owned(), lacks: topic.name.clone() });
+    let Some(result) = answer.topics.iter().find(|result| result.name == topic.name) else {
+        return Err(ClientError::incomplete("CreateTopics", &topic.name));
     };
     if result.error_code != ErrorCode::None {
         return Err(ClientError::refused(&topic.name, result.error_code, result.error_message));
     }
-    Ok((!result.topic_id.is_zero()).then_some(result.topic_id))
+    Ok(if result.topic_id.is_zero() { None } else { Some(result.topic_id) })
 }
 
 /// Waits for the leaders, because brokers learn of a new topic a moment after the controller has created it.

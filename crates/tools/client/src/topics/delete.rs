@@ -39,8 +39,9 @@ pub fn delete(cluster: &mut Cluster, name: &str) -> Result<(), ClientError> {
             return Ok(());
         }
         let stop = cluster.options().stop.clone();
-        let shown = ClientError::refused(name, ErrorCode::RequestTimedOut, None);
-        match backoff.wait(deadline, &stop, shown) {
+        let still_visible = ClientError::refused(name, ErrorCode::RequestTimedOut, None);
+        match backoff.wait(deadline, &stop, still_visible) {
+            // The deadline has passed. The controller has deleted the topic, so it will disappear.
             Err(ClientError::Refused { .. }) => return Ok(()),
             other => other?,
         }
@@ -57,8 +58,8 @@ fn delete_once(connection: &mut Connection, name: &str, deadline: Deadline) -> R
         request.topic_names = vec![name];
     }
     let answer: DeleteTopicsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-    let Some(result) = answer.responses.iter().find(|one| one.name == Some(name)) else {
-        return Err(ClientError::Incomplete { what: "DeleteTopics".to_owned(), lacks: name.to_owned() });
+    let Some(result) = answer.responses.iter().find(|result| result.name == Some(name)) else {
+        return Err(ClientError::incomplete("DeleteTopics", name));
     };
     if result.error_code != ErrorCode::None {
         return Err(ClientError::refused(name, result.error_code, result.error_message));

@@ -30,7 +30,7 @@ pub fn delete_records(
         let request = DeleteRecordsRequest { topics, timeout_ms: deadline.left_ms() };
         let answer: DeleteRecordsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
         if let Some(result) = answer.topics.iter().flat_map(|topic| &topic.partitions).next() {
-            found.insert(log.clone(), ClientError::of_code(log.to_string(), result.error_code, None));
+            found.insert(log.clone(), ClientError::check_code(log.to_string(), result.error_code, None));
         }
         Ok(())
     })?;

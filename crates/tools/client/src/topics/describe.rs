@@ -13,7 +13,7 @@ use crate::topic_partition::TopicPartition;
 use crate::topics::configs::{self, TopicConfig};
 
 /// The most topics in one request for settings.
-const TOPICS_A_REQUEST: usize = 100;
+const TOPICS_PER_REQUEST: usize = 100;
 
 /// A topic with its partitions and settings.
 #[derive(Clone, Debug)]
@@ -68,7 +68,7 @@ pub struct Described {
 /// If the cluster does not answer.
 pub fn describe(cluster: &mut Cluster, names: &[&str]) -> Result<Described, ClientError> {
     let mut described = Described::default();
-    for names in names.chunks(TOPICS_A_REQUEST) {
+    for names in names.chunks(TOPICS_PER_REQUEST) {
         let metadata = cluster.metadata(Some(names))?;
         let mut present = Vec::with_capacity(names.len());
         for name in names {
@@ -81,16 +81,22 @@ pub fn describe(cluster: &mut Cluster, names: &[&str]) -> Result<Described, Clie
             continue;
         }
         let deadline = cluster.deadline();
-        let configs = cluster
-            .with(Target::Any, deadline, |connection| configs::set_on(connection, &present, deadline))?;
+        let configs = cluster.with(Target::Any, deadline, |connection| {
+            configs::own_settings(connection, &present, deadline)
+        })?;
         for (name, configs) in present.iter().zip(configs) {
-            described.refused.extend(configs.as_ref().err().cloned());
-            described.topics.extend(description(cluster, &metadata, name, configs, &mut described.refused)?);
+            if let Err(error) = &configs {
+                described.refused.push(error.clone());
+            }
+            if let Some(topic) = description(cluster, &metadata, name, configs, &mut described.refused)? {
+                described.topics.push(topic);
+            }
         }
     }
     Ok(described)
 }
 
+/// Describes one topic with the offsets of its partitions. The errors of single partitions are added to `refused`.
 fn description(
     cluster: &mut Cluster,
     metadata: &Metadata,
@@ -99,29 +105,29 @@ fn description(
     refused: &mut Vec<ClientError>,
 ) -> Result<Option<TopicDescription>, ClientError> {
     let Some(topic) = metadata.topic(name) else { return Ok(None) };
-    let at = |index| TopicPartition::new(name, index);
-    let mut led: Vec<TopicPartition> = Vec::new();
-    for one in &topic.partitions {
-        match metadata.leader(name, one.index) {
-            Ok(_) => led.push(at(one.index)),
+    let partition_at = |index| TopicPartition::new(name, index);
+    let mut with_leader: Vec<TopicPartition> = Vec::new();
+    for partition in &topic.partitions {
+        match metadata.leader(name, partition.index) {
+            Ok(_) => with_leader.push(partition_at(partition.index)),
             Err(error) => refused.push(error),
         }
     }
     let mut offsets = BTreeMap::new();
-    for (one, bounds) in offsets::bounds(cluster, led)? {
+    for (partition, bounds) in offsets::bounds(cluster, with_leader)? {
         match bounds {
             Ok(bounds) => {
-                offsets.insert(one, (bounds.start.offset, bounds.end.offset));
+                offsets.insert(partition, (bounds.start.offset, bounds.end.offset));
             }
             Err(error) => refused.push(error),
         }
     }
-    let partitions = topic.partitions.iter().map(|one| PartitionDescription {
-        index: one.index,
-        leader: one.leader,
-        replicas: one.replicas.clone(),
-        in_sync: one.in_sync.clone(),
-        offsets: offsets.get(&at(one.index)).copied(),
+    let partitions = topic.partitions.iter().map(|partition| PartitionDescription {
+        index: partition.index,
+        leader: partition.leader,
+        replicas: partition.replicas.clone(),
+        in_sync: partition.in_sync.clone(),
+        offsets: offsets.get(&partition_at(partition.index)).copied(),
     });
     Ok(Some(TopicDescription {
         name: topic.name.clone(),

@@ -56,11 +56,11 @@ mod tests {
         let found = "the committed offset is 11, but the log ends at 10; a reset to earliest reads what the log has now (8 records), latest would skip it";
         assert_eq!(at(11), [found]);
         assert!(at(10).is_empty());
-        let of_nothing = findings(&RULE, |facts| {
+        let in_empty_log = findings(&RULE, |facts| {
             let log = Log::Ends { start: Offset(10), end: Offset(10), leader_epoch: None };
             facts.groups[0].partitions = vec![PartitionFacts { log, ..partition(0, 11) }];
         });
-        assert_eq!(of_nothing, ["the committed offset is 11, but the log ends at 10"]);
+        assert_eq!(in_empty_log, ["the committed offset is 11, but the log ends at 10"]);
     }
 
     #[test]

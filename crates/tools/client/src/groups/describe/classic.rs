@@ -8,7 +8,7 @@ use milepost_wire::messages::describe_groups::{
 use milepost_wire::{ApiKey, ErrorCode};
 
 use super::{
-    CONSUMER, ConnectWorker, ConnectorTasks, DEAD, GROUPS_A_REQUEST, GroupDescription, MemberDescription,
+    CONSUMER, ConnectWorker, ConnectorTasks, DEAD, GROUPS_PER_REQUEST, GroupDescription, MemberDescription,
     Work, sorted,
 };
 use crate::connection::Connection;
@@ -26,22 +26,23 @@ pub(super) fn ask(
 ) -> Result<(), ClientError> {
     let version = connection.version(ApiKey::DescribeGroups)?;
     let requests = groups
-        .chunks(GROUPS_A_REQUEST)
+        .chunks(GROUPS_PER_REQUEST)
         .map(|part| DescribeGroupsRequest { groups: part.to_vec(), ..DescribeGroupsRequest::default() });
     connection.pipeline(requests, version, deadline, |answer| {
         let answer: DescribeGroupsResponse<'_> = answer.decode()?;
-        for one in &answer.groups {
-            let outcome = match one.error_code {
-                ErrorCode::None => Ok(classic(one)),
+        for group in &answer.groups {
+            let outcome = match group.error_code {
+                ErrorCode::None => Ok(classic(group)),
                 ErrorCode::GroupIdNotFound => Ok(absent()),
-                code => Err(ClientError::refused(one.group_id, code, one.error_message)),
+                code => Err(ClientError::refused(group.group_id, code, group.error_message)),
             };
-            found.insert(one.group_id.to_owned(), outcome);
+            found.insert(group.group_id.to_owned(), outcome);
         }
         Ok(())
     })
 }
 
+/// The description of a group that does not exist.
 fn absent() -> GroupDescription {
     GroupDescription {
         kind: GroupKind::Classic,
@@ -54,18 +55,18 @@ fn absent() -> GroupDescription {
     }
 }
 
-fn classic(one: &DescribedGroup<'_>) -> GroupDescription {
-    let is_consumer = one.protocol_type == CONSUMER;
-    let is_connect = one.protocol_type == connect_protocol::PROTOCOL_TYPE;
-    let members = one.members.iter().map(|member| MemberDescription {
+fn classic(group: &DescribedGroup<'_>) -> GroupDescription {
+    let is_consumer = group.protocol_type == CONSUMER;
+    let is_connect = group.protocol_type == connect_protocol::PROTOCOL_TYPE;
+    let members = group.members.iter().map(|member| MemberDescription {
         work: if is_connect { worker(member).map(Work::Connect) } else { None },
         ..classic_member(member, is_consumer)
     });
     GroupDescription {
         kind: GroupKind::Classic,
-        state: one.group_state.to_owned(),
-        protocol_type: one.protocol_type.to_owned(),
-        assignor: one.protocol_data.to_owned(),
+        state: group.group_state.to_owned(),
+        protocol_type: group.protocol_type.to_owned(),
+        assignor: group.protocol_data.to_owned(),
         epochs: None,
         topology: None,
         members: sorted(members),
@@ -73,21 +74,21 @@ fn classic(one: &DescribedGroup<'_>) -> GroupDescription {
 }
 
 /// Describes a member. Only consumers have metadata in a known format. Other bytes are ignored without an error.
-fn classic_member(one: &DescribedGroupMember<'_>, is_consumer: bool) -> MemberDescription {
-    let subscribed = if is_consumer && !one.member_metadata.is_empty() {
-        subscribed_topics(one.member_metadata).ok()
+fn classic_member(member: &DescribedGroupMember<'_>, is_consumer: bool) -> MemberDescription {
+    let subscribed = if is_consumer && !member.member_metadata.is_empty() {
+        subscribed_topics(member.member_metadata).ok()
     } else {
         None
     };
-    let assignment = if is_consumer { Assignment::decode(one.member_assignment).ok() } else { None };
+    let assignment = if is_consumer { Assignment::decode(member.member_assignment).ok() } else { None };
     let assigned = assignment.iter().flat_map(|assignment| &assignment.partitions).flat_map(|topic| {
         topic.partitions.iter().map(|partition| TopicPartition::new(topic.topic, *partition))
     });
     MemberDescription {
-        member_id: one.member_id.to_owned(),
-        instance_id: one.group_instance_id.map(str::to_owned),
-        client_id: one.client_id.to_owned(),
-        host: one.client_host.to_owned(),
+        member_id: member.member_id.to_owned(),
+        instance_id: member.group_instance_id.map(str::to_owned),
+        client_id: member.client_id.to_owned(),
+        host: member.client_host.to_owned(),
         epoch: None,
         subscribed: subscribed.map(|topics| topics.into_iter().map(str::to_owned).collect()),
         assigned: assigned.collect(),
@@ -97,9 +98,9 @@ fn classic_member(one: &DescribedGroupMember<'_>, is_consumer: bool) -> MemberDe
 }
 
 /// The assignment of a worker of Kafka Connect; `None` while the group rebalances, because it is unknown then.
-fn worker(one: &DescribedGroupMember<'_>) -> Option<ConnectWorker> {
-    let state = WorkerState::decode(one.member_metadata).ok()?;
-    let assignment = WorkerAssignment::decode(one.member_assignment).ok()?;
+fn worker(member: &DescribedGroupMember<'_>) -> Option<ConnectWorker> {
+    let state = WorkerState::decode(member.member_metadata).ok()?;
+    let assignment = WorkerAssignment::decode(member.member_assignment).ok()?;
     let assigned = assignment.iter().flat_map(|assignment| &assignment.assigned).map(|work| ConnectorTasks {
         connector: work.connector.to_owned(),
         runs_connector: work.runs_connector,

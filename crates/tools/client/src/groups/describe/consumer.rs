@@ -8,7 +8,8 @@ use milepost_wire::messages::consumer_group_describe::{
 };
 
 use super::{
-    Assigned, CONSUMER, GROUPS_A_REQUEST, GroupDescription, GroupEpochs, MemberDescription, note, sorted,
+    Assigned, CONSUMER, GROUPS_PER_REQUEST, GroupDescription, GroupEpochs, MemberDescription, record_outcome,
+    sorted,
 };
 use crate::connection::Connection;
 use crate::deadline::Deadline;
@@ -24,20 +25,20 @@ pub(super) fn ask(
     found: &mut PerGroup<GroupDescription>,
 ) -> Result<(), ClientError> {
     let version = connection.version(ApiKey::ConsumerGroupDescribe)?;
-    let requests = groups.chunks(GROUPS_A_REQUEST).map(|part| ConsumerGroupDescribeRequest {
+    let requests = groups.chunks(GROUPS_PER_REQUEST).map(|part| ConsumerGroupDescribeRequest {
         group_ids: part.to_vec(),
         include_authorized_operations: false,
     });
     connection.pipeline(requests, version, deadline, |answer| {
         let answer: ConsumerGroupDescribeResponse<'_> = answer.decode()?;
-        for one in &answer.groups {
-            note(found, one.group_id, (one.error_code, one.error_message), || consumer(one));
+        for group in &answer.groups {
+            record_outcome(found, group.group_id, group.error_code, group.error_message, || consumer(group));
         }
         Ok(())
     })
 }
 
-fn consumer(one: &DescribedConsumerGroup<'_>) -> GroupDescription {
+fn consumer(group: &DescribedConsumerGroup<'_>) -> GroupDescription {
     let member = |member: &DescribedConsumerGroupMember<'_>| {
         let by_pattern = member.subscribed_topic_regex.is_some_and(|pattern| !pattern.is_empty());
         let names = member.subscribed_topic_names.iter().map(|name| (*name).to_owned());
@@ -47,7 +48,7 @@ fn consumer(one: &DescribedConsumerGroup<'_>) -> GroupDescription {
             client_id: member.client_id.to_owned(),
             host: member.client_host.to_owned(),
             epoch: Some(member.member_epoch),
-            subscribed: (!by_pattern).then(|| names.collect()),
+            subscribed: if by_pattern { None } else { Some(names.collect()) },
             assigned: assigned(&member.assignment),
             target: Some(assigned(&member.target_assignment)),
             work: None,
@@ -55,18 +56,18 @@ fn consumer(one: &DescribedConsumerGroup<'_>) -> GroupDescription {
     };
     GroupDescription {
         kind: GroupKind::Consumer,
-        state: one.group_state.to_owned(),
+        state: group.group_state.to_owned(),
         protocol_type: CONSUMER.to_owned(),
-        assignor: one.assignor_name.to_owned(),
-        epochs: Some(GroupEpochs { group: one.group_epoch, assignment: one.assignment_epoch }),
+        assignor: group.assignor_name.to_owned(),
+        epochs: Some(GroupEpochs { group: group.group_epoch, assignment: group.assignment_epoch }),
         topology: None,
-        members: sorted(one.members.iter().map(member)),
+        members: sorted(group.members.iter().map(member)),
     }
 }
 
 pub(super) fn assigned(assignment: &DescribedAssignment<'_>) -> Assigned {
-    let of_topic = assignment.topic_partitions.iter().flat_map(|topic| {
+    let partitions = assignment.topic_partitions.iter().flat_map(|topic| {
         topic.partitions.iter().map(|index| TopicPartition::new(topic.topic_name, PartitionIndex(*index)))
     });
-    of_topic.collect()
+    partitions.collect()
 }

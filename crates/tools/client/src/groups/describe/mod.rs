@@ -23,7 +23,7 @@ use crate::error::ClientError;
 use crate::topic_partition::TopicPartition;
 
 /// The number of groups in one request.
-const GROUPS_A_REQUEST: usize = 50;
+const GROUPS_PER_REQUEST: usize = 50;
 /// The protocol type of consumers, whose subscriptions and assignments have a known format.
 const CONSUMER: &str = "consumer";
 /// The protocol type of workers of Kafka Connect. Their group has no committed offsets.
@@ -31,11 +31,12 @@ const CONNECT: &str = milepost_records::connect_protocol::PROTOCOL_TYPE;
 /// The state of a classic group that does not exist.
 const DEAD: &str = "Dead";
 
-/// Adds a broker's answer to a request for one kind of group.
-fn note(
+/// Adds a broker's answer about one group to `found`. If the group is not of the requested kind, `found` stays as it is.
+fn record_outcome(
     found: &mut PerGroup<GroupDescription>,
     group: &str,
-    (code, message): (ErrorCode, Option<&str>),
+    code: ErrorCode,
+    message: Option<&str>,
     describe: impl FnOnce() -> GroupDescription,
 ) {
     let outcome = match code {
@@ -153,11 +154,11 @@ impl GroupDescription {
 /// # Errors
 /// If the cluster does not answer. Each group has its own error.
 pub fn describe(cluster: &mut Cluster, groups: &[&str]) -> Result<PerGroup<GroupDescription>, ClientError> {
-    each_group(cluster, groups, |connection, of_it, deadline, found| {
+    each_group(cluster, groups, |connection, groups, deadline, found| {
         if connection.version(ApiKey::ConsumerGroupDescribe).is_ok() {
-            consumer::ask(connection, of_it, deadline, found)?;
+            consumer::ask(connection, groups, deadline, found)?;
         }
-        let rest: Vec<&str> = of_it.iter().copied().filter(|group| !found.contains_key(*group)).collect();
+        let rest: Vec<&str> = groups.iter().copied().filter(|group| !found.contains_key(*group)).collect();
         classic::ask(connection, &rest, deadline, found)?;
         ask_newer(connection, ApiKey::ShareGroupDescribe, share::ask, &rest, deadline, found)?;
         ask_newer(connection, ApiKey::StreamsGroupDescribe, streams::ask, &rest, deadline, found)
@@ -169,7 +170,7 @@ pub fn describe(cluster: &mut Cluster, groups: &[&str]) -> Result<PerGroup<Group
 /// # Errors
 /// If the cluster does not answer, or refuses.
 pub fn describe_one(cluster: &mut Cluster, group: &str) -> Result<GroupDescription, ClientError> {
-    let missing = || ClientError::Incomplete { what: "DescribeGroups".to_owned(), lacks: group.to_owned() };
+    let missing = || ClientError::incomplete("DescribeGroups", group);
     describe(cluster, &[group])?.remove(group).ok_or_else(missing)?
 }
 

@@ -5,7 +5,9 @@ use milepost_wire::messages::share_group_describe::{
     DescribedShareGroup, DescribedShareGroupMember, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
 
-use super::{GROUPS_A_REQUEST, GroupDescription, GroupEpochs, MemberDescription, consumer, note, sorted};
+use super::{
+    GROUPS_PER_REQUEST, GroupDescription, GroupEpochs, MemberDescription, consumer, record_outcome, sorted,
+};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
@@ -22,40 +24,40 @@ pub(super) fn ask(
     found: &mut PerGroup<GroupDescription>,
 ) -> Result<(), ClientError> {
     let version = connection.version(ApiKey::ShareGroupDescribe)?;
-    let requests = groups.chunks(GROUPS_A_REQUEST).map(|part| ShareGroupDescribeRequest {
+    let requests = groups.chunks(GROUPS_PER_REQUEST).map(|part| ShareGroupDescribeRequest {
         group_ids: part.to_vec(),
         include_authorized_operations: false,
     });
     connection.pipeline(requests, version, deadline, |answer| {
         let answer: ShareGroupDescribeResponse<'_> = answer.decode()?;
-        for one in &answer.groups {
-            note(found, one.group_id, (one.error_code, one.error_message), || share(one));
+        for group in &answer.groups {
+            record_outcome(found, group.group_id, group.error_code, group.error_message, || share(group));
         }
         Ok(())
     })
 }
 
-fn share(one: &DescribedShareGroup<'_>) -> GroupDescription {
+fn share(group: &DescribedShareGroup<'_>) -> GroupDescription {
     GroupDescription {
         kind: GroupKind::Share,
-        state: one.group_state.to_owned(),
+        state: group.group_state.to_owned(),
         protocol_type: SHARE.to_owned(),
-        assignor: one.assignor_name.to_owned(),
-        epochs: Some(GroupEpochs { group: one.group_epoch, assignment: one.assignment_epoch }),
+        assignor: group.assignor_name.to_owned(),
+        epochs: Some(GroupEpochs { group: group.group_epoch, assignment: group.assignment_epoch }),
         topology: None,
-        members: sorted(one.members.iter().map(member)),
+        members: sorted(group.members.iter().map(member)),
     }
 }
 
-fn member(one: &DescribedShareGroupMember<'_>) -> MemberDescription {
+fn member(member: &DescribedShareGroupMember<'_>) -> MemberDescription {
     MemberDescription {
-        member_id: one.member_id.to_owned(),
+        member_id: member.member_id.to_owned(),
         instance_id: None,
-        client_id: one.client_id.to_owned(),
-        host: one.client_host.to_owned(),
-        epoch: Some(one.member_epoch),
-        subscribed: Some(one.subscribed_topic_names.iter().map(|name| (*name).to_owned()).collect()),
-        assigned: consumer::assigned(&one.assignment),
+        client_id: member.client_id.to_owned(),
+        host: member.client_host.to_owned(),
+        epoch: Some(member.member_epoch),
+        subscribed: Some(member.subscribed_topic_names.iter().map(|name| (*name).to_owned()).collect()),
+        assigned: consumer::assigned(&member.assignment),
         target: None,
         work: None,
     }

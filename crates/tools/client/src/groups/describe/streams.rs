@@ -10,8 +10,8 @@ use milepost_wire::messages::streams_group_describe::{
 };
 
 use super::{
-    Assigned, GROUPS_A_REQUEST, GroupDescription, GroupEpochs, MemberDescription, StreamsMember,
-    StreamsTasks, Tasks, Work, note, sorted,
+    Assigned, GROUPS_PER_REQUEST, GroupDescription, GroupEpochs, MemberDescription, StreamsMember,
+    StreamsTasks, Tasks, Work, record_outcome, sorted,
 };
 use crate::connection::Connection;
 use crate::deadline::Deadline;
@@ -61,67 +61,71 @@ pub(super) fn ask(
     found: &mut PerGroup<GroupDescription>,
 ) -> Result<(), ClientError> {
     let version = connection.version(ApiKey::StreamsGroupDescribe)?;
-    let requests = groups.chunks(GROUPS_A_REQUEST).map(|part| StreamsGroupDescribeRequest {
+    let requests = groups.chunks(GROUPS_PER_REQUEST).map(|part| StreamsGroupDescribeRequest {
         group_ids: part.to_vec(),
         ..StreamsGroupDescribeRequest::default()
     });
     connection.pipeline(requests, version, deadline, |answer| {
         let answer: StreamsGroupDescribeResponse<'_> = answer.decode()?;
-        for one in &answer.groups {
-            note(found, one.group_id, (one.error_code, one.error_message), || streams(one));
+        for group in &answer.groups {
+            record_outcome(found, group.group_id, group.error_code, group.error_message, || streams(group));
         }
         Ok(())
     })
 }
 
-fn streams(one: &DescribedStreamsGroup<'_>) -> GroupDescription {
-    let topology = one.topology.as_ref().map(|topology| StreamsTopology {
+fn streams(group: &DescribedStreamsGroup<'_>) -> GroupDescription {
+    let topology = group.topology.as_ref().map(|topology| StreamsTopology {
         epoch: topology.epoch,
         subtopologies: topology.subtopologies.as_ref().map(|all| all.iter().map(subtopology).collect()),
     });
-    let parts = topology.as_ref().and_then(|topology| topology.subtopologies.as_deref());
+    let subtopologies = topology.as_ref().and_then(|topology| topology.subtopologies.as_deref());
     GroupDescription {
         kind: GroupKind::Streams,
-        state: one.group_state.to_owned(),
+        state: group.group_state.to_owned(),
         protocol_type: STREAMS.to_owned(),
-        assignor: one.assignor_name.unwrap_or_default().to_owned(),
-        epochs: Some(GroupEpochs { group: one.group_epoch, assignment: one.assignment_epoch }),
-        members: sorted(one.members.iter().map(|one| member(one, parts))),
+        assignor: group.assignor_name.unwrap_or_default().to_owned(),
+        epochs: Some(GroupEpochs { group: group.group_epoch, assignment: group.assignment_epoch }),
+        members: sorted(group.members.iter().map(|described| member(described, subtopologies))),
         topology,
     }
 }
 
-fn subtopology(one: &StreamsSubtopology<'_>) -> Subtopology {
+fn subtopology(described: &StreamsSubtopology<'_>) -> Subtopology {
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
     Subtopology {
-        id: one.subtopology_id.to_owned(),
-        sources: names(&one.source_topics),
-        repartition_sources: one
+        id: described.subtopology_id.to_owned(),
+        sources: names(&described.source_topics),
+        repartition_sources: described
             .repartition_source_topics
             .iter()
             .map(|topic| topic.name.to_owned())
             .collect(),
-        repartition_sinks: names(&one.repartition_sink_topics),
-        changelogs: one.state_changelog_topics.iter().map(|topic| topic.name.to_owned()).collect(),
+        repartition_sinks: names(&described.repartition_sink_topics),
+        changelogs: described.state_changelog_topics.iter().map(|topic| topic.name.to_owned()).collect(),
     }
 }
 
-fn member(one: &DescribedStreamsGroupMember<'_>, parts: Option<&[Subtopology]>) -> MemberDescription {
-    let (tasks, target) = (tasks(&one.assignment), tasks(&one.target_assignment));
-    let subscribed: Option<BTreeSet<String>> =
-        parts.map(|parts| parts.iter().flat_map(Subtopology::reads).cloned().collect());
+fn member(
+    member: &DescribedStreamsGroupMember<'_>,
+    subtopologies: Option<&[Subtopology]>,
+) -> MemberDescription {
+    let target = tasks(&member.target_assignment);
+    let tasks = tasks(&member.assignment);
+    let subscribed: Option<BTreeSet<String>> = subtopologies
+        .map(|subtopologies| subtopologies.iter().flat_map(Subtopology::reads).cloned().collect());
     MemberDescription {
-        member_id: one.member_id.to_owned(),
-        instance_id: one.instance_id.map(str::to_owned),
-        client_id: one.client_id.to_owned(),
-        host: one.client_host.to_owned(),
-        epoch: Some(one.member_epoch),
+        member_id: member.member_id.to_owned(),
+        instance_id: member.instance_id.map(str::to_owned),
+        client_id: member.client_id.to_owned(),
+        host: member.client_host.to_owned(),
+        epoch: Some(member.member_epoch),
         subscribed,
-        assigned: read_for(&tasks.active, parts.unwrap_or_default()),
-        target: parts.map(|parts| read_for(&target.active, parts)),
+        assigned: input_partitions(&tasks.active, subtopologies.unwrap_or_default()),
+        target: subtopologies.map(|subtopologies| input_partitions(&target.active, subtopologies)),
         work: Some(Work::Streams(StreamsMember {
-            topology_epoch: one.topology_epoch,
-            process_id: one.process_id.to_owned(),
+            topology_epoch: member.topology_epoch,
+            process_id: member.process_id.to_owned(),
             tasks,
             target,
         })),
@@ -129,24 +133,27 @@ fn member(one: &DescribedStreamsGroupMember<'_>, parts: Option<&[Subtopology]>) 
 }
 
 fn tasks(assignment: &StreamsAssignment<'_>) -> StreamsTasks {
-    let of = |tasks: &[StreamsTaskIds<'_>]| -> Tasks {
-        tasks.iter().map(|one| (one.subtopology_id.to_owned(), one.partitions.clone())).collect()
+    let by_subtopology = |tasks: &[StreamsTaskIds<'_>]| -> Tasks {
+        tasks.iter().map(|task| (task.subtopology_id.to_owned(), task.partitions.clone())).collect()
     };
     StreamsTasks {
-        active: of(&assignment.active_tasks),
-        standby: of(&assignment.standby_tasks),
-        warmup: of(&assignment.warmup_tasks),
+        active: by_subtopology(&assignment.active_tasks),
+        standby: by_subtopology(&assignment.standby_tasks),
+        warmup: by_subtopology(&assignment.warmup_tasks),
     }
 }
 
 /// The partitions that belong to these tasks: the partition with the same number in every topic that the subtopology reads. Some
 /// topics may have fewer partitions, which is not known here.
-fn read_for(tasks: &Tasks, parts: &[Subtopology]) -> Assigned {
-    let of_task = tasks.iter().flat_map(|(id, partitions)| {
-        let topics = parts.iter().filter(move |part| part.id == *id).flat_map(Subtopology::reads);
-        topics.flat_map(move |topic| {
-            partitions.iter().map(move |number| TopicPartition::new(topic.as_str(), PartitionIndex(*number)))
-        })
-    });
-    of_task.collect()
+fn input_partitions(tasks: &Tasks, subtopologies: &[Subtopology]) -> Assigned {
+    let mut partitions = Assigned::new();
+    for (id, numbers) in tasks {
+        let matching = subtopologies.iter().filter(|subtopology| subtopology.id == *id);
+        for topic in matching.flat_map(Subtopology::reads) {
+            partitions.extend(
+                numbers.iter().map(|number| TopicPartition::new(topic.as_str(), PartitionIndex(*number))),
+            );
+        }
+    }
+    partitions
 }

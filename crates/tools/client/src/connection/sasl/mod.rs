@@ -14,8 +14,8 @@ use milepost_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAu
 use milepost_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use milepost_wire::{ApiKey, ErrorCode};
 
+use super::Connection;
 use crate::address::Address;
-use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::renewed::Renewed;
@@ -52,13 +52,14 @@ pub(crate) fn authenticate(
     let request = SaslHandshakeRequest { mechanism: name };
     let answer: SaslHandshakeResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
     if answer.error_code != ErrorCode::None {
-        let (code, supported) = (answer.error_code, answer.mechanisms.join(", "));
+        let code = answer.error_code;
+        let supported = answer.mechanisms.join(", ");
         let why = format!("the broker does not support {name}; use one of {supported} [{code}]");
         return Err(refuse(connection.address(), why));
     }
     let last = match login {
         Login::Plain(User { name, password }) => {
-            step(connection, format!("\0{name}\0{password}").as_bytes(), deadline)
+            exchange(connection, format!("\0{name}\0{password}").as_bytes(), deadline)
         }
         Login::Scram(hash, user) => scram(connection, user, *hash, deadline),
         Login::Token { token, fields } => with_token(connection, token, fields, deadline),
@@ -67,20 +68,20 @@ pub(crate) fn authenticate(
     last.map(|answer| answer.lasts)
 }
 
-/// Fetches the credential of a login that needs one. It may take longer than a connection should take.
+/// Fetches the credential of a login that needs one. This happens before connecting, because it may take longer than a connection may.
 ///
 /// # Errors
 /// If there is none.
 pub(crate) fn prepare(address: &Address, login: &Login, deadline: Deadline) -> Result<(), ClientError> {
     match login {
         Login::Plain(_) | Login::Scram(..) => Ok(()),
-        Login::Token { token, .. } => fetched(address, token, deadline).map(drop),
-        Login::Aws(signer) => fetched(address, signer, deadline).map(drop),
+        Login::Token { token, .. } => current_credential(address, token, deadline).map(drop),
+        Login::Aws(signer) => current_credential(address, signer, deadline).map(drop),
     }
 }
 
 /// The current credential.
-fn fetched<T: Clone>(
+fn current_credential<T: Clone>(
     address: &Address,
     credential: &Renewed<T>,
     deadline: Deadline,
@@ -102,26 +103,27 @@ fn scram(
     let nonce =
         nonce.map_err(|_| refuse(connection.address(), "the operating system returned no random numbers"))?;
     let scram = Scram::new(hash, &user.name, &nonce);
-    let challenge = step(connection, scram.first().as_bytes(), deadline)?;
+    let challenge = exchange(connection, scram.first().as_bytes(), deadline)?;
     let proof =
         scram.answer(&user.password, &challenge.bytes).map_err(|why| refuse(connection.address(), why))?;
-    let verdict = step(connection, proof.message.as_bytes(), deadline)?;
+    let verdict = exchange(connection, proof.message.as_bytes(), deadline)?;
     proof.check(&verdict.bytes).map_err(|why| refuse(connection.address(), why))?;
     Ok(verdict)
 }
 
+/// Logs in with OAUTHBEARER. After any failure the token is forgotten, so that the next connection fetches a new one.
 fn with_token(
     connection: &mut Connection,
     token: &Renewed<String>,
     fields: &[(String, String)],
     deadline: Deadline,
 ) -> Result<Answer, ClientError> {
-    let current = fetched(connection.address(), token, deadline)?;
+    let current = current_credential(connection.address(), token, deadline)?;
     let fields = fields.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-    let answer = step(connection, bearer::first_message(&current, fields).as_bytes(), deadline);
+    let answer = exchange(connection, bearer::first_message(&current, fields).as_bytes(), deadline);
     let answer = match answer {
         // The broker refuses the token, and says why after a confirmation.
-        Ok(answer) if !answer.bytes.is_empty() => step(connection, bearer::CONFIRMATION, deadline)
+        Ok(answer) if !answer.bytes.is_empty() => exchange(connection, bearer::CONFIRMATION, deadline)
             .and_then(|_| Err(refuse(connection.address(), "the broker refused the token"))),
         answer => answer,
     };
@@ -134,13 +136,13 @@ fn with_aws(
     deadline: Deadline,
 ) -> Result<Answer, ClientError> {
     let address = connection.address();
-    let sign = fetched(address, signer, deadline)?;
+    let sign = current_credential(address, signer, deadline)?;
     let message = sign(&address.host).map_err(|why| refuse(address, why))?;
-    step(connection, message.as_bytes(), deadline).inspect_err(|_| signer.forget())
+    exchange(connection, message.as_bytes(), deadline).inspect_err(|_| signer.forget())
 }
 
 /// Sends a message of the mechanism and returns the answer.
-fn step(connection: &mut Connection, bytes: &[u8], deadline: Deadline) -> Result<Answer, ClientError> {
+fn exchange(connection: &mut Connection, bytes: &[u8], deadline: Deadline) -> Result<Answer, ClientError> {
     let version = connection.version(ApiKey::SaslAuthenticate)?;
     let request = SaslAuthenticateRequest { auth_bytes: SecretBytes(bytes) };
     let answer: SaslAuthenticateResponse<'_> = connection.call(&request, version, deadline)?.decode()?;

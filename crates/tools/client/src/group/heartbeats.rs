@@ -16,11 +16,11 @@ use crate::stop::Stop;
 
 /// The coordinator's last answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Pulse {
+pub(super) enum GroupStatus {
     /// The generation is current, as far as known.
-    Steady,
+    Stable,
     /// The group is rebalancing.
-    Rebalance,
+    Rebalancing,
     /// The group has rebalanced without this member.
     Lost(ErrorCode),
 }
@@ -28,8 +28,8 @@ pub(super) enum Pulse {
 #[derive(Debug)]
 struct State {
     /// The membership for which heartbeats are sent, if there is one.
-    place: Option<(Generation, String)>,
-    pulse: Pulse,
+    member: Option<(Generation, String)>,
+    status: GroupStatus,
 }
 
 #[derive(Debug)]
@@ -48,11 +48,11 @@ impl Shared {
 
 /// The handle of the thread. Dropping it ends the thread soon after.
 #[derive(Debug)]
-pub(super) struct Heart {
+pub(super) struct Heartbeats {
     shared: Arc<Shared>,
 }
 
-impl Heart {
+impl Heartbeats {
     /// Starts the thread. It sends nothing until there is a membership.
     ///
     /// # Errors
@@ -60,29 +60,30 @@ impl Heart {
     pub(super) fn start(cluster: &Cluster, options: &GroupOptions) -> Result<Self, ClientError> {
         let stop = Stop::default();
         let cluster = cluster.another(stop.clone())?;
-        let state = Mutex::new(State { place: None, pulse: Pulse::Steady });
+        let state = Mutex::new(State { member: None, status: GroupStatus::Stable });
         let shared = Arc::new(Shared { state, changed: Condvar::new(), stop });
-        let (of_thread, group) = (Arc::clone(&shared), options.group.clone());
+        let thread_shared = Arc::clone(&shared);
+        let group = options.group.clone();
         let interval = options.heartbeat_interval;
-        std::thread::spawn(move || beat(&of_thread, cluster, &group, interval));
+        std::thread::spawn(move || send_heartbeats(&thread_shared, cluster, &group, interval));
         Ok(Self { shared })
     }
 
     /// Sets the membership for which heartbeats are sent from now on.
-    pub(super) fn set_member(&self, place: Option<(Generation, String)>) {
+    pub(super) fn set_member(&self, member: Option<(Generation, String)>) {
         let mut state = self.shared.lock();
-        state.place = place;
-        state.pulse = Pulse::Steady;
+        state.member = member;
+        state.status = GroupStatus::Stable;
         self.shared.changed.notify_all();
     }
 
     /// The coordinator's last answer for this membership.
-    pub(super) fn pulse(&self) -> Pulse {
-        self.shared.lock().pulse
+    pub(super) fn status(&self) -> GroupStatus {
+        self.shared.lock().status
     }
 }
 
-impl Drop for Heart {
+impl Drop for Heartbeats {
     fn drop(&mut self) {
         // The thread checks the stop and begins to wait while it holds this lock. Without the lock, a stop in between would not wake it.
         let _state = self.shared.lock();
@@ -91,27 +92,31 @@ impl Drop for Heart {
     }
 }
 
-fn beat(shared: &Shared, mut cluster: Cluster, group: &str, interval: Duration) {
+/// The body of the thread. It sends a heartbeat after each interval and after each change of the membership, until the stop is set.
+fn send_heartbeats(shared: &Shared, mut cluster: Cluster, group: &str, interval: Duration) {
     let mut state = shared.lock();
     while !shared.stop.is_set() {
-        let Some(place) = state.place.clone() else {
+        let Some(member) = state.member.clone() else {
             state = shared.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
             continue;
         };
+
+        // The lock is not held during the request, so the membership may change meanwhile.
         drop(state);
         let deadline = Deadline::after(cluster.options().timeout);
         let outcome = cluster.with(Target::Coordinator(group), deadline, |connection| {
-            heartbeat(connection, group, &place, deadline)
+            heartbeat(connection, group, &member, deadline)
         });
         state = shared.lock();
         // An error has no information about the membership. The next heartbeat or commit will have it.
-        if let Ok(pulse) = outcome
-            && state.place.as_ref() == Some(&place)
+        if let Ok(status) = outcome
+            && state.member.as_ref() == Some(&member)
         {
-            state.pulse = pulse;
+            state.status = status;
         }
+
         let waited = shared.changed.wait_timeout_while(state, interval, |state| {
-            !shared.stop.is_set() && state.place.as_ref() == Some(&place)
+            !shared.stop.is_set() && state.member.as_ref() == Some(&member)
         });
         state = waited.unwrap_or_else(PoisonError::into_inner).0;
     }
@@ -122,7 +127,7 @@ fn heartbeat(
     group: &str,
     (generation, member_id): &(Generation, String),
     deadline: Deadline,
-) -> Result<Pulse, ClientError> {
+) -> Result<GroupStatus, ClientError> {
     let version = connection.version(ApiKey::Heartbeat)?;
     let request = HeartbeatRequest {
         group_id: group,
@@ -132,12 +137,12 @@ fn heartbeat(
     };
     let answer: HeartbeatResponse = connection.call(&request, version, deadline)?.decode()?;
     match answer.error_code {
-        ErrorCode::None => Ok(Pulse::Steady),
-        ErrorCode::RebalanceInProgress => Ok(Pulse::Rebalance),
+        ErrorCode::None => Ok(GroupStatus::Stable),
+        ErrorCode::RebalanceInProgress => Ok(GroupStatus::Rebalancing),
         code if ClientError::refused("", code, None).is_transient() => {
             Err(ClientError::refused(format!("group {group}"), code, None))
         }
-        code => Ok(Pulse::Lost(code)),
+        code => Ok(GroupStatus::Lost(code)),
     }
 }
 
@@ -149,14 +154,14 @@ mod tests {
 
     #[test]
     fn a_thread_that_is_about_to_wait_notices_the_stop() {
-        let state = Mutex::new(State { place: None, pulse: Pulse::Steady });
+        let state = Mutex::new(State { member: None, status: GroupStatus::Stable });
         let shared = Arc::new(Shared { state, changed: Condvar::new(), stop: Stop::default() });
-        let heart = Heart { shared: Arc::clone(&shared) };
+        let heartbeats = Heartbeats { shared: Arc::clone(&shared) };
         // The thread has not seen a stop, and does not wait yet.
         let state = shared.lock();
         let (dropped, is_dropped) = channel();
         let dropping = std::thread::spawn(move || {
-            drop(heart);
+            drop(heartbeats);
             let _ = dropped.send(());
         });
         // A drop that ignores the lock ends long before this, and its notification is lost.

@@ -5,6 +5,8 @@
 //! however slowly the broker reads. After an error the connection cannot be used again; [`Cluster`](crate::Cluster) opens
 //! a new one.
 
+mod sasl;
+
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
 use std::time::Instant;
@@ -16,9 +18,8 @@ use crate::address::Address;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::options::Options;
-use crate::sasl;
 use crate::stop::Stop;
-use crate::transport::{Transport, disliked, is_pause};
+use crate::transport::{Transport, client_certificate_refusal, is_slice_over};
 use crate::verifier::in_words;
 use crate::versions::Versions;
 
@@ -115,11 +116,14 @@ impl Connection {
         if answer.error_code != ErrorCode::None {
             return Err(ClientError::refused(format!("{address}"), answer.error_code, None));
         }
-        let versions = Versions::of(&answer.api_keys);
+        let versions = Versions::from_response(&answer.api_keys);
         connection.versions = versions;
+
         if let Some(login) = &options.security.login {
-            let lasts = sasl::authenticate(&mut connection, login, deadline)?;
-            connection.login_ends = lasts.and_then(|lasts| Instant::now().checked_add(lasts / 10 * 9));
+            let lifetime = sasl::authenticate(&mut connection, login, deadline)?;
+            // The connection is given up after nine tenths of the session, before the broker ends it.
+            connection.login_ends =
+                lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime / 10 * 9));
         }
         Ok(connection)
     }
@@ -193,7 +197,7 @@ impl Connection {
         mut read: impl FnMut(Answer<'_>) -> Result<(), ClientError>,
     ) -> Result<(), ClientError> {
         for request in requests {
-            while !self.takes_more() {
+            while !self.can_send_more() {
                 self.receive_for(&mut read, deadline)?;
             }
             self.send(&request, version, deadline)?;
@@ -204,19 +208,23 @@ impl Connection {
         Ok(())
     }
 
+    /// Receives the next answer of a pipeline, and passes it to `read`.
     fn receive_for(
         &mut self,
         read: &mut impl FnMut(Answer<'_>) -> Result<(), ClientError>,
         deadline: Deadline,
     ) -> Result<(), ClientError> {
         let outcome = self.receive(deadline).and_then(read);
-        // The answers to later requests will arrive, but the caller no longer waits for them.
-        self.usable &= outcome.is_ok();
+        if outcome.is_err() {
+            // The answers to later requests will arrive, but the caller no longer waits for them.
+            self.usable = false;
+        }
         outcome
     }
 
-    fn takes_more(&self) -> bool {
-        let bytes: usize = self.unanswered.iter().map(|one| one.bytes).sum();
+    /// Whether another request can be written without the risk of a deadlock. The module's comment explains the limits.
+    fn can_send_more(&self) -> bool {
+        let bytes: usize = self.unanswered.iter().map(|request| request.bytes).sum();
         self.unanswered.len() < UNANSWERED_MAX && bytes <= UNANSWERED_BYTES_MAX
     }
 
@@ -242,7 +250,9 @@ impl Connection {
             bytes: self.output.len(),
         });
         let sent = self.write_output(deadline);
-        self.usable &= sent.is_ok();
+        if sent.is_err() {
+            self.usable = false;
+        }
         self.output.shrink_to(BUFFER_KEPT_BYTES);
         sent
     }
@@ -253,7 +263,7 @@ impl Connection {
             match self.transport.write(&self.output[sent..]) {
                 Ok(0) => return Err(self.broken(ErrorKind::WriteZero.into())),
                 Ok(count) => sent += count,
-                Err(error) if is_pause(&error) => self.go_on(deadline)?,
+                Err(error) if is_slice_over(&error) => self.check_wait(deadline)?,
                 Err(error) => return Err(self.broken(error)),
             }
         }
@@ -292,7 +302,8 @@ impl Connection {
 
     /// Reads until the next frame is complete.
     fn await_frame(&mut self, deadline: Deadline) -> Result<(), ClientError> {
-        self.input.drain(..std::mem::take(&mut self.handed_out));
+        self.input.drain(..self.handed_out);
+        self.handed_out = 0;
         if self.input.is_empty() {
             self.input.shrink_to(BUFFER_KEPT_BYTES);
         }
@@ -316,6 +327,7 @@ impl Connection {
         }
     }
 
+    /// Reads up to `missing` bytes into the input, and blocks for at most one time slice of the transport.
     fn read_some(&mut self, missing: usize, deadline: Deadline) -> Result<(), ClientError> {
         let left = deadline.left().unwrap_or_default();
         self.transport.read_for(left).map_err(|error| self.broken(error))?;
@@ -326,14 +338,14 @@ impl Connection {
         match read {
             Ok(0) => Err(self.broken(ErrorKind::UnexpectedEof.into())),
             Ok(count) if count >= missing => Ok(()),
-            Ok(_) => self.go_on(deadline),
-            Err(error) if is_pause(&error) => self.go_on(deadline),
+            Ok(_) => self.check_wait(deadline),
+            Err(error) if is_slice_over(&error) => self.check_wait(deadline),
             Err(error) => Err(self.broken(error)),
         }
     }
 
-    /// Whether to continue to wait.
-    fn go_on(&self, deadline: Deadline) -> Result<(), ClientError> {
+    /// Returns an error if the wait must end, because of the stop or the deadline.
+    fn check_wait(&self, deadline: Deadline) -> Result<(), ClientError> {
         if self.stop.is_set() {
             return Err(ClientError::Stopped);
         }
@@ -348,22 +360,23 @@ impl Connection {
         let end = self.frame_bytes()?.unwrap_or(LENGTH_BYTES);
         let frame = &self.input[LENGTH_BYTES..end];
         let found = frame.first_chunk::<4>().map_or(-1, |bytes| i32::from_be_bytes(*bytes));
-        let due = self.unanswered.pop_front();
-        match due {
-            Some(one) if one.correlation_id == found => {
+        let oldest = self.unanswered.pop_front();
+        match oldest {
+            Some(request) if request.correlation_id == found => {
                 self.handed_out = end;
-                Ok(Answer { frame, api: one.api, version: one.version })
+                Ok(Answer { frame, api: request.api, version: request.version })
             }
             _ => {
                 self.usable = false;
-                let expected = due.map_or(-1, |one| one.correlation_id);
+                let expected = oldest.map_or(-1, |request| request.correlation_id);
                 Err(ClientError::OutOfOrder { address: self.address.clone(), found, expected })
             }
         }
     }
 
+    /// Converts an error of the transport, and explains it if a certificate is the likely cause.
     fn broken(&self, source: io::Error) -> ClientError {
-        disliked(&self.address, &source).unwrap_or_else(|| ClientError::Broken {
+        client_certificate_refusal(&self.address, &source).unwrap_or_else(|| ClientError::Broken {
             address: self.address.clone(),
             source: in_words(source).into(),
         })

@@ -1,9 +1,9 @@
-//! The addresses of brokers, and lists of them as users write them.
+//! Parses addresses, and lists of them, as users write them.
 
-use std::fmt;
 use std::net::Ipv6Addr;
 use std::str::FromStr;
 
+use super::Address;
 use crate::error::ClientError;
 
 /// The port if none is given.
@@ -15,22 +15,7 @@ const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 /// The maximum number of bootstrap addresses. A longer list is a mistake.
 const BOOTSTRAP_ADDRESSES_MAX: usize = 100;
 
-/// A host name or IP address, and a port.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Address {
-    /// The host. An IPv6 address has no brackets here.
-    pub host: String,
-    /// The port.
-    pub port: u16,
-}
-
 impl Address {
-    /// An address from metadata, where the port is a 32-bit number.
-    pub(crate) fn advertised(host: &str, port: i32) -> Option<Self> {
-        let port = u16::try_from(port).ok().filter(|port| *port > 0)?;
-        (!host.is_empty()).then(|| Self { host: host.to_owned(), port })
-    }
-
     /// Parses `HOST:PORT,HOST:PORT`. The default port is 9092.
     ///
     /// # Errors
@@ -52,38 +37,46 @@ impl FromStr for Address {
     /// Like Kafka's clients, accepts a protocol before the host and ignores it. The last colon separates the port.
     fn from_str(text: &str) -> Result<Self, ClientError> {
         let bad = |why| ClientError::BadAddress { text: text.to_owned(), why };
-        let place = match text.split_once(PROTOCOL_END) {
-            Some((protocol, place)) if protocol.chars().all(is_in_host) => place,
+        let host_and_port = match text.split_once(PROTOCOL_END) {
+            Some((protocol, host_and_port)) if protocol.chars().all(is_host_char) => host_and_port,
             _ => text,
         };
-        let (host, port) = match place.strip_prefix('[') {
-            Some(rest) => {
-                let (host, after) = rest.split_once(']').ok_or_else(|| bad("the bracket is not closed"))?;
-                match after.strip_prefix(':') {
-                    None if !after.is_empty() => return Err(bad("expected a colon after the bracket")),
-                    port => (host, port),
-                }
-            }
-            None => match place.rsplit_once(':') {
-                Some((host, port)) => (host, Some(port)),
-                None => (place, None),
-            },
-        };
-        if let Some(why) = host_error(host, place.starts_with('[')) {
+        let (host, port) = split_port(host_and_port).map_err(bad)?;
+        if let Some(why) = host_error(host, host_and_port.starts_with('[')) {
             return Err(bad(why));
         }
+
         let port = match port {
             None => DEFAULT_PORT,
-            Some(port) => {
-                let digits =
-                    port.bytes().all(|byte| byte.is_ascii_digit()).then(|| port.parse().ok()).flatten();
-                digits
-                    .filter(|port| *port > 0)
-                    .ok_or_else(|| bad("the port must be a number from 1 to 65535"))?
-            }
+            Some(port) => parse_port(port).ok_or_else(|| bad("the port must be a number from 1 to 65535"))?,
         };
         Ok(Self { host: host.to_owned(), port })
     }
+}
+
+/// Splits `HOST:PORT` or `[HOST]:PORT` into the host and the port, which may be missing.
+fn split_port(text: &str) -> Result<(&str, Option<&str>), &'static str> {
+    let Some(after_opening) = text.strip_prefix('[') else {
+        return match text.rsplit_once(':') {
+            Some((host, port)) => Ok((host, Some(port))),
+            None => Ok((text, None)),
+        };
+    };
+
+    let (host, after_closing) = after_opening.split_once(']').ok_or("the bracket is not closed")?;
+    if after_closing.is_empty() {
+        return Ok((host, None));
+    }
+    let port = after_closing.strip_prefix(':').ok_or("expected a colon after the bracket")?;
+    Ok((host, Some(port)))
+}
+
+fn parse_port(text: &str) -> Option<u16> {
+    // `parse` alone would accept a plus sign.
+    if !text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    text.parse().ok().filter(|port| *port > 0)
 }
 
 /// Why this is not a valid host; `None` if it is.
@@ -91,38 +84,33 @@ fn host_error(host: &str, is_in_brackets: bool) -> Option<&'static str> {
     if host.is_empty() {
         return Some("the host is missing");
     }
-    if !host.chars().all(is_in_host) {
+    if !host.chars().all(is_host_char) {
         return Some("a host name may only contain letters, digits, '.', '-' and '_'");
     }
-    // The zone of an IPv6 address is the name of a network interface.
-    let number = host.split_once('%').map_or(host, |(number, _)| number);
-    if !host.contains(':') || number.parse::<Ipv6Addr>().is_ok() {
+
+    // An IPv6 address may end with `%` and a zone, which is the name of a network interface.
+    let ip = host.split_once('%').map_or(host, |(ip, _)| ip);
+    if !host.contains(':') || ip.parse::<Ipv6Addr>().is_ok() {
         return None;
     }
-    let is_number = number.chars().all(|letter| letter.is_ascii_hexdigit() || letter == ':');
-    Some(match host.split(':').next() {
-        Some(protocol) if PROTOCOLS.contains(&protocol) => "write :// after the protocol",
-        _ if is_in_brackets => "the text in brackets is not an IPv6 address",
-        _ if is_number && (number.ends_with(':') || number.matches(':').count() > 1) => {
-            "put an IPv6 address in brackets: [::1]:9092"
-        }
-        _ => "found more than one port; separate addresses with commas",
-    })
+
+    // The host has a colon, but is no IPv6 address. The rest finds the most likely mistake.
+    if host.split_once(':').is_some_and(|(protocol, _)| PROTOCOLS.contains(&protocol)) {
+        return Some("write :// after the protocol");
+    }
+    if is_in_brackets {
+        return Some("the text in brackets is not an IPv6 address");
+    }
+    let has_only_ipv6_chars = ip.chars().all(|character| character.is_ascii_hexdigit() || character == ':');
+    if has_only_ipv6_chars && (ip.ends_with(':') || ip.matches(':').count() > 1) {
+        return Some("put an IPv6 address in brackets: [::1]:9092");
+    }
+    Some("found more than one port; separate addresses with commas")
 }
 
 /// The characters that Kafka's clients accept in hosts and protocols.
-fn is_in_host(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || matches!(letter, '-' | '%' | '.' | '_' | ':')
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.host.contains(':') {
-            write!(f, "[{}]:{}", self.host, self.port)
-        } else {
-            write!(f, "{}:{}", self.host, self.port)
-        }
-    }
+fn is_host_char(character: char) -> bool {
+    character.is_ascii_alphanumeric() || matches!(character, '-' | '%' | '.' | '_' | ':')
 }
 
 #[cfg(test)]
