@@ -71,7 +71,7 @@ impl Cluster {
     /// Creates another instance with its own connections and its own stop, for another thread.
     ///
     /// # Errors
-    /// The same as for [`Cluster::connect`].
+    /// If no bootstrap address answers.
     pub fn another(&self, stop: Stop) -> Result<Self, ClientError> {
         Self::connect(self.bootstrap.clone(), Options { stop, ..self.options.clone() })
     }

@@ -97,7 +97,7 @@ pub fn look_up(
 /// Like [`look_up`], for the same position in many partitions.
 ///
 /// # Errors
-/// The same as for [`look_up`].
+/// If the cluster does not answer. Each partition has its own error.
 pub fn look_up_all(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
@@ -174,7 +174,7 @@ pub fn bounds(
 /// Returns the log start offset and the high watermark of these partitions.
 ///
 /// # Errors
-/// The same as for [`list`].
+/// If a partition does not exist, or its leader does not answer in time.
 pub fn ends(
     cluster: &mut Cluster,
     partitions: &[TopicPartition],

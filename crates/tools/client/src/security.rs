@@ -85,7 +85,7 @@ pub enum Roots {
 /// Whether the certificate must match the host name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NameCheck {
-    /// It must match.
+    /// The certificate must match the host name.
     #[default]
     Required,
     /// Any certificate of a trusted authority is accepted.

@@ -68,7 +68,7 @@ pub struct Takeover {
     pub epoch: i32,
     /// The name of the new owner.
     pub server: String,
-    /// By the clock of that server.
+    /// When the ownership began, by the clock of the new owner.
     pub time: Timestamp,
     /// `start`, `hand-over` or `failure`.
     pub cause: String,

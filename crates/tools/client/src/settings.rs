@@ -56,9 +56,9 @@ pub struct Setting {
 /// Whether the cluster applies a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// It only checks the change.
+    /// The cluster only checks the change.
     Check,
-    /// It applies the change.
+    /// The cluster applies the change.
     Write,
 }
 

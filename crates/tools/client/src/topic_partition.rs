@@ -23,7 +23,7 @@ impl TopicPartition {
     }
 }
 
-/// By topic, and then by number. Maps with millions of partitions mostly compare two that share their name.
+/// Orders by topic, and then by number. Maps with millions of partitions mostly compare two that share their name.
 impl Ord for TopicPartition {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {

@@ -107,17 +107,17 @@ pub struct Usage {
 /// Why a recorded history may lack skips.
 #[derive(Clone, Debug)]
 pub enum Blindness {
-    /// Its recorder has stopped at this time.
+    /// The recorder has stopped at this time.
     Stale(Timestamp),
-    /// It is damaged, as these words say.
+    /// The history is damaged. The text describes the damage.
     Damaged(String),
-    /// It has gaps that nobody has acknowledged.
+    /// The history has gaps that nobody has acknowledged.
     Gap {
-        /// When the first one begins.
+        /// When the first gap begins.
         from: Timestamp,
-        /// The last one in words.
+        /// A description of the last gap.
         words: String,
-        /// The groups that they may concern, in words.
+        /// The groups that the gaps may concern, in words.
         groups: String,
     },
 }
@@ -212,7 +212,7 @@ impl CommitFacts {
 /// The kind of a group, which determines how its offsets expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupKind {
-    /// It never had members, only committed offsets.
+    /// The group never had members, only committed offsets.
     OffsetsOnly,
     /// Consumers with the classic protocol.
     Classic,
@@ -320,15 +320,15 @@ pub struct GroupFacts {
 pub struct HoldFacts {
     /// The topics in which the group is protected.
     pub topics: BTreeSet<String>,
-    /// The most that it keeps past the retention.
+    /// The most bytes that the hold keeps past the retention.
     pub max_bytes: i64,
-    /// What it keeps past the retention now.
+    /// The bytes that the hold keeps past the retention at present.
     pub held_bytes: i64,
-    /// What it would have to keep if the group read no more.
+    /// The bytes that the hold would have to keep if the group read no more.
     pub unread_bytes: i64,
     /// The offsets that retention has deleted where the group had no offset.
     pub given_up_offsets: i64,
-    /// Whether it gives way to the disk or to the cap of the server, or will soon.
+    /// Whether the hold gives records up, or soon will, because the disk is nearly full or all holds near their common limit.
     pub is_disk_low: bool,
 }
 
@@ -350,7 +350,7 @@ pub struct SuspectFacts {
     pub suspicion: Suspicion,
     /// The number of such offsets.
     pub count: i64,
-    /// When the last one came.
+    /// When the last such commit came.
     pub time: Timestamp,
     /// The member that sent it.
     pub member_id: String,
@@ -385,7 +385,7 @@ pub struct SkipFacts {
     pub offsets: Range<Offset>,
     /// Whether the history proves it. If not, a consumer may have read them without a commit.
     pub is_certain: bool,
-    /// Whether the group may have read some of them.
+    /// Whether the offsets are only an upper bound, because the group may have read some of them.
     pub is_bound: bool,
     /// The number of committed records that the log has at these offsets.
     pub records_left: Option<i64>,
@@ -397,7 +397,7 @@ pub struct SkipFacts {
     pub time: Timestamp,
     /// The id of the event that caused it.
     pub event: String,
-    /// That event in words.
+    /// A description of the event, for messages.
     pub cause: String,
 }
 
@@ -443,7 +443,7 @@ pub enum Position {
 /// The first and last offsets of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Log {
-    /// They are known.
+    /// The start and the end of the log are known.
     Ends {
         /// The first offset.
         start: Offset,

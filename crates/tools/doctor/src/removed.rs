@@ -27,7 +27,7 @@ pub struct RemovedFacts {
     pub time: Timestamp,
     /// The id of the event.
     pub event: String,
-    /// That event in words.
+    /// A description of the event, for messages.
     pub cause: String,
 }
 

@@ -37,11 +37,11 @@ pub enum GroupEvent {
 /// The state of a member.
 #[derive(Debug)]
 enum State {
-    /// It has no membership.
+    /// The member has no membership.
     Outside,
-    /// It is in this generation, which is current.
+    /// The member is in this generation, which is current.
     Active(Membership),
-    /// It is in this generation, which is ending: commits still count, but nothing is read.
+    /// The member is in this generation, which is ending: commits still count, but nothing is read.
     Ending(Membership),
 }
 

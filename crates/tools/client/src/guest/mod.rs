@@ -48,9 +48,9 @@ pub enum Protocol {
 /// Why a guest comes. The history reads this from its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// It moves offsets.
+    /// The guest moves offsets.
     Move,
-    /// It only keeps the partitions from the consumers.
+    /// The guest only keeps the partitions from the consumers.
     Pause,
 }
 

@@ -136,7 +136,7 @@ impl Fetched {
     /// Calls `take` for each record in order, until it requests to stop. Returns whether it did.
     ///
     /// # Errors
-    /// If a batch cannot be decompressed or a record in it is malformed, and those of `take`.
+    /// If a batch cannot be decompressed or a record in it is malformed, and any error of `take`.
     pub fn each<E: From<ClientError>>(
         &self,
         mut take: impl FnMut(&Record<'_>) -> Result<ControlFlow<()>, E>,

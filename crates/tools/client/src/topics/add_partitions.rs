@@ -14,9 +14,9 @@ use crate::error::ClientError;
 /// What the cluster does with a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {
-    /// It only checks the request.
+    /// The cluster only checks the request.
     Validate,
-    /// It adds the partitions.
+    /// The cluster adds the partitions.
     Apply,
 }
 

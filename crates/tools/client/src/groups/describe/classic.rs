@@ -18,6 +18,7 @@ use crate::groups::GroupKind;
 use crate::groups::each::PerGroup;
 use crate::topic_partition::TopicPartition;
 
+/// Describes these groups, and adds the results to `found`.
 pub(super) fn ask(
     connection: &mut Connection,
     groups: &[&str],

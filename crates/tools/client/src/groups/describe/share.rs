@@ -17,6 +17,7 @@ use crate::groups::each::PerGroup;
 /// The protocol type in listings.
 const SHARE: &str = "share";
 
+/// Describes these groups, and adds the results to `found`.
 pub(super) fn ask(
     connection: &mut Connection,
     groups: &[&str],

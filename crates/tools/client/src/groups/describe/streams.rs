@@ -54,6 +54,7 @@ impl Subtopology {
     }
 }
 
+/// Describes these groups, and adds the results to `found`.
 pub(super) fn ask(
     connection: &mut Connection,
     groups: &[&str],
