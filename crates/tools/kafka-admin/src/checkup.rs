@@ -412,7 +412,7 @@ impl Checkup {
         for group in &mut self.facts.groups {
             group.skips = by_group.remove(group.group.as_str()).unwrap_or_default();
         }
-        recorded::skips::count(cluster, &mut self.facts.groups)
+        recorded::skips::count_records_left(cluster, &mut self.facts.groups)
     }
 
     /// Collects facts about the existing topics for which groups have committed offsets.

@@ -10,38 +10,38 @@ use crate::reason::{Cause, Reason};
 pub struct Located {
     /// The offset to commit.
     pub offset: Offset,
-    /// How near it is to the position in the source.
+    /// How near the offset is to the position in the source.
     pub precision: Precision,
-    /// Why it skips nothing.
+    /// Why the offset skips no unread record.
     pub proof: Proof,
 }
 
 /// How near a translation is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Precision {
-    /// It follows the last record that the group has read, or an equal one.
+    /// The offset follows the last record that the group has read, or an equal one.
     Found,
-    /// The target does not have that record yet.
+    /// The target does not have the last read record yet, so the offset is earlier.
     Behind,
-    /// It precedes records that the group may or may not have read.
+    /// The offset precedes records that the group may or may not have read.
     Ambiguous,
 }
 
 /// Why a translation skips nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Proof {
-    /// It is the start of the target.
+    /// The offset is the start of the target.
     Start,
-    /// It follows the first occurrence of a mark in a complete log.
+    /// The offset follows the first occurrence of a mark in a complete log.
     Mark,
-    /// No record before it equals an unread one.
+    /// No record before the offset equals an unread one.
     Unread,
-    /// The same without timestamps, because the target sets its own.
+    /// No record before the offset has the hash of an unread one. Timestamps were not compared, because the target sets its own.
     UnreadByHash,
 }
 
 impl Proof {
-    /// What it assumes and cannot check.
+    /// Returns what the proof assumes and cannot check.
     #[must_use]
     pub fn assumptions(self) -> &'static [&'static str] {
         const ORDER: &str = "the mirror keeps the partition, order, key and value of each record";
@@ -72,7 +72,7 @@ pub enum Refusal {
         "the target lacks the records just before the position; if the mirror lags, add --wait or raise it; if it changes keys or values, use --by-time"
     )]
     NotMirrored,
-    /// The file cannot be used.
+    /// The exported file has no marks for the position.
     #[error("the file has no fingerprints for this offset; write them with group export --fingerprints")]
     NoMarks,
     /// Marks alone prove nothing, for this reason.
@@ -89,7 +89,7 @@ pub enum Refusal {
         "the target begins after the next record of the group; to read what it has, use group reset with earliest"
     )]
     BeginsLater,
-    /// Records cannot be in the same partitions.
+    /// The partition counts of source and target differ, so records cannot be in the same partitions.
     #[error(
         "the topic's partition count is {0} in the source and {1} in the target; mirror it with the same count"
     )]
@@ -112,7 +112,7 @@ impl From<ClientError> for Refusal {
 }
 
 impl Refusal {
-    /// Why this partition is left out of a plan.
+    /// Converts the refusal to the reason why a plan leaves this partition out.
     #[must_use]
     pub fn reason(&self, partition: &TopicPartition) -> Reason {
         let cause = if let Self::Unreadable(why) = self { why.cause.clone() } else { Cause::Other };
@@ -134,8 +134,9 @@ pub enum Match {
 }
 
 impl Match {
-    /// That of an answer.
+    /// Classifies the answer of a search.
     #[must_use]
+    #[deprecated(note = "RENAME from_answer")]
     pub fn of(answer: Result<&Located, &Refusal>) -> Self {
         match answer {
             Ok(located) if located.precision == Precision::Found => Self::Found,
@@ -145,7 +146,7 @@ impl Match {
         }
     }
 
-    /// Its words in JSON and tables.
+    /// Returns the name for JSON and tables.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

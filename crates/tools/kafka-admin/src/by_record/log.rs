@@ -13,17 +13,20 @@ use super::answer::Refusal;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub(super) struct Fingerprint {
-    /// As in a batch: negative for a record without a timestamp.
+    /// The record's timestamp. As in a batch, it is negative for a record without one.
     pub(super) time_ms: i64,
+    /// The first 8 bytes of a SHA-256 of the key and the value.
     pub(super) hash: u64,
 }
 
 impl Fingerprint {
-    /// Exports store the result, so another hash needs another version of the marks.
-    pub(super) fn of(time: Option<Timestamp>, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
+    /// Computes the fingerprint of a record. Exports store the result, so a different hash needs a new version of the marks.
+    pub(super) fn new(time: Option<Timestamp>, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
         let mut context = Context::new(&SHA256);
         for part in [key, value] {
-            context.update(&part.map_or(u64::MAX, |bytes| bytes.len() as u64).to_be_bytes());
+            // The length tells where the key ends, and tells null from empty.
+            let length = part.map_or(u64::MAX, |bytes| bytes.len() as u64);
+            context.update(&length.to_be_bytes());
             context.update(part.unwrap_or_default());
         }
         let hash = *context.finish().as_ref().first_chunk().expect("SHA-256 has 32 bytes");
@@ -32,8 +35,8 @@ impl Fingerprint {
 }
 
 impl From<Fingerprint> for String {
-    fn from(one: Fingerprint) -> Self {
-        format!("{}:{:016x}", one.time_ms, one.hash)
+    fn from(fingerprint: Fingerprint) -> Self {
+        format!("{}:{:016x}", fingerprint.time_ms, fingerprint.hash)
     }
 }
 
@@ -48,7 +51,7 @@ impl TryFrom<String> for Fingerprint {
     }
 }
 
-/// Gets records in order, until it breaks.
+/// A callback that receives records in order, until it returns `Break`.
 pub(super) type Take<'a> = dyn FnMut(Offset, Fingerprint) -> ControlFlow<()> + 'a;
 
 /// One partition, with the ends that it had when it was opened.
@@ -57,7 +60,7 @@ pub(super) trait Log {
 
     fn end(&self, isolation: Isolation) -> Offset;
 
-    /// An offset before which all records are older than this time.
+    /// Returns an offset before which all records are older than this time.
     fn since(&mut self, time_ms: i64) -> Result<Offset, Refusal>;
 
     fn read(
@@ -72,7 +75,7 @@ pub(super) trait Log {
         self.read(from..self.end(Isolation::ReadCommitted), Isolation::ReadCommitted, take)
     }
 
-    /// The first committed record from this offset on.
+    /// Returns the first committed record at or after this offset.
     fn first(&mut self, from: Offset) -> Result<Option<(Offset, Fingerprint)>, Refusal> {
         let mut first = None;
         self.read_from(from, &mut |offset, record| {
@@ -82,19 +85,27 @@ pub(super) trait Log {
         Ok(first)
     }
 
-    /// The last `count` committed records before this offset, or all if there are fewer.
+    /// Returns the last `count` committed records before the offset `end`, or all of them if there are fewer.
     fn last(&mut self, mut end: Offset, count: u16) -> Result<Vec<Fingerprint>, Refusal> {
-        let (mut records, mut step) = (Vec::new(), i64::from(count));
-        // Markers and compaction leave offsets without records.
+        let mut records = Vec::new();
+        let mut step = i64::from(count);
+
+        // Markers and compaction leave offsets without records, so the loop reads backwards in growing steps until it has enough.
         while records.len() < count.into() && end > self.start() {
-            let (from, mut earlier) = (Offset(end.0.saturating_sub(step)).max(self.start()), Vec::new());
+            let from = Offset(end.0.saturating_sub(step)).max(self.start());
+            let mut earlier = Vec::new();
             self.read(from..end, Isolation::ReadCommitted, &mut |_, record| {
                 earlier.push(record);
                 ControlFlow::Continue(())
             })?;
+
             earlier.append(&mut records);
-            (records, end, step) = (earlier, from, step.saturating_mul(2));
+            records = earlier;
+            end = from;
+            step = step.saturating_mul(2);
         }
-        Ok(records.split_off(records.len().saturating_sub(count.into())))
+
+        let surplus = records.len().saturating_sub(count.into());
+        Ok(records.split_off(surplus))
     }
 }

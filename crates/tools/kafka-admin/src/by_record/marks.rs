@@ -22,17 +22,20 @@ pub struct Marks {
     version: u32,
     offset: i64,
     pub(super) partition_count: usize,
-    /// The newest first. Empty if no record precedes the position.
+    /// The marks, the newest first. Each is a run of records in the order of the log. There are none if no record precedes the position.
     pub(super) marks: Vec<Vec<Fingerprint>>,
 }
 
 impl Marks {
+    /// Reads the marks of a position from the source: one that ends at the position, and one for each of the [`DISTANCES`].
     pub(super) fn take(log: &mut dyn Log, position: Offset, partition_count: usize) -> Result<Self, Refusal> {
         if !(log.start()..=log.end(Isolation::ReadUncommitted)).contains(&position) {
             return Err(Refusal::OutsideSource(position));
         }
+
+        // A mark has only committed records, even if the group has read into an open transaction.
         let end = position.min(log.end(Isolation::ReadCommitted));
-        let mut marks = vec![newest(log, end)?];
+        let mut marks = vec![newest_mark(log, end)?];
         for distance in DISTANCES {
             marks.push(log.last(Offset(end.0.saturating_sub(distance)), RECORDS)?);
         }
@@ -59,15 +62,19 @@ impl Marks {
     }
 }
 
-/// It reaches back over the records with the time of the last one, among which a short mark could match too early.
-fn newest(log: &mut dyn Log, end: Offset) -> Result<Vec<Fingerprint>, Refusal> {
-    let run = |records: &[Fingerprint]| {
-        records.chunk_by(|left, right| left.time_ms == right.time_ms).next_back().map_or(0, <[_]>::len)
-    };
+/// Reads the mark that ends at `end`. If all of its records have the same timestamp, a short mark could match too early among the
+/// records of that millisecond. The mark then covers all of them, up to [`RECORDS_MAX`].
+fn newest_mark(log: &mut dyn Log, end: Offset) -> Result<Vec<Fingerprint>, Refusal> {
     let short = log.last(end, RECORDS)?;
-    if run(&short) < RECORDS.into() {
+    if tail_with_same_time(&short).len() < RECORDS.into() {
         return Ok(short);
     }
+
     let long = log.last(end, RECORDS_MAX)?;
-    Ok(long[long.len() - run(&long)..].to_vec())
+    Ok(tail_with_same_time(&long).to_vec())
+}
+
+/// Returns the records at the end that have the timestamp of the last one.
+fn tail_with_same_time(records: &[Fingerprint]) -> &[Fingerprint] {
+    records.chunk_by(|left, right| left.time_ms == right.time_ms).next_back().unwrap_or_default()
 }

@@ -54,7 +54,7 @@ impl Memory {
 
     fn delete_before(&mut self, start: i64) {
         self.start = start;
-        self.records.retain(|one| one.offset >= start);
+        self.records.retain(|record| record.offset >= start);
     }
 }
 
@@ -69,7 +69,10 @@ impl Log for Memory {
 
     fn since(&mut self, time_ms: i64) -> Result<Offset, Refusal> {
         Ok(Offset(
-            self.records.iter().find(|one| one.print.time_ms >= time_ms).map_or(self.end, |one| one.offset),
+            self.records
+                .iter()
+                .find(|record| record.print.time_ms >= time_ms)
+                .map_or(self.end, |record| record.offset),
         ))
     }
 
@@ -80,9 +83,10 @@ impl Log for Memory {
         take: &mut Take<'_>,
     ) -> Result<(), Refusal> {
         assert!(range.is_empty() || (self.start() <= range.start && range.end <= self.end(isolation)));
-        let inside = self.records.iter().filter(|one| range.contains(&Offset(one.offset)));
-        let mut visible = inside.filter(|one| !one.is_aborted || isolation == Isolation::ReadUncommitted);
-        _ = visible.try_for_each(|one| take(Offset(one.offset), one.print));
+        let inside = self.records.iter().filter(|record| range.contains(&Offset(record.offset)));
+        let mut visible =
+            inside.filter(|record| !record.is_aborted || isolation == Isolation::ReadUncommitted);
+        _ = visible.try_for_each(|record| take(Offset(record.offset), record.print));
         Ok(())
     }
 }
@@ -120,7 +124,8 @@ fn source(rng: &mut Rng, values: u64) -> Memory {
 /// A mirror that is not plain begins late, restarts and stops early.
 fn mirror(rng: &mut Rng, source: &Memory, policy: &Policy, is_plain: bool) -> Memory {
     let copies_aborted = rng.bool();
-    let records: Vec<_> = source.records.iter().filter(|one| copies_aborted || !one.is_aborted).collect();
+    let records: Vec<_> =
+        source.records.iter().filter(|record| copies_aborted || !record.is_aborted).collect();
     let mut next = if !is_plain && one_in(rng, 5) { rng.usize(..=records.len()) } else { 0 };
     let (mut log, mut clock_ms, delay_ms) = (Memory::default(), 0, rng.i64(-SKEW_MS..SKEW_MS));
     while next < records.len() && (is_plain || !one_in(rng, 120)) {
@@ -149,7 +154,7 @@ impl Case {
         let position = if one_in(rng, 5) { source.end } else { rng.i64(0..=source.end) };
         if policy.gaps.is_some() {
             let cleaned = rng.i64(0..=target.end);
-            target.records.retain(|one| one.offset >= cleaned || one_in(rng, 3));
+            target.records.retain(|record| record.offset >= cleaned || one_in(rng, 3));
         }
         if !is_plain && one_in(rng, 3) {
             target.delete_before(rng.i64(0..=target.end));
@@ -176,22 +181,25 @@ impl Case {
 
     /// Strict: it counts also if a second copy of the record follows.
     fn skips(&self, offset: Offset) -> bool {
-        self.target.records.iter().any(|one| one.offset < offset.0 && self.is_unread(one))
+        self.target.records.iter().any(|record| record.offset < offset.0 && self.is_unread(record))
     }
 
     fn repeats(&self, offset: Offset) -> bool {
         let was_read = |copy: &Record| {
-            self.source.records.iter().any(|one| one.origin == copy.origin && !one.is_aborted)
+            self.source.records.iter().any(|record| record.origin == copy.origin && !record.is_aborted)
         };
-        self.target.records.iter().any(|one| one.offset >= offset.0 && !self.is_unread(one) && was_read(one))
+        self.target
+            .records
+            .iter()
+            .any(|record| record.offset >= offset.0 && !self.is_unread(record) && was_read(record))
     }
 
     /// The only assumption of [`Proof::Mark`] that the model can break.
     fn begins_late_and_out_of_order(&self) -> bool {
         let end = self.position.min(self.source.end(Isolation::ReadCommitted).0);
-        let last = self.source.records.iter().rfind(|one| one.offset < end && !one.is_aborted);
+        let last = self.source.records.iter().rfind(|record| record.offset < end && !record.is_aborted);
         self.target.records.first().zip(last).is_some_and(|(first, last)| first.origin > last.origin)
-            && !self.source.records.is_sorted_by_key(|one| one.print.time_ms)
+            && !self.source.records.is_sorted_by_key(|record| record.print.time_ms)
     }
 }
 
@@ -202,7 +210,7 @@ fn no_answer_skips_a_record_and_a_plain_mirror_repeats_none() {
         let case = Case::new(seed);
         let (copy, import) = (case.clone().copy(), case.clone().import());
         if case.is_plain && case.policy.gaps.is_none() && !case.marks.marks.is_empty() {
-            assert_eq!(copy.as_ref().map(|one| one.precision), Ok(Precision::Found), "seed {seed}");
+            assert_eq!(copy.as_ref().map(|located| located.precision), Ok(Precision::Found), "seed {seed}");
         }
         for (count, answer) in answers.iter_mut().zip([copy, import]) {
             let Ok(Located { offset, precision, proof }) = answer else { continue };
@@ -237,7 +245,7 @@ fn the_model_catches_weaker_rules() {
             after_mark(case.marks.marks.first()?, &mut case.target).ok()?.filter(|_| is_complete)
         }),
         ("only 8 unread records", |mut case| {
-            case.source.records.retain(|one| one.offset < case.position + 8);
+            case.source.records.retain(|record| record.offset < case.position + 8);
             Some(case.copy().ok()?.offset)
         }),
         ("no unread records of open transactions", |mut case| {
@@ -246,7 +254,7 @@ fn the_model_catches_weaker_rules() {
         }),
         ("no allowance for the target's clock", |mut case| {
             case.policy.has_append_time.then_some(())?;
-            case.target.records.iter_mut().for_each(|one| one.print.time_ms -= SKEW_MS);
+            case.target.records.iter_mut().for_each(|record| record.print.time_ms -= SKEW_MS);
             Some(case.copy().ok()?.offset)
         }),
     ];
@@ -262,12 +270,12 @@ fn a_mirror_that_drops_or_changes_some_values_causes_no_skip() {
     let mut answers = 0;
     for seed in 0..CASES / 5 {
         let mut case = Case::new(seed);
-        let has_restarted = !case.target.records.iter().filter_map(|one| one.origin).is_sorted();
+        let has_restarted = !case.target.records.iter().filter_map(|record| record.origin).is_sorted();
         if seed % 2 == 0 || has_restarted {
-            case.target.records.retain(|one| one.print.hash % 3 == 0);
+            case.target.records.retain(|record| record.print.hash % 3 == 0);
         }
-        for one in case.target.records.iter_mut().filter(|one| one.print.hash % 3 != 0) {
-            one.print.hash = !one.print.hash;
+        for record in case.target.records.iter_mut().filter(|record| record.print.hash % 3 != 0) {
+            record.print.hash = !record.print.hash;
         }
         if let (Ok(located), false) = (case.clone().copy(), case.begins_late_and_out_of_order()) {
             assert!(!case.skips(located.offset), "seed {seed}: {located:?} in {case:?}");

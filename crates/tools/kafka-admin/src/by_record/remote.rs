@@ -13,7 +13,7 @@ use super::marks::Marks;
 use super::search::{self, Policy};
 use crate::reason::Reason;
 
-/// What a record counts beside its key and value, so that the limit also bounds the memory for fingerprints.
+/// Each record counts this much in addition to its key and value, so that the read limit also bounds the memory for fingerprints.
 const RECORD_BYTES: u64 = 64;
 
 /// The bounds of a search.
@@ -26,7 +26,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Enough for a lag of a million records of 1 kB.
+    /// The default is enough for a lag of a million records of 1 kB.
     pub const DEFAULT_READ_MIB: u32 = 1024;
 }
 
@@ -39,23 +39,23 @@ pub struct Remote<'a> {
 }
 
 impl<'a> Remote<'a> {
-    /// See [`Limits::read_mib`].
+    /// Prepares to read from a cluster, at most `read_mib` in one pass over a partition.
     pub fn new(cluster: &'a mut Cluster, read_mib: u32) -> Self {
         let committed = Reader::new(cluster.options(), Isolation::ReadCommitted);
         let uncommitted = Reader::new(cluster.options(), Isolation::ReadUncommitted);
         Self { cluster, committed, uncommitted, read_mib }
     }
 
-    /// The marks of a position in this cluster.
+    /// Reads the marks of a position in this cluster.
     ///
     /// # Errors
-    /// If it is outside the log, or the log cannot be read.
+    /// If the position is outside the log, or the log cannot be read.
     pub fn marks(&mut self, partition: &TopicPartition, position: Offset) -> Result<Marks, Refusal> {
         let count = self.partition_count(&partition.topic)?;
         Marks::take(&mut self.open(partition)?, position, count)
     }
 
-    /// Finds the position of these marks in a partition of this cluster. With their source, more can be proven.
+    /// Finds the position of these marks in a partition of this cluster. If the source of the marks is given, more cases can be proven.
     ///
     /// # Errors
     /// If no position is proven.
@@ -70,6 +70,8 @@ impl<'a> Remote<'a> {
             return Err(Refusal::Partitions(marks.partition_count, count));
         }
         let policy = self.policy(&partition.topic)?;
+
+        // The target is opened first, so that the end of the source covers every record that the target has.
         let mut target = self.open(partition)?;
         let mut source = source.map(|(remote, partition)| remote.open(partition)).transpose()?;
         search::locate(marks, &mut target, &policy, source.as_mut().map(|log| log as &mut dyn Log))
@@ -79,15 +81,20 @@ impl<'a> Remote<'a> {
         Ok(self.cluster.metadata(Some(&[topic]))?.partitions_of(topic)?.len())
     }
 
+    /// Reads from the topic's settings what it does to records. If the settings are unknown, the topic counts as compacted.
     fn policy(&mut self, topic: &str) -> Result<Policy, ClientError> {
-        let unknown = |why: String| Some(format!("the target may be compacted ({why})"));
+        let may_be_compacted = |why: &str| Some(format!("the target may be compacted ({why})"));
         let settings = match topics::settings_of_topics(self.cluster, &[topic])?.remove(topic).transpose() {
             Ok(settings) => settings.unwrap_or_default(),
-            Err(error) => return Ok(Policy { gaps: unknown(error.to_string()), has_append_time: false }),
+            Err(error) => {
+                return Ok(Policy { gaps: may_be_compacted(&error.to_string()), has_append_time: false });
+            }
         };
+
         let gaps = match settings.get("cleanup.policy") {
-            Some(policy) => policy.contains("compact").then(|| "the target is compacted".to_owned()),
-            None => unknown("it reports no cleanup.policy".to_owned()),
+            Some(policy) if policy.contains("compact") => Some("the target is compacted".to_owned()),
+            Some(_) => None,
+            None => may_be_compacted("it reports no cleanup.policy"),
         };
         let has_append_time =
             settings.get("message.timestamp.type").is_some_and(|kind| kind == "LogAppendTime");
@@ -105,6 +112,7 @@ fn unanswered(request: &str, partition: &TopicPartition) -> ClientError {
     ClientError::Incomplete { what: request.to_owned(), lacks: partition.to_string() }
 }
 
+/// A partition of a cluster, with the bounds that it had when it was opened.
 struct Opened<'r, 'a> {
     remote: &'r mut Remote<'a>,
     partition: TopicPartition,
@@ -117,10 +125,10 @@ impl Log for Opened<'_, '_> {
     }
 
     fn end(&self, isolation: Isolation) -> Offset {
-        self.bounds
-            .stable_end
-            .filter(|_| isolation == Isolation::ReadCommitted)
-            .unwrap_or(self.bounds.end.offset)
+        match (isolation, self.bounds.stable_end) {
+            (Isolation::ReadCommitted, Some(stable_end)) => stable_end,
+            _ => self.bounds.end.offset,
+        }
     }
 
     fn since(&mut self, time_ms: i64) -> Result<Offset, Refusal> {
@@ -143,11 +151,14 @@ impl Log for Opened<'_, '_> {
         let Remote { cluster, committed, uncommitted, read_mib } = &mut *self.remote;
         let reader = if isolation == Isolation::ReadCommitted { committed } else { uncommitted };
         reader.assign([(self.partition.clone(), range.start)]);
-        let (mut next, mut left_bytes, mut deadline) =
-            (range.start, u64::from(*read_mib) << 20, cluster.deadline());
+
+        let mut next = range.start;
+        let mut left_bytes = u64::from(*read_mib) << 20;
+        let mut deadline = cluster.deadline();
         while next < range.end {
             let wait = deadline.left().ok_or_else(|| unanswered("Fetch", &self.partition))?;
             let polled = reader.poll(cluster, wait)?;
+            // The reader moves by itself only if its offset is no longer in the log.
             if !polled.moved.is_empty() {
                 let why =
                     format!("offset {next} of {} was just deleted; run the command again", self.partition);
@@ -162,12 +173,15 @@ impl Log for Opened<'_, '_> {
                     left_bytes = left_bytes
                         .checked_sub(size_bytes as u64 + RECORD_BYTES)
                         .ok_or(Refusal::TooLong(*read_mib))?;
-                    Ok(take(record.offset, Fingerprint::of(record.timestamp, record.key, record.value)))
+                    Ok(take(record.offset, Fingerprint::new(record.timestamp, record.key, record.value)))
                 })?;
                 if flow.is_break() {
                     return Ok(());
                 }
-                (next, deadline) = (fetched.next_offset(), cluster.deadline());
+
+                // The timeout applies to each fetch, not to the whole range.
+                next = fetched.next_offset();
+                deadline = cluster.deadline();
             }
         }
         Ok(())

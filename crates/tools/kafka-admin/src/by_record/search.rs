@@ -1,4 +1,5 @@
-//! The two rules that find a position in a mirrored log. They do no I/O of their own.
+//! The two rules that find a position in a mirrored log: by marks, and by unread records. The comment of the parent module explains
+//! both with an example. The rules read only through the trait [`Log`].
 
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
@@ -16,13 +17,21 @@ pub(super) const SKEW_MS: i64 = 5 * 60_000;
 /// What the target's topic does to records.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Policy {
-    /// Why it may lack records in its middle.
+    /// Why the target may lack records in its middle, for example because it is compacted. `None` if it lacks none.
     pub(super) gaps: Option<String>,
-    /// Whether it replaces their timestamps.
+    /// Whether the target replaces the timestamps of records with its own (LogAppendTime).
     pub(super) has_append_time: bool,
 }
 
-/// Finds the position of the marks. The source must be opened after the target, so that it has every mirrored record.
+impl Policy {
+    /// Returns the part of a fingerprint that is equal in source and target: all of it, or only the hash if the target sets timestamps.
+    fn comparable(&self, record: Fingerprint) -> Fingerprint {
+        if self.has_append_time { Fingerprint { time_ms: 0, ..record } } else { record }
+    }
+}
+
+/// Finds the offset in the target that corresponds to the position of the marks. The caller must open the source after the target, so
+/// that the source has every record that was mirrored.
 pub(super) fn locate(
     marks: &Marks,
     target: &mut dyn Log,
@@ -32,12 +41,19 @@ pub(super) fn locate(
     if policy.has_append_time && policy.gaps.is_some() {
         return Err(Refusal::HashAlone("is compacted"));
     }
-    let by_marks = by_marks(marks, target, policy);
-    // Equal records do not stop a mark, and it needs no read of the lag.
-    let is_found =
-        !marks.marks.is_empty() && by_marks.as_ref().is_ok_and(|one| one.precision == Precision::Found);
-    let Some(source) = source.filter(|_| !is_found) else { return by_marks };
-    match by_unread(marks, target, policy, source) {
+
+    let by_marks = locate_by_marks(marks, target, policy);
+    let Some(source) = source else { return by_marks };
+
+    // An exact match of a mark is preferred: equal records do not stop that search early, and it need not read the group's whole lag.
+    let has_exact_match = !marks.marks.is_empty()
+        && by_marks.as_ref().is_ok_and(|located| located.precision == Precision::Found);
+    if has_exact_match {
+        return by_marks;
+    }
+
+    match locate_by_unread(marks, target, policy, source) {
+        // These refusals only say that the second rule has found nothing. They do not contradict an answer of the first.
         Err(Refusal::NotMirrored | Refusal::EmptySource | Refusal::TooLong(_)) if by_marks.is_ok() => {
             by_marks
         }
@@ -45,132 +61,234 @@ pub(super) fn locate(
     }
 }
 
-/// A complete target has each mark before the first unread record, so the first match cannot lie after that record.
-fn by_marks(marks: &Marks, target: &mut dyn Log, policy: &Policy) -> Result<Located, Refusal> {
-    let located = |offset, precision| Ok(Located { offset, precision, proof: Proof::Mark });
+/// Returns the offset after the newest mark that the target has. A complete target has each mark before the first unread record, so
+/// the first match cannot lie after that record. Refuses a target that may not be complete.
+fn locate_by_marks(marks: &Marks, target: &mut dyn Log, policy: &Policy) -> Result<Located, Refusal> {
     let needs_source = |why: &str| Err(Refusal::NeedsSource(why.to_owned()));
     let start = target.start();
-    let first = target.first(start)?;
-    let Some(newest) = marks.marks.first() else {
+    let first_record = target.first(start)?;
+
+    // Without marks, the group is before the first record of the source. The start of the target is the same place if both logs
+    // begin at 0. If the source has deleted records, that is certain only for an empty target.
+    let Some(newest_mark) = marks.marks.first() else {
         let is_at_start =
-            if marks.position() == Offset::ZERO { start == Offset::ZERO } else { first.is_none() };
-        return if is_at_start {
-            Ok(Located { offset: start, precision: Precision::Found, proof: Proof::Start })
-        } else {
-            needs_source("no record precedes the position")
-        };
+            if marks.position() == Offset::ZERO { start == Offset::ZERO } else { first_record.is_none() };
+        if !is_at_start {
+            return needs_source("no record precedes the position");
+        }
+        return Ok(Located { offset: start, precision: Precision::Found, proof: Proof::Start });
     };
+
+    // In these cases the target may lack the original of a mark, and the mark could match equal records after unread ones.
     if let Some(why) = &policy.gaps {
         return needs_source(why);
     }
     if policy.has_append_time {
         return needs_source("the target has LogAppendTime");
     }
-    if first.is_some_and(|(_, first)| first.time_ms >= oldest_ms(newest)) {
+    if first_record.is_some_and(|(_, first)| first.time_ms >= oldest_ms(newest_mark)) {
         return needs_source(
             "the first record of the target is not older than those just before the position",
         );
     }
+
     for (index, mark) in marks.marks.iter().enumerate() {
         if let Some(offset) = after_mark(mark, target)? {
-            return located(offset, if index == 0 { Precision::Found } else { Precision::Behind });
+            // Only the newest mark ends at the position. If only an older one matches, the mirror lags.
+            let precision = if index == 0 { Precision::Found } else { Precision::Behind };
+            return Ok(Located { offset, precision, proof: Proof::Mark });
         }
     }
     Err(Refusal::NotMirrored)
 }
 
-/// Matches each record of the mark at its first occurrence. Others may lie between, such as aborted ones that the mirror copied.
+/// Returns the offset after the first occurrence of a mark in the target. The records of the mark must occur in order, but others may
+/// lie between them, such as aborted records that the mirror copied.
 pub(super) fn after_mark(mark: &[Fingerprint], target: &mut dyn Log) -> Result<Option<Offset>, Refusal> {
-    let (mut rest, mut found) = (mark, None);
+    let mut unmatched = mark;
+    let mut found = None;
     let from = target.since(oldest_ms(mark))?;
     target.read_from(from, &mut |offset, record| {
-        rest = rest.strip_prefix(&[record]).unwrap_or(rest);
-        found = rest.is_empty().then(|| after(offset));
-        if rest.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if let Some(rest) = unmatched.strip_prefix(&[record]) {
+            unmatched = rest;
+        }
+        if !unmatched.is_empty() {
+            return ControlFlow::Continue(());
+        }
+        found = Some(after(offset));
+        ControlFlow::Break(())
     })?;
     Ok(found)
 }
 
-/// Stops at the first record that equals an unread one, and continues after the last one before it that the group has read. Unknown
-/// records between the two stay unread: the mirror may have changed them.
-fn by_unread(
+/// The records of the source around the group's position, in the form that [`Policy::comparable`] gives them.
+struct SourceRecords {
+    /// All records from the position to the end of the source.
+    unread: HashSet<Fingerprint>,
+    /// The records before the position, from the time `since_ms` on.
+    read: HashSet<Fingerprint>,
+    /// The last committed record before the position.
+    last_read: Option<Fingerprint>,
+    /// The oldest timestamp among the unread records and the newest mark.
+    since_ms: i64,
+}
+
+/// What a pass over the target has met, up to the first record that equals an unread one.
+#[derive(Default)]
+struct TargetScan {
+    /// The offset after the last record that the group has read.
+    after_read: Option<Offset>,
+    /// The record that equals an unread one, and so ended the pass. `None` if the pass reached the end of the target.
+    first_unread: Option<Fingerprint>,
+    /// Whether the pass met [`SourceRecords::last_read`].
+    has_last_read: bool,
+    /// Whether the last record that was passed equals neither a read nor an unread record.
+    ends_with_unknown: bool,
+}
+
+/// Goes through the target up to the first record that equals an unread one, and returns the offset after the last read record before
+/// that. Unknown records between the two stay unread, because they may be unread records that the mirror has changed.
+fn locate_by_unread(
     marks: &Marks,
     target: &mut dyn Log,
     policy: &Policy,
     source: &mut dyn Log,
 ) -> Result<Located, Refusal> {
-    let key = |one: Fingerprint| if policy.has_append_time { Fingerprint { time_ms: 0, ..one } } else { one };
-    let (position, newest) = (marks.position(), marks.marks.first().map_or(&[][..], Vec::as_slice));
-    let (lag, mut from_ms) = (position..source.end(Isolation::ReadUncommitted), oldest_ms(newest));
-    let unread = set_of(source, lag, |one| {
-        from_ms = from_ms.min(one.time_ms);
-        key(one)
-    })?;
-    if unread.is_empty() && newest.is_empty() {
-        return Err(Refusal::EmptySource);
-    }
-    let recent = source.since(from_ms)?..position;
-    let read = set_of(source, recent, key)?;
+    let position = marks.position();
+    let records = read_source(marks, policy, source)?;
 
-    let from = target.since(from_ms.saturating_sub(if policy.has_append_time { SKEW_MS } else { 0 }))?;
-    let last_read = newest.last().copied().map(key);
-    let (mut passed, mut stop, mut has_last_read, mut has_unknown) = (None, None, false, false);
-    target.read_from(from, &mut |offset, record| {
-        let record = key(record);
-        if unread.contains(&record) {
-            stop = Some(record);
-            return ControlFlow::Break(());
-        }
-        has_unknown = !read.contains(&record);
-        has_last_read |= Some(record) == last_read;
-        passed = if has_unknown { passed } else { Some(after(offset)) };
-        ControlFlow::Continue(())
-    })?;
+    let skew_ms = if policy.has_append_time { SKEW_MS } else { 0 };
+    let scan_start = target.since(records.since_ms.saturating_sub(skew_ms))?;
+    let scan = scan_target(target, scan_start, &records, policy)?;
 
-    if passed.is_none() {
-        let stop = stop.ok_or(Refusal::NotMirrored)?;
+    // If no read record precedes the first unread one, the target may begin too late, and lack records that the group has yet to read.
+    // Any of these shows that it begins early enough:
+    // - the record also equals one that the group has read;
+    // - both logs are at 0, so only compaction can have removed records;
+    // - the target has records before the start of the scan;
+    // - the record is the very next one of the group.
+    if scan.after_read.is_none() {
+        let first_unread = scan.first_unread.ok_or(Refusal::NotMirrored)?;
         let start = target.start();
-        let reaches_back = read.contains(&stop)
+        let begins_early_enough = records.read.contains(&first_unread)
             || (policy.gaps.is_some() && start == Offset::ZERO && position == Offset::ZERO)
-            || target.first(start)?.is_some_and(|(first, _)| first < from)
-            || source.first(position)?.is_some_and(|(_, next)| key(next) == stop);
-        if !reaches_back {
+            || target.first(start)?.is_some_and(|(first_offset, _)| first_offset < scan_start)
+            || source.first(position)?.is_some_and(|(_, next)| policy.comparable(next) == first_unread);
+        if !begins_early_enough {
             return Err(Refusal::BeginsLater);
         }
     }
-    if policy.has_append_time {
-        let last = target.last(target.end(Isolation::ReadCommitted), 1)?.pop().map(key);
-        if last.is_some_and(|last| !read.contains(&last) && !unread.contains(&last)) {
+
+    // Without timestamps, a record of another producer can look like one that the group has read. So the proof assumes that only the
+    // mirror wrote to the target, and an unknown last record speaks against that.
+    if policy.has_append_time
+        && let Some(last) = target.last(target.end(Isolation::ReadCommitted), 1)?.pop()
+    {
+        let last = policy.comparable(last);
+        if !records.read.contains(&last) && !records.unread.contains(&last) {
             return Err(Refusal::HashAlone("ends with a record that another producer may have written"));
         }
     }
-    let precision = match stop {
-        Some(stop) if read.contains(&stop) || (has_unknown && !has_last_read) => Precision::Ambiguous,
-        // The search began earlier than the records that it knows as read.
-        Some(_) if policy.has_append_time && !has_last_read && last_read.is_some() => Precision::Ambiguous,
-        None if !has_last_read => Precision::Behind,
-        _ => Precision::Found,
-    };
-    let proof = if policy.has_append_time { Proof::UnreadByHash } else { Proof::Unread };
-    Ok(Located { offset: passed.unwrap_or(from), precision, proof })
+
+    Ok(Located {
+        offset: scan.after_read.unwrap_or(scan_start),
+        precision: scan_precision(&scan, &records, policy),
+        proof: if policy.has_append_time { Proof::UnreadByHash } else { Proof::Unread },
+    })
 }
 
-/// It includes open and aborted transactions, which MirrorMaker copies by default.
-fn set_of(
-    log: &mut dyn Log,
-    range: Range<Offset>,
-    mut key: impl FnMut(Fingerprint) -> Fingerprint,
-) -> Result<HashSet<Fingerprint>, Refusal> {
-    let mut set = HashSet::new();
-    log.read(range, Isolation::ReadUncommitted, &mut |_, record| {
-        set.insert(key(record));
+/// Reads the records that the group has not read, and the records that it has read since the oldest of their timestamps.
+fn read_source(marks: &Marks, policy: &Policy, source: &mut dyn Log) -> Result<SourceRecords, Refusal> {
+    let position = marks.position();
+    let newest_mark = marks.marks.first().map_or(&[][..], Vec::as_slice);
+
+    // Timestamps may be out of order, so an unread record can be older than the mark.
+    let mut since_ms = oldest_ms(newest_mark);
+    let lag = position..source.end(Isolation::ReadUncommitted);
+    let unread = collect_fingerprints(source, lag, |record| {
+        since_ms = since_ms.min(record.time_ms);
+        policy.comparable(record)
+    })?;
+    if unread.is_empty() && newest_mark.is_empty() {
+        return Err(Refusal::EmptySource);
+    }
+
+    let recent = source.since(since_ms)?..position;
+    let read = collect_fingerprints(source, recent, |record| policy.comparable(record))?;
+    let last_read = newest_mark.last().map(|record| policy.comparable(*record));
+    Ok(SourceRecords { unread, read, last_read, since_ms })
+}
+
+/// Reads the target from the offset `from` up to the first record that equals an unread one.
+fn scan_target(
+    target: &mut dyn Log,
+    from: Offset,
+    records: &SourceRecords,
+    policy: &Policy,
+) -> Result<TargetScan, Refusal> {
+    let mut scan = TargetScan::default();
+    target.read_from(from, &mut |offset, record| {
+        let record = policy.comparable(record);
+        if records.unread.contains(&record) {
+            scan.first_unread = Some(record);
+            return ControlFlow::Break(());
+        }
+
+        let is_read = records.read.contains(&record);
+        if is_read {
+            scan.after_read = Some(after(offset));
+        }
+        if records.last_read == Some(record) {
+            scan.has_last_read = true;
+        }
+        scan.ends_with_unknown = !is_read;
         ControlFlow::Continue(())
     })?;
-    Ok(set)
+    Ok(scan)
+}
+
+/// Judges how near the answer of a scan is to the group's position.
+fn scan_precision(scan: &TargetScan, records: &SourceRecords, policy: &Policy) -> Precision {
+    // The target has no unread record yet. If it also lacks the last read one, the mirror has not reached the position.
+    let Some(first_unread) = scan.first_unread else {
+        return if scan.has_last_read { Precision::Found } else { Precision::Behind };
+    };
+
+    // The record that ended the scan may be the copy of an equal record that the group has read.
+    if records.read.contains(&first_unread) {
+        return Precision::Ambiguous;
+    }
+    if scan.has_last_read {
+        return Precision::Found;
+    }
+    // The unknown records at the end may be read ones that the mirror has changed.
+    if scan.ends_with_unknown {
+        return Precision::Ambiguous;
+    }
+    // To allow for the target's clock, the scan began before the records that are known as read. It may have stopped among those.
+    if policy.has_append_time && records.last_read.is_some() {
+        return Precision::Ambiguous;
+    }
+    Precision::Found
+}
+
+/// Collects the fingerprints of a range, each passed through `convert`. The result includes the records of open and aborted
+/// transactions, because MirrorMaker copies them by default.
+fn collect_fingerprints(
+    log: &mut dyn Log,
+    range: Range<Offset>,
+    mut convert: impl FnMut(Fingerprint) -> Fingerprint,
+) -> Result<HashSet<Fingerprint>, Refusal> {
+    let mut fingerprints = HashSet::new();
+    log.read(range, Isolation::ReadUncommitted, &mut |_, record| {
+        fingerprints.insert(convert(record));
+        ControlFlow::Continue(())
+    })?;
+    Ok(fingerprints)
 }
 
 fn oldest_ms(mark: &[Fingerprint]) -> i64 {
-    mark.iter().map(|one| one.time_ms).min().unwrap_or(i64::MAX)
+    mark.iter().map(|record| record.time_ms).min().unwrap_or(i64::MAX)
 }
 
 fn after(offset: Offset) -> Offset {

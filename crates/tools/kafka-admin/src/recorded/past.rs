@@ -3,7 +3,7 @@
 use milepost_history::{History, PastPosition};
 use milepost_model::Timestamp;
 
-use super::{Earlier, is_meant, partition, place};
+use super::{Earlier, is_selected, partition, place};
 use crate::facts::GroupFacts;
 use crate::gather;
 use crate::reason::Reason;
@@ -11,25 +11,25 @@ use crate::time::write_time;
 use crate::topic_filter::TopicFilter;
 use crate::words::{counted, few, shown_name};
 
-/// How much of the commits a history has.
+/// How many of the commits a history has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Density {
-    /// Each commit outside its gaps: it comes straight from `__consumer_offsets`.
+    /// The history comes straight from `__consumer_offsets`, and has every commit outside its gaps.
     EveryCommit,
-    /// Samples.
+    /// The history has only samples of the ordinary commits.
     Sampled,
 }
 
 /// How exact the positions of a time are.
 #[derive(Debug, Default)]
 pub struct Exactness {
-    /// What to know about them.
+    /// Sentences that tell the user how exact the positions are.
     pub notes: Vec<String>,
     /// Why the group may have been further back.
     pub gap: Option<String>,
 }
 
-/// The positions of a group at a time.
+/// Returns the positions that a group had at a time in the selected partitions, and says how exact they are.
 #[must_use]
 pub fn positions(
     history: &History,
@@ -37,70 +37,94 @@ pub fn positions(
     (group, time): (&GroupFacts, Timestamp),
     topics: &[TopicFilter],
 ) -> (Earlier, Exactness) {
-    let now = gather::committed(group);
-    let mut past = history.positions_at(&group.group, time);
-    for one in now.keys() {
-        past.entry(place(one)).or_insert(PastPosition::Unknown);
+    let committed = gather::committed(group);
+    let mut past_positions = history.positions_at(&group.group, time);
+    // The user must also hear of partitions that have an offset today, and of which the history knows nothing.
+    for partition in committed.keys() {
+        past_positions.entry(place(partition)).or_insert(PastPosition::Unknown);
     }
-    past.retain(|place, _| is_meant(topics, place));
-    let (mut earlier, mut doubts) = (Earlier::default(), Doubts::default());
-    for (place, past) in past {
-        let one = partition(&place);
+    past_positions.retain(|place, _| is_selected(topics, place));
+
+    let has_every_commit = density == Density::EveryCommit && !history.is_cut;
+    let mut earlier = Earlier::default();
+    let mut doubts = Doubts::default();
+    for (place, past) in past_positions {
+        let partition = partition(&place);
         match past {
             PastPosition::Unknown => {
-                let why = format!("{one}: the history does not have the position at {}", write_time(time));
-                earlier.leave_out(one, Reason::other(why));
+                let why =
+                    format!("{partition}: the history does not have the position at {}", write_time(time));
+                earlier.leave_out(partition, Reason::other(why));
             }
             PastPosition::NoOffset => {
                 earlier.set(&place, None);
-                doubts.without.push(one.to_string());
+                doubts.without_offset.push(partition.to_string());
             }
             PastPosition::At { position, seen, at_most, may_miss_rewind } => {
                 earlier.set(&place, Some(&position));
-                let current = now.get(&one).map(|now| now.offset).filter(|now| *now >= position.offset);
-                let behind = at_most.or(current).map(|at_most| at_most.0.abs_diff(position.offset.0));
-                let is_every_commit = density == Density::EveryCommit && !history.is_cut;
+
+                // If the history has no later sample, the current offset limits how far the group can have been.
+                let current = committed.get(&partition).map(|current| current.offset);
+                let upper_bound = at_most.or(current.filter(|current| *current >= position.offset));
+                let max_error = upper_bound.map(|bound| bound.0.abs_diff(position.offset.0));
+                let is_exact = has_every_commit || seen == time || max_error == Some(0);
                 if may_miss_rewind {
-                    doubts.in_gap.push(one.to_string());
-                } else if !(is_every_commit || seen == time || behind == Some(0)) {
-                    doubts.note_sample(seen, behind);
+                    doubts.in_gap.push(partition.to_string());
+                } else if !is_exact {
+                    doubts.note_sample(seen, max_error);
                 }
             }
         }
     }
     earlier.leave_out_deleted(history, &group.group, time.plus_ms(1));
+
     let subject = format!("{} at {}", shown_name(&group.group), write_time(time));
-    let message = if earlier.positions.is_empty() { Exactness::default() } else { doubts.in_words(&subject) };
-    (earlier, message)
+    let exactness =
+        if earlier.positions.is_empty() { Exactness::default() } else { doubts.in_words(&subject) };
+    (earlier, exactness)
 }
 
+/// The partitions whose past position needs a remark.
 #[derive(Default)]
 struct Doubts {
-    /// Of the partitions with a position from a sample: their number, the oldest sample, and by how much they are behind at most.
-    sampled: Option<(usize, Timestamp, Option<u64>)>,
+    sampled: Option<Sampled>,
     in_gap: Vec<String>,
-    without: Vec<String>,
+    without_offset: Vec<String>,
+}
+
+/// A summary of the partitions whose position comes from a sample before the requested time.
+struct Sampled {
+    partitions: usize,
+    oldest: Timestamp,
+    /// The most offsets by which the group can have been further on, in total. `None` if that is unknown for any partition.
+    max_error: Option<u64>,
 }
 
 impl Doubts {
-    fn note_sample(&mut self, seen: Timestamp, behind: Option<u64>) {
-        let (count, oldest, sum) = self.sampled.unwrap_or((0, seen, Some(0)));
-        let sum = sum.zip(behind).map(|(sum, behind)| sum.saturating_add(behind));
-        self.sampled = Some((count + 1, oldest.min(seen), sum));
+    fn note_sample(&mut self, seen: Timestamp, max_error: Option<u64>) {
+        let sampled = self.sampled.get_or_insert(Sampled { partitions: 0, oldest: seen, max_error: Some(0) });
+        sampled.partitions += 1;
+        sampled.oldest = sampled.oldest.min(seen);
+        sampled.max_error = match (sampled.max_error, max_error) {
+            (Some(sum), Some(error)) => Some(sum.saturating_add(error)),
+            _ => None,
+        };
     }
 
     fn in_words(&self, subject: &str) -> Exactness {
         let names = |names: &[String]| few(names.iter().map(String::as_str));
-        let mut message = Vec::new();
-        if let Some((count, oldest, behind)) = self.sampled {
-            let behind = behind.map(|sum| format!(", by at most {} in total", counted(sum, "record")));
-            message.push(format!(
+        let mut notes = Vec::new();
+        if let Some(sampled) = &self.sampled {
+            let bound =
+                sampled.max_error.map(|sum| format!(", by at most {} in total", counted(sum, "record")));
+            notes.push(format!(
                 "{subject}: the position in {} is from a sample as old as {}; the group may have been further on{}",
-                counted(count, "partition"),
-                write_time(oldest),
-                behind.unwrap_or_default()
+                counted(sampled.partitions, "partition"),
+                write_time(sampled.oldest),
+                bound.unwrap_or_default()
             ));
         }
+
         let mut gap = None;
         if !self.in_gap.is_empty() {
             gap = Some(format!(
@@ -109,15 +133,16 @@ impl Doubts {
                 names(&self.in_gap)
             ));
         }
-        if message.is_empty() && gap.is_none() {
-            message.push(format!("{subject}: the positions are exact"));
+
+        if notes.is_empty() && gap.is_none() {
+            notes.push(format!("{subject}: the positions are exact"));
         }
-        if !self.without.is_empty() {
-            message.push(format!(
+        if !self.without_offset.is_empty() {
+            notes.push(format!(
                 "{subject}: no offset in {}; without one, auto.offset.reset decides where a consumer starts",
-                names(&self.without)
+                names(&self.without_offset)
             ));
         }
-        Exactness { notes: message, gap }
+        Exactness { notes, gap }
     }
 }

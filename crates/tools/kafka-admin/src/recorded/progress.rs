@@ -1,4 +1,4 @@
-//! The ordinary progress of a group between its events, in a few steps.
+//! Summarises the ordinary progress of a group between its events, for a table or a chart.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,30 +8,45 @@ use milepost_model::{Offset, Timestamp};
 use super::{next_position, place};
 use crate::facts::GroupFacts;
 
-/// The most steps into which the time is divided. Each event begins another one.
+/// The most steps into which the time is divided. Each event begins a further step.
 const STEPS_MAX: i64 = 24;
-/// The lengths of steps, in seconds.
-const LENGTHS_SECONDS: [i64; 9] = [1, 10, 60, 300, 900, 3600, 6 * 3600, 24 * 3600, 7 * 24 * 3600];
+/// The round lengths that a step may have.
+const STEP_LENGTHS_SECONDS: [i64; 9] = [1, 10, 60, 300, 900, 3600, 6 * 3600, 24 * 3600, 7 * 24 * 3600];
 
-/// What a group did until a time.
+/// What a group did in one period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// The time of its last sample.
+    /// The time of the last sample in the period.
     pub time: Timestamp,
-    /// By how many offsets the group went on since the step before, without the jumps of events.
+    /// The number of offsets by which the group advanced since the previous step, without the jumps that events caused.
     pub consumed: u64,
     /// The lag, if the end of each log is known.
     pub lag: Option<u64>,
 }
 
-/// The offsets of a group in one partition, and the ends of its log, by time.
+/// The samples of one partition, the oldest first.
 #[derive(Default)]
-struct Line {
+struct Series {
+    /// The committed offsets of the group. `None` means that it had no offset.
     offsets: Vec<(Timestamp, Option<Offset>)>,
+    /// The ends of the log.
     ends: Vec<(Timestamp, Offset)>,
 }
 
-/// The steps since a time in which the group went on or its lag changed. `now` adds a last sample, if no event can lie before it.
+impl Series {
+    fn times(&self) -> impl Iterator<Item = Timestamp> {
+        let offset_times = self.offsets.iter().map(|(time, _)| *time);
+        offset_times.chain(self.ends.iter().map(|(time, _)| *time))
+    }
+}
+
+/// A change of a committed offset that an event caused: the partition, the time and the new offset.
+type Jump<'a> = (&'a Place, Timestamp, Option<Offset>);
+
+/// Divides the time after `since` into steps, and returns the steps in which the group advanced or its lag changed.
+///
+/// `now` adds the current offsets as a last sample. Pass it only if the history has every event up to then, because a missing event
+/// would count as progress.
 #[must_use]
 pub fn steps(
     history: &History,
@@ -39,53 +54,90 @@ pub fn steps(
     since: Timestamp,
     now: Option<(&GroupFacts, Timestamp)>,
 ) -> Vec<Step> {
-    let lines = lines(history, group, now);
-    let (mut jumps, mut borders) = (BTreeSet::new(), BTreeSet::new());
-    for event in history.events_of(group) {
-        for one in &event.moves {
-            let own = (event.kind != EventKind::Overtaken).then_some(event.time);
-            for time in own.into_iter().chain(one.resumed.as_ref().map(|resumed| resumed.time)) {
-                jumps.insert((&one.place, time, next_position(one).map(|next| next.offset)));
-                borders.insert(time);
-            }
-        }
+    let mut partitions = recorded_series(history, group);
+    if let Some((facts, time)) = now {
+        add_current_sample(&mut partitions, facts, time);
     }
-    // By time, the offsets that the group has consumed.
-    let mut samples: BTreeMap<Timestamp, u64> = BTreeMap::new();
-    for (place, line) in &lines {
-        for pair in line.offsets.windows(2) {
-            let [(_, Some(from)), (time, Some(to))] = *pair else { continue };
-            if to > from && !jumps.contains(&(place, time, Some(to))) {
-                let sum = samples.entry(time).or_default();
-                *sum = sum.saturating_add(to.0.abs_diff(from.0));
-            }
-        }
-        line.ends.iter().for_each(|(time, _)| _ = samples.entry(*time).or_default());
-    }
-    let samples = samples.split_off(&since);
+
+    let jumps = jumps(history, group);
+    let samples = consumed_by_time(&partitions, &jumps).split_off(&since);
     let (Some((first, _)), Some((last, _))) = (samples.first_key_value(), samples.last_key_value()) else {
         return Vec::new();
     };
-    let span_ms = last.0.saturating_sub(first.0);
-    let fitting =
-        LENGTHS_SECONDS.into_iter().map(|seconds| seconds * 1000).find(|ms| ms * STEPS_MAX > span_ms);
-    let length_ms = fitting.unwrap_or(span_ms / STEPS_MAX + 1);
+    let length_ms = step_length_ms(last.0.saturating_sub(first.0));
+
+    // Samples share a step if they lie in the same period and no jump lies between them.
+    let jump_times: BTreeSet<Timestamp> = jumps.iter().map(|(_, time, _)| *time).collect();
     let mut steps: BTreeMap<(Option<Timestamp>, i64), Step> = BTreeMap::new();
     for (&time, &consumed) in &samples {
-        let key = (borders.range(..time).next_back().copied(), time.0.div_euclid(length_ms));
-        let step = steps.entry(key).or_insert(Step { time, consumed: 0, lag: None });
-        (step.time, step.consumed) = (time, step.consumed.saturating_add(consumed));
+        let previous_jump = jump_times.range(..time).next_back().copied();
+        let period = time.0.div_euclid(length_ms);
+        let step = steps.entry((previous_jump, period)).or_insert(Step { time, consumed: 0, lag: None });
+        step.time = time;
+        step.consumed = step.consumed.saturating_add(consumed);
     }
-    let mut last_lag = None;
-    let mut is_news = |step: &Step| {
-        let has_new_lag = std::mem::replace(&mut last_lag, step.lag) != step.lag && step.lag.is_some();
-        step.consumed > 0 || has_new_lag
-    };
-    steps
-        .into_values()
-        .map(|step| Step { lag: lag(&lines, step.time), ..step })
-        .filter(&mut is_news)
-        .collect()
+
+    let mut changed_steps = Vec::new();
+    let mut previous_lag = None;
+    for mut step in steps.into_values() {
+        step.lag = lag_at(&partitions, step.time);
+        let has_new_lag = step.lag.is_some() && step.lag != previous_lag;
+        previous_lag = step.lag;
+        if step.consumed > 0 || has_new_lag {
+            changed_steps.push(step);
+        }
+    }
+    changed_steps
+}
+
+/// Returns the changes of the group's offsets that were no progress.
+fn jumps<'a>(history: &'a History, group: &'a str) -> BTreeSet<Jump<'a>> {
+    let mut jumps = BTreeSet::new();
+    for event in history.events_of(group) {
+        for moved in &event.moves {
+            let offset = next_position(moved).map(|next| next.offset);
+            // A loss to retention does not change the committed offset. Only the commit after it does.
+            if event.kind != EventKind::Overtaken {
+                jumps.insert((&moved.place, event.time, offset));
+            }
+            if let Some(resumed) = &moved.resumed {
+                jumps.insert((&moved.place, resumed.time, offset));
+            }
+        }
+    }
+    jumps
+}
+
+/// Returns, for the times of the samples, how many offsets the group has consumed since each partition's previous sample.
+fn consumed_by_time(
+    partitions: &BTreeMap<Place, Series>,
+    jumps: &BTreeSet<Jump<'_>>,
+) -> BTreeMap<Timestamp, u64> {
+    let mut consumed: BTreeMap<Timestamp, u64> = BTreeMap::new();
+    for (place, series) in partitions {
+        for pair in series.offsets.windows(2) {
+            let [(_, Some(from)), (time, Some(to))] = *pair else { continue };
+            if to > from && !jumps.contains(&(place, time, Some(to))) {
+                let sum = consumed.entry(time).or_default();
+                *sum = sum.saturating_add(to.0.abs_diff(from.0));
+            }
+        }
+
+        // A new end of the log changes the lag, even if the group consumes nothing.
+        for (time, _) in &series.ends {
+            consumed.entry(*time).or_default();
+        }
+    }
+    consumed
+}
+
+/// Returns the shortest round length that divides the span into fewer than [`STEPS_MAX`] steps, or an odd length if none does.
+fn step_length_ms(span_ms: i64) -> i64 {
+    STEP_LENGTHS_SECONDS
+        .into_iter()
+        .map(|seconds| seconds * 1000)
+        .find(|length_ms| length_ms * STEPS_MAX > span_ms)
+        .unwrap_or(span_ms / STEPS_MAX + 1)
 }
 
 /// The sums over the partitions of a group at one time.
@@ -93,71 +145,106 @@ pub fn steps(
 pub struct Sums {
     /// The time.
     pub time: Timestamp,
-    /// The committed offsets; `None` if it had none.
+    /// The sum of the committed offsets; `None` if the group had none.
     pub offsets: Option<u64>,
     /// The lag, if the end of each log is known.
     pub lag: Option<u64>,
 }
 
-/// The sums since a time, for a chart: the last of each of `count` parts of that time, and those on both sides of the newest events.
+/// Returns the points of a chart that begins at `since`. The time is divided into `count` periods, and the last sample of each gives a
+/// point. The newest `count` events get a point on each side.
 #[must_use]
 pub fn sums(history: &History, group: &str, since: Timestamp, count: usize) -> Vec<Sums> {
-    let lines = lines(history, group, None);
-    let first = lines.values().filter_map(|line| Some(line.offsets.first()?.0)).min();
-    let Some(since) = first.map(|first| first.max(since)) else { return Vec::new() };
-    let of_line = |line: &Line| {
-        Vec::from_iter(line.offsets.iter().map(|one| one.0).chain(line.ends.iter().map(|one| one.0)))
-    };
-    let all: BTreeSet<Timestamp> = lines.values().flat_map(of_line).filter(|time| *time >= since).collect();
-    let part_ms =
-        all.last().map_or(0, |last| last.0 - since.0) / i64::try_from(count.max(1)).unwrap_or(1) + 1;
-    let thinned: BTreeMap<i64, Timestamp> = all.into_iter().map(|time| (time.0 / part_ms, time)).collect();
-    let mut times: BTreeSet<Timestamp> = thinned.into_values().chain([since]).collect();
+    let partitions = recorded_series(history, group);
+    let first_samples = partitions.values().filter_map(|series| series.offsets.first());
+    let Some(first_time) = first_samples.map(|(time, _)| *time).min() else { return Vec::new() };
+    let since = first_time.max(since);
+
+    let sample_times: BTreeSet<Timestamp> =
+        partitions.values().flat_map(Series::times).filter(|time| *time >= since).collect();
+    let span_ms = sample_times.last().map_or(0, |last| last.0 - since.0);
+    let period_ms = span_ms / i64::try_from(count.max(1)).unwrap_or(1) + 1;
+    let mut last_in_period: BTreeMap<i64, Timestamp> = BTreeMap::new();
+    for time in sample_times {
+        last_in_period.insert(time.0 / period_ms, time);
+    }
+
+    let mut times: BTreeSet<Timestamp> = last_in_period.into_values().collect();
+    times.insert(since);
+    // With a point just before it, an event shows as a vertical edge and not as a slope.
     for event in history.events_of(group).rev().take(count) {
-        let resumed = event.moves.iter().filter_map(|one| Some(one.resumed.as_ref()?.time)).max();
-        times.extend(resumed.into_iter().chain([event.time]).flat_map(|time| [time.plus_ms(-1), time]));
+        times.extend([event.time.plus_ms(-1), event.time]);
+        let resumptions = event.moves.iter().filter_map(|moved| moved.resumed.as_ref());
+        if let Some(resumed_at) = resumptions.map(|resumed| resumed.time).max() {
+            times.extend([resumed_at.plus_ms(-1), resumed_at]);
+        }
     }
-    let at = |time: &Timestamp| {
-        let offsets = lines.values().filter_map(|line| u64::try_from(last(&line.offsets, *time)??.0).ok());
-        Sums { time: *time, offsets: offsets.reduce(u64::saturating_add), lag: lag(&lines, *time) }
-    };
-    times.range(since..).map(at).collect()
+
+    times
+        .range(since..)
+        .map(|&time| Sums { time, offsets: offset_sum_at(&partitions, time), lag: lag_at(&partitions, time) })
+        .collect()
 }
 
-fn last<T: Copy>(points: &[(Timestamp, T)], time: Timestamp) -> Option<T> {
-    points[..points.partition_point(|point| point.0 <= time)].last().map(|point| point.1)
+/// Returns the value of the last sample at or before `time`.
+fn value_at<T: Copy>(samples: &[(Timestamp, T)], time: Timestamp) -> Option<T> {
+    let count = samples.partition_point(|(sampled_at, _)| *sampled_at <= time);
+    samples[..count].last().map(|(_, value)| *value)
 }
 
-fn lines(history: &History, group: &str, now: Option<(&GroupFacts, Timestamp)>) -> BTreeMap<Place, Line> {
-    let mut lines: BTreeMap<Place, Line> = BTreeMap::new();
+/// Returns the samples that the history has for each partition of the group.
+fn recorded_series(history: &History, group: &str) -> BTreeMap<Place, Series> {
+    let mut partitions = BTreeMap::new();
     for (place, points) in history.points_of(group) {
-        let offsets = points.iter().map(|point| (point.time, point.position.as_ref().map(|one| one.offset)));
+        let offsets =
+            points.iter().map(|point| (point.time, point.position.as_ref().map(|position| position.offset)));
         let ends = history.log_points(place).iter().map(|point| (point.time, point.ends.end));
-        lines.insert(place.clone(), Line { offsets: offsets.collect(), ends: ends.collect() });
+        partitions.insert(place.clone(), Series { offsets: offsets.collect(), ends: ends.collect() });
     }
-    let Some((group, time)) = now else { return lines };
-    // The clock of the cluster may be ahead.
-    let last = lines
-        .values()
-        .filter_map(|line| line.offsets.last().map(|one| one.0).max(line.ends.last().map(|one| one.0)))
-        .max();
-    let time = last.map_or(time, |last| time.max(last.plus_ms(1)));
-    for one in &group.partitions {
-        let Some(committed) = one.position.committed() else { continue };
-        let line = lines.entry(place(&one.partition)).or_default();
-        line.offsets.push((time, Some(committed.offset)));
-        line.ends.extend(one.log.as_ref().ok().map(|log| (time, log.end.offset)));
-    }
-    lines
+    partitions
 }
 
-/// The lag by the last samples until a time. `None` if the group had no offset, or the end of a log is unknown.
-fn lag(lines: &BTreeMap<Place, Line>, time: Timestamp) -> Option<u64> {
+/// Appends the group's current offsets and the current ends of the logs as the last sample.
+fn add_current_sample(partitions: &mut BTreeMap<Place, Series>, group: &GroupFacts, now: Timestamp) {
+    // The clock of the cluster may be ahead of ours, but this sample must come after all recorded ones.
+    let mut time = now;
+    for series in partitions.values() {
+        if let Some((sampled_at, _)) = series.offsets.last() {
+            time = time.max(sampled_at.plus_ms(1));
+        }
+        if let Some((sampled_at, _)) = series.ends.last() {
+            time = time.max(sampled_at.plus_ms(1));
+        }
+    }
+
+    for facts in &group.partitions {
+        let Some(committed) = facts.position.committed() else { continue };
+        let series = partitions.entry(place(&facts.partition)).or_default();
+        series.offsets.push((time, Some(committed.offset)));
+        if let Ok(log) = &facts.log {
+            series.ends.push((time, log.end.offset));
+        }
+    }
+}
+
+/// Returns the sum of the committed offsets at a time, without negative ones. Returns `None` if there were none.
+fn offset_sum_at(partitions: &BTreeMap<Place, Series>, time: Timestamp) -> Option<u64> {
+    partitions
+        .values()
+        .filter_map(|series| value_at(&series.offsets, time).flatten())
+        .filter_map(|offset| u64::try_from(offset.0).ok())
+        .reduce(u64::saturating_add)
+}
+
+/// Returns the lag of the group at a time. Returns `None` if the group had no offset, or the end of one of its logs is unknown.
+fn lag_at(partitions: &BTreeMap<Place, Series>, time: Timestamp) -> Option<u64> {
     let mut sum = None;
-    for line in lines.values() {
-        let Some(offset) = last(&line.offsets, time).flatten() else { continue };
-        let end = last(&line.ends, time)?;
-        sum = Some(sum.unwrap_or(0_u64).saturating_add(end.max(offset).0.abs_diff(offset.0)));
+    for series in partitions.values() {
+        let Some(offset) = value_at(&series.offsets, time).flatten() else { continue };
+        let end = value_at(&series.ends, time)?;
+        // The sample of the end may be older than the commit, and so lie before it. That counts as no lag.
+        let lag = end.max(offset).0.abs_diff(offset.0);
+        sum = Some(sum.unwrap_or(0_u64).saturating_add(lag));
     }
     sum
 }

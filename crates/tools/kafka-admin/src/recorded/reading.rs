@@ -1,4 +1,4 @@
-//! Which offsets of a partition a group has read: those between the end of one event and the beginning of the next.
+//! Works out which offsets of a partition a group has read: the offsets between the end of each event and the beginning of the next.
 
 use std::ops::Range;
 
@@ -7,83 +7,122 @@ use milepost_model::Offset;
 
 use super::next_position;
 
-/// Ranges of offsets, in order and apart.
+/// Ranges of offsets that are sorted and do not overlap.
 pub(super) type Ranges = Vec<Range<Offset>>;
 
+/// The offsets that a group has read in one partition.
 #[derive(Debug, Default)]
-pub(super) struct Reading {
-    read: Ranges,
-    /// Where the group has started. It may have read the records before it, but no event has skipped them.
+pub(super) struct ReadOffsets {
+    ranges: Ranges,
+    /// The offset at which the group started. It may not have read the records before that, but no event has skipped them.
     pub(super) first: Offset,
-    /// Its position now, or the last one before a removal.
+    /// The committed offset or, if that was removed, the last offset before the removal.
     pub(super) last: Option<Offset>,
 }
 
-impl Reading {
-    /// From the events of a group and its offset now. What lies before the first event counts as read.
-    pub(super) fn of(events: &[&Event], place: &Place, now: Option<Offset>) -> Self {
-        let mut reading = Self::default();
-        let mut from = Some(Offset::ZERO);
+/// A range of offsets, divided by whether the group has read them.
+pub(super) struct Split {
+    pub(super) read: Ranges,
+    pub(super) unread: Ranges,
+}
+
+impl ReadOffsets {
+    /// Follows a group through its events, the oldest first, to its committed offset. All offsets up to the first event count as read.
+    pub(super) fn from_events(events: &[&Event], place: &Place, committed: Option<Offset>) -> Self {
+        let mut read = Self::default();
+        // This is where the group went on after the previous event. It is `None` while the group has no offset.
+        let mut reading_from = Some(Offset::ZERO);
+
         for event in events {
             let Some(moved) = event.move_in(place) else { continue };
+            // A loss to retention does not change the committed offset. The group moves only with its next commit.
             if event.kind == EventKind::Overtaken && moved.resumed.is_none() {
                 continue;
             }
-            let (before, next) = (moved.before.as_ref(), next_position(moved));
-            reading.go_on(from, before.map(|before| before.offset));
-            let is_other = before.zip(next).is_some_and(|(before, next)| before.is_of_other_topic(next));
-            if is_other || event.kind == EventKind::TopicDeletion {
-                reading = Self::default();
+
+            let before = moved.before.as_ref();
+            let next = next_position(moved);
+            read.add_progress(reading_from, before.map(|before| before.offset));
+
+            // What the group read in a deleted topic says nothing about a new topic with the same name.
+            let is_new_topic = match (before, next) {
+                (Some(before), Some(next)) => before.is_of_other_topic(next),
+                _ => false,
+            };
+            if is_new_topic || event.kind == EventKind::TopicDeletion {
+                read = Self::default();
             }
 
-            let began = moved.resumed.as_ref().map_or(moved.began, |resumed| resumed.began);
-            from = began.or(next.map(|next| next.offset));
-            if reading.last.is_none() && event.kind == EventKind::Start {
-                reading.first = from.unwrap_or_default();
+            // A consumer reads before it commits. If the server saw where it began, that is more exact than its commit.
+            let began = match &moved.resumed {
+                Some(resumed) => resumed.began,
+                None => moved.began,
+            };
+            reading_from = began.or(next.map(|next| next.offset));
+            if read.last.is_none() && event.kind == EventKind::Start {
+                read.first = reading_from.unwrap_or_default();
             }
         }
-        reading.go_on(from, now);
-        join(&mut reading.read);
-        reading
+
+        read.add_progress(reading_from, committed);
+        join(&mut read.ranges);
+        read
     }
 
-    fn go_on(&mut self, from: Option<Offset>, until: Option<Offset>) {
-        self.last = until.or(self.last);
-        self.read.extend(from.zip(until).map(|(from, until)| from..until).filter(|range| !range.is_empty()));
+    /// Notes that the group went from one offset to another without an event. If either offset is unknown, nothing counts as read.
+    fn add_progress(&mut self, from: Option<Offset>, until: Option<Offset>) {
+        let Some(until) = until else { return };
+        self.last = Some(until);
+        if let Some(from) = from
+            && from < until
+        {
+            self.ranges.push(from..until);
+        }
     }
 
-    /// The offset from which the group has jumped to this one, or this one if it has read up to it.
+    /// Returns the offset from which the group jumped to `offset`, or `offset` itself if the group has read up to it.
     pub(super) fn read_until(&self, offset: Offset) -> Offset {
-        let before = self.read.iter().rfind(|range| range.start < offset);
-        before.map_or(Offset::ZERO, |range| range.end).max(self.first).min(offset)
+        let previous_range = self.ranges.iter().rfind(|range| range.start < offset);
+        let previous_end = previous_range.map_or(Offset::ZERO, |range| range.end);
+        previous_end.max(self.first).min(offset)
     }
 
-    /// The parts of these offsets that the group has read, and the others.
-    pub(super) fn split(&self, offsets: &Range<Offset>) -> (Ranges, Ranges) {
-        let (mut read, mut unread, mut next) = (Vec::new(), Vec::new(), offsets.start);
-        for part in self.read.iter().map(|range| common(range, offsets)).filter(|part| !part.is_empty()) {
+    /// Divides `offsets` into the parts that the group has read and the parts that it has not.
+    pub(super) fn split(&self, offsets: &Range<Offset>) -> Split {
+        let mut read = Vec::new();
+        let mut unread = Vec::new();
+        let mut next = offsets.start;
+        for range in &self.ranges {
+            let part = intersection(range, offsets);
+            if part.is_empty() {
+                continue;
+            }
             unread.push(next..part.start);
             next = part.end;
             read.push(part);
         }
+
         unread.push(next..offsets.end);
         unread.retain(|range| !range.is_empty());
-        (read, unread)
+        Split { read, unread }
     }
 }
 
-/// The offsets that are in both ranges.
-pub(super) fn common(one: &Range<Offset>, other: &Range<Offset>) -> Range<Offset> {
-    one.start.max(other.start)..one.end.min(other.end)
+/// Returns the offsets that are in both ranges.
+pub(super) fn intersection(left: &Range<Offset>, right: &Range<Offset>) -> Range<Offset> {
+    left.start.max(right.start)..left.end.min(right.end)
 }
 
-/// The number of offsets in these ranges.
+/// Returns the number of offsets in these ranges.
 pub(super) fn count<'a>(ranges: impl IntoIterator<Item = &'a Range<Offset>>) -> u64 {
-    let lengths = ranges.into_iter().filter(|range| !range.is_empty());
-    lengths.map(|range| range.end.0.abs_diff(range.start.0)).fold(0, u64::saturating_add)
+    ranges
+        .into_iter()
+        .filter(|range| !range.is_empty())
+        .map(|range| range.end.0.abs_diff(range.start.0))
+        .fold(0, u64::saturating_add)
 }
 
-/// Sorts ranges, and joins those that touch.
+/// Sorts ranges, and merges the ones that touch or overlap.
 pub fn join(ranges: &mut Vec<Range<Offset>>) {
     ranges.sort_by_key(|range| range.start);
     ranges.dedup_by(|later, earlier| {

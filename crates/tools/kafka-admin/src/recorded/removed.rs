@@ -6,7 +6,7 @@ use milepost_history::{Event, EventKind, History, Move, Place, Skip};
 use milepost_model::Timestamp;
 
 use super::reading::count;
-use super::{Earlier, is_meant, partition, words};
+use super::{Earlier, is_selected, partition, words};
 use crate::facts::{GroupFacts, Position};
 use crate::reason::Reason;
 use crate::time::write_time;
@@ -16,46 +16,30 @@ use crate::words::counted;
 /// The removed offsets of a group.
 #[derive(Debug, Default)]
 pub struct Removed<'a> {
-    /// The last offsets of the partitions that have none now.
+    /// The last offsets of the partitions that have had no offset since a removal.
     pub earlier: Earlier,
-    /// For each of these: when it was removed.
+    /// A sentence for each of those partitions, which says when its offset was removed.
     pub times: Vec<String>,
-    /// For each partition that has a new offset, and is further on than before the removal: what the group has skipped.
+    /// A sentence for each partition in which the group resumed further on than it was before a removal.
     pub skipped: Vec<String>,
-    /// The oldest of the removals before these skips. Its undo goes back furthest.
+    /// The oldest removal that led to such a skip. Its undo goes back furthest.
     pub to_undo: Option<&'a Event>,
 }
 
-/// What removals have done to these partitions of a group.
+/// Finds the offsets that a group has lost in the selected partitions, and the records that it skipped as a result.
 #[must_use]
+#[deprecated(note = "RENAME removed_offsets")]
 pub fn of_group<'a>(history: &'a History, group: &'a GroupFacts, topics: &[TopicFilter]) -> Removed<'a> {
-    let mut last: BTreeMap<&Place, (&Event, &Move)> = BTreeMap::new();
-    for event in history.events_of(&group.group).filter(|event| event.kind != EventKind::Overtaken) {
-        for moved in event.moves.iter().filter(|one| is_meant(topics, &one.place)) {
-            if !event.kind.is_removal() || moved.resumed.is_some() {
-                last.remove(&moved.place);
-            } else if moved.before.is_some() || !last.contains_key(&moved.place) {
-                last.insert(&moved.place, (event, moved));
-            }
-        }
-    }
-    // The history may lack the newest commits.
-    for one in group
-        .partitions
-        .iter()
-        .filter(|one| matches!(one.position, Position::Committed(_) | Position::Negative))
-    {
-        last.remove(&super::place(&one.partition));
-    }
     let mut removed = Removed::default();
-    let mut by_time: BTreeMap<Timestamp, Earlier> = BTreeMap::new();
-    for (place, (event, moved)) in last {
-        let earlier = by_time.entry(event.time).or_default();
+    let mut by_removal_time: BTreeMap<Timestamp, Earlier> = BTreeMap::new();
+    for (place, (event, moved)) in removals_in_effect(history, group, topics) {
+        let earlier = by_removal_time.entry(event.time).or_default();
         if moved.before.is_none() {
             let why = format!("{place}: the history does not have the offset before the removal");
             earlier.leave_out(partition(place), Reason::other(why));
             continue;
         }
+
         earlier.set(place, moved.before.as_ref());
         let verb = match event.kind {
             EventKind::Expiry => "expired",
@@ -64,26 +48,61 @@ pub fn of_group<'a>(history: &'a History, group: &'a GroupFacts, topics: &[Topic
         };
         removed.times.push(format!("{place}: the offset {verb} at {}", write_time(event.time)));
     }
-    for (time, mut earlier) in by_time {
+
+    // An offset is useless if its topic was deleted at or after the removal of that offset.
+    for (time, mut earlier) in by_removal_time {
         earlier.leave_out_deleted(history, &group.group, time);
         removed.earlier.positions.append(&mut earlier.positions);
         removed.earlier.left_out.append(&mut earlier.left_out);
         removed.earlier.topic_ids.append(&mut earlier.topic_ids);
     }
-    // At the beginning of time, no skip is too old.
+
+    // `History::skips` leaves out skips that are too old at the given time. At time 0, none is.
     for skip in history.skips(Timestamp(0)) {
-        if *skip.event.group == *group.group && skip.event.kind.is_removal() && is_meant(topics, skip.place) {
-            removed.skipped.push(skipped(&skip));
-            removed.to_undo =
-                removed.to_undo.filter(|oldest| oldest.time <= skip.event.time).or(Some(skip.event));
+        if *skip.event.group == *group.group
+            && skip.event.kind.is_removal()
+            && is_selected(topics, skip.place)
+        {
+            removed.skipped.push(skip_in_words(&skip));
+            if removed.to_undo.is_none_or(|oldest| skip.event.time < oldest.time) {
+                removed.to_undo = Some(skip.event);
+            }
         }
     }
     removed
 }
 
-fn skipped(skip: &Skip<'_>) -> String {
+/// Returns the removal for each selected partition in which the group has not committed since.
+fn removals_in_effect<'a>(
+    history: &'a History,
+    group: &'a GroupFacts,
+    topics: &[TopicFilter],
+) -> BTreeMap<&'a Place, (&'a Event, &'a Move)> {
+    let mut removals = BTreeMap::new();
+    for event in history.events_of(&group.group).filter(|event| event.kind != EventKind::Overtaken) {
+        for moved in event.moves.iter().filter(|moved| is_selected(topics, &moved.place)) {
+            let has_offset_again = !event.kind.is_removal() || moved.resumed.is_some();
+            if has_offset_again {
+                removals.remove(&moved.place);
+            } else if moved.before.is_some() || !removals.contains_key(&moved.place) {
+                // A removal that does not know the removed offset must not replace an earlier one, which may know it.
+                removals.insert(&moved.place, (event, moved));
+            }
+        }
+    }
+
+    // The history may lack the newest commits, so the current offsets have the last word.
+    for facts in &group.partitions {
+        if matches!(facts.position, Position::Committed(_) | Position::Negative) {
+            removals.remove(&super::place(&facts.partition));
+        }
+    }
+    removals
+}
+
+fn skip_in_words(skip: &Skip<'_>) -> String {
     let offsets = std::slice::from_ref(&skip.offsets);
-    let verb = if !skip.is_bound { "skipped" } else { "may have skipped up to" };
+    let verb = if skip.is_bound { "may have skipped up to" } else { "skipped" };
     format!(
         "{}: the group was at {} before {}; it has committed again since, and {verb} {}{}",
         skip.place,
@@ -94,9 +113,10 @@ fn skipped(skip: &Skip<'_>) -> String {
     )
 }
 
-/// The event with which a group lost its last offsets, unless it has committed since.
+/// Returns the group's last event if that removed offsets, and the group has not committed in those partitions since.
 #[must_use]
 pub fn departure<'a>(history: &'a History, group: &'a str) -> Option<&'a Event> {
     let last = history.events_of(group).rfind(|event| event.kind != EventKind::Overtaken)?;
-    (last.kind.is_removal() && last.moves.iter().all(|one| one.resumed.is_none())).then_some(last)
+    let has_resumed = last.moves.iter().any(|moved| moved.resumed.is_some());
+    if last.kind.is_removal() && !has_resumed { Some(last) } else { None }
 }

@@ -1,4 +1,4 @@
-//! Skips as facts for `doctor`.
+//! Converts the skips of a history to facts for `doctor`, and counts the records that were skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
@@ -9,40 +9,42 @@ use milepost_doctor::{GroupFacts, Log, SkipFacts};
 use milepost_history::{EventKind, Evidence, History, Skip};
 use milepost_model::Offset;
 
-use super::reading::Reading;
+use super::reading::ReadOffsets;
 pub use super::reading::join;
 use super::words;
 
-/// The most offsets of a skip whose records are counted, and the time for all skips.
-const COUNTED_MAX: i64 = 100_000;
-const COUNTING: Duration = Duration::from_secs(3);
-const WAIT: Duration = Duration::from_millis(100);
+/// The records of a skip are counted only if it has at most this many offsets.
+const COUNTED_OFFSETS_MAX: i64 = 100_000;
+/// The time for counting the records of all skips together.
+const COUNTING_TIMEOUT: Duration = Duration::from_secs(3);
+const FETCH_WAIT: Duration = Duration::from_millis(100);
 
-/// Whether `group undo` brings the records back.
+/// Whether `group undo` would bring the skipped records back. The records must still exist, and the offset before the event must not
+/// lie after the first of them.
 #[must_use]
 pub fn is_undoable(skip: &Skip<'_>) -> bool {
+    if matches!(skip.event.kind, EventKind::Overtaken | EventKind::TopicDeletion) {
+        return false;
+    }
     let before = skip.event.move_in(skip.place).and_then(|moved| moved.before.as_ref());
-    !matches!(skip.event.kind, EventKind::Overtaken | EventKind::TopicDeletion)
-        && before.is_some_and(|before| before.offset <= skip.offsets.start)
+    before.is_some_and(|before| before.offset <= skip.offsets.start)
 }
 
-/// The parts of a skip that the group has read neither before nor since. `now` is its committed offset.
+/// Returns the parts of a skip that the group has read neither before nor since. `committed` is the group's current offset.
 #[must_use]
-pub fn unread(history: &History, skip: &Skip<'_>, now: Option<Offset>) -> Vec<Range<Offset>> {
+pub fn unread(history: &History, skip: &Skip<'_>, committed: Option<Offset>) -> Vec<Range<Offset>> {
     let events: Vec<_> = history.events_of(&skip.event.group).collect();
-    Reading::of(&events, skip.place, now).split(&skip.offsets).1
+    ReadOffsets::from_events(&events, skip.place, committed).split(&skip.offsets).unread
 }
 
-/// A skip as a fact for `doctor`.
+/// Converts a skip to the facts that `doctor` judges.
 #[must_use]
 pub fn facts(skip: &Skip<'_>) -> SkipFacts {
     let is_undoable = is_undoable(skip);
-    let commit =
-        if is_undoable || skip.is_deleted || matches!(skip.event.kind, EventKind::Start | EventKind::Reset) {
-            ""
-        } else {
-            "the first commit after "
-        };
+    let is_caused_by_event =
+        is_undoable || skip.is_deleted || matches!(skip.event.kind, EventKind::Start | EventKind::Reset);
+    let cause_prefix = if is_caused_by_event { "" } else { "the first commit after " };
+
     SkipFacts {
         topic: skip.place.topic.to_string(),
         partition: skip.place.partition,
@@ -53,13 +55,13 @@ pub fn facts(skip: &Skip<'_>) -> SkipFacts {
         is_overtaken: skip.is_deleted,
         is_undoable,
         time: skip.time,
-
         event: skip.event.id().to_string(),
-        cause: format!("{commit}{}", words::headline(skip.event)),
+        cause: format!("{cause_prefix}{}", words::headline(skip.event)),
     }
 }
 
-/// Whether these single offsets are committed records, and not markers of transactions. It leaves out those that it cannot read in time.
+/// Finds out for each of these offsets whether it holds a committed record, and not, for example, the marker of a transaction. The
+/// result lacks the offsets that could not be read in time.
 ///
 /// # Errors
 /// [`ClientError::Stopped`].
@@ -67,45 +69,60 @@ pub fn are_records(
     cluster: &mut Cluster,
     offsets: BTreeSet<(TopicPartition, Offset)>,
 ) -> Result<BTreeMap<(TopicPartition, Offset), bool>, ClientError> {
-    let deadline = Deadline::after(COUNTING);
+    let deadline = Deadline::after(COUNTING_TIMEOUT);
     let mut reader = Reader::new(cluster.options(), Isolation::ReadCommitted);
-    let mut found = BTreeMap::new();
+    let mut is_record = BTreeMap::new();
     for (partition, offset) in offsets {
         reader.assign([(partition.clone(), offset)]);
         match count_until(cluster, &mut reader, partition.clone(), offset.plus(1), deadline) {
-            Ok(Some(count)) => drop(found.insert((partition, offset), count > 0)),
+            Ok(Some(count)) => {
+                is_record.insert((partition, offset), count > 0);
+            }
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             Ok(None) | Err(_) => {}
         }
     }
-    Ok(found)
+    Ok(is_record)
 }
 
-/// Counts the committed records that the logs still have of the skips. A skip that cannot be read in time stays without a count.
-pub(crate) fn count(cluster: &mut Cluster, groups: &mut [GroupFacts]) -> Result<(), ClientError> {
-    let deadline = Deadline::after(COUNTING);
+/// Sets `records_left` of each skip to the number of skipped, committed records that the log still has. A skip that is too long, or
+/// cannot be read in time, gets no count.
+pub(crate) fn count_records_left(
+    cluster: &mut Cluster,
+    groups: &mut [GroupFacts],
+) -> Result<(), ClientError> {
+    let deadline = Deadline::after(COUNTING_TIMEOUT);
     let mut reader = Reader::new(cluster.options(), Isolation::ReadCommitted);
     for GroupFacts { skips, partitions, .. } in groups {
         for skip in skips {
-            let found = partitions
-                .binary_search_by(|one| (&one.topic, one.partition).cmp(&(&skip.topic, skip.partition)));
-            let Ok(Log::Ends { start, end, .. }) = found.map(|index| partitions[index].log) else { continue };
-            let (start, end) = (start.max(skip.offsets.start), end.min(skip.offsets.end));
-            if !(1..=COUNTED_MAX).contains(&(end.0 - start.0)) {
+            let wanted = (&skip.topic, skip.partition);
+            let Ok(index) = partitions.binary_search_by(|facts| (&facts.topic, facts.partition).cmp(&wanted))
+            else {
+                continue;
+            };
+            let Log::Ends { start: log_start, end: log_end, .. } = partitions[index].log else { continue };
+
+            let start = log_start.max(skip.offsets.start);
+            let end = log_end.min(skip.offsets.end);
+            if !(1..=COUNTED_OFFSETS_MAX).contains(&(end.0 - start.0)) {
                 continue;
             }
+
             let partition = TopicPartition::new(skip.topic.as_str(), skip.partition);
             reader.assign([(partition.clone(), start)]);
             skip.records_left = match count_until(cluster, &mut reader, partition, end, deadline) {
+                Ok(count) => count,
                 Err(ClientError::Stopped) => return Err(ClientError::Stopped),
-                // The finding then says "up to".
-                found => found.ok().flatten(),
+                // Without a count, the finding says "up to" and gives the number of offsets.
+                Err(_) => None,
             };
         }
     }
     Ok(())
 }
 
+/// Counts the records from the reader's position up to `end`. Returns `None` if the deadline passes, or if the position is no longer
+/// in the log.
 fn count_until(
     cluster: &mut Cluster,
     reader: &mut Reader,
@@ -113,22 +130,24 @@ fn count_until(
     end: Offset,
     deadline: Deadline,
 ) -> Result<Option<i64>, ClientError> {
-    let (ends, mut count) = (BTreeMap::from([(partition, end)]), 0);
+    let ends = BTreeMap::from([(partition, end)]);
+    let mut count = 0;
     while !reader.has_reached(&ends) {
         if deadline.left().is_none() {
             return Ok(None);
         }
-        let polled = reader.poll(cluster, WAIT)?;
+        let polled = reader.poll(cluster, FETCH_WAIT)?;
         if !polled.moved.is_empty() {
             return Ok(None);
         }
+
         for fetched in &polled.fetched {
-            fetched
-                .each::<ClientError>(|record| {
-                    count += i64::from(record.offset < end);
-                    Ok(ControlFlow::Continue(()))
-                })
-                .map(drop)?;
+            _ = fetched.each::<ClientError>(|record| {
+                if record.offset < end {
+                    count += 1;
+                }
+                Ok(ControlFlow::Continue(()))
+            })?;
         }
     }
     Ok(Some(count))

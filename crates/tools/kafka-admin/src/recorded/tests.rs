@@ -50,17 +50,19 @@ fn moved(second: i64, before: i64, after: i64) -> Event {
 
 fn history(events: impl IntoIterator<Item = Event>) -> History {
     let mut reader = Reader::new(Query::default());
-    events.into_iter().for_each(|event| reader.take_event(event));
+    for event in events {
+        reader.take_event(event);
+    }
     reader.finish()
 }
 
 fn group(now: Option<i64>) -> GroupFacts {
     let position = now.map(|offset| facts::Position::Committed(committed(&Position::at(Offset(offset)))));
-    let one = PartitionFacts {
+    let facts = PartitionFacts {
         position: position.unwrap_or(facts::Position::Never),
         ..PartitionFacts::unasked(partition(&place()))
     };
-    GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![one] }
+    GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![facts] }
 }
 
 /// Plans the undo of the last event, for a group at this offset in a log with these ends.
@@ -209,7 +211,7 @@ fn the_first_commit_after_an_overtaking_is_a_possible_skip_and_no_progress() {
     );
     let facts = history.skips(Timestamp(0)).iter().map(skips::facts).collect::<Vec<_>>();
     let found: Vec<_> =
-        facts.iter().map(|one| (one.offsets.end.0, one.is_certain, one.is_overtaken)).collect();
+        facts.iter().map(|skip| (skip.offsets.end.0, skip.is_certain, skip.is_overtaken)).collect();
     assert_eq!(found, [(50, true, true), (100, false, false)]);
     assert!(!facts[1].is_undoable && facts[1].cause.starts_with("the first commit after the loss"));
     let steps = progress::steps(&history, "g", Timestamp(0), Some((&group(Some(105)), Timestamp(30_000))));

@@ -13,7 +13,7 @@ use crate::words::{counted, few};
 /// The most ranges of offsets that a sentence names.
 const RANGES_MAX: usize = 3;
 
-/// An event with its id, its time, and who caused it.
+/// Names an event by its kind, its id, its time and the client that caused it.
 #[must_use]
 pub fn headline(event: &Event) -> String {
     let by = event.actor.as_ref().map(|actor| format!(" by {}", who(actor))).unwrap_or_default();
@@ -27,7 +27,7 @@ pub fn headline(event: &Event) -> String {
     format!("the {what} {} at {}{by}", event.id(), write_time(event.time))
 }
 
-/// The kind of an event, for a sentence.
+/// Returns the noun for this kind of event in a sentence.
 #[must_use]
 pub const fn noun(kind: EventKind) -> &'static str {
     match kind {
@@ -38,7 +38,7 @@ pub const fn noun(kind: EventKind) -> &'static str {
     }
 }
 
-/// A client.
+/// Names a client by its principal, client id and host, as far as they are known.
 #[must_use]
 pub fn who(actor: &Actor) -> String {
     let client = match actor.host.trim_start_matches('/') {
@@ -51,14 +51,18 @@ pub fn who(actor: &Actor) -> String {
     }
 }
 
-/// What an event did, with its numbers.
+/// Describes what an event did to the offsets.
 #[must_use]
 pub fn what(event: &Event) -> String {
-    let topics: BTreeSet<&str> = event.moves.iter().map(|one| &*one.place.topic).collect();
-    let mut parts = vec![match &event.moves[..] {
-        [only] => format!("{}: {}", only.place, of_one(event, only)),
-        moves => format!("{} of {}: {}", counted(moves.len(), "partition"), few(topics), of_many(event)),
-    }];
+    let topics: BTreeSet<&str> = event.moves.iter().map(|moved| &*moved.place.topic).collect();
+    let change = match &event.moves[..] {
+        [only] => format!("{}: {}", only.place, describe_move(event, only)),
+        moves => {
+            format!("{} of {}: {}", counted(moves.len(), "partition"), few(topics), summarize_moves(event))
+        }
+    };
+
+    let mut parts = vec![change];
     if event.is_group_gone {
         parts.push("no offset was left".to_owned());
     }
@@ -68,68 +72,88 @@ pub fn what(event: &Event) -> String {
     parts.join("; ")
 }
 
-fn of_one(event: &Event, moved: &Move) -> String {
-    let before = moved.before.as_ref().map(|before| before.offset);
-    let next = next_position(moved).map(|next| next.offset);
-    let way = distance(std::slice::from_ref(moved));
-    if let (EventKind::Overtaken, Some((before, start))) = (event.kind, moved.offsets()) {
-        let deleted = counted(start.0.abs_diff(before.0), "unread record");
-        let then =
+/// Describes an event that changed a single partition, with its offsets.
+fn describe_move(event: &Event, moved: &Move) -> String {
+    if event.kind == EventKind::Overtaken
+        && let Some((before, log_start)) = moved.offsets()
+    {
+        let deleted = counted(log_start.0.abs_diff(before.0), "unread record");
+        let next_commit =
             moved.resumed.as_ref().map(|resumed| format!(", next commit at {}", resumed.position.offset));
         return format!(
             "retention deleted {deleted}{}{}",
-            offsets(&[before..start]),
-            then.unwrap_or_default()
+            offsets(&[before..log_start]),
+            next_commit.unwrap_or_default()
         );
     }
+
+    let before = moved.before.as_ref().map(|before| before.offset);
+    let next = next_position(moved).map(|next| next.offset);
+    let distance = describe_distance(std::slice::from_ref(moved));
     match (before, next) {
         (Some(before), Some(next)) if event.kind.is_removal() => {
-            format!("removed at {before}, next commit at {next}, {way}")
+            format!("removed at {before}, next commit at {next}, {distance}")
         }
         (None, Some(next)) if event.kind.is_removal() => format!("removed, next commit at {next}"),
+        // The event set a negative offset, so only the next commit shows where the group went on.
         (Some(before), Some(next)) if moved.resumed.is_some() => {
-            let set = moved.after.as_ref().map_or(next, |after| after.offset);
-            format!("from {before} to {set}, next commit at {next}, {way}")
+            let after = moved.after.as_ref().map_or(next, |after| after.offset);
+            format!("from {before} to {after}, next commit at {next}, {distance}")
         }
-        (Some(before), Some(after)) => format!("from {before} to {after}, {way}"),
+        (Some(before), Some(after)) => format!("from {before} to {after}, {distance}"),
         (None, Some(after)) => format!("first commit at {after}"),
         (Some(before), None) => format!("removed at {before}"),
         (None, None) => "removed".to_owned(),
     }
 }
 
-fn of_many(event: &Event) -> String {
+/// Describes an event that changed several partitions, with sums in place of offsets.
+fn summarize_moves(event: &Event) -> String {
     let moves = &event.moves;
-    let with_both = moves.iter().filter(|one| one.before.is_some() && next_position(one).is_some()).count();
-    match event.kind {
-        EventKind::Overtaken => {
-            let deleted =
-                moves.iter().filter_map(Move::offsets).map(|(before, start)| start.0.abs_diff(before.0));
-            format!("retention deleted {}", counted(deleted.fold(0, u64::saturating_add), "unread record"))
+    if event.kind == EventKind::Overtaken {
+        let deleted = moves
+            .iter()
+            .filter_map(Move::offsets)
+            .map(|(before, log_start)| log_start.0.abs_diff(before.0))
+            .fold(0, u64::saturating_add);
+        return format!("retention deleted {}", counted(deleted, "unread record"));
+    }
+
+    // Only a move with an offset on both sides has a distance.
+    let with_distance =
+        moves.iter().filter(|moved| moved.before.is_some() && next_position(moved).is_some()).count();
+    if event.kind.is_removal() {
+        if with_distance == 0 {
+            return "removed".to_owned();
         }
-        kind if kind.is_removal() && with_both == 0 => "removed".to_owned(),
-        kind if kind.is_removal() => format!("removed, next commits in {with_both}, {}", distance(moves)),
-        _ if with_both == 0 => "first commits".to_owned(),
-        _ if with_both == moves.len() => distance(moves),
-        _ => format!("{}, {}", distance(moves), counted(moves.len() - with_both, "first commit")),
+        return format!("removed, next commits in {with_distance}, {}", describe_distance(moves));
+    }
+
+    if with_distance == 0 {
+        "first commits".to_owned()
+    } else if with_distance == moves.len() {
+        describe_distance(moves)
+    } else {
+        format!("{}, {}", describe_distance(moves), counted(moves.len() - with_distance, "first commit"))
     }
 }
 
-/// The offsets that moves went forward and back.
-fn sums(moves: &[Move]) -> (u64, u64) {
-    let ways = moves.iter().filter_map(|one| Some((one.before.as_ref()?.offset, next_position(one)?.offset)));
-    ways.fold((0_u64, 0_u64), |(forward, back), (before, next)| {
-        let length = next.0.abs_diff(before.0);
-        if next < before {
-            (forward, back.saturating_add(length))
+/// Says how far these moves went forward and how far back, in total.
+fn describe_distance(moves: &[Move]) -> String {
+    let mut forward = 0_u64;
+    let mut back = 0_u64;
+    for moved in moves {
+        let Some(before) = &moved.before else { continue };
+        let Some(next) = next_position(moved) else { continue };
+        let length = next.offset.0.abs_diff(before.offset.0);
+        if next.offset < before.offset {
+            back = back.saturating_add(length);
         } else {
-            (forward.saturating_add(length), back)
+            forward = forward.saturating_add(length);
         }
-    })
-}
+    }
 
-fn distance(moves: &[Move]) -> String {
-    match sums(moves) {
+    match (forward, back) {
         (0, 0) => "the same offset".to_owned(),
         (forward, 0) => format!("{} forward", counted(forward, "record")),
         (0, back) => format!("{} back", counted(back, "record")),
@@ -137,22 +161,30 @@ fn distance(moves: &[Move]) -> String {
     }
 }
 
-/// Ranges of offsets in brackets after a space, or nothing if there are none.
+/// Writes ranges of offsets for the end of a sentence, such as " (offsets 10 to 39, 50)". Returns an empty string for no ranges.
 pub(super) fn offsets(ranges: &[Range<Offset>]) -> String {
-    let of_one = |range: &Range<Offset>| match range.end.plus(-1) {
-        last if last == range.start => last.to_string(),
-        last => format!("{} to {last}", range.start),
-    };
-    let named = ranges.iter().take(RANGES_MAX).map(of_one).collect::<Vec<_>>().join(", ");
-    match ranges {
-        [] => String::new(),
-        [only] if only.end.plus(-1) == only.start => format!(" (offset {named})"),
-        _ if ranges.len() > RANGES_MAX => format!(" (offsets {named}, and others)"),
-        _ => format!(" (offsets {named})"),
+    if ranges.is_empty() {
+        return String::new();
+    }
+
+    let named = ranges.iter().take(RANGES_MAX).map(range_in_words).collect::<Vec<_>>().join(", ");
+    if let [only] = ranges
+        && only.end.plus(-1) == only.start
+    {
+        format!(" (offset {named})")
+    } else if ranges.len() > RANGES_MAX {
+        format!(" (offsets {named}, and others)")
+    } else {
+        format!(" (offsets {named})")
     }
 }
 
-/// Since when events may be missing before the end of a gap, and why.
+fn range_in_words(range: &Range<Offset>) -> String {
+    let last = range.end.plus(-1);
+    if last == range.start { last.to_string() } else { format!("{} to {last}", range.start) }
+}
+
+/// Says since when events may be missing because of a gap, and why.
 #[must_use]
 pub fn gap(gap: &Gap) -> String {
     let why = match gap.reason {
@@ -170,7 +202,7 @@ pub fn gap(gap: &Gap) -> String {
     }
 }
 
-/// For groups that have offsets, but no record in their partitions of `__consumer_offsets`.
+/// Returns the warning for groups that have offsets, but no record in their partitions of `__consumer_offsets`.
 #[must_use]
 pub fn unseen_history(groups: &str) -> String {
     format!(
@@ -178,7 +210,7 @@ pub fn unseen_history(groups: &str) -> String {
     )
 }
 
-/// Which log of a history is damaged, and what that costs.
+/// Says which log of a history is damaged, and what is lost by that.
 #[must_use]
 pub fn damage(Damage { tier, until }: Damage) -> String {
     let place =

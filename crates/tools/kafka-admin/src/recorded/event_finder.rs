@@ -6,21 +6,23 @@ use milepost_batch::BatchView;
 use milepost_history::{Context, Event, History, Query, Reader, Recorder, Settings};
 use milepost_model::{PartitionIndex, Timestamp};
 
-/// A recorder in memory that keeps only events. The caller passes each partition from its start.
+/// Runs a recorder in memory, and keeps only the events that it finds. The caller passes each partition from its start.
 #[derive(Debug)]
+#[deprecated(note = "RENAME EventFinder")]
 pub struct Witness {
     recorder: Recorder,
-    events: Events,
+    events: EventSink,
     now: Timestamp,
 }
 
+/// Receives the events from the recorder.
 #[derive(Debug)]
-struct Events {
+struct EventSink {
     reader: Reader,
     retention_ms: Option<i64>,
 }
 
-impl Context for Events {
+impl Context for EventSink {
     fn offsets_retention_ms(&mut self, _group: &str) -> Option<i64> {
         self.retention_ms
     }
@@ -31,28 +33,32 @@ impl Context for Events {
 }
 
 impl Witness {
-    /// A witness in a cluster with this retention of offsets. `seed` is a random number.
+    /// Creates a finder for a cluster that keeps offsets for `retention_ms`. `seed` is a random number.
     #[must_use]
     pub fn new(retention_ms: Option<i64>, now: Timestamp, seed: u128) -> Self {
-        // Nobody reads its samples, so it takes as few as it can.
+        // Nobody reads the recorder's samples, so it takes as few as it can.
         let settings = Settings { sample_interval_ms: u64::MAX, ..Settings::new("", seed) };
-        let events = Events { reader: Reader::new(Query::default()), retention_ms };
+        let events = EventSink { reader: Reader::new(Query::default()), retention_ms };
         Self { recorder: Recorder::new(settings), events, now }
     }
 
-    /// Takes the next batch of a partition.
+    /// Takes the next batch of a partition of `__consumer_offsets`.
     pub fn take(&mut self, log: PartitionIndex, batch: &BatchView<'_>) {
         self.recorder.take(log, batch, self.now, &mut self.events);
+
+        // The sink has the events already, so the chunks that the recorder wants stored are not needed.
         while self.recorder.is_full() {
             drop(self.recorder.take_chunks());
         }
     }
 
-    /// The events in the partitions that were read to their end. In the others, a later event may have undone them.
+    /// Returns the events of the partitions that were read to their end. In any other partition, an unread event may have undone them.
     #[must_use]
-    pub fn finish(self, whole: &BTreeSet<PartitionIndex>) -> History {
+    pub fn finish(self, read_to_end: &BTreeSet<PartitionIndex>) -> History {
         let mut history = self.events.reader.finish();
-        history.events.retain(|event| event.record.is_some_and(|record| whole.contains(&record.source)));
+        history
+            .events
+            .retain(|event| event.record.is_some_and(|record| read_to_end.contains(&record.source)));
         history
     }
 }
