@@ -1,7 +1,7 @@
 //! Reads what a command wants from a kept history, and adds what `__consumer_offsets` has beyond it.
 //!
-//! For that, a recorder in memory continues the kept history from its cursor. So it reads little, its events are exact, and it marks only
-//! the gaps that the kept history would have too.
+//! For that, a recorder in memory continues the kept history from its cursor. It therefore reads little, its events are exact, and it
+//! marks only the gaps that the kept history would have too.
 
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
@@ -13,7 +13,7 @@ use milepost_history::{Damage, Query, Reader, Recorder, Settings, Tier};
 use milepost_model::{Budget, Instant, Now, Timestamp};
 
 use super::kept::{self, HistoryError, Logs};
-use super::offsets_log::{self, Asking, Ends, Retentions, TOPIC};
+use super::offsets_log::{self, ClusterContext, Ends, LookupCache, TOPIC};
 
 /// The longest time between two samples of a recorder for a folder or topic.
 pub const INTERVAL_MS_MAX: i64 = 600_000;
@@ -39,30 +39,33 @@ pub struct Wanted {
 /// Whether a command reads `__consumer_offsets`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OffsetsLog {
-    /// It does not.
+    /// The command does not read the topic.
     #[default]
     Never,
-    /// It reads what no history has yet, for at most this long.
+    /// The command reads what no kept history has yet, for at most this long.
     IfNeeded(Option<Duration>),
-    /// The same, but only to continue a kept history. Without one, the command reads the topic itself.
+    /// The command continues a kept history for at most this long. Without a kept history, it reads the topic in its own way.
     AfterKept(Duration),
 }
 
 impl Wanted {
-    /// A reader for this.
+    /// Creates a reader that collects the wanted groups and topics from the history of this cluster.
     #[must_use]
     pub fn reader(&self, cluster_id: &str) -> Reader {
-        let (groups, topics) = (self.groups.clone(), self.topics.clone());
-        Reader::new(Query { groups, topics, cluster_id: Some(cluster_id.to_owned()) })
+        Reader::new(Query {
+            groups: self.groups.clone(),
+            topics: self.topics.clone(),
+            cluster_id: Some(cluster_id.to_owned()),
+        })
     }
 }
 
 /// How far a kept history reaches, by its last cursor.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Extent {
-    /// It has each event until then, or a gap.
+    /// Until this time, the history has each event or has noted a gap.
     pub through: Option<Timestamp>,
-    /// Whether its recorder polls.
+    /// Whether the recorder of the history polls.
     pub is_polled: bool,
 }
 
@@ -77,36 +80,62 @@ pub fn read_kept(
     reader: &mut Reader,
 ) -> Result<Extent, HistoryError> {
     logs.read(Tier::Events, None, &mut |_, chunk| reader.take(chunk).map(ControlFlow::Continue))?;
-    for (tier, times) in [(Tier::Coarse, &wanted.coarse), (Tier::Fine, &wanted.fine)] {
-        let Some(times) = times else { continue };
-        let mut first_after = None;
-        let from = tier.lookback_ms().map(|ms| times.start.plus_ms(-ms));
-        logs.read(tier, from, &mut |header, chunk| {
-            if header.written > times.end
-                && header.written > first_after.get_or_insert(header.written).plus_ms(CATCH_UP_MS)
-            {
+    if let Some(times) = &wanted.coarse {
+        read_samples(logs, Tier::Coarse, times, reader)?;
+    }
+    if let Some(times) = &wanted.fine {
+        read_samples(logs, Tier::Fine, times, reader)?;
+    }
+    read_extent(logs, cluster_id, reader)
+}
+
+/// Passes to the reader the chunks of one log that may have samples for these times.
+fn read_samples(
+    logs: &mut dyn Logs,
+    tier: Tier,
+    times: &Range<Timestamp>,
+    reader: &mut Reader,
+) -> Result<(), HistoryError> {
+    let from = tier.lookback_ms().map(|lookback_ms| times.start.plus_ms(-lookback_ms));
+    let mut first_written_after = None;
+    logs.read(tier, from, &mut |header, chunk| {
+        // A recorder that catches up writes samples long after their time, so reading goes on for a while after the wanted times.
+        if header.written > times.end {
+            let catch_up_start = *first_written_after.get_or_insert(header.written);
+            if header.written > catch_up_start.plus_ms(CATCH_UP_MS) {
                 return Ok(ControlFlow::Break(()));
             }
-            reader.take(chunk).map(ControlFlow::Continue)
-        })?;
-    }
-    let mut cursors = Wanted { groups: Some(BTreeSet::new()), ..Wanted::default() }.reader(cluster_id);
+        }
+        reader.take(chunk).map(ControlFlow::Continue)
+    })
+}
+
+/// Finds the last cursor among the newest samples. `reader` gets only the damage that is met there.
+fn read_extent(logs: &mut dyn Logs, cluster_id: &str, reader: &mut Reader) -> Result<Extent, HistoryError> {
+    // A reader for no groups keeps nothing but the cursors.
+    let mut cursor_reader = Wanted { groups: Some(BTreeSet::new()), ..Wanted::default() }.reader(cluster_id);
     let tier = if logs.newest(Tier::Fine).is_some() { Tier::Fine } else { Tier::Coarse };
     let from = logs.newest(tier).map(|newest| newest.plus_ms(-INTERVAL_MS_MAX));
     logs.read(tier, from, &mut |_, chunk| {
-        let reader = if Damage::of_chunk(chunk).is_some() { &mut *reader } else { &mut cursors };
-        reader.take(chunk).map(ControlFlow::Continue)
+        if Damage::of_chunk(chunk).is_some() {
+            reader.take(chunk)?;
+        } else {
+            cursor_reader.take(chunk)?;
+        }
+        Ok(ControlFlow::Continue(()))
     })?;
-    let found = cursors.finish();
+
+    let found = cursor_reader.finish();
     Ok(Extent { through: found.through, is_polled: found.is_polled })
 }
 
 /// Reads the part of `__consumer_offsets` that a kept history lacks.
 #[derive(Debug)]
+#[deprecated(note = "RENAME OffsetsLogTail")]
 pub struct Sequel {
     recorder: Recorder,
     ends: Ends,
-    /// The tiers that the reader gets.
+    /// The tiers whose chunks are passed to the reader.
     tiers: Vec<Tier>,
     began: Timestamp,
     /// The named groups that had offsets before the ends were read.
@@ -125,26 +154,37 @@ impl Sequel {
         now: Timestamp,
         seed: u128,
     ) -> Result<Self, HistoryError> {
-        let groups_with_offsets = with_offsets(cluster, wanted)?;
+        let groups_with_offsets = groups_with_offsets(cluster, wanted)?;
         let metadata = cluster.metadata(Some(&[TOPIC]))?;
         let ends = offsets_log::ends(cluster, &metadata, wanted.groups.as_ref())?;
         offsets_log::check_right(cluster, &ends)?;
+
         let mut settings = Settings::new(offsets_log::cluster_id(&metadata), seed);
-        settings.only_group =
-            wanted.groups.as_ref().filter(|all| all.len() == 1).and_then(BTreeSet::first).cloned();
+        settings.only_group = match &wanted.groups {
+            Some(groups) if groups.len() == 1 => groups.first().cloned(),
+            _ => None,
+        };
+
         let mut tiers = vec![Tier::Events];
-        if settings.only_group.is_some() && (wanted.coarse.is_some() || wanted.fine.is_some()) {
+        let wants_samples = wanted.coarse.is_some() || wanted.fine.is_some();
+        if settings.only_group.is_some() && wants_samples {
+            // For a single group, every commit becomes a fine sample, so coarse ones would add nothing.
             settings.sample_interval_ms = 0;
             tiers.push(Tier::Fine);
         } else {
-            tiers.extend(wanted.coarse.as_ref().map(|_| Tier::Coarse));
-            tiers.extend(wanted.fine.as_ref().map(|_| Tier::Fine));
+            if wanted.coarse.is_some() {
+                tiers.push(Tier::Coarse);
+            }
+            if wanted.fine.is_some() {
+                tiers.push(Tier::Fine);
+            }
         }
+
         let mut recorder = match kept {
             Some(logs) => kept::restore(logs, settings)?,
             None => Recorder::new(settings),
         };
-        offsets_log::restart_shorter(&mut recorder, &ends, now);
+        offsets_log::restart_truncated(&mut recorder, &ends, now);
         Ok(Self { recorder, ends, tiers, began: now, groups_with_offsets })
     }
 
@@ -154,21 +194,23 @@ impl Sequel {
         !self.ends.is_empty()
     }
 
-    /// The number of offsets that are not read yet.
+    /// Returns the number of offsets that are not read yet.
     #[must_use]
     pub fn left(&self) -> usize {
-        let left =
-            self.ends.iter().map(|(one, end)| (end.0 - self.recorder.next_offset(one.partition).0).max(0));
-        usize::try_from(left.sum::<i64>()).unwrap_or(usize::MAX)
+        let unread =
+            self.ends.iter().map(|(log, end)| (end.0 - self.recorder.next_offset(log.partition).0).max(0));
+        usize::try_from(unread.sum::<i64>()).unwrap_or(usize::MAX)
     }
 
-    /// After a read to the end: the groups that have offsets, but no record in their partitions. The cluster keeps them elsewhere.
+    /// Returns the groups that have offsets, but no record in their partitions, so that the cluster must keep their offsets elsewhere.
+    /// Call it once, after a read to the end.
     pub fn unseen_groups(&mut self) -> Vec<String> {
         let groups = std::mem::take(&mut self.groups_with_offsets);
         groups.into_iter().filter(|group| !self.recorder.knows_group(group)).collect()
     }
 
-    /// Reads to the end, or for at most `time`. `advance` gets the number of offsets of each step. Returns whether it reached the end.
+    /// Reads to the end, or for at most `time`, and returns whether it reached the end. After each fetch, `advance` gets the number of
+    /// offsets that were read.
     ///
     /// # Errors
     /// If the cluster refuses or does not answer. The reader has what was read until then.
@@ -179,14 +221,23 @@ impl Sequel {
         time: Option<Duration>,
         advance: &dyn Fn(usize),
     ) -> Result<bool, HistoryError> {
-        self.recorder.damage().iter().for_each(|damage| reader.take_damage(*damage));
+        for damage in self.recorder.damage() {
+            reader.take_damage(*damage);
+        }
+
         let deadline = time.map(Deadline::after);
         let mut log = milepost_client::Reader::new(cluster.options(), Isolation::ReadUncommitted);
-        let next =
-            |one: &milepost_client::TopicPartition| (one.clone(), self.recorder.next_offset(one.partition));
-        log.assign(self.ends.keys().map(next).filter(|(one, next)| *next < self.ends[one]));
-        let (retentions, events) = (&mut Retentions::default(), &mut Vec::new());
-        let mut context = Asking { cluster, retentions, events };
+        let mut unread = Vec::new();
+        for (partition, end) in &self.ends {
+            let next = self.recorder.next_offset(partition.partition);
+            if next < *end {
+                unread.push((partition.clone(), next));
+            }
+        }
+        log.assign(unread);
+
+        let mut context =
+            ClusterContext { cluster, cache: &mut LookupCache::default(), events: &mut Vec::new() };
         let outcome = loop {
             if log.has_reached(&self.ends) {
                 break Ok(true);
@@ -198,41 +249,49 @@ impl Sequel {
                 Ok(polled) => polled,
                 Err(error) => break Err(error.into()),
             };
-            let left = self.left();
+
+            let left_before = self.left();
             for fetched in &polled.fetched {
                 for batch in fetched.batches() {
                     self.recorder.take(fetched.partition().partition, &batch, self.began, &mut context);
                 }
+                // The reader gets the events from the chunks, so the copies in the context are not needed.
                 context.events.clear();
-                self.pass_on(reader)?;
+                self.pass_chunks(reader)?;
             }
-            advance(left - self.left());
+            advance(left_before - self.left());
         };
+
         if matches!(outcome, Ok(true)) {
             self.recorder.caught_up(self.began);
         }
+
+        // The reader also gets the samples of what was read before an error or the deadline.
         while self.recorder.is_sampling() {
             let now = Now { monotonic: Instant::default(), wall: self.began };
             self.recorder.sample(now, &mut Budget::new(usize::MAX), &mut context);
-            self.pass_on(reader)?;
+            self.pass_chunks(reader)?;
         }
         outcome
     }
 
-    fn pass_on(&mut self, reader: &mut Reader) -> Result<(), HistoryError> {
+    /// Passes the recorder's waiting chunks of the wanted tiers to the reader, and drops the others.
+    fn pass_chunks(&mut self, reader: &mut Reader) -> Result<(), HistoryError> {
         while self.recorder.has_chunks() {
-            for chunk in self.recorder.take_chunks().iter().filter(|chunk| self.tiers.contains(&chunk.tier)) {
-                reader
-                    .take(&chunk.bytes)
-                    .map_err(|source| HistoryError::Format { place: TOPIC.into(), source })?;
+            for chunk in self.recorder.take_chunks() {
+                if self.tiers.contains(&chunk.tier) {
+                    reader
+                        .take(&chunk.bytes)
+                        .map_err(|source| HistoryError::Format { place: TOPIC.into(), source })?;
+                }
             }
         }
         Ok(())
     }
 }
 
-/// The named groups that have a committed offset. A group that the user may not describe counts as one without.
-fn with_offsets(cluster: &mut Cluster, wanted: &Wanted) -> Result<Vec<String>, ClientError> {
+/// Returns the named groups that have a committed offset. A group that the user may not describe counts as having none.
+fn groups_with_offsets(cluster: &mut Cluster, wanted: &Wanted) -> Result<Vec<String>, ClientError> {
     let names: Vec<&str> = wanted.groups.iter().flatten().map(String::as_str).collect();
     let committed = groups::committed(cluster, &names, Pending::Passed)?;
     let has_offset = |commits: &Commits| commits.values().any(|commit| matches!(commit, Ok(Some(_))));

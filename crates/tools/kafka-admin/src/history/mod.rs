@@ -65,8 +65,9 @@ pub struct History {
 }
 
 impl History {
-    /// An empty history for this group.
+    /// Creates an empty history for this group.
     #[must_use]
+    #[deprecated(note = "RENAME new")]
     pub fn of(group: &str) -> Self {
         Self {
             group: group.to_owned(),
@@ -85,14 +86,14 @@ impl History {
     /// If the batch cannot be decompressed, or a record in it is malformed.
     pub fn take(&mut self, log: PartitionIndex, batch: &BatchView<'_>) -> Result<(), BatchError> {
         self.gaps.entry(log).or_default().take(batch);
-        let mut open = std::mem::take(&mut self.open);
-        let mut is_home = false;
-        let read = |place: Written, record: Option<Record<'_>>| {
+
+        let mut has_own_record = false;
+        let to_event = |place: Written, record: Option<Record<'_>>| {
             let Some(Record::OffsetCommit { key, value }) = record else { return None };
             if key.group != self.group {
                 return None;
             }
-            is_home = true;
+            has_own_record = true;
             Some(Event {
                 partition: TopicPartition::new(key.topic, key.partition),
                 time: place.time,
@@ -100,13 +101,16 @@ impl History {
                 change: change(value.as_ref()),
             })
         };
+        // `open` holds the commits of a transaction back until its marker arrives.
         let mut settled = Vec::new();
-        let outcome = open.take(log, batch, read, |event| settled.push(event));
-        self.open = open;
-        if is_home {
+        let outcome = self.open.take(log, batch, to_event, |event| settled.push(event));
+
+        if has_own_record {
             self.home = Some(log);
         }
-        settled.into_iter().for_each(|event| self.push(event));
+        for event in settled {
+            self.push(event);
+        }
         outcome
     }
 
@@ -140,30 +144,38 @@ impl History {
         self.lacks_newest = true;
     }
 
-    /// The part of the history without gaps.
+    /// Returns from when on the history has every commit.
     #[must_use]
     pub fn reach(&self) -> Reach {
         if self.lacks_newest || self.open.left_out() > 0 {
             return Reach::Nothing;
         }
-        let of_home = self.home.and_then(|log| self.gaps.get(&log));
-        match of_home {
-            Some(gaps) if self.forgotten == 0 => gaps.reach(),
-            Some(gaps) => match (gaps.reach(), self.events.front()) {
-                (Reach::Nothing, _) | (_, None) => Reach::Nothing,
-                (Reach::Since(time), Some(first)) => Reach::Since(time.max(first.time)),
-                (Reach::Everything, Some(first)) => Reach::Since(first.time),
-            },
+
+        let Some(gaps) = self.home.and_then(|log| self.gaps.get(&log)) else {
             // The partition with the group's records is unknown, so assume the worst one.
-            None => self.gaps.values().map(Gaps::reach).max().unwrap_or(Reach::Nothing),
+            return self.gaps.values().map(Gaps::reach).max().unwrap_or(Reach::Nothing);
+        };
+        if self.forgotten == 0 {
+            return gaps.reach();
+        }
+
+        // The oldest commits were dropped, so the history reaches back at most to the first one that is left.
+        let Some(first) = self.events.front() else { return Reach::Nothing };
+        match gaps.reach() {
+            Reach::Nothing => Reach::Nothing,
+            Reach::Since(time) => Reach::Since(time.max(first.time)),
+            Reach::Everything => Reach::Since(first.time),
         }
     }
 
-    /// The committed offsets at a time: the last change of each partition until then.
+    /// Returns the last change of each partition at or before a time.
     #[must_use]
     pub fn at(&self, time: Timestamp) -> BTreeMap<&TopicPartition, &Event> {
-        let until = self.events.iter().filter(|event| event.time <= time);
-        until.map(|event| (&event.partition, event)).collect()
+        let mut last_changes = BTreeMap::new();
+        for event in self.events.iter().filter(|event| event.time <= time) {
+            last_changes.insert(&event.partition, event);
+        }
+        last_changes
     }
 }
 

@@ -23,7 +23,7 @@ const LOOKUPS_MAX: usize = 200;
 /// The ends of partitions.
 pub(super) type Ends = BTreeMap<TopicPartition, Offset>;
 
-/// The id by which a history names its cluster. Brokers before Kafka 0.10.1 have none.
+/// Returns the id by which a history names its cluster. Brokers before Kafka 0.10.1 have none.
 #[must_use]
 pub fn cluster_id(metadata: &Metadata) -> &str {
     metadata.cluster_id.as_deref().unwrap_or("unknown")
@@ -40,7 +40,8 @@ pub(super) fn is_hidden(error: &ClientError) -> bool {
     is_forbidden(error) || Reason::from(error).is_gone()
 }
 
-/// The ends of the partitions of these groups, or of all. There are none until the first group creates the topic.
+/// Returns the ends of the partitions of `__consumer_offsets` that hold these groups, or of all its partitions. The result is empty
+/// until the first group creates the topic.
 pub(super) fn ends(
     cluster: &mut Cluster,
     metadata: &Metadata,
@@ -51,7 +52,7 @@ pub(super) fn ends(
             if groups::list(cluster, &groups::ListFilter::default())?.groups.is_empty() {
                 return Ok(Ends::new());
             }
-            // The first group has just created it, or the cluster hides it.
+            // Groups exist, so either the first one has just created the topic, or the cluster hides it.
             OffsetsTopic::find(cluster)?
         }
         found => found?,
@@ -60,17 +61,26 @@ pub(super) fn ends(
         Some(groups) => groups.iter().map(|group| topic.partition_of(group)).collect(),
         None => topic.partitions().collect(),
     };
-    let asked = partitions.into_iter().map(|index| (TopicPartition::new(TOPIC, index), Moment::Latest));
-    let found = offsets::list(cluster, &asked.collect())?;
-    let lacking =
-        |one: &TopicPartition| ClientError::Incomplete { what: "ListOffsets".into(), lacks: one.to_string() };
-    found.into_iter().map(|(one, end)| end.ok_or_else(|| lacking(&one)).map(|end| (one, end))).collect()
+
+    let request =
+        partitions.into_iter().map(|index| (TopicPartition::new(TOPIC, index), Moment::Latest)).collect();
+    let mut ends = Ends::new();
+    for (partition, end) in offsets::list(cluster, &request)? {
+        let Some(end) = end else {
+            return Err(ClientError::Incomplete { what: "ListOffsets".into(), lacks: partition.to_string() });
+        };
+        ends.insert(partition, end);
+    }
+    Ok(ends)
 }
 
-/// Fails unless the user may read the topic.
+/// Fails unless the user may read the topic. A fetch at the end of one partition shows that.
 pub(super) fn check_right(cluster: &mut Cluster, ends: &Ends) -> Result<(), ClientError> {
-    let first = ends.iter().take(1).map(|(one, end)| (one.clone(), *end)).collect();
-    stamps::first_at(cluster, &first)?.into_values().try_for_each(|found| found.map(drop))
+    let first_end = ends.iter().take(1).map(|(partition, end)| (partition.clone(), *end)).collect();
+    for outcome in stamps::first_at(cluster, &first_end)?.into_values() {
+        outcome?;
+    }
+    Ok(())
 }
 
 /// Fails unless the user may read the topic, or no group has created it yet.
@@ -83,75 +93,107 @@ pub fn check_readable(cluster: &mut Cluster) -> Result<(), ClientError> {
     check_right(cluster, &ends)
 }
 
-/// Begins the partitions again that have lost records which the recorder has seen. Returns whether there are any.
-pub(super) fn restart_shorter(recorder: &mut Recorder, ends: &Ends, now: Timestamp) -> bool {
-    let is_shorter = |(one, end): &(&TopicPartition, &Offset)| **end < recorder.seen_until(one.partition);
-    let shorter: Vec<_> = ends.iter().filter(is_shorter).collect();
-    shorter.iter().for_each(|(one, _)| recorder.restart_source(one.partition, now));
-    !shorter.is_empty()
+/// Makes the recorder start again in each partition that ends before what the recorder has seen of it, and so was truncated or
+/// replaced. Returns whether there was such a partition.
+pub(super) fn restart_truncated(recorder: &mut Recorder, ends: &Ends, now: Timestamp) -> bool {
+    let truncated: Vec<_> =
+        ends.iter().filter(|(log, end)| **end < recorder.seen_until(log.partition)).collect();
+    for (log, _) in &truncated {
+        recorder.restart_source(log.partition, now);
+    }
+    !truncated.is_empty()
 }
 
-/// The retentions of offsets that the cluster has reported. `None` is one that it has not.
+/// What a [`ClusterContext`] remembers between the recorder's questions.
 #[derive(Debug, Default)]
-pub(super) struct Retentions {
-    /// The number of questions about first records since then.
-    lookups: usize,
-    of_broker: Option<Option<Retention>>,
-    of_groups: BTreeMap<String, Option<Retention>>,
+pub(super) struct LookupCache {
+    /// How often the recorder has asked about the first record of a partition.
+    first_record_lookups: usize,
+    /// The broker's retention of offsets. The outer `None` means "not asked yet", and the inner one "the broker did not tell".
+    broker_retention: Option<Option<Retention>>,
+    /// The retention of each group that was asked about. `None` means that the cluster did not tell.
+    group_retentions: BTreeMap<String, Option<Retention>>,
 }
 
-/// The context of a recorder. It asks the cluster when a group loses offsets, and collects the events.
-pub(super) struct Asking<'a> {
+/// The context of a recorder that runs outside the cluster. It passes the recorder's questions to the cluster, and collects the events.
+pub(super) struct ClusterContext<'a> {
     pub(super) cluster: &'a mut Cluster,
-    pub(super) retentions: &'a mut Retentions,
+    pub(super) cache: &'a mut LookupCache,
     pub(super) events: &'a mut Vec<Event>,
 }
 
-/// The retention of the offsets of these groups, as far as the cluster tells it.
+/// Returns the retention of the offsets of these groups, as far as the cluster tells it.
 pub fn retentions(cluster: &mut Cluster, names: &[&str]) -> BTreeMap<String, Retention> {
+    // Only milepost's server has a retention for each group. In Kafka, the broker's setting applies to all.
     if !history::is_milepost(cluster).unwrap_or(false) {
-        let Some(retention) = of_broker(cluster) else { return BTreeMap::new() };
+        let Some(retention) = broker_retention(cluster) else { return BTreeMap::new() };
         return names.iter().map(|name| ((*name).to_owned(), retention)).collect();
     }
-    let found = groups::retention(cluster, names).unwrap_or_default();
-    found.into_iter().filter_map(|(name, retention)| Some((name, retention.ok()??.effective()))).collect()
+
+    let mut retentions = BTreeMap::new();
+    for (name, answer) in groups::retention(cluster, names).unwrap_or_default() {
+        if let Ok(Some(retention)) = answer {
+            retentions.insert(name, retention.effective());
+        }
+    }
+    retentions
 }
 
-fn of_broker(cluster: &mut Cluster) -> Option<Retention> {
+/// Reads `offsets.retention.minutes` from a broker.
+fn broker_retention(cluster: &mut Cluster) -> Option<Retention> {
     let brokers = cluster.metadata(Some(&[])).ok()?.brokers;
     let settings = topics::settings_of_a_broker(cluster, &brokers)?.ok()?;
     settings.get(RETENTION)?.parse().ok().map(Retention::Minutes)
 }
 
-impl Context for Asking<'_> {
-    // Without an answer the event is a removal, which claims neither an expiry nor a deletion.
-    fn offsets_retention_ms(&mut self, group: &str) -> Option<i64> {
-        let (cluster, known) = (&mut *self.cluster, &mut *self.retentions);
-        if known.of_groups.len() >= GROUPS_MAX {
-            known.of_groups.clear();
+impl ClusterContext<'_> {
+    /// Returns the retention of a group's offsets from the cache, or else from the cluster.
+    fn cached_retention(&mut self, group: &str) -> Option<Retention> {
+        if self.cache.group_retentions.len() >= GROUPS_MAX {
+            self.cache.group_retentions.clear();
         }
-        let retention = known.of_groups.entry(group.to_owned()).or_insert_with(|| {
-            match groups::retention(cluster, &[group]).ok()?.remove(group)? {
-                Ok(Some(retention)) => Some(retention.effective()),
-                // Kafka has no such setting for groups, so the user needs no right to see it.
-                Ok(None) | Err(_) => *known.of_broker.get_or_insert_with(|| of_broker(cluster)),
-            }
-        });
-        Some(match (*retention)? {
-            Retention::Minutes(minutes) => i64::from(minutes) * 60_000,
-            Retention::Forever => i64::MAX,
-        })
+        if let Some(retention) = self.cache.group_retentions.get(group) {
+            return *retention;
+        }
+
+        let retention = self.fetch_retention(group);
+        self.cache.group_retentions.insert(group.to_owned(), retention);
+        retention
     }
 
+    fn fetch_retention(&mut self, group: &str) -> Option<Retention> {
+        let answer = groups::retention(self.cluster, &[group]).ok()?.remove(group)?;
+        match answer {
+            Ok(Some(retention)) => Some(retention.effective()),
+            // Kafka has no such setting for groups, so a refusal to show it must not keep us from using the broker's.
+            Ok(None) | Err(_) => {
+                *self.cache.broker_retention.get_or_insert_with(|| broker_retention(self.cluster))
+            }
+        }
+    }
+}
+
+impl Context for ClusterContext<'_> {
+    // Without an answer, the recorder calls the event a removal, which claims neither an expiry nor a deletion.
+    fn offsets_retention_ms(&mut self, group: &str) -> Option<i64> {
+        match self.cached_retention(group)? {
+            Retention::Minutes(minutes) => Some(i64::from(minutes) * 60_000),
+            Retention::Forever => Some(i64::MAX),
+        }
+    }
+
+    // All records of a partition are newer than `time` if the first record after that time has the offset 0.
     fn is_newer(&mut self, place: &Place, time: Timestamp) -> bool {
         // Each answer takes a request, and a recorder that catches up would ask for every partition of every group.
-        self.retentions.lookups += 1;
-        let asked =
-            [(TopicPartition::new(place.topic.clone(), place.partition), Moment::Time(time.plus_ms(1)))]
-                .into();
-        self.retentions.lookups <= LOOKUPS_MAX
-            && offsets::list(self.cluster, &asked)
-                .is_ok_and(|found| found.into_values().next() == Some(Some(Offset::ZERO)))
+        self.cache.first_record_lookups += 1;
+        if self.cache.first_record_lookups > LOOKUPS_MAX {
+            return false;
+        }
+
+        let partition = TopicPartition::new(place.topic.clone(), place.partition);
+        let request = BTreeMap::from([(partition, Moment::Time(time.plus_ms(1)))]);
+        let Ok(found) = offsets::list(self.cluster, &request) else { return false };
+        found.into_values().next().flatten() == Some(Offset::ZERO)
     }
 
     fn on_event(&mut self, event: &Event) {

@@ -1,4 +1,4 @@
-//! The histories of other systems than Kafka: a folder for each server, with the same three logs.
+//! The histories of other systems than Kafka. Each server has a folder with the same three logs as the history of a Kafka cluster.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -13,13 +13,14 @@ use super::kept::{
     FolderLogs, FolderWriter, HistoryError, Limits, Logs, SYSTEMS_FOLDER, Writer as _, last_written,
 };
 
-/// The folder for the server of an address, below a folder of histories.
+/// Returns the folder for the server of an address, below a folder of histories. Its name is a readable form of the server's address,
+/// followed by an id that keeps similar addresses apart.
 #[must_use]
 pub fn folder(root: &Path, address: &Address) -> PathBuf {
     const NAME_BYTES_MAX: usize = 120;
     let server = address.server();
-    let plain = |letter: char| if letter.is_ascii_alphanumeric() || letter == '.' { letter } else { '-' };
-    let name: String = server.replace("://", "-").chars().take(NAME_BYTES_MAX).map(plain).collect();
+    let safe_char = |letter: char| if letter.is_ascii_alphanumeric() || letter == '.' { letter } else { '-' };
+    let name: String = server.replace("://", "-").chars().take(NAME_BYTES_MAX).map(safe_char).collect();
     root.join(SYSTEMS_FOLDER).join(format!("{name}-{}", history::id_of(&server)))
 }
 
@@ -31,19 +32,16 @@ pub struct Past {
 }
 
 impl Past {
-    /// Opens it for reading. `None` if nobody has recorded the server.
+    /// Opens the history of an address for reading. Returns `None` if nobody has recorded the server.
     ///
     /// # Errors
     /// If the folder cannot be read.
     pub fn open(root: &Path, address: &Address) -> Result<Option<Self>, HistoryError> {
-        Ok(FolderLogs::open(&folder(root, address))?.map(|logs| Self {
-            logs,
-            address: address.clone(),
-            damage: Vec::new(),
-        }))
+        let Some(logs) = FolderLogs::open(&folder(root, address))? else { return Ok(None) };
+        Ok(Some(Self { logs, address: address.clone(), damage: Vec::new() }))
     }
 
-    /// The events from a time on, the oldest first.
+    /// Returns the events from a time on, the oldest first.
     ///
     /// # Errors
     /// If the log cannot be read.
@@ -61,16 +59,17 @@ impl Past {
     /// If a log cannot be read.
     pub fn samples(&mut self, since: Timestamp, mut visit: impl FnMut(Note)) -> Result<(), HistoryError> {
         for tier in [Tier::Coarse, Tier::Fine] {
-            let from = tier
-                .lookback_ms()
-                .zip(self.logs.newest(tier))
-                .map(|(ms, newest)| since.min(newest).plus_ms(-ms));
+            // A log that ends before `since` is read back from its own end, because its last samples are the best ones there are.
+            let from = match (tier.lookback_ms(), self.logs.newest(tier)) {
+                (Some(lookback_ms), Some(newest)) => Some(since.min(newest).plus_ms(-lookback_ms)),
+                _ => None,
+            };
             self.read(tier, from, &mut visit)?;
         }
         Ok(())
     }
 
-    /// The last sample of the reader at or before a time.
+    /// Returns the last sample at or before a time.
     ///
     /// # Errors
     /// If a log cannot be read.
@@ -85,7 +84,7 @@ impl Past {
         Ok(last)
     }
 
-    /// The latest damage of each log, as far as it was read. The notes there are missing.
+    /// Returns the latest damage that reading has met in each log. The notes in a damaged part are missing.
     #[must_use]
     pub fn damage(&self) -> &[Damage] {
         &self.damage
@@ -130,18 +129,22 @@ impl Recording {
         let (writer, logs) = FolderWriter::open(&folder(root, addresses[0]), limits)?;
         let clock = ClockWatch::of_old_data(now, last_written(&logs));
         let mut past = Past { logs, address: addresses[0].clone(), damage: Vec::new() };
+
         let mut trackers = BTreeMap::new();
         for address in addresses {
-            let mut tracker = Tracker::new(address, sample_interval_ms, poll_interval_ms);
+            // All addresses share the logs of the server, and `past` picks out the notes of one of them.
             past.address.clone_from(address);
-            past.events(None)?.into_iter().for_each(|note| tracker.restore(note));
+            let mut tracker = Tracker::new(address, sample_interval_ms, poll_interval_ms);
+            for note in past.events(None)? {
+                tracker.restore(note);
+            }
             past.samples(now.wall, |note| tracker.restore(note))?;
             trackers.insert((*address).clone(), tracker);
         }
         Ok(Self { server: addresses[0].server(), writer, clock, trackers })
     }
 
-    /// Stores what a look at one of its addresses adds, and returns the events.
+    /// Stores what a new listing of an address adds to the history, and returns the events among that.
     ///
     /// # Errors
     /// If the history cannot be written. The caller then opens it again.
@@ -155,7 +158,9 @@ impl Recording {
         let notes = tracker.observe(listing, losses, now.wall);
         self.append(&notes, now.wall)?;
         self.writer.thin(self.clock.look(now).settled())?;
-        Ok(notes.into_iter().filter(|(tier, _)| *tier == Tier::Events).map(|(_, note)| note).collect())
+
+        let events = notes.into_iter().filter(|(tier, _)| *tier == Tier::Events);
+        Ok(events.map(|(_, note)| note).collect())
     }
 
     /// Stores the last samples.
@@ -170,9 +175,10 @@ impl Recording {
 
     fn append(&mut self, notes: &[(Tier, Note)], now: Timestamp) -> Result<(), HistoryError> {
         for tier in Tier::ALL {
-            let of_tier = notes.iter().filter(|(found, _)| *found == tier).map(|(_, note)| note);
-            let chunks = history::seal(tier, now, &self.server, of_tier);
-            self.writer.append(chunks.map_err(|problem| HistoryError::Unusable(problem.message))?)?;
+            let tier_notes = notes.iter().filter(|(note_tier, _)| *note_tier == tier).map(|(_, note)| note);
+            let chunks = history::seal(tier, now, &self.server, tier_notes)
+                .map_err(|problem| HistoryError::Unusable(problem.message))?;
+            self.writer.append(chunks)?;
         }
         Ok(())
     }

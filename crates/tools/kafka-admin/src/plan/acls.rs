@@ -1,4 +1,4 @@
-//! The ACLs that a user names with a few words, and the way back from ACLs to such words.
+//! Expands the few words with which a user names ACLs into single ACLs, and condenses ACLs into such words again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,14 +8,14 @@ use milepost_client::acls::{Acl, AclOperation, Operation, PatternType, Permissio
 /// the rules of the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It writes to topics, perhaps in transactions.
+    /// The application writes to topics, perhaps in transactions.
     Producer,
-    /// It reads topics in a group.
+    /// The application reads topics in a group.
     Consumer,
 }
 
 impl Role {
-    /// What it needs on a type of resources.
+    /// Returns the operations that the role needs on a type of resource.
     #[must_use]
     pub const fn needs(self, resource: ResourceType) -> &'static [Operation] {
         match (self, resource) {
@@ -33,7 +33,7 @@ impl Role {
 /// A rule for each combination of principal, host, resource and operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// What the rules do.
+    /// Whether the rules allow or deny.
     pub permission: Permission,
     /// The principals, such as `User:alice`.
     pub principals: Vec<String>,
@@ -41,7 +41,7 @@ pub struct Rules {
     pub hosts: Vec<String>,
     /// The resources.
     pub resources: Vec<(ResourceType, String)>,
-    /// What their names are.
+    /// How the names of the resources are matched.
     pub pattern_type: PatternType,
     /// Operations on all of these resources.
     pub operations: Vec<AclOperation>,
@@ -50,15 +50,17 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// The single rules.
+    /// Expands the set into single ACLs.
     #[must_use]
     pub fn each(&self) -> BTreeSet<Acl> {
-        let everywhere = [WILDCARD.to_owned()];
-        let hosts = if self.hosts.is_empty() { &everywhere[..] } else { &self.hosts };
+        let any_host = [WILDCARD.to_owned()];
+        let hosts = if self.hosts.is_empty() { &any_host[..] } else { &self.hosts };
+
         let mut rules = BTreeSet::new();
         for (resource_type, name) in &self.resources {
-            let needed = self.roles.iter().flat_map(|role| role.needs(*resource_type));
-            for operation in needed.copied().map(AclOperation::One).chain(self.operations.iter().copied()) {
+            let for_roles = self.roles.iter().flat_map(|role| role.needs(*resource_type));
+            let operations = for_roles.copied().map(AclOperation::One).chain(self.operations.iter().copied());
+            for operation in operations {
                 for principal in &self.principals {
                     rules.extend(hosts.iter().map(|host| Acl {
                         resource_type: *resource_type,
@@ -75,11 +77,13 @@ impl Rules {
         rules
     }
 
-    /// Whether a rule is among these with any operation. Without hosts or resources, any of them counts.
+    /// Whether an ACL belongs to this set, whatever its operation. An empty list of hosts or resources matches any.
     #[must_use]
     pub fn covers(&self, rule: &Acl) -> bool {
-        let is_resource = |(kind, name): &(ResourceType, String)| {
-            (*kind, name, self.pattern_type) == (rule.resource_type, &rule.name, rule.pattern_type)
+        let is_resource = |(resource_type, name): &(ResourceType, String)| {
+            *resource_type == rule.resource_type
+                && *name == rule.name
+                && self.pattern_type == rule.pattern_type
         };
         rule.permission == self.permission
             && self.principals.contains(&rule.principal)
@@ -87,24 +91,44 @@ impl Rules {
             && (self.resources.is_empty() || self.resources.iter().any(is_resource))
     }
 
-    /// Few sets that together have exactly these rules.
+    /// Condenses ACLs into a few sets that together expand to exactly these ACLs.
     #[must_use]
+    #[deprecated(note = "RENAME condense")]
     pub fn of(rules: &[Acl]) -> Vec<Self> {
-        let mut operations: BTreeMap<_, Vec<AclOperation>> = BTreeMap::new();
+        // ACLs can share a set only if they agree in the four values of `shared`. First collect the operations on each resource.
+        let mut operations_by_resource: BTreeMap<_, Vec<AclOperation>> = BTreeMap::new();
         for rule in rules {
-            let who = (rule.permission, &rule.principal, &rule.host, rule.pattern_type);
-            operations.entry((who, rule.resource_type, &rule.name)).or_default().push(rule.operation);
+            let shared = (rule.permission, &rule.principal, &rule.host, rule.pattern_type);
+            operations_by_resource
+                .entry((shared, rule.resource_type, &rule.name))
+                .or_default()
+                .push(rule.operation);
         }
-        let mut resources: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for ((who, kind, name), operations) in operations {
-            resources.entry((who, operations)).or_default().push((kind, name.clone()));
+
+        // Then collect the resources that have the same operations.
+        let mut resources_by_operations: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for ((shared, resource_type, name), operations) in operations_by_resource {
+            resources_by_operations
+                .entry((shared, operations))
+                .or_default()
+                .push((resource_type, name.clone()));
         }
-        let sets = resources.into_iter().map(|((who, operations), resources)| {
-            let (permission, principal, host, pattern_type) = who;
+
+        let mut sets = Vec::new();
+        for ((shared, operations), resources) in resources_by_operations {
+            let (permission, principal, host, pattern_type) = shared;
             let hosts = if host == WILDCARD { Vec::new() } else { vec![host.clone()] };
             let principals = vec![principal.clone()];
-            Self { permission, principals, hosts, resources, pattern_type, operations, roles: Vec::new() }
-        });
-        sets.collect()
+            sets.push(Self {
+                permission,
+                principals,
+                hosts,
+                resources,
+                pattern_type,
+                operations,
+                roles: Vec::new(),
+            });
+        }
+        sets
     }
 }

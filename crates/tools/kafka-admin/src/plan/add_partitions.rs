@@ -52,8 +52,8 @@ impl PartitionsPlan {
     }
 }
 
-fn gcd(one: usize, other: usize) -> usize {
-    if other == 0 { one } else { gcd(other, one % other) }
+fn gcd(left: usize, right: usize) -> usize {
+    if right == 0 { left } else { gcd(right, left % right) }
 }
 
 /// Plans the change to a total of `new` partitions.

@@ -8,7 +8,7 @@ use milepost_client::groups::Committed;
 use milepost_client::offsets::Found;
 
 use super::offsets::{Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Span};
-use super::reset::carried;
+use super::reset::{clamp_commit, known_log};
 use crate::by_record::{Located, Match, Refusal};
 use crate::facts::Logs;
 use crate::reason::Reason;
@@ -27,9 +27,9 @@ pub struct Copied {
 pub struct Facts {
     /// The group to change.
     pub group: String,
-    /// Whether it exists.
+    /// Whether the group exists, and has members.
     pub presence: Presence,
-    /// Its committed offsets.
+    /// The group's committed offsets.
     pub committed: BTreeMap<TopicPartition, Committed>,
     /// Partitions that cannot be changed, because their committed offset is unknown or the topic was recreated.
     pub left_out: BTreeMap<TopicPartition, Reason>,
@@ -49,32 +49,39 @@ pub struct Facts {
 #[must_use]
 pub fn plan(facts: &Facts) -> OffsetPlan {
     let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
-    plan.matches =
-        facts.by_record.iter().map(|(one, answer)| (one.clone(), Match::of(answer.as_ref()))).collect();
+    for (partition, answer) in &facts.by_record {
+        plan.matches.insert(partition.clone(), Match::of(answer.as_ref()));
+    }
+
     for (partition, copied) in &facts.copied {
-        match one(facts, partition, copied) {
+        match plan_move(facts, partition, copied) {
             Ok(planned) => {
                 plan.moves.push(planned);
-                plan.doubts.extend(facts.doubts.get(partition).map(|doubt| (partition.clone(), *doubt)));
+                if let Some(doubt) = facts.doubts.get(partition) {
+                    plan.doubts.insert(partition.clone(), *doubt);
+                }
             }
             Err(why) => plan.left_out.push(LeftOut { partition: partition.clone(), why }),
         }
     }
-    let topics: BTreeSet<&str> = facts.copied.keys().map(|one| &*one.topic).collect();
-    let kept =
-        facts.committed.keys().filter(|one| topics.contains(&*one.topic) && !facts.copied.contains_key(one));
-    plan.doubts.extend(kept.map(|one| (one.clone(), Doubt::NotCopied)));
+
+    // Where the source has no offset in a copied topic, the group keeps its own, and may miss records that the source would read.
+    let copied_topics: BTreeSet<&str> = facts.copied.keys().map(|partition| &*partition.topic).collect();
+    for partition in facts.committed.keys() {
+        if copied_topics.contains(&*partition.topic) && !facts.copied.contains_key(partition) {
+            plan.doubts.insert(partition.clone(), Doubt::NotCopied);
+        }
+    }
     plan
 }
 
-fn one(facts: &Facts, partition: &TopicPartition, copied: &Copied) -> Result<Move, Reason> {
+/// Plans the move of one partition, or returns why it must be left out.
+fn plan_move(facts: &Facts, partition: &TopicPartition, copied: &Copied) -> Result<Move, Reason> {
     if let Some(why) = facts.left_out.get(partition) {
         return Err(why.clone());
     }
-    let log = match facts.logs.get(partition) {
-        Some(log) => log.clone()?,
-        None => return Err(Reason::other(format!("no data about {partition}"))),
-    };
+    let log = known_log(&facts.logs, partition)?;
+
     let mut wanted = copied.committed.clone();
     let mut epoch = EpochSource::AsGiven;
     if let Some(answer) = facts.by_record.get(partition) {
@@ -89,16 +96,19 @@ fn one(facts: &Facts, partition: &TopicPartition, copied: &Copied) -> Result<Mov
         epoch = EpochSource::Log;
     } else if let Some(found) = copied.by_time {
         if found.offset != wanted.offset {
-            // It may list processed records by their offsets in the other log.
+            // The metadata may list processed records by their offsets in the other log.
             wanted.metadata.clear();
         }
         wanted.offset = found.offset;
         wanted.leader_epoch = found.leader_epoch;
         epoch = EpochSource::Log;
-    } else if facts.foreign.contains(partition) && wanted.leader_epoch.take().is_some() {
+    } else if facts.foreign.contains(partition) && wanted.leader_epoch.is_some() {
+        // The leader epoch of another log means nothing here, so this log's epoch replaces it.
+        wanted.leader_epoch = None;
         epoch = EpochSource::Log;
     }
-    let (new, clamped) = carried(&wanted, &log);
+
+    let (new, clamped) = clamp_commit(&wanted, &log);
     if clamped.is_some() {
         epoch = EpochSource::Log;
     }
@@ -167,9 +177,13 @@ mod tests {
     #[test]
     fn a_leader_epoch_is_copied_only_where_it_is_valid() {
         let plan = plan(&facts());
-        let of = |topic: &str| plan.moves.iter().find(|one| one.partition == place(topic)).unwrap();
-        assert_eq!(of("same").new.leader_epoch, Some(LeaderEpoch(3)));
-        assert_eq!((of("other").new.offset, of("other").new.leader_epoch), (Offset(42), None));
+        let planned_in =
+            |topic: &str| plan.moves.iter().find(|planned| planned.partition == place(topic)).unwrap();
+        assert_eq!(planned_in("same").new.leader_epoch, Some(LeaderEpoch(3)));
+        assert_eq!(
+            (planned_in("other").new.offset, planned_in("other").new.leader_epoch),
+            (Offset(42), None)
+        );
         assert_eq!(
             plan.without_epoch(),
             BTreeMap::from([(place("other"), Offset(42))]),
@@ -180,15 +194,20 @@ mod tests {
     #[test]
     fn no_offset_is_written_after_the_end_and_a_timestamp_has_precedence() {
         let plan = plan(&facts());
-        let of = |topic: &str| plan.moves.iter().find(|one| one.partition == place(topic)).unwrap();
-        assert_eq!((of("short").new.offset, of("short").new.metadata.as_str()), (Offset(100), ""));
-        assert_eq!(of("short").clamped.map(|clamped| clamped.asked), Some(Offset(420)));
+        let planned_in =
+            |topic: &str| plan.moves.iter().find(|planned| planned.partition == place(topic)).unwrap();
         assert_eq!(
-            (of("timed").new.offset, of("timed").new.leader_epoch),
+            (planned_in("short").new.offset, planned_in("short").new.metadata.as_str()),
+            (Offset(100), "")
+        );
+        assert_eq!(planned_in("short").clamped.map(|clamped| clamped.asked), Some(Offset(420)));
+        assert_eq!(
+            (planned_in("timed").new.offset, planned_in("timed").new.leader_epoch),
             (Offset(33), Some(LeaderEpoch(2)))
         );
-        assert_eq!(of("timed").new.metadata, "");
-        let left_out: Vec<&str> = plan.left_out.iter().map(|one| one.why.message.as_str()).collect();
+        assert_eq!(planned_in("timed").new.metadata, "");
+        let left_out: Vec<&str> =
+            plan.left_out.iter().map(|left_out| left_out.why.message.as_str()).collect();
         assert_eq!(left_out, ["gone", "unread"], "the committed offset that would be replaced is unknown");
     }
 }

@@ -10,7 +10,7 @@ const NON_EMPTY: &str = "NON_EMPTY_GROUP";
 
 /// A group to delete.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Doomed {
+pub struct GroupToDelete {
     /// The group.
     pub group: String,
     /// The number of its committed offsets.
@@ -23,7 +23,7 @@ pub struct Doomed {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeletePlan {
     /// The groups to delete.
-    pub groups: Vec<Doomed>,
+    pub groups: Vec<GroupToDelete>,
     /// Groups that cannot be deleted, and why.
     pub refused: Vec<(String, Reason)>,
 }
@@ -34,20 +34,22 @@ pub fn plan(groups: &[GroupFacts]) -> DeletePlan {
     let mut plan = DeletePlan::default();
     for group in groups {
         let name = group.group.clone();
-        let offsets = group.partitions.iter().filter(|one| one.position.next().is_some()).count();
+        let offsets = group.partitions.iter().filter(|facts| facts.position.next().is_some()).count();
         match Presence::of(group.description.as_ref()) {
+            // Some clusters describe a group without members as absent although it has offsets, so both must be missing.
             Presence::Absent if offsets == 0 => {
                 let why = Reason::no_such_group(&name);
                 plan.refused.push((name, why));
             }
             Presence::Members { count, state } => {
-                let (name_shown, members) = (shown_name(&name), counted(count, "member"));
+                let name_shown = shown_name(&name);
+                let members = counted(count, "member");
                 let message =
                     format!("{name_shown}: the group still has {members} and is {state} [{NON_EMPTY}]");
                 plan.refused.push((name, Reason { message, cause: Cause::Refused(NON_EMPTY) }));
             }
             Presence::Absent | Presence::Empty | Presence::Unknown(_) => {
-                plan.groups.push(Doomed { group: name, offsets, not_kept: group.keeps_no_positions() });
+                plan.groups.push(GroupToDelete { group: name, offsets, not_kept: group.keeps_no_positions() });
             }
         }
     }
@@ -110,7 +112,7 @@ mod tests {
         let mut workers = group("workers", "Empty", 0, None);
         workers.description.as_mut().unwrap().as_mut().unwrap().protocol_type = "connect".to_owned();
         let plan = plan(&[workers, shared, group("idle", "Empty", 0, Some(3))]);
-        let kept: Vec<bool> = plan.groups.iter().map(|one| one.not_kept.is_none()).collect();
+        let kept: Vec<bool> = plan.groups.iter().map(|group| group.not_kept.is_none()).collect();
         assert_eq!(kept, [false, true, true]);
     }
 
@@ -124,9 +126,9 @@ mod tests {
             group("dead", "Dead", 0, Some(3)),
         ];
         let plan = plan(&groups);
-        let doomed: Vec<(&str, usize)> =
-            plan.groups.iter().map(|one| (one.group.as_str(), one.offsets)).collect();
-        assert_eq!(doomed, [("idle", 1), ("dead", 1)]);
+        let to_delete: Vec<(&str, usize)> =
+            plan.groups.iter().map(|group| (group.group.as_str(), group.offsets)).collect();
+        assert_eq!(to_delete, [("idle", 1), ("dead", 1)]);
         let refused: Vec<&str> = plan.refused.iter().map(|(_, why)| why.message.as_str()).collect();
         assert_eq!(
             refused,

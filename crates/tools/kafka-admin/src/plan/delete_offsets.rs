@@ -37,42 +37,50 @@ pub struct Gone;
 /// Plans the deletion.
 ///
 /// # Errors
-/// If the choice depends on the subscription and that is unknown. A group without members has none now, and may read
-/// everything again tomorrow.
+/// If the choice depends on the subscription and that is unknown. That includes a group without members, which subscribes to nothing
+/// at the moment but may read all its topics again tomorrow.
 pub fn plan(group: &GroupFacts, choice: &Choice, deletion: Deletion) -> Result<OffsetPlan, Reason> {
     if let Some(reason) = &group.unknown {
         return Err(reason.clone());
     }
-    let wanted = match choice.unsubscribed {
-        Some(Unsubscribed) => Some(wanted_topics(group)?),
+
+    let subscribed = match choice.unsubscribed {
+        Some(Unsubscribed) => Some(subscribed_topics(group)?),
         None => None,
     };
-    let is_meant = |one: &PartitionFacts| {
-        let is_gone = one.log.as_ref().err().is_some_and(Reason::is_gone);
-        choice.named.iter().any(|filter| filter.takes(&one.partition))
-            || wanted.as_ref().is_some_and(|wanted| !wanted.contains(&*one.partition.topic))
-            || (choice.gone.is_some() && is_gone)
+    let is_chosen = |facts: &PartitionFacts| {
+        let is_named = choice.named.iter().any(|filter| filter.takes(&facts.partition));
+        let is_unsubscribed =
+            subscribed.as_ref().is_some_and(|topics| !topics.contains(&*facts.partition.topic));
+        let is_gone = choice.gone.is_some() && facts.log.as_ref().is_err_and(Reason::is_gone);
+        is_named || is_unsubscribed || is_gone
     };
-    let (meant, others): (Vec<_>, Vec<_>) = group.partitions.iter().partition(|one| is_meant(one));
+    let (chosen, remaining): (Vec<_>, Vec<_>) = group.partitions.iter().partition(|facts| is_chosen(facts));
+
     let mut plan = OffsetPlan::new(&group.group, Presence::Empty);
-    for one in meant {
-        let (partition, Some(committed)) = (one.partition.clone(), one.position.committed()) else {
-            continue;
-        };
-        // The cluster would refuse it. A dry run reports that too.
+    for facts in chosen {
+        let Some(committed) = facts.position.committed() else { continue };
+        let partition = facts.partition.clone();
+
+        // The cluster would refuse to delete the offset of a subscribed topic. The plan says so, so that a dry run reports it too.
         if deletion == Deletion::ByPartition && is_subscribed(group, &partition.topic) {
             let message = format!("{partition}: the group is subscribed to the topic [{SUBSCRIBED}]");
-            plan.left_out
-                .push(LeftOut { partition, why: Reason { message, cause: Cause::Refused(SUBSCRIBED) } });
+            let why = Reason { message, cause: Cause::Refused(SUBSCRIBED) };
+            plan.left_out.push(LeftOut { partition, why });
         } else {
             plan.forgets.push((partition, committed.clone()));
         }
     }
+
     if deletion == Deletion::WithGroup {
         plan.deletion = deletion;
         plan.unchanged = Unchanged::Renewed;
         plan.presence = Presence::of(group.description.as_ref());
-        plan.moves = others.into_iter().filter_map(|one| stays(one).transpose()).collect::<Result<_, _>>()?;
+        for facts in remaining {
+            if let Some(planned) = plan_recommit(facts)? {
+                plan.moves.push(planned);
+            }
+        }
     }
     Ok(plan)
 }
@@ -83,25 +91,26 @@ fn is_subscribed(group: &GroupFacts, topic: &str) -> bool {
     members.filter_map(|member| member.subscribed.as_ref()).any(|topics| topics.contains(topic))
 }
 
-/// The offset to commit again as it is. If it is not known or cannot be committed, the group must not be deleted.
-fn stays(one: &PartitionFacts) -> Result<Option<Move>, Reason> {
-    let old = match &one.position {
+/// Returns the move that commits a partition's offset again as it is, or `None` if it has no offset. Fails if the offset is unknown or
+/// cannot be committed, because the deletion of the group would then lose it.
+fn plan_recommit(facts: &PartitionFacts) -> Result<Option<Move>, Reason> {
+    let old = match &facts.position {
         Position::Committed(old) => old.clone(),
         Position::Never | Position::Negative => return Ok(None),
         Position::Share(_) => {
             let why = "share groups have no committed offsets to keep";
-            return Err(Reason::other(format!("{}: {why}", one.partition)));
+            return Err(Reason::other(format!("{}: {why}", facts.partition)));
         }
         Position::Unknown(reason) => return Err(reason.clone()),
     };
-    if let Err(reason) = &one.log
+    if let Err(reason) = &facts.log
         && reason.is_gone()
     {
         let why = "the partition does not exist, so its committed offset cannot be kept; add --gone to delete it too";
-        return Err(Reason::other(format!("{}: {why}", one.partition)));
+        return Err(Reason::other(format!("{}: {why}", facts.partition)));
     }
     Ok(Some(Move {
-        partition: one.partition.clone(),
+        partition: facts.partition.clone(),
         new: old.clone(),
         old: Some(old),
         epoch: EpochSource::AsGiven,
@@ -111,7 +120,8 @@ fn stays(one: &PartitionFacts) -> Result<Option<Move>, Reason> {
     }))
 }
 
-fn wanted_topics(group: &GroupFacts) -> Result<BTreeSet<String>, Reason> {
+/// Returns the topics that the members subscribe to, or why they are unknown.
+fn subscribed_topics(group: &GroupFacts) -> Result<BTreeSet<String>, Reason> {
     let name = shown_name(&group.group);
     let description = match &group.description {
         Some(Ok(description)) => description,

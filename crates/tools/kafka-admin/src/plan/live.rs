@@ -1,54 +1,78 @@
-//! The plan of a running group: its offsets move while a person reads the plan.
+//! Updates the plan for a running group, whose offsets move while a person reads the plan.
 
 use std::collections::BTreeMap;
 
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
+use milepost_model::Offset;
 
-use super::offsets::{OffsetPlan, Span};
+use super::offsets::{Move, OffsetPlan, Span};
 
-/// Gives a plan the offsets that the group has now. The targets stay, except where the group has passed the end of a skip by itself.
+/// Replaces the old offsets in a plan with the offsets that the group has `now`. The targets stay, except where the plan moves forward
+/// and the group has passed the target by itself.
 ///
 /// # Errors
-/// The first partition whose offset has gone back or is deleted. The move could then skip more than the plan has shown.
+/// The first partition whose offset has gone back or was deleted, because the move could then skip more than the plan has shown. Also
+/// a partition whose offset the plan deletes, if that offset has changed.
 pub fn rebase(
     plan: &mut OffsetPlan,
     now: &BTreeMap<TopicPartition, Committed>,
 ) -> Result<(), TopicPartition> {
-    for one in &mut plan.moves {
-        let current = now.get(&one.partition);
-        let [old, offset] = [one.old.as_ref(), current].map(|committed| committed.map(|one| one.offset));
-        if offset < old {
-            return Err(one.partition.clone());
+    for planned in &mut plan.moves {
+        let old_offset = planned.old.as_ref().map(|old| old.offset);
+        let Some(current) = now.get(&planned.partition) else {
+            if old_offset.is_some() {
+                return Err(planned.partition.clone());
+            }
+            continue;
+        };
+        if old_offset.is_some_and(|old| current.offset < old) {
+            return Err(planned.partition.clone());
         }
-        let target = one.new.offset;
-        let is_forward = plan.is_forward_only
-            || old.is_some_and(|old| old < target)
-            || one.log.is_some_and(|log| log.end.offset == target && old <= Some(target));
-        if offset != old {
-            one.span = Span::default();
-            if let Some(current) = current.filter(|current| is_forward && current.offset >= target) {
-                one.new = current.clone();
+
+        if old_offset != Some(current.offset) {
+            // The span describes the records between the old offset and the target, which are different ones now.
+            planned.span = Span::default();
+
+            // The user wanted a move forward. To commit a target that the group has passed would move it back.
+            let is_forward = plan.is_forward_only || aims_forward(planned, old_offset);
+            if is_forward && current.offset >= planned.new.offset {
+                planned.new = current.clone();
             }
         }
-        one.old = current.cloned();
+        planned.old = Some(current.clone());
     }
     plan.carry_finished();
-    let outdated = plan.forgets.iter().find(|(one, old)| now.get(one) != Some(old));
-    outdated.map_or(Ok(()), |(one, _)| Err(one.clone()))
+
+    for (partition, old) in &plan.forgets {
+        if now.get(partition) != Some(old) {
+            return Err(partition.clone());
+        }
+    }
+    Ok(())
+}
+
+/// Whether a move was meant to go forward. A move to the end of the log counts too if the group was there already, or had no offset.
+fn aims_forward(planned: &Move, old_offset: Option<Offset>) -> bool {
+    let target = planned.new.offset;
+    let is_to_end = planned.log.is_some_and(|log| log.end.offset == target);
+    match old_offset {
+        Some(old) => old < target || (old == target && is_to_end),
+        None => is_to_end,
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use milepost_model::{Offset, PartitionIndex};
+    use milepost_model::PartitionIndex;
 
     use super::*;
-    use crate::plan::{EpochSource, Move, Presence};
+    use crate::plan::{EpochSource, Presence};
 
     fn target_after(old: i64, target: i64, now: i64) -> Option<i64> {
         let at = |offset| Committed { offset: Offset(offset), leader_epoch: None, metadata: String::new() };
-        let (mut plan, partition) =
-            (OffsetPlan::new("g", Presence::Empty), TopicPartition::new("t", PartitionIndex(0)));
+        let mut plan = OffsetPlan::new("g", Presence::Empty);
+        let partition = TopicPartition::new("t", PartitionIndex(0));
         let now = BTreeMap::from([(partition.clone(), at(now))]);
         plan.moves.push(Move {
             partition,

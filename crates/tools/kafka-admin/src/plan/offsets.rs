@@ -17,25 +17,26 @@ use crate::reason::Reason;
 /// Whether a group exists, and whether the cluster accepts a change of its offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Presence {
-    /// It does not exist; a commit creates it.
+    /// The group does not exist; a commit creates it.
     Absent,
-    /// It exists and has no members.
+    /// The group exists and has no members.
     Empty,
-    /// It has members, so the cluster will refuse the change.
+    /// The group has members, so the cluster will refuse the change.
     Members {
         /// Number of members.
         count: usize,
         /// State of the group.
         state: String,
     },
-    /// Not known; the cluster decides.
+    /// The state of the group is unknown, so the cluster decides whether it accepts the change.
     Unknown(Reason),
 }
 
 impl Presence {
-    /// The presence that a description shows. Brokers describe a group that does not exist as `Dead`, and some clusters
+    /// Reads the presence from a group's description. Brokers describe a group that does not exist as `Dead`, and some clusters
     /// describe an existing group without members like this too.
     #[must_use]
+    #[deprecated(note = "RENAME from_description")]
     pub fn of(description: Option<&Result<GroupDescription, Reason>>) -> Self {
         match description {
             None => Self::Unknown(Reason::other("no data about the group")),
@@ -61,16 +62,16 @@ pub struct Clamped {
 pub struct Span {
     /// Time of the first record, if there is one and it has a time.
     pub from: Option<Timestamp>,
-    /// Time of the last record, likewise.
+    /// Time of the last record, if there is one and it has a time.
     pub to: Option<Timestamp>,
 }
 
 /// What a move means for the consumers of the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shift {
-    /// They read this many offsets again.
+    /// The consumers read this many offsets again.
     Replays(i64),
-    /// They do not read this many offsets.
+    /// The consumers do not read this many offsets.
     Skips(i64),
     /// The offset stays; its leader epoch or metadata may change.
     Stays,
@@ -97,7 +98,7 @@ pub struct Move {
     pub old: Option<Committed>,
     /// The offset to commit. Its leader epoch is the one that the log has there, or none, never that of another offset.
     pub new: Committed,
-    /// Where its leader epoch comes from, if it has none yet.
+    /// Where the leader epoch of the new offset comes from, if it has none yet.
     pub epoch: EpochSource,
     /// Set if the target was outside the log.
     pub clamped: Option<Clamped>,
@@ -108,27 +109,30 @@ pub struct Move {
 }
 
 impl Move {
+    /// Whether the leader epoch of the new offset must still be looked up in the log.
     fn lacks_epoch(&self) -> bool {
         self.new.leader_epoch.is_none() && self.epoch == EpochSource::Log
     }
 
+    /// Whether the partition gets its first offset, and that lies after the start of the log.
     fn is_late_first(&self) -> bool {
         self.old.is_none() && self.log.is_some_and(|log| log.start.offset < self.new.offset)
     }
 
-    /// What it means for the consumers.
+    /// Returns what the move means for the consumers.
     #[must_use]
     pub fn shift(&self) -> Shift {
         let Some(old) = &self.old else { return Shift::First };
-        // Records that the log no longer has are neither read again nor skipped.
-        let inside = |offset: Offset| match &self.log {
-            Some(log) => offset.0.clamp(log.start.offset.0, log.end.offset.0.max(log.start.offset.0)),
-            None => offset.0,
-        };
         if old.offset == self.new.offset {
             return Shift::Stays;
         }
-        let ahead = inside(self.new.offset) - inside(old.offset);
+
+        // Records that the log does not have are neither read again nor skipped.
+        let within_log = |offset: Offset| match &self.log {
+            Some(log) => clamp(offset, log).0,
+            None => offset,
+        };
+        let ahead = within_log(self.new.offset).0 - within_log(old.offset).0;
         if self.new.offset > old.offset {
             Shift::Skips(ahead.max(0))
         } else {
@@ -143,29 +147,41 @@ impl Move {
     }
 }
 
-/// The records from a share group's start offset on.
+/// How many records a move makes the consumers read again, and how many it makes them skip.
+#[derive(Clone, Copy, Default)]
+struct RecordCounts {
+    replayed: i64,
+    skipped: i64,
+}
+
+/// Upper bounds for the records from a share group's start offset to the end of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// The most that are acknowledged, rejected or given up.
+    /// At most this many records are finished: acknowledged, rejected or given up.
     pub finished_max: i64,
-    /// The most that are not.
+    /// At most this many records are not finished.
     pub open_max: i64,
 }
 
 impl Progress {
-    /// The most finished records that come again after a move.
-    fn forgotten(self, one: &Move) -> i64 {
-        let Some((old, log)) = one.old.as_ref().zip(one.log) else { return self.finished_max };
-        let from = old.offset.max(one.new.offset).max(log.start.offset);
-        self.finished_max.min(log.end.offset.0.saturating_sub(from.0)).max(0)
+    /// Returns how many finished records are delivered again at most, because the broker forgets their state in a move.
+    fn forgotten(self, planned: &Move) -> i64 {
+        let (Some(old), Some(log)) = (&planned.old, planned.log) else { return self.finished_max };
+
+        // Finished records lie after the old start offset, and come again only if they also lie after the new one.
+        let from = old.offset.max(planned.new.offset).max(log.start.offset);
+        let remaining = log.end.offset.0.saturating_sub(from.0);
+        self.finished_max.min(remaining).max(0)
     }
 
-    /// The most records that a move replays, and skips.
-    fn records(self, one: &Move) -> (i64, i64) {
-        match one.shift() {
-            Shift::Replays(count) => (count.saturating_add(self.forgotten(one)), 0),
-            Shift::Skips(count) => (self.forgotten(one), count.min(self.open_max)),
-            Shift::Stays | Shift::First => (self.forgotten(one), 0),
+    /// Returns upper bounds for the records that a move of the share group replays and skips.
+    fn record_counts(self, planned: &Move) -> RecordCounts {
+        let forgotten = self.forgotten(planned);
+        match planned.shift() {
+            Shift::Replays(count) => RecordCounts { replayed: count.saturating_add(forgotten), skipped: 0 },
+            // To pass a finished record is no skip.
+            Shift::Skips(count) => RecordCounts { replayed: forgotten, skipped: count.min(self.open_max) },
+            Shift::Stays | Shift::First => RecordCounts { replayed: forgotten, skipped: 0 },
         }
     }
 }
@@ -182,17 +198,17 @@ pub struct LeftOut {
 /// How offsets are deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Deletion {
-    /// Each by itself. Brokers refuse this for topics that do not exist.
+    /// Each offset is deleted by itself. Brokers refuse this for topics that do not exist.
     #[default]
     ByPartition,
-    /// With the whole group, which the remaining offsets create again. The plan has all of them.
+    /// The whole group is deleted, and a commit of the remaining offsets creates it again. The plan has a move for each of them.
     WithGroup,
 }
 
 /// What happens to committed offsets that the plan does not change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Unchanged {
-    /// Nothing.
+    /// They are not written.
     #[default]
     Skipped,
     /// They are committed again, so that all offsets of the plan are kept for another retention time.
@@ -202,16 +218,16 @@ pub enum Unchanged {
 /// When the offsets of a plan expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expiry {
-    /// For how long they are kept after the commit.
+    /// For how long the offsets are kept after the commit.
     pub lifetime_ms: i64,
-    /// When that ends.
+    /// When the offsets expire.
     pub time: Timestamp,
-    /// Whether `__consumer_offsets` has shown it. Otherwise it is an assumption.
+    /// Whether `__consumer_offsets` has shown this expiry. Otherwise it is an assumption.
     pub is_verified: bool,
 }
 
 impl Expiry {
-    /// That of a commit at this time.
+    /// Returns the expiry that a commit at `now` should have.
     #[must_use]
     pub fn assumed(lifetime_ms: i64, now: Timestamp) -> Self {
         Self { lifetime_ms, time: now.plus_ms(lifetime_ms), is_verified: false }
@@ -223,23 +239,23 @@ impl Expiry {
 pub struct OffsetPlan {
     /// The group.
     pub group: String,
-    /// Whether it exists.
+    /// Whether the group exists, and has members.
     pub presence: Presence,
-    /// Only for a share group, whose start offsets take the place of committed ones.
+    /// The progress in each partition if the group is a share group, whose start offsets take the place of committed ones.
     pub share: Option<BTreeMap<TopicPartition, Progress>>,
     /// The new offsets, by partition.
     pub moves: Vec<Move>,
-    /// What happens to those of them that change nothing.
+    /// What happens to the moves that change nothing.
     pub unchanged: Unchanged,
     /// The retention time that the commit has, if it has one.
     pub retention_ms: Option<i64>,
-    /// Only if it renews the offsets, or carries their retention time over.
+    /// When the offsets expire. It is set only if the plan renews them, or carries their retention time over.
     pub expiry: Option<Expiry>,
     /// Whether the cluster does not tell its retention of offsets, so that the plan assumes Kafka's default.
     pub assumes_retention: bool,
     /// Partitions whose committed offset is deleted, with that offset.
     pub forgets: Vec<(TopicPartition, Committed)>,
-    /// How these are deleted.
+    /// How the offsets in `forgets` are deleted.
     pub deletion: Deletion,
     /// Partitions that the plan cannot change.
     pub left_out: Vec<LeftOut>,
@@ -270,13 +286,13 @@ pub enum Doubt {
 }
 
 impl OffsetPlan {
-    /// Where the real position of the group is, if the offsets to change are only a copy.
+    /// Returns where the real position of the group is, if the offsets to change are only a copy.
     #[must_use]
     pub fn elsewhere(&self) -> Option<Elsewhere> {
-        commit_metadata::elsewhere(self.moves.iter().filter_map(|one| one.old.as_ref()))
+        commit_metadata::elsewhere(self.moves.iter().filter_map(|planned| planned.old.as_ref()))
     }
 
-    /// A plan that does nothing yet.
+    /// Creates a plan that does nothing yet.
     #[must_use]
     pub fn new(group: impl Into<String>, presence: Presence) -> Self {
         Self {
@@ -300,16 +316,18 @@ impl OffsetPlan {
         }
     }
 
-    /// Whether its purpose is to keep offsets. A plan that rebuilds its group also commits them again, but only because it has deleted them.
+    /// Whether the purpose of the plan is to keep offsets from expiring. A plan that rebuilds its group also commits them again, but only
+    /// because it has deleted them.
     #[must_use]
     pub fn is_renewal(&self) -> bool {
         self.unchanged == Unchanged::Renewed && self.deletion != Deletion::WithGroup
     }
 
-    /// The moves that are written.
+    /// Returns the moves that are written. For a share group, even an unchanged start offset can have an effect: it makes the broker
+    /// forget finished records.
     pub fn written(&self) -> impl Iterator<Item = &Move> {
-        self.moves.iter().filter(|one| {
-            self.unchanged == Unchanged::Renewed || one.changes() || self.shift(one) != Shift::Stays
+        self.moves.iter().filter(|planned| {
+            self.unchanged == Unchanged::Renewed || planned.changes() || self.shift(planned) != Shift::Stays
         })
     }
 
@@ -317,48 +335,62 @@ impl OffsetPlan {
         self.share.as_ref()?.get(partition).copied()
     }
 
-    /// What one of its moves means for the consumers. For a share group, the number is an upper bound.
+    /// Returns what a move of this plan means for the consumers. For a share group, the number is an upper bound.
     #[must_use]
-    pub fn shift(&self, one: &Move) -> Shift {
-        match (one.shift(), self.records_of(one)) {
-            (Shift::Skips(_), (_, skipped)) | (Shift::First, (_, skipped @ 1..)) => Shift::Skips(skipped),
-            (_, (replayed @ 1.., _)) => Shift::Replays(replayed),
-            (shift, _) => shift,
+    pub fn shift(&self, planned: &Move) -> Shift {
+        let shift = planned.shift();
+        let RecordCounts { replayed, skipped } = self.record_counts(planned);
+
+        // A move of a share group can both skip and replay records. It then counts as a skip.
+        let is_skip = matches!(shift, Shift::Skips(_)) || (shift == Shift::First && skipped > 0);
+        if is_skip {
+            Shift::Skips(skipped)
+        } else if replayed > 0 {
+            Shift::Replays(replayed)
+        } else {
+            shift
         }
     }
 
-    fn records_of(&self, one: &Move) -> (i64, i64) {
-        match (self.progress(&one.partition), one.shift()) {
-            (Some(progress), _) => progress.records(one),
-            (None, Shift::Replays(count)) => (count, 0),
-            (None, Shift::Skips(count)) => (0, count),
-            // The skip of a record passes all that the log has before it.
-            (None, Shift::First) if self.is_forward_only => {
-                (0, one.log.map_or(0, |log| one.new.offset.0 - log.start.offset.0))
+    fn record_counts(&self, planned: &Move) -> RecordCounts {
+        if let Some(progress) = self.progress(&planned.partition) {
+            return progress.record_counts(planned);
+        }
+
+        match planned.shift() {
+            Shift::Replays(count) => RecordCounts { replayed: count, skipped: 0 },
+            Shift::Skips(count) => RecordCounts { replayed: 0, skipped: count },
+            // To skip a record in a partition without an offset also passes all records before it in the log.
+            Shift::First if self.is_forward_only => {
+                let skipped = planned.log.map_or(0, |log| planned.new.offset.0 - log.start.offset.0);
+                RecordCounts { replayed: 0, skipped }
             }
-            (None, Shift::Stays | Shift::First) => (0, 0),
+            Shift::Stays | Shift::First => RecordCounts::default(),
         }
     }
 
-    /// The first offsets of an existing group that lie after the start of their logs. Its consumers may not have read the records before.
+    /// Returns the moves that give an existing group a first offset after the start of a log. Its consumers may not have read the
+    /// records before that offset.
     pub fn late_first_offsets(&self) -> impl Iterator<Item = &Move> {
         self.moves.iter().filter(|planned| self.presence != Presence::Absent && planned.is_late_first())
     }
 
-    /// Leaves the partitions alone that the plan would move forward. Returns their number.
+    /// Removes the moves that may make the group skip records. Returns their number.
     pub fn keep_only_moves_back(&mut self) -> usize {
         let may_exist = self.presence != Presence::Absent;
         let count = self.moves.len();
         self.moves.retain(|planned| {
+            // Without the ends of the log, any move forward may pass records.
             let is_forward = planned.old.as_ref().is_some_and(|old| old.offset < planned.new.offset);
             let passes_records =
                 matches!(planned.shift(), Shift::Skips(1..)) || (is_forward && planned.log.is_none());
-            !(passes_records || (may_exist && planned.is_late_first()))
+            let starts_late = may_exist && planned.is_late_first();
+            !passes_records && !starts_late
         });
         count - self.moves.len()
     }
 
-    /// Lets the commit have a retention time. No version of the request has both that and a leader epoch.
+    /// Gives the commit a retention time, and removes its leader epochs, because no version of OffsetCommit has both.
     pub fn retain_for(&mut self, retention_ms: i64) {
         self.retention_ms = Some(retention_ms);
         let written = self.touched();
@@ -368,17 +400,18 @@ impl OffsetPlan {
         }
     }
 
-    /// Gives the new offsets their maps of finished records, if the plan keeps those.
+    /// Copies the map of finished records from the old metadata to the new, in each move forward, if the plan keeps finished records.
     pub fn carry_finished(&mut self) {
         if !self.keeps_finished {
             return;
         }
         for planned in &mut self.moves {
-            let Some(old) = planned.old.as_ref().filter(|old| old.offset < planned.new.offset) else {
-                continue;
-            };
-            planned.new.metadata =
-                commit_metadata::finished_from(&self.group, &planned.partition, old, planned.new.offset);
+            if let Some(old) = &planned.old
+                && old.offset < planned.new.offset
+            {
+                planned.new.metadata =
+                    commit_metadata::finished_from(&self.group, &planned.partition, old, planned.new.offset);
+            }
         }
     }
 
@@ -388,71 +421,85 @@ impl OffsetPlan {
         self.forgets.is_empty() && self.written().next().is_none()
     }
 
-    /// The numbers of records that the group reads again and that it does not read, over all partitions.
+    /// Returns how many records the group reads again, and how many it skips, over all partitions.
     #[must_use]
     pub fn records(&self) -> (i64, i64) {
-        let each = self.moves.iter().map(|one| self.records_of(one));
-        each.fold((0_i64, 0_i64), |sum, one| (sum.0.saturating_add(one.0), sum.1.saturating_add(one.1)))
+        let mut replayed = 0_i64;
+        let mut skipped = 0_i64;
+        for planned in &self.moves {
+            let counts = self.record_counts(planned);
+            replayed = replayed.saturating_add(counts.replayed);
+            skipped = skipped.saturating_add(counts.skipped);
+        }
+        (replayed, skipped)
     }
 
-    /// The offsets whose leader epoch must be looked up in the log.
+    /// Returns the offsets whose leader epoch must be looked up in the log.
     #[must_use]
     pub fn without_epoch(&self) -> BTreeMap<TopicPartition, Offset> {
-        let lacking = self.moves.iter().filter(|one| one.lacks_epoch() && one.log.is_some());
-        lacking.map(|one| (one.partition.clone(), one.new.offset)).collect()
+        self.moves
+            .iter()
+            .filter(|planned| planned.lacks_epoch() && planned.log.is_some())
+            .map(|planned| (planned.partition.clone(), planned.new.offset))
+            .collect()
     }
 
     /// Sets the leader epochs that were looked up.
     pub fn set_epochs(&mut self, epochs: &BTreeMap<TopicPartition, Option<LeaderEpoch>>) {
-        for one in &mut self.moves {
-            if one.lacks_epoch() {
-                one.new.leader_epoch = epochs.get(&one.partition).copied().flatten();
+        for planned in &mut self.moves {
+            if planned.lacks_epoch() {
+                planned.new.leader_epoch = epochs.get(&planned.partition).copied().flatten();
             }
         }
     }
 
-    /// The first or the last offset between the old and the new one of each partition, to look up the time of its record.
+    /// Returns, for each partition, the first or the last offset between the old and the new position. The caller looks up the times
+    /// of these records, and passes them to [`Self::set_span`].
     #[must_use]
     pub fn span_ends(&self, end: SpanEnd) -> BTreeMap<TopicPartition, Offset> {
-        let mut places = BTreeMap::new();
-        for one in &self.moves {
-            let (Some(old), Some(log)) = (&one.old, &one.log) else { continue };
-            let (low, high) = (old.offset.min(one.new.offset), old.offset.max(one.new.offset));
-            let place = match end {
+        let mut offsets = BTreeMap::new();
+        for planned in &self.moves {
+            let (Some(old), Some(log)) = (&planned.old, &planned.log) else { continue };
+            let low = old.offset.min(planned.new.offset);
+            let high = old.offset.max(planned.new.offset);
+            let offset = match end {
                 SpanEnd::From => low.max(log.start.offset),
                 SpanEnd::To => Offset(high.min(log.end.offset).0 - 1),
             };
-            if low < high && (log.start.offset..log.end.offset).contains(&place) {
-                places.insert(one.partition.clone(), place);
+            if low < high && (log.start.offset..log.end.offset).contains(&offset) {
+                offsets.insert(planned.partition.clone(), offset);
             }
         }
-        places
+        offsets
     }
 
     /// Sets the times that were looked up.
     pub fn set_span(&mut self, end: SpanEnd, stamps: &BTreeMap<TopicPartition, Option<Stamp>>) {
-        for one in &mut self.moves {
-            let time = stamps.get(&one.partition).copied().flatten().and_then(|stamp| stamp.timestamp);
+        for planned in &mut self.moves {
+            let time = stamps.get(&planned.partition).copied().flatten().and_then(|stamp| stamp.timestamp);
             match end {
-                SpanEnd::From => one.span.from = time,
-                SpanEnd::To => one.span.to = time,
+                SpanEnd::From => planned.span.from = time,
+                SpanEnd::To => planned.span.to = time,
             }
         }
     }
 
-    /// Every partition in the plan, including those that it does not or cannot change.
+    /// Returns every partition in the plan, including the ones that it does not or cannot change.
     #[must_use]
+    #[deprecated(note = "RENAME all_partitions")]
     pub fn meant(&self) -> BTreeSet<TopicPartition> {
-        let others = self.moves.iter().map(|one| &one.partition);
-        let others = others.chain(self.left_out.iter().map(|one| &one.partition)).cloned();
-        self.touched().into_iter().chain(others).collect()
+        let mut partitions = self.touched();
+        partitions.extend(self.moves.iter().map(|planned| planned.partition.clone()));
+        partitions.extend(self.left_out.iter().map(|left_out| left_out.partition.clone()));
+        partitions
     }
 
-    /// Every partition whose committed offset is written or deleted.
+    /// Returns every partition whose committed offset is written or deleted.
     #[must_use]
     pub fn touched(&self) -> BTreeSet<TopicPartition> {
-        let written = self.written().map(|one| one.partition.clone());
-        written.chain(self.forgets.iter().map(|(one, _)| one.clone())).collect()
+        let written = self.written().map(|planned| planned.partition.clone());
+        let deleted = self.forgets.iter().map(|(partition, _)| partition.clone());
+        written.chain(deleted).collect()
     }
 }
 
@@ -465,15 +512,15 @@ pub enum SpanEnd {
     To,
 }
 
-/// The nearest offset in the log, and a note if that is another one.
+/// Returns the nearest offset in the log, and a note if that differs from the requested one.
 pub(super) fn clamp(asked: Offset, log: &LogFacts) -> (Offset, Option<Clamped>) {
     let inside = asked.max(log.start.offset).min(log.end.offset.max(log.start.offset));
-    (inside, (inside != asked).then_some(Clamped { asked }))
+    if inside == asked { (asked, None) } else { (inside, Some(Clamped { asked })) }
 }
 
-/// The commit for this offset. At an end of the log it has the leader epoch of that end; elsewhere the epoch must be
-/// looked up.
-pub(super) fn at(offset: Offset, log: &LogFacts, metadata: String) -> Committed {
+/// Returns the commit for this offset. At an end of the log it gets the leader epoch of that end. Elsewhere the epoch must be
+/// looked up later.
+pub(super) fn commit_at(offset: Offset, log: &LogFacts, metadata: String) -> Committed {
     let leader_epoch = [&log.start, &log.end]
         .into_iter()
         .find(|found| found.offset == offset)
@@ -505,8 +552,9 @@ mod tests {
     fn only_what_changes_is_written_unless_commits_are_renewed() {
         let mut plan = OffsetPlan::new("g", Presence::Empty);
         plan.moves = vec![planned(0, 5, 5), planned(1, 5, 7)];
-        let touched =
-            |plan: &OffsetPlan| plan.touched().iter().map(|one| one.partition.0).collect::<Vec<_>>();
+        let touched = |plan: &OffsetPlan| {
+            plan.touched().iter().map(|partition| partition.partition.0).collect::<Vec<_>>()
+        };
         assert_eq!((touched(&plan), plan.meant().len(), plan.is_noop()), (vec![1], 2, false));
         plan.moves.pop();
         assert!(plan.is_noop() && touched(&plan).is_empty());

@@ -7,7 +7,9 @@ use milepost_client::groups::Committed;
 use milepost_client::offsets::Found;
 use milepost_model::Offset;
 
-use super::offsets::{Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Span, at, clamp};
+use super::offsets::{
+    Clamped, Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Span, clamp, commit_at,
+};
 use crate::commit_metadata;
 use crate::facts::{LogFacts, Logs};
 use crate::reason::Reason;
@@ -16,10 +18,10 @@ use crate::reason::Reason;
 /// old offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Metadata {
-    /// It is removed, as by Kafka's own tool.
+    /// The metadata is removed, as by Kafka's own tool.
     #[default]
     Cleared,
-    /// It is kept.
+    /// The metadata is kept.
     Kept,
 }
 
@@ -30,7 +32,7 @@ pub enum Destination {
     Start,
     /// The end of each log.
     End,
-    /// This offset in each.
+    /// This offset in each partition.
     At(Offset),
     /// This many offsets after the committed offset, or before it if negative.
     Shift(i64),
@@ -49,9 +51,9 @@ pub enum Destination {
 pub struct Facts {
     /// The group.
     pub group: String,
-    /// Whether it exists.
+    /// Whether the group exists, and has members.
     pub presence: Presence,
-    /// Its committed offsets.
+    /// The group's committed offsets.
     pub committed: BTreeMap<TopicPartition, Committed>,
     /// Partitions that cannot be changed, because their committed offset is unknown or the topic was recreated.
     pub left_out: BTreeMap<TopicPartition, Reason>,
@@ -66,32 +68,43 @@ pub struct Facts {
 pub fn plan(facts: &Facts, destination: &Destination, metadata: Metadata) -> OffsetPlan {
     let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
     for partition in &facts.scope {
-        if has_no_offset(facts, destination, partition) {
-            plan.forgets.extend(facts.committed.get(partition).map(|old| (partition.clone(), old.clone())));
+        if ends_without_offset(facts, destination, partition) {
+            if let Some(old) = facts.committed.get(partition) {
+                plan.forgets.push((partition.clone(), old.clone()));
+            }
             continue;
         }
-        match one(facts, destination, metadata, partition) {
+        match plan_move(facts, destination, metadata, partition) {
             Ok(planned) => plan.moves.push(planned),
             Err(why) => plan.left_out.push(LeftOut { partition: partition.clone(), why }),
         }
     }
+
+    // An offset from another cluster may point at a different record here.
     if matches!(destination, Destination::Foreign(_)) {
-        plan.doubts.extend(plan.moves.iter().map(|one| (one.partition.clone(), Doubt::OtherLog)));
+        plan.doubts.extend(plan.moves.iter().map(|planned| (planned.partition.clone(), Doubt::OtherLog)));
     }
     plan
 }
 
-/// Whether the partition has no offset after the reset. Consumers take a negative one for none.
-fn has_no_offset(facts: &Facts, destination: &Destination, partition: &TopicPartition) -> bool {
+/// Whether the partition must have no offset after the reset. That happens only on the way back to an earlier position.
+fn ends_without_offset(facts: &Facts, destination: &Destination, partition: &TopicPartition) -> bool {
     let Destination::Earlier(positions) = destination else { return false };
-    !facts.left_out.contains_key(partition)
-        && match positions.get(partition) {
-            Some(position) => position.as_ref().is_none_or(|position| position.offset < Offset::ZERO),
-            None => !facts.committed.contains_key(partition),
-        }
+    if facts.left_out.contains_key(partition) {
+        return false;
+    }
+
+    match positions.get(partition) {
+        // Consumers treat a negative offset as none.
+        Some(Some(position)) => position.offset < Offset::ZERO,
+        Some(None) => true,
+        // The history does not know the partition. If it has no offset today either, it stays without one.
+        None => !facts.committed.contains_key(partition),
+    }
 }
 
-fn one(
+/// Plans the move of one partition, or returns why it must be left out.
+fn plan_move(
     facts: &Facts,
     destination: &Destination,
     metadata: Metadata,
@@ -100,27 +113,30 @@ fn one(
     if let Some(reason) = facts.left_out.get(partition) {
         return Err(reason.clone());
     }
-    let log = match facts.logs.get(partition) {
-        Some(log) => log.clone()?,
-        None => return Err(Reason::other(format!("no data about {partition}"))),
-    };
+    let log = known_log(&facts.logs, partition)?;
     let old = facts.committed.get(partition);
-    // The mark of a copy holds for any offset, and the next command must see it too.
-    let is_kept = metadata == Metadata::Kept || commit_metadata::elsewhere(old).is_some();
-    let kept = old.filter(|_| is_kept).map(|old| old.metadata.clone()).unwrap_or_default();
+
+    // Metadata may say that the offset is only a copy of a position that is kept elsewhere. That is true of any offset, and the next
+    // command must see it too.
+    let keeps_metadata = metadata == Metadata::Kept || commit_metadata::elsewhere(old).is_some();
+    let new_metadata = match old {
+        Some(old) if keeps_metadata => old.metadata.clone(),
+        _ => String::new(),
+    };
+
     let (new, clamped) = match destination {
-        Destination::Start => (Committed { metadata: kept, ..end_of(log.start) }, None),
-        Destination::End => (Committed { metadata: kept, ..end_of(log.end) }, None),
-        Destination::At(offset) => inside(*offset, &log, kept),
+        Destination::Start => (commit_at_found(log.start, new_metadata), None),
+        Destination::End => (commit_at_found(log.end, new_metadata), None),
+        Destination::At(offset) => commit_within_log(*offset, &log, new_metadata),
         Destination::Shift(count) => {
             let from =
                 old.ok_or_else(|| Reason::other(format!("{partition} has no committed offset to shift")))?;
-            inside(Offset(from.offset.0.saturating_add(*count)), &log, kept)
+            commit_within_log(Offset(from.offset.0.saturating_add(*count)), &log, new_metadata)
         }
         Destination::Found(found) => match found.get(partition) {
-            Some(Ok(Some(found))) => (Committed { metadata: kept, ..end_of(*found) }, None),
+            Some(Ok(Some(found))) => (commit_at_found(*found, new_metadata), None),
             // No record is that late, so the group continues at the end.
-            Some(Ok(None)) => (Committed { metadata: kept, ..end_of(log.end) }, None),
+            Some(Ok(None)) => (commit_at_found(log.end, new_metadata), None),
             Some(Err(reason)) => return Err(reason.clone()),
             None => return Err(Reason::other(format!("no data about {partition}"))),
         },
@@ -128,12 +144,15 @@ fn one(
             let given = given
                 .get(partition)
                 .ok_or_else(|| Reason::other(format!("the source has no offset for {partition}")))?;
-            carried(given, &log)
+            clamp_commit(given, &log)
         }
         Destination::Earlier(positions) => {
-            carried(earlier(positions.get(partition).and_then(Option::as_ref), partition, &log)?, &log)
+            let position = positions.get(partition).and_then(Option::as_ref);
+            clamp_commit(check_earlier_position(position, partition, &log)?, &log)
         }
     };
+
+    // A clamped offset is not the given one, so its leader epoch must come from the log.
     let epoch = match (destination, &clamped) {
         (Destination::Given(_, source), None) => *source,
         (Destination::Earlier(_), None) => EpochSource::AsGiven,
@@ -150,8 +169,17 @@ fn one(
     })
 }
 
-/// An earlier position, unless it is after the end of the log. To use the end instead would skip records that the group has never seen.
-fn earlier<'a>(
+/// Returns the ends of a partition's log, or why they are unknown.
+pub(super) fn known_log(logs: &Logs, partition: &TopicPartition) -> Result<LogFacts, Reason> {
+    match logs.get(partition) {
+        Some(log) => log.clone(),
+        None => Err(Reason::other(format!("no data about {partition}"))),
+    }
+}
+
+/// Refuses an earlier position that is unknown or lies after the end of the log. To use the end instead would skip records that the
+/// group has never seen.
+fn check_earlier_position<'a>(
     position: Option<&'a Committed>,
     partition: &TopicPartition,
     log: &LogFacts,
@@ -167,22 +195,24 @@ fn earlier<'a>(
     }
 }
 
-fn end_of(found: Found) -> Committed {
-    Committed { offset: found.offset, leader_epoch: found.leader_epoch, metadata: String::new() }
+/// Returns the commit for an offset that ListOffsets has found, with the leader epoch of that answer.
+fn commit_at_found(found: Found, metadata: String) -> Committed {
+    Committed { offset: found.offset, leader_epoch: found.leader_epoch, metadata }
 }
 
-fn inside(offset: Offset, log: &LogFacts, metadata: String) -> (Committed, Option<super::Clamped>) {
+/// Returns the commit for this offset, or for the nearest end of the log if the offset lies outside.
+fn commit_within_log(offset: Offset, log: &LogFacts, metadata: String) -> (Committed, Option<Clamped>) {
     let (offset, clamped) = clamp(offset, log);
-    (at(offset, log, metadata), clamped)
+    (commit_at(offset, log, metadata), clamped)
 }
 
-/// An offset with its own leader epoch and metadata. If it must be moved into the log, it becomes another offset, for which
-/// neither is valid.
-pub(super) fn carried(given: &Committed, log: &LogFacts) -> (Committed, Option<super::Clamped>) {
+/// Returns a given commit unchanged if its offset is in the log. Otherwise returns a commit at the nearest end, without the given leader
+/// epoch and metadata, which are valid only for the given offset.
+pub(super) fn clamp_commit(given: &Committed, log: &LogFacts) -> (Committed, Option<Clamped>) {
     let (offset, clamped) = clamp(given.offset, log);
     match clamped {
         None => (given.clone(), None),
-        Some(_) => (at(offset, log, String::new()), clamped),
+        Some(_) => (commit_at(offset, log, String::new()), clamped),
     }
 }
 

@@ -98,7 +98,7 @@ fn a_missing_or_unstable_partition_is_left_out_and_does_not_affect_others() {
     facts.left_out.insert(t(2), Reason::other("unstable"));
     let plan = plan(&facts, &Destination::Start, Metadata::Cleared);
     assert_eq!(plan.moves.iter().map(|one| one.partition.clone()).collect::<Vec<_>>(), [t(1)]);
-    let why: Vec<&str> = plan.left_out.iter().map(|one| one.why.message.as_str()).collect();
+    let why: Vec<&str> = plan.left_out.iter().map(|left_out| left_out.why.message.as_str()).collect();
     assert_eq!(why, ["gone", "unstable"]);
 }
 

@@ -14,9 +14,9 @@ use crate::reason::Reason;
 pub struct Facts {
     /// The group.
     pub group: String,
-    /// Whether it exists.
+    /// Whether the group exists, and has members.
     pub presence: Presence,
-    /// Its committed offsets.
+    /// The group's committed offsets.
     pub committed: BTreeMap<TopicPartition, Committed>,
     /// The committed offsets in the snapshot; `None` for a partition that had none.
     pub snapshot: BTreeMap<TopicPartition, Option<Committed>>,
@@ -40,8 +40,9 @@ pub fn plan(facts: &Facts) -> OffsetPlan {
         if saved.is_none() && old.is_none() {
             continue;
         }
+
         let log = match facts.logs.get(partition) {
-            Some(Err(why)) if why.is_gone() && (saved.is_some() || old.is_some()) => {
+            Some(Err(why)) if why.is_gone() => {
                 plan.left_out.push(LeftOut { partition: partition.clone(), why: why.clone() });
                 continue;
             }
@@ -65,17 +66,23 @@ pub fn plan(facts: &Facts) -> OffsetPlan {
     plan
 }
 
-/// Warnings about offsets that are outside of the log now.
+/// Returns a warning for each restored offset that lies outside its log.
 #[must_use]
 pub fn warnings(plan: &OffsetPlan) -> Vec<Reason> {
-    let outside = |one: &Move| {
-        let log = one.log?;
-        let (offset, start, end) = (one.new.offset, log.start.offset, log.end.offset);
-        (offset < start || offset > end).then(|| {
-            Reason::other(format!("{}: offset {offset} is outside the log ({start} to {end})", one.partition))
-        })
-    };
-    plan.moves.iter().filter_map(outside).collect()
+    let mut warnings = Vec::new();
+    for planned in &plan.moves {
+        let Some(log) = planned.log else { continue };
+        let offset = planned.new.offset;
+        let start = log.start.offset;
+        let end = log.end.offset;
+        if offset < start || offset > end {
+            warnings.push(Reason::other(format!(
+                "{}: offset {offset} is outside the log ({start} to {end})",
+                planned.partition
+            )));
+        }
+    }
+    warnings
 }
 
 #[cfg(test)]
@@ -124,10 +131,11 @@ mod tests {
         };
         let plan = plan(&facts);
         let moves: Vec<(TopicPartition, Committed)> =
-            plan.moves.iter().map(|one| (one.partition.clone(), one.new.clone())).collect();
+            plan.moves.iter().map(|planned| (planned.partition.clone(), planned.new.clone())).collect();
         assert_eq!(moves, [(t(0), committed(12)), (t(3), committed(5))]);
         assert_eq!(plan.forgets, [(t(1), committed(20))]);
-        let left_out: Vec<&str> = plan.left_out.iter().map(|one| one.why.message.as_str()).collect();
+        let left_out: Vec<&str> =
+            plan.left_out.iter().map(|left_out| left_out.why.message.as_str()).collect();
         assert_eq!(left_out, ["gone", "another"]);
         assert!(plan.without_epoch().is_empty(), "an offset without an epoch gets none");
         assert!(warnings(&plan)[0].message.starts_with("t:3: offset 5 is outside the log"));

@@ -18,43 +18,60 @@ pub struct Change {
 }
 
 impl Change {
-    /// Whether these settings show the change.
+    /// Whether these settings show that the change is in effect.
     #[must_use]
     pub fn is_in(&self, settings: &BTreeMap<String, Setting>) -> bool {
-        match (settings.get(&self.name).filter(|now| now.is_own), &self.new) {
+        let own_setting = settings.get(&self.name).filter(|setting| setting.is_own);
+        match (own_setting, &self.new) {
             (None, None) => true,
-            (Some(now), Some(new)) => now.value.as_ref().is_none_or(|now| is_same(now, new)),
+            // A value that the cluster hides cannot be compared, and counts as equal.
+            (Some(setting), Some(new)) => {
+                setting.value.as_ref().is_none_or(|value| is_same_value(value, new))
+            }
             _ => false,
         }
     }
 
-    /// Whether the topic may delete records that it has kept so far.
+    /// Whether the change may make the topic delete records that it has kept so far.
     #[must_use]
     pub fn may_delete_records(&self) -> bool {
-        let old = self.old.as_ref().and_then(|old| old.value.as_deref());
-        // A negative limit is none.
-        let limit = |text: &str| text.trim().parse::<u64>().unwrap_or(u64::MAX);
-        match (self.name.as_str(), old.zip(self.new.as_deref())) {
-            ("retention.ms" | "retention.bytes", Some((old, new))) => limit(new) < limit(old),
-            ("cleanup.policy", Some((old, new))) => new.split(',').any(|policy| !old.contains(policy.trim())),
-            ("retention.ms" | "retention.bytes" | "cleanup.policy", None) => true,
-            _ => false,
+        let is_limit = matches!(self.name.as_str(), "retention.ms" | "retention.bytes");
+        if !is_limit && self.name != "cleanup.policy" {
+            return false;
+        }
+
+        // If the old value is unknown, or the new one is the default, the two cannot be compared.
+        let Some(old) = self.old.as_ref().and_then(|old| old.value.as_deref()) else { return true };
+        let Some(new) = self.new.as_deref() else { return true };
+
+        if is_limit {
+            // A negative number means that there is no limit.
+            let limit = |text: &str| text.trim().parse::<u64>().unwrap_or(u64::MAX);
+            limit(new) < limit(old)
+        } else {
+            // Both `delete` and `compact` remove records, so any added policy counts.
+            new.split(',').any(|policy| !old.contains(policy.trim()))
         }
     }
 }
 
-/// Brokers report a value in their own spelling: `TRUE` as `true`, `.5` as `0.5`, and lists without blanks or repetitions.
-fn is_same(left: &str, right: &str) -> bool {
-    let spelt = |word: &str| match (word.parse::<i64>(), word.parse::<f64>()) {
-        (Ok(whole), _) => whole.to_string(),
-        (_, Ok(number)) => number.to_string(),
-        _ => word.to_lowercase(),
-    };
-    let words = |text: &str| text.split(',').map(str::trim).map(spelt).collect::<BTreeSet<_>>();
+/// Whether two spellings mean the same value. Brokers report `TRUE` as `true`, `.5` as `0.5`, and lists without blanks or repetitions.
+fn is_same_value(left: &str, right: &str) -> bool {
+    let words = |text: &str| text.split(',').map(str::trim).map(normalize).collect::<BTreeSet<_>>();
     words(left) == words(right)
 }
 
-/// The changes that are needed to set some settings, and to return others to their defaults.
+fn normalize(word: &str) -> String {
+    if let Ok(integer) = word.parse::<i64>() {
+        integer.to_string()
+    } else if let Ok(number) = word.parse::<f64>() {
+        number.to_string()
+    } else {
+        word.to_lowercase()
+    }
+}
+
+/// Returns the changes that are needed to set some settings, and to return others to their defaults.
 ///
 /// # Errors
 /// If a setting is named twice, or one to remove is unknown. The cluster checks the others.
@@ -63,9 +80,12 @@ pub fn plan(
     set: &[(String, String)],
     unset: &[String],
 ) -> Result<Vec<Change>, Reason> {
-    let set = set.iter().map(|(name, value)| (name, Some(value.clone())));
-    let (mut named, mut changes) = (BTreeSet::new(), Vec::new());
-    for (name, new) in set.chain(unset.iter().map(|name| (name, None))) {
+    let to_set = set.iter().map(|(name, value)| (name, Some(value.clone())));
+    let to_unset = unset.iter().map(|name| (name, None));
+
+    let mut named = BTreeSet::new();
+    let mut changes = Vec::new();
+    for (name, new) in to_set.chain(to_unset) {
         let change = Change { name: name.clone(), old: settings.get(name).cloned(), new };
         if !named.insert(name) {
             return Err(Reason::other(format!("{name} is named twice; name it once")));
@@ -73,6 +93,8 @@ pub fn plan(
         if change.old.is_none() && change.new.is_none() {
             return Err(Reason::other(format!("there is no setting {name}; --all lists the settings")));
         }
+
+        // If the cluster hides the current value, it may differ from the new one, so the change is always written.
         let is_hidden = change.old.as_ref().is_some_and(|old| old.is_own && old.value.is_none());
         if is_hidden || !change.is_in(settings) {
             changes.push(change);

@@ -9,29 +9,42 @@ use super::offsets::{EpochSource, OffsetPlan, Progress};
 use crate::facts::{GroupFacts, PartitionFacts};
 use crate::words::{counted, shown_name};
 
-/// A start offset in the form of a committed one.
+/// Converts a start offset to the form of a committed offset, without leader epoch and metadata.
 #[must_use]
 pub const fn as_committed(offset: Offset) -> Committed {
     Committed { offset, leader_epoch: None, metadata: String::new() }
 }
 
-/// Makes a plan that of a share group. The lags in `group` were read before the ends of the logs, and those in `later` after them, so
-/// both bounds hold while producers write.
+/// Turns an ordinary plan into the plan for a share group. The lags in `group` were read before the ends of the logs, and the lags in
+/// `later` after them, so both bounds of [`Progress`] hold while producers write.
 pub fn adapt(plan: &mut OffsetPlan, group: &GroupFacts, later: &ShareOffsets) {
-    for one in &mut plan.moves {
-        (one.new, one.epoch) = (as_committed(one.new.offset), EpochSource::AsGiven);
+    for planned in &mut plan.moves {
+        planned.new = as_committed(planned.new.offset);
+        planned.epoch = EpochSource::AsGiven;
     }
-    let progress = |one: &PartitionFacts| {
-        let start = one.position.share_start()?;
-        let span = one.log.as_ref().ok()?.end.offset.0.saturating_sub(start.offset.0);
-        let lag = later.get(&one.partition).and_then(|start| start.as_ref().ok()?.as_ref()?.lag);
-        let finished_max = span.saturating_sub(start.lag.unwrap_or(0)).max(0);
-        Some((one.partition.clone(), Progress { finished_max, open_max: lag.unwrap_or(i64::MAX) }))
-    };
-    plan.share = Some(group.partitions.iter().filter_map(progress).collect());
+
+    let known_progress =
+        group.partitions.iter().filter_map(|facts| Some((facts.partition.clone(), progress(facts, later)?)));
+    plan.share = Some(known_progress.collect());
 }
 
-/// What happens to acknowledged records, if it is the plan of a share group.
+/// Returns upper bounds for the finished and the open records of a partition, or `None` if its start offset or log end is unknown.
+fn progress(facts: &PartitionFacts, later: &ShareOffsets) -> Option<Progress> {
+    let start = facts.position.share_start()?;
+    let log = facts.log.as_ref().ok()?;
+
+    // The lag counts the records after the start offset that are not finished. Without a lag, all of them may be finished.
+    let after_start = log.end.offset.0.saturating_sub(start.offset.0);
+    let finished_max = after_start.saturating_sub(start.lag.unwrap_or(0)).max(0);
+
+    let later_lag = match later.get(&facts.partition) {
+        Some(Ok(Some(later_start))) => later_start.lag,
+        _ => None,
+    };
+    Some(Progress { finished_max, open_max: later_lag.unwrap_or(i64::MAX) })
+}
+
+/// Returns warnings about what happens to acknowledged records, if the plan changes a share group.
 #[must_use]
 pub fn warnings(plan: &OffsetPlan) -> Vec<String> {
     if plan.share.is_none() || plan.is_noop() {
@@ -41,8 +54,13 @@ pub fn warnings(plan: &OffsetPlan) -> Vec<String> {
     let mut warnings = vec![format!(
         "{group}: Kafka forgets what this share group has acknowledged or rejected, and its delivery counts; it delivers every record from the new start offsets on"
     )];
-    let progress = plan.touched().into_iter().filter_map(|one| plan.progress(&one));
-    let finished = progress.fold(0_i64, |sum, one| sum.saturating_add(one.finished_max));
+
+    let finished = plan
+        .touched()
+        .iter()
+        .filter_map(|partition| plan.progress(partition))
+        .map(|progress| progress.finished_max)
+        .fold(0, i64::saturating_add);
     if finished > 0 {
         warnings.push(format!(
             "{group}: the group has finished up to {} after its old start offsets; Kafka does not tell which, so an undo delivers them again",
@@ -72,13 +90,13 @@ mod tests {
             |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: Some(LeaderEpoch(1)) };
         let log = Bounds { start: found(0), end: found(20), stable_end: None };
         let start = Some(ShareStart { offset: Offset(10), lag });
-        let one = PartitionFacts {
+        let facts = PartitionFacts {
             position: Position::Share(start),
             log: Ok(log),
             ..PartitionFacts::unasked(partition.clone())
         };
         let group =
-            GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![one] };
+            GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![facts] };
         let facts = reset::Facts {
             group: "g".to_owned(),
             presence: Presence::Empty,

@@ -1,4 +1,4 @@
-//! What the commits after a live move show. milepost sees members and commits, and never a handler.
+//! Judges from the commits after a live move whether the move has held. milepost sees only members and commits, not what consumers process.
 //!
 //! The hard part is the *late commit*: a consumer finishes the records that it polled before the move, and commits them afterwards.
 //! Take a rewind from 5200 to 100:
@@ -34,15 +34,15 @@ pub enum Verdict {
 /// Who could read a partition when its offset was fetched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Readers {
-    /// Nobody since the move.
+    /// Nobody has been able to read since the move.
     Paused,
-    /// Nobody is known, but a rebalance may hide one.
+    /// No reader is known, but a rebalance may hide one.
     Unknown,
     /// A consumer has the partition.
     Assigned,
 }
 
-/// One look at a partition.
+/// What one poll of the group has shown about a partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Look {
     /// The committed offset.
@@ -58,9 +58,10 @@ pub struct Look {
 pub struct Watch {
     old: Option<Offset>,
     target: Offset,
-    /// The committed offset at the last look.
+    /// The committed offset at the previous poll.
     last: Offset,
     end: Option<Offset>,
+    /// How often the committed offset has changed since the move.
     commit_count: u32,
     /// Whether a commit after a move forward was before the target.
     has_late_commit: bool,
@@ -71,7 +72,7 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Begins after a move between these offsets.
+    /// Begins to watch a partition that was moved from `old` to `target`.
     #[must_use]
     pub const fn new(old: Option<Offset>, target: Offset) -> Self {
         Self {
@@ -97,7 +98,9 @@ impl Watch {
     pub fn awaits_commit(&self) -> bool {
         match self.verdict {
             Verdict::Assigned => true,
+            // After a late commit, the next one shows whether the consumer reads from there or from the target.
             Verdict::Overwritten(_) => !self.has_failed,
+            // Only the first commit can be a late one, and a second comes only if records are left.
             Verdict::Returned(offset) | Verdict::Passed(offset) => {
                 self.commit_count == 1 && self.end.is_none_or(|end| offset < end)
             }
@@ -105,13 +108,16 @@ impl Watch {
         }
     }
 
-    /// Takes the next look.
+    /// Updates the verdict with the result of the next poll.
     pub fn see(&mut self, look: Look) {
         if self.has_failed {
             return;
         }
         self.end = look.end.or(self.end);
-        let Some(committed) = look.committed else { return self.fail(None) };
+        let Some(committed) = look.committed else {
+            self.fail(None);
+            return;
+        };
 
         if committed != self.last {
             self.commit_count += 1;
@@ -122,35 +128,48 @@ impl Watch {
             self.last = committed;
         }
 
-        let has_consumer = look.readers == Readers::Assigned || self.verdict != Verdict::Unassigned;
-        if committed == self.target && has_consumer && !self.has_failed {
+        // While the offset is still the target, we know only whether a consumer has got the partition, and whether it has records to read.
+        let has_had_consumer = look.readers == Readers::Assigned || self.verdict != Verdict::Unassigned;
+        if committed == self.target && has_had_consumer && !self.has_failed {
             let is_at_end = self.end.is_some_and(|end| end <= self.target);
             self.verdict = if is_at_end { Verdict::AtEnd } else { Verdict::Assigned };
         }
     }
 
+    /// Judges a new commit after a move back from `old`.
     fn see_after_rewind(&mut self, committed: Offset, old: Offset, readers: Readers) {
-        // A step back from the old position or later follows a late commit. Any other one has no innocent cause.
+        // A step back from the old position or later is normal after a late commit. A consumer that reads from the target makes no other
+        // step back, commits nothing before the target, and commits nothing during the pause.
         let has_gone_back = committed < self.last && self.last < old;
         if readers == Readers::Paused || committed < self.target || has_gone_back {
-            return self.fail(Some(committed));
+            self.fail(Some(committed));
+            return;
         }
+
+        // Only a consumer that has read from the target commits below the old position.
         let is_from_target = committed < old || matches!(self.verdict, Verdict::Held(_));
         self.verdict = if is_from_target { Verdict::Held(committed) } else { Verdict::Returned(committed) };
     }
 
+    /// Judges a new commit after a move forward.
     fn see_after_move_forward(&mut self, committed: Offset, readers: Readers) {
         if committed >= self.target {
-            let has_other_cause =
+            // Records that were polled before the move may reach beyond the target, so in these cases the commit proves nothing.
+            let may_be_old_work =
                 self.commit_count == 1 || self.has_late_commit || readers == Readers::Paused;
             self.verdict =
-                if has_other_cause { Verdict::Passed(committed) } else { Verdict::Held(committed) };
+                if may_be_old_work { Verdict::Passed(committed) } else { Verdict::Held(committed) };
             return;
         }
-        // Without the partition, the consumer resumes at this commit. A second one shows that it has.
+
+        // The commit lies before the target. A consumer that does not have the partition yet will resume at this commit, and a second
+        // such commit shows that a consumer has done so.
         if readers != Readers::Assigned || self.has_late_commit {
-            return self.fail(Some(committed));
+            self.fail(Some(committed));
+            return;
         }
+
+        // The consumer may already read from the target, so its next commit can still repair the offset.
         self.has_late_commit = true;
         self.verdict = Verdict::Overwritten(Some(committed));
     }

@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 use milepost_history::{Chunk, Tier};
 use milepost_model::SteadyTime;
 
-use super::folder::{FolderLogs, LOCK, Log, Segment, failed, list, unless_missing};
+use super::folder::{FolderLogs, LOCK, Log, Segment, io_error, list_segments, unless_missing};
 use super::{HistoryError, Limits, Writer};
 
 /// A file ends at this size, so that a reader soon finds a time in it.
 const SEGMENT_BYTES_MAX: u64 = 16 << 20;
-/// A file has at most this part of the size and the retention of its log, because it is removed as a whole.
+/// A file covers at most one of this many parts of its log's size and retention, because a file is removed as a whole.
 const SEGMENTS_PER_LOG: u8 = 16;
 
 /// The one writer of a folder.
@@ -21,44 +21,53 @@ const SEGMENTS_PER_LOG: u8 = 16;
 pub struct FolderWriter {
     folder: PathBuf,
     limits: Limits,
-    /// By tier.
+    /// The logs, indexed by tier.
     logs: [Log; 3],
     is_repaired: bool,
     _lock: File,
 }
 
 impl FolderWriter {
-    /// Creates the folder if necessary, and locks it. Also returns what it has.
+    /// Creates the folder if necessary, and locks it. Also returns the logs that it has, for reading.
     ///
     /// # Errors
-    /// If another recorder uses the folder, and those of [`FolderLogs::open`].
+    /// If another recorder uses the folder, and in the cases of [`FolderLogs::open`].
     pub fn open(folder: &Path, limits: Limits) -> Result<(Self, FolderLogs), HistoryError> {
-        DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(failed(folder))?;
-        // A folder with other content gets no lock file.
-        list(folder, Tier::Events)?;
+        DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(io_error(folder))?;
+        // The listing fails for a folder with other content, which must not get a lock file.
+        list_segments(folder, Tier::Events)?;
+
         let path = folder.join(LOCK);
-        let lock = private().create(true).open(&path).map_err(failed(&path))?;
+        let lock = private_append_options().create(true).open(&path).map_err(io_error(&path))?;
         lock.try_lock().map_err(|error| match error {
-            TryLockError::Error(error) => failed(&path)(error),
+            TryLockError::Error(error) => io_error(&path)(error),
             TryLockError::WouldBlock => HistoryError::Unusable(format!(
                 "another recorder writes to the folder {}; stop it, or use another folder",
                 folder.display()
             )),
         })?;
+
         let found = FolderLogs::open(folder)?.unwrap_or_default();
-        let logs = found.logs.clone();
-        Ok((Self { folder: folder.to_owned(), limits, logs, is_repaired: false, _lock: lock }, found))
+        let writer = Self {
+            folder: folder.to_owned(),
+            limits,
+            logs: found.logs.clone(),
+            is_repaired: false,
+            _lock: lock,
+        };
+        Ok((writer, found))
     }
 
     /// Cuts torn ends off, and syncs what a killed recorder has written, because the next chunks depend on it.
     fn repair(&mut self) -> Result<(), HistoryError> {
         for log in &mut self.logs {
-            if let Some(path) = log.unborn.take() {
-                unless_missing(fs::remove_file(&path)).map_err(failed(&path))?;
+            if let Some(path) = log.chunkless_file.take() {
+                unless_missing(fs::remove_file(&path)).map_err(io_error(&path))?;
             }
             if let Some(Segment { path, bytes, .. }) = log.segments.last() {
-                let cut = |file: File| file.set_len(*bytes).and_then(|()| file.sync_all());
-                private().open(path).and_then(cut).map_err(failed(path))?;
+                let file = private_append_options().open(path).map_err(io_error(path))?;
+                file.set_len(*bytes).map_err(io_error(path))?;
+                file.sync_all().map_err(io_error(path))?;
             }
         }
         self.is_repaired = true;
@@ -66,10 +75,10 @@ impl FolderWriter {
     }
 
     fn sync_folder(&self) -> Result<(), HistoryError> {
-        File::open(&self.folder).and_then(|folder| folder.sync_all()).map_err(failed(&self.folder))
+        File::open(&self.folder).and_then(|folder| folder.sync_all()).map_err(io_error(&self.folder))
     }
 
-    /// Removes the first files of a log as long as `is_excess` holds for the files. The last one stays.
+    /// Removes the oldest file of a log as long as `is_excess` is true of the remaining files. The newest file always stays.
     fn remove_while(
         &mut self,
         tier: Tier,
@@ -81,8 +90,8 @@ impl FolderWriter {
                 return Ok(());
             }
             let path = segments.remove(0).path;
-            unless_missing(fs::remove_file(&path)).map_err(failed(&path))?;
-            // A removal that a crash takes back after a later one would leave a hole in the row.
+            unless_missing(fs::remove_file(&path)).map_err(io_error(&path))?;
+            // Each removal is synced. If a crash took one back and kept a later one, the log would have a hole.
             self.sync_folder()?;
         }
     }
@@ -94,44 +103,53 @@ impl Writer for FolderWriter {
         if !self.is_repaired {
             self.repair()?;
         }
-        let share_bytes = tier.share_bytes(self.limits.size_bytes);
-        let bytes_max = SEGMENT_BYTES_MAX.min(share_bytes / u64::from(SEGMENTS_PER_LOG));
-        let span_ms = self.limits.retention_ms(tier) / i64::from(SEGMENTS_PER_LOG);
+
+        let log_bytes_max = tier.share_bytes(self.limits.size_bytes);
+        let file_bytes_max = SEGMENT_BYTES_MAX.min(log_bytes_max / u64::from(SEGMENTS_PER_LOG));
+        let file_span_ms = self.limits.retention_ms(tier) / i64::from(SEGMENTS_PER_LOG);
         let segments = &mut self.logs[tier as usize].segments;
-        let is_new = segments.last().is_none_or(|last| {
-            last.is_closed
-                || last.bytes >= bytes_max
-                || !(last.first..last.first.plus_ms(span_ms)).contains(&written)
+        let needs_new_file = segments.last().is_none_or(|last| {
+            let covers_time = (last.first..last.first.plus_ms(file_span_ms)).contains(&written);
+            last.is_closed || last.bytes >= file_bytes_max || !covers_time
         });
-        if is_new {
+        if needs_new_file {
             let number = segments.last().map_or(0, |last| last.number.wrapping_add(1));
             segments.push(Segment::new(&self.folder, tier, number, written));
         }
+
         let Segment { path, bytes, .. } = segments.last_mut().expect("there was one, or it was added");
-        let mut file = private().create_new(is_new).open(&*path).map_err(failed(path))?;
+        let mut file =
+            private_append_options().create_new(needs_new_file).open(&*path).map_err(io_error(path))?;
         for chunk in &chunks {
-            file.write_all(&chunk.bytes).map_err(failed(path))?;
+            file.write_all(&chunk.bytes).map_err(io_error(path))?;
             *bytes += chunk.bytes.len() as u64;
         }
-        file.sync_data().map_err(failed(path))?;
-        if is_new {
+        file.sync_data().map_err(io_error(path))?;
+        if needs_new_file {
             self.sync_folder()?;
         }
-        self.remove_while(tier, |segments| segments.iter().map(|one| one.bytes).sum::<u64>() > share_bytes)
+
+        self.remove_while(tier, |segments| {
+            segments.iter().map(|segment| segment.bytes).sum::<u64>() > log_bytes_max
+        })
     }
 
     fn thin(&mut self, now: Option<SteadyTime>) -> Result<Vec<String>, HistoryError> {
         let Some(now) = now else { return Ok(Vec::new()) };
         for tier in Tier::ALL {
             let retention_ms = self.limits.retention_ms(tier);
-            // A file ends before its successor begins. If the clock was set back between them, the later time counts.
-            self.remove_while(tier, |files| now.ms_since(files[0].first.max(files[1].first)) > retention_ms)?;
+            self.remove_while(tier, |files| {
+                // A file ends before its successor begins. If the clock was set back between them, the later time counts.
+                let oldest_file_end = files[0].first.max(files[1].first);
+                now.ms_since(oldest_file_end) > retention_ms
+            })?;
         }
         Ok(Vec::new())
     }
 }
 
-fn private() -> OpenOptions {
+/// Returns options that open a file for appending and, if they create it, let only the owner read it.
+fn private_append_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.append(true).mode(0o600);
     options

@@ -105,16 +105,16 @@ impl Limits {
 /// Receives an intact chunk or the stand-in for [`Damage`], and decides whether reading goes on.
 pub type Visit<'a> = &'a mut dyn FnMut(&ChunkHeader, &[u8]) -> Result<ControlFlow<()>, FormatError>;
 
-/// The logs of a history as they were at one moment. The end of the events is found last, so they include all that a cursor among the
-/// samples promises.
+/// The logs of a history as they were at one moment. The end of the log of events is looked up last, so that log has every event that
+/// a cursor in the logs of samples promises.
 pub trait Logs {
-    /// When the last chunk of a log was written.
+    /// Returns when the last chunk of a log was written.
     fn newest(&self, tier: Tier) -> Option<Timestamp>;
 
-    /// Visits the chunks of a log, at least those from the first one that was written at `from` or later.
+    /// Visits the chunks of a log, beginning with the first one that was written at `from` or later, or somewhat earlier.
     ///
     /// # Errors
-    /// If the log cannot be read, is foreign or is newer, and those of `visit`.
+    /// If the log cannot be read, is foreign or is newer, or if `visit` fails.
     fn read(&mut self, tier: Tier, from: Option<Timestamp>, visit: Visit<'_>) -> Result<(), HistoryError>;
 }
 
@@ -126,13 +126,13 @@ pub trait Writer: Send {
     /// If they cannot be written. The first ones may be stored.
     fn append(&mut self, chunks: Vec<Chunk>) -> Result<(), HistoryError>;
 
-    /// Removes what is too old. Returns what the user should know about the history.
+    /// Removes the chunks that are too old at `now`; without a trusted time it removes none. Returns notes for the user.
     ///
     /// # Errors
     /// If the history cannot be reached.
     fn thin(&mut self, now: Option<SteadyTime>) -> Result<Vec<String>, HistoryError>;
 
-    /// What the user should know about a history that it has just created.
+    /// Returns notes for the user about a history that this writer has just created.
     fn take_notes(&mut self) -> Vec<String> {
         Vec::new()
     }
@@ -141,8 +141,8 @@ pub trait Writer: Send {
     fn ignore_stop(&mut self) {}
 }
 
-/// The logs with the acknowledgements of a folder, whose own logs only the recorder may write. Version 0.1.2 refuses a folder with
-/// unknown files, except among those of other systems.
+/// Returns the folder for the acknowledgements of a history. They need their own logs, because only the recorder may write the main
+/// ones. These lie among the histories of other systems, because version 0.1.2 refuses unknown files anywhere else in the folder.
 #[must_use]
 pub fn acknowledgements_folder(folder: &Path) -> PathBuf {
     folder.join(SYSTEMS_FOLDER).join("acknowledgements")
@@ -157,19 +157,18 @@ impl Location {
         &self,
         cluster: &mut Cluster,
         cluster_id: &str,
-        all: &[Acknowledgement],
+        acknowledgements: &[Acknowledgement],
     ) -> Result<(), HistoryError> {
         let location = match self {
             Self::Folder(path) => &Self::Folder(acknowledgements_folder(path)),
             Self::Topic(_) => self,
         };
-        location
-            .open_to_write(cluster, Limits::default())?
-            .0
-            .append(all.iter().map(|one| one.seal(cluster_id)).collect())
+        let (mut writer, _logs) = location.open_to_write(cluster, Limits::default())?;
+        let chunks = acknowledgements.iter().map(|acknowledgement| acknowledgement.seal(cluster_id));
+        writer.append(chunks.collect())
     }
 
-    /// Opens the history for reading. `None`: the folder or topic does not exist.
+    /// Opens the history for reading. Returns `None` if the folder or topic does not exist.
     ///
     /// # Errors
     /// If it cannot be read, or is not a history.
@@ -198,13 +197,13 @@ impl Location {
     }
 }
 
-/// When the last chunk of any log was written.
+/// Returns when the last chunk of any log was written.
 #[must_use]
 pub fn last_written(logs: &dyn Logs) -> Option<Timestamp> {
     Tier::ALL.into_iter().filter_map(|tier| logs.newest(tier)).max()
 }
 
-/// A recorder that continues a history.
+/// Restores a recorder that continues this history.
 pub(super) fn restore(logs: &mut dyn Logs, settings: Settings) -> Result<Recorder, HistoryError> {
     let mut restore = Restore::new(settings, logs.newest(Tier::Coarse));
     for tier in Tier::ALL {
@@ -214,46 +213,53 @@ pub(super) fn restore(logs: &mut dyn Logs, settings: Settings) -> Result<Recorde
     Ok(restore.finish(&mut Budget::new(usize::MAX)).expect("the budget has no limit"))
 }
 
-/// Passes the chunks of a log to a visitor, and one stand-in for each row of damaged ones.
-struct Passing<'a> {
+/// Passes the intact chunks of a log to a visitor. In place of each run of damaged chunks, it passes one stand-in chunk.
+struct ChunkForwarder<'a> {
     tier: Tier,
     visit: Visit<'a>,
+    /// Whether damage was met since the last intact chunk. The reader of the log sets this.
     is_after_damage: bool,
 }
 
-impl<'a> Passing<'a> {
+impl<'a> ChunkForwarder<'a> {
     fn new(tier: Tier, visit: Visit<'a>) -> Self {
         Self { tier, visit, is_after_damage: false }
     }
 
+    /// Passes an intact chunk on, after the stand-in for any damage before it.
     fn pass(&mut self, header: &ChunkHeader, chunk: &[u8]) -> Result<ControlFlow<()>, FormatError> {
-        self.end_damage(header.written)?;
+        self.report_damage(header.written)?;
         (self.visit)(header, chunk)
     }
 
-    fn end_damage(&mut self, until: Timestamp) -> Result<(), FormatError> {
-        if !std::mem::take(&mut self.is_after_damage) {
+    /// If damage was met, passes on a stand-in which says that chunks before `until` are missing.
+    fn report_damage(&mut self, until: Timestamp) -> Result<(), FormatError> {
+        if !self.is_after_damage {
             return Ok(());
         }
+        self.is_after_damage = false;
+
         let chunk = Damage { tier: self.tier, until }.stand_in().bytes;
-        (self.visit)(&ChunkHeader::parse(&chunk)?, &chunk).map(drop)
+        let header = ChunkHeader::parse(&chunk)?;
+        _ = (self.visit)(&header, &chunk)?;
+        Ok(())
     }
 
-    /// The log has ended.
+    /// Reports any damage at the end of the log.
     fn finish(mut self) -> Result<(), HistoryError> {
         let place = format!("the end of the {} log", self.tier.name());
-        self.end_damage(Damage::OPEN).map_err(|source| HistoryError::Format { place, source })
+        self.report_damage(Damage::OPEN).map_err(|source| HistoryError::Format { place, source })
     }
 }
 
-/// The header of a chunk of this log, if all of it is intact.
-fn verified_in(tier: Tier, chunk: &[u8]) -> Result<ChunkHeader, FormatError> {
+/// Checks that a whole chunk is intact and belongs to the log of this tier, and returns its header.
+fn verify_chunk(tier: Tier, chunk: &[u8]) -> Result<ChunkHeader, FormatError> {
     ChunkHeader::verify(chunk)?;
-    header_in(tier, chunk)
+    parse_header(tier, chunk)
 }
 
-/// Parses the header of a chunk that must belong to this log.
-fn header_in(tier: Tier, bytes: &[u8]) -> Result<ChunkHeader, FormatError> {
+/// Parses the header of a chunk that must belong to the log of this tier.
+fn parse_header(tier: Tier, bytes: &[u8]) -> Result<ChunkHeader, FormatError> {
     let header = ChunkHeader::parse(bytes)?;
     if header.tier == tier { Ok(header) } else { Err(FormatError::Damaged("a chunk is in the wrong log")) }
 }

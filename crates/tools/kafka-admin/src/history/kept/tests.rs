@@ -46,7 +46,7 @@ fn hours(folder: &Path, from: Option<i64>) -> Result<Vec<i64>, HistoryError> {
 }
 
 fn files(folder: &Path) -> Vec<PathBuf> {
-    folder::list(folder, Tier::Fine).unwrap().into_iter().map(|segment| segment.path).collect()
+    folder::list_segments(folder, Tier::Fine).unwrap().into_iter().map(|segment| segment.path).collect()
 }
 
 #[test]

@@ -12,13 +12,13 @@ use milepost_client::{
 use milepost_history::{CHUNK_BYTES_MAX, Chunk, Damage, FormatError, Tier};
 use milepost_model::{Offset, PartitionIndex, SteadyTime, Timestamp};
 
-use super::{HistoryError, Limits, Logs, Passing, Visit, Writer, verified_in};
+use super::{ChunkForwarder, HistoryError, Limits, Logs, Visit, Writer, verify_chunk};
 use crate::reason::Reason;
 
 const WAIT: Duration = Duration::from_millis(500);
 /// How long each write may take after a signal.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Brokers remove whole segments, so they are small and end daily. The largest chunk must fit.
+/// Brokers remove only whole segments, so the topic's segments are small and end daily. The largest chunk must fit into one.
 const SEGMENT_BYTES: usize = 2 * CHUNK_BYTES_MAX;
 const SEGMENT_MS: i64 = 86_400_000;
 /// What a batch needs beside its chunk.
@@ -27,7 +27,7 @@ const BATCH_OVERHEAD_BYTES: usize = 1024;
 pub(super) struct TopicLogs {
     cluster: Cluster,
     name: String,
-    /// By tier.
+    /// The offsets of each log when the history was opened, indexed by tier.
     offsets: [Range<Offset>; 3],
     newest: [Option<Timestamp>; 3],
 }
@@ -36,7 +36,7 @@ fn partition(name: &str, tier: Tier) -> TopicPartition {
     TopicPartition::new(name, PartitionIndex(tier.number().into()))
 }
 
-/// The offset of a moment in a log.
+/// Asks ListOffsets for the offset of a moment in a log.
 fn offset_at(
     cluster: &mut Cluster,
     log: TopicPartition,
@@ -46,6 +46,7 @@ fn offset_at(
 }
 
 impl TopicLogs {
+    /// Finds the ends of the logs. Returns `None` if the topic does not exist.
     pub(super) fn open(cluster: &mut Cluster, name: &str) -> Result<Option<Self>, HistoryError> {
         let partitions = match cluster.metadata(Some(&[name]))?.partitions_of(name) {
             Err(error) if Reason::from(&error).is_gone() => return Ok(None),
@@ -62,17 +63,24 @@ impl TopicLogs {
             offsets: Default::default(),
             newest: [None; 3],
         };
+
+        // The events come last, so that they include all that a cursor among the samples promises.
         for tier in Tier::ALL.into_iter().rev() {
             let found = offsets::ends(cluster, &[partition(name, tier)])?;
             let (start, end) = found.into_values().next().unwrap_or_default();
             logs.offsets[tier as usize] = start..end;
-            let last = logs.newest_from(tier, start.max(end.plus(-1)))?;
-            logs.newest[tier as usize] = if last.is_some() { last } else { logs.newest_from(tier, start)? };
+
+            // Usually the last record tells the time. If it is damaged, the whole log is read to find the last intact one.
+            let mut newest = logs.newest_from(tier, start.max(end.plus(-1)))?;
+            if newest.is_none() {
+                newest = logs.newest_from(tier, start)?;
+            }
+            logs.newest[tier as usize] = newest;
         }
         Ok(Some(logs))
     }
 
-    /// When the last intact chunk from an offset on was written.
+    /// Returns when the last intact chunk at or after an offset was written.
     fn newest_from(&mut self, tier: Tier, from: Offset) -> Result<Option<Timestamp>, HistoryError> {
         let mut newest = None;
         self.read_from(tier, from, &mut |header, chunk| {
@@ -84,20 +92,27 @@ impl TopicLogs {
         Ok(newest)
     }
 
+    /// Visits the chunks of a log, from the offset `next` to the end that the log had when it was opened.
     fn read_from(&mut self, tier: Tier, mut next: Offset, visit: Visit<'_>) -> Result<(), HistoryError> {
-        let (log, end) = (partition(&self.name, tier), self.offsets[tier as usize].end);
+        let log = partition(&self.name, tier);
+        let end = self.offsets[tier as usize].end;
+        let ends = BTreeMap::from([(log.clone(), end)]);
         let mut reader = Reader::new(self.cluster.options(), Isolation::ReadUncommitted);
         reader.assign([(log.clone(), next)]);
-        let (ends, mut passing) = (BTreeMap::from([(log.clone(), end)]), Passing::new(tier, visit));
+
+        let mut forwarder = ChunkForwarder::new(tier, visit);
         while !reader.has_reached(&ends) {
             let polled = match reader.poll(&mut self.cluster, WAIT) {
+                // A batch cannot be decoded. The writer sends one chunk in each batch, so the next offset may be readable again.
                 Err(ClientError::Damaged { .. } | ClientError::Records { .. }) => {
-                    (next, passing.is_after_damage) = (next.plus(1), true);
+                    forwarder.is_after_damage = true;
+                    next = next.plus(1);
                     reader.assign([(log.clone(), next)]);
                     continue;
                 }
                 outcome => outcome?,
             };
+
             for fetched in polled.fetched {
                 next = fetched.next_offset();
                 let flow = fetched.each(|record| {
@@ -105,12 +120,13 @@ impl TopicLogs {
                         return Ok(ControlFlow::Break(()));
                     }
                     let chunk = record.value.unwrap_or_default();
-                    let flow = match verified_in(tier, chunk) {
+                    let flow = match verify_chunk(tier, chunk) {
+                        Ok(header) => forwarder.pass(&header, chunk),
                         Err(FormatError::Damaged(_)) => {
-                            passing.is_after_damage = true;
+                            forwarder.is_after_damage = true;
                             Ok(ControlFlow::Continue(()))
                         }
-                        found => found.and_then(|header| passing.pass(&header, chunk)),
+                        Err(error) => Err(error),
                     };
                     flow.map_err(|source| HistoryError::Format {
                         place: format!("{log} at offset {}", record.offset),
@@ -118,11 +134,11 @@ impl TopicLogs {
                     })
                 })?;
                 if flow.is_break() {
-                    return passing.finish();
+                    return forwarder.finish();
                 }
             }
         }
-        passing.finish()
+        forwarder.finish()
     }
 }
 
@@ -137,8 +153,10 @@ impl Logs for TopicLogs {
             return self.read_from(tier, start, visit);
         };
         let found = offset_at(&mut self.cluster, partition(&self.name, tier), Moment::Time(time))?;
-        // The search by time passes over a chunk whose time is damaged.
-        self.read_from(tier, found.unwrap_or(end).min(end).plus(-1).max(start), visit)
+
+        // The search by time passes over a chunk whose time is damaged, so reading begins one record earlier.
+        let first_in_time = found.unwrap_or(end).min(end);
+        self.read_from(tier, first_in_time.plus(-1).max(start), visit)
     }
 }
 
@@ -147,7 +165,7 @@ pub(super) struct TopicWriter {
     name: String,
     limits: Limits,
     producer: Producer,
-    /// By tier: where the log ends if nobody else writes.
+    /// Where each log ends if nobody else writes to it, indexed by tier.
     ends: [Offset; 3],
     /// What the user has not been told yet.
     notes: Vec<String>,
@@ -177,12 +195,51 @@ impl TopicWriter {
     /// Deletes the chunks of a log that are older than its retention.
     fn delete_old(&mut self, tier: Tier, now: SteadyTime) -> Result<(), ClientError> {
         let log = partition(&self.name, tier);
-        let oldest = Timestamp(now.ms_since(Timestamp(0))).plus_ms(-self.limits.retention_ms(tier));
+        let oldest_kept = Timestamp(now.ms_since(Timestamp(0))).plus_ms(-self.limits.retention_ms(tier));
         let start = offset_at(&mut self.cluster, log.clone(), Moment::Earliest)?;
-        match offset_at(&mut self.cluster, log.clone(), Moment::Time(oldest))? {
-            Some(first) if Some(first) > start => topics::delete_records(&mut self.cluster, &log, first),
-            _ => Ok(()),
+
+        // If all chunks are too old, the search finds none, and they all stay.
+        let Some(first_kept) = offset_at(&mut self.cluster, log.clone(), Moment::Time(oldest_kept))? else {
+            return Ok(());
+        };
+        if start.is_none_or(|start| first_kept > start) {
+            topics::delete_records(&mut self.cluster, &log, first_kept)?;
         }
+        Ok(())
+    }
+
+    /// Returns a note if the log of fine samples has more records than this writer has appended.
+    fn check_other_writer(&mut self) -> Result<Option<String>, ClientError> {
+        let name = &self.name;
+        let Some(end) = offset_at(&mut self.cluster, partition(name, Tier::Fine), Moment::Latest)? else {
+            return Ok(None);
+        };
+        if end <= self.ends[Tier::Fine as usize] {
+            return Ok(None);
+        }
+        self.ends[Tier::Fine as usize] = end;
+        Ok(Some(format!("another recorder seems to write to the topic {name}; stop one of them")))
+    }
+
+    /// Returns a note if the topic's own retention is shorter than the history's.
+    fn check_retention(&mut self) -> Result<Option<String>, ClientError> {
+        let name = &self.name;
+        // A user who may not see the settings has got the topic from an administrator.
+        let Some(Ok(settings)) = topics::settings_of_topics(&mut self.cluster, &[name])?.remove(name) else {
+            return Ok(None);
+        };
+        let Some(kept_ms) = settings.get("retention.ms").and_then(|value| value.parse::<i64>().ok()) else {
+            return Ok(None);
+        };
+
+        // A negative retention keeps records forever.
+        let wanted_ms = self.limits.retention_ms;
+        if kept_ms < 0 || kept_ms >= wanted_ms {
+            return Ok(None);
+        }
+        Ok(Some(format!(
+            "the topic {name} has retention.ms={kept_ms}, so it loses the history early; set it to {wanted_ms}"
+        )))
     }
 }
 
@@ -196,27 +253,36 @@ const OPTIONAL: [(&[&str], &str); 3] = [
     ),
 ];
 
-/// Creates the topic with as many settings as the cluster accepts. Returns a note if that is not all.
+/// Creates the topic with as many settings as the cluster accepts. Returns a note if some had to be left out.
 fn create(cluster: &mut Cluster, mut topic: NewTopic) -> Result<Option<String>, ClientError> {
-    let (mut optional, mut costs) = (OPTIONAL.iter(), Vec::new());
+    let mut optional = OPTIONAL.iter();
+    let mut costs = Vec::new();
     while let Err(error) = topics::create(cluster, &topic) {
         if error.is_existing_topic() {
             break;
         }
-        let is_refused = matches!(Reason::from(&error).code(), Some("POLICY_VIOLATION" | "INVALID_CONFIG"));
-        let Some((names, cost)) = optional.next().filter(|_| is_refused) else { return Err(error) };
+        let has_refused_settings =
+            matches!(Reason::from(&error).code(), Some("POLICY_VIOLATION" | "INVALID_CONFIG"));
+        if !has_refused_settings {
+            return Err(error);
+        }
+
+        let Some((names, cost)) = optional.next() else { return Err(error) };
         topic.configs.retain(|(name, _)| !names.contains(&name.as_str()));
         costs.push(format!("without {}, {cost}", names.join(" and ")));
     }
-    Ok((!costs.is_empty())
-        .then(|| format!("the cluster refused settings for the topic {}: {}", topic.name, costs.join("; "))))
+
+    if costs.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(format!("the cluster refused settings for the topic {}: {}", topic.name, costs.join("; "))))
 }
 
 fn new_topic(name: &str, limits: Limits) -> NewTopic {
     let configs = [
         ("cleanup.policy", "delete".to_owned()),
         ("retention.ms", limits.retention_ms.max(limits.fine_retention_ms).to_string()),
-        // It holds for each partition.
+        // Kafka applies this limit to each partition.
         ("retention.bytes", (limits.size_bytes / Tier::ALL.len() as u64).to_string()),
         ("segment.bytes", SEGMENT_BYTES.to_string()),
         ("segment.ms", SEGMENT_MS.to_string()),
@@ -229,7 +295,8 @@ fn new_topic(name: &str, limits: Limits) -> NewTopic {
 
 impl Writer for TopicWriter {
     fn append(&mut self, chunks: Vec<Chunk>) -> Result<(), HistoryError> {
-        // One at a time, because the producer goes on after a refused record, and a cursor must not outlive the chunks before it.
+        // Chunks are sent one at a time. The producer goes on after a refused record, and a cursor must not be stored without the chunks
+        // before it.
         for Chunk { tier, written, bytes } in chunks {
             let record = OutgoingRecord { timestamp: written, value: Some(bytes), ..Default::default() };
             let log = partition(&self.name, tier);
@@ -244,27 +311,23 @@ impl Writer for TopicWriter {
     }
 
     fn thin(&mut self, now: Option<SteadyTime>) -> Result<Vec<String>, HistoryError> {
-        let (name, mut notes) = (self.name.clone(), Vec::new());
-        let end = offset_at(&mut self.cluster, partition(&name, Tier::Fine), Moment::Latest)?;
-        if let Some(end) = end.filter(|end| *end > self.ends[Tier::Fine as usize]) {
-            self.ends[Tier::Fine as usize] = end;
-            notes.push(format!("another recorder seems to write to the topic {name}; stop one of them"));
-        }
-        // A user who may not see the settings has got the topic from an administrator.
-        let settings =
-            topics::settings_of_topics(&mut self.cluster, &[&name])?.remove(&name).and_then(Result::ok);
-        let kept_ms = settings.and_then(|settings| settings.get("retention.ms")?.parse().ok());
-        if let Some(kept_ms) = kept_ms.filter(|ms| (0..self.limits.retention_ms).contains(ms)) {
-            let wanted_ms = self.limits.retention_ms;
+        let mut notes = Vec::new();
+        notes.extend(self.check_other_writer()?);
+        notes.extend(self.check_retention()?);
+
+        let Some(now) = now else { return Ok(notes) };
+        for tier in Tier::ALL {
+            let Err(error) = self.delete_old(tier, now) else { continue };
+            if error.code().is_none() {
+                return Err(error.into());
+            }
+
+            // The broker has answered with a refusal, for example because the user may not delete records. The recording can go on.
+            let name = &self.name;
             notes.push(format!(
-                "the topic {name} has retention.ms={kept_ms}, so it loses the history early; set it to {wanted_ms}"
-            ));
-        }
-        match now.map(|now| Tier::ALL.into_iter().try_for_each(|tier| self.delete_old(tier, now))) {
-            Some(Err(error)) if error.code().is_some() => notes.push(format!(
                 "cannot delete old samples, so only the retention of the topic {name} removes them: {error}"
-            )),
-            outcome => outcome.unwrap_or(Ok(()))?,
+            ));
+            break;
         }
         Ok(notes)
     }

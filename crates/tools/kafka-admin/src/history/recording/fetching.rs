@@ -11,55 +11,69 @@ use crate::history::offsets_log::is_forbidden;
 
 pub(super) type Positions = BTreeMap<Place, Position>;
 
-/// The positions of these groups. One that the user cannot see stays as the recorder knows it.
+/// Fetches the positions of these groups. A position that the user may not see is returned as the recorder knows it, so that it does
+/// not look deleted.
 pub(super) fn positions(
     cluster: &mut Cluster,
     recorder: &mut Recorder,
     names: &[&str],
 ) -> Result<PerGroup<Positions>, ClientError> {
-    let (mut all, mut missing) = (PerGroup::new(), Vec::new());
+    let mut by_group = PerGroup::new();
+    let mut missing = Vec::new();
     for (group, commits) in groups::committed(cluster, names, Pending::Passed)? {
         let mut known = recorder.positions(&group);
-        let found = commits.map(|commits| fetched(commits, &mut known));
-        if found.is_ok() {
+        let positions = commits.map(|commits| to_positions(commits, &mut known));
+        // What is left in `known` was not in the answer.
+        if positions.is_ok() {
             missing.extend(known.into_iter().map(|(place, position)| (group.clone(), place, position)));
         }
-        all.insert(group, found);
+        by_group.insert(group, positions);
     }
-    let places =
-        all.values().flatten().flat_map(Positions::keys).chain(missing.iter().map(|(_, place, _)| place));
-    let topics: BTreeSet<&str> = places.map(|place| &*place.topic).collect();
+
+    let fetched_places = by_group.values().flatten().flat_map(Positions::keys);
+    let missing_places = missing.iter().map(|(_, place, _)| place);
+    let topics: BTreeSet<&str> = fetched_places.chain(missing_places).map(|place| &*place.topic).collect();
     let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
-    let ids: BTreeMap<&str, _> =
+
+    // The fetched offsets come without the ids of their topics.
+    let topic_ids: BTreeMap<&str, _> =
         metadata.topics.iter().map(|topic| (topic.name.as_str(), topic.id)).collect();
-    for (place, position) in all.values_mut().flatten().flatten() {
-        position.topic_id = ids.get(&*place.topic).copied().flatten();
+    for positions in by_group.values_mut().flatten() {
+        for (place, position) in positions {
+            position.topic_id = topic_ids.get(&*place.topic).copied().flatten();
+        }
     }
+
     // Brokers leave out the offsets in topics that the user may not describe.
     for (group, place, position) in missing {
         if metadata.existing_topic(&place.topic).is_err_and(|error| is_forbidden(&error))
-            && let Some(Ok(positions)) = all.get_mut(&group)
+            && let Some(Ok(positions)) = by_group.get_mut(&group)
         {
             positions.insert(place, position);
         }
     }
-    Ok(all)
+    Ok(by_group)
 }
 
-/// Converts the answer for one group, and takes its partitions out of `known`.
-fn fetched(commits: Commits, known: &mut Positions) -> Positions {
-    let convert = |(one, commit): (milepost_client::TopicPartition, Result<Option<groups::Committed>, _>)| {
-        let place = Place::new(one.topic, one.partition);
-        let known = known.remove(&place);
-        let position = match commit {
-            Ok(Some(groups::Committed { offset, leader_epoch, metadata })) => {
-                let metadata = (!metadata.is_empty()).then(|| metadata.into());
+/// Converts the answer for one group to positions, and removes the answered partitions from `known`.
+fn to_positions(commits: Commits, known: &mut Positions) -> Positions {
+    let mut positions = Positions::new();
+    for (partition, commit) in commits {
+        let place = Place::new(partition.topic, partition.partition);
+        let known_position = known.remove(&place);
+        let position = match (commit, known_position) {
+            (Ok(Some(groups::Committed { offset, leader_epoch, metadata })), _) => {
+                let metadata = if metadata.is_empty() { None } else { Some(metadata.into()) };
                 Position { offset, leader_epoch, metadata, topic_id: None }
             }
-            Ok(None) => known.filter(|known| known.offset < Offset::ZERO).unwrap_or(Position::at(Offset(-1))),
-            Err(_) => known?,
+            // A partition that is listed without an offset has a negative one. If the recorder knows which, that is no change.
+            (Ok(None), Some(known)) if known.offset < Offset::ZERO => known,
+            (Ok(None), _) => Position::at(Offset(-1)),
+            // An error for a single partition must not look like a deletion of its offset.
+            (Err(_), Some(known)) => known,
+            (Err(_), None) => continue,
         };
-        Some((place, position))
-    };
-    commits.into_iter().filter_map(convert).collect()
+        positions.insert(place, position);
+    }
+    positions
 }

@@ -1,12 +1,12 @@
 //! Records the history of any cluster into a folder or topic, for `milepost record` and the exporter.
 //!
-//! It follows `__consumer_offsets`, or polls if it cannot read that. A cluster that is away loses nothing: the recording goes on
-//! where it was. After a failed write it begins again from what the history has, as after a crash.
+//! The recording follows `__consumer_offsets`, or polls if it cannot read that topic. While the cluster is unreachable nothing is lost,
+//! because the recording goes on where it was. After a failed write it begins again from what the history has, as after a crash.
 
+mod durable_recorder;
 mod fetching;
 mod following;
 mod polling;
-mod tape;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,9 +18,9 @@ use milepost_model::{ClockWatch, Instant, Now, Timestamp};
 use super::kept::{self, HistoryError, Limits, Location};
 use super::offsets_log::{self, TOPIC, is_forbidden};
 use crate::recorded::words;
+use durable_recorder::DurableRecorder;
 use following::Following;
 use polling::Polling;
-use tape::Tape;
 
 /// The pause after a failure.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -34,22 +34,22 @@ const NOTES_MAX: usize = 100;
 pub struct Options {
     /// The folder or topic.
     pub location: Location,
-    /// How much it keeps.
+    /// How much the history keeps.
     pub limits: Limits,
     /// The time between fine samples.
     pub interval: Duration,
-    /// The time between polls, if it must poll.
+    /// The time between polls, if the recording polls.
     pub poll_interval: Duration,
-    /// Whether it polls although it could follow.
+    /// Whether to poll even if `__consumer_offsets` can be read.
     pub always_polls: bool,
 }
 
 /// The program that records.
 pub trait Host {
-    /// The time.
+    /// Returns the current time.
     fn now(&self) -> Now;
 
-    /// A new random number.
+    /// Returns a new random number.
     fn seed(&self) -> u128;
 
     /// Receives an event after it was stored.
@@ -60,34 +60,37 @@ pub trait Host {
 }
 
 /// Why a step has failed.
-enum Setback {
-    /// The recorder is intact.
+enum StepError {
+    /// A request to the cluster has failed. The recorder is intact.
     Reading(ClientError),
-    /// The recorder may be ahead of its history.
+    /// The history could not be opened or written. The recorder may be ahead of what is stored.
     Writing(HistoryError),
     /// The user has got or lost the right to read `__consumer_offsets`, or the address leads to another cluster.
     Changed,
 }
 
-impl From<ClientError> for Setback {
+impl From<ClientError> for StepError {
     fn from(error: ClientError) -> Self {
         Self::Reading(error)
     }
 }
 
+/// How a session learns of commits.
 enum Input {
     Following(Box<Following>),
     Polling(Polling),
 }
 
-/// One recorder, from its restore until a failed write.
+/// The life of one recorder, from its restore until a write fails or the cluster changes.
 struct Session {
-    tape: Tape,
+    durable: DurableRecorder,
     input: Input,
     clock: ClockWatch,
+    /// When old chunks are removed next.
     thin_at: Instant,
-    /// Whether the recorder has caught up once. Until then it writes no cursor, which might claim too much.
-    has_begun: bool,
+    /// Whether the recorder has caught up once. Until then it writes no cursor, because that might claim commits that it has not seen.
+    has_caught_up: bool,
+    /// The notes that the user has already been given.
     noted: BTreeSet<String>,
 }
 
@@ -109,44 +112,57 @@ impl Recording {
         Ok(Self { options, session: Some(session), problem: None })
     }
 
-    /// Records for a moment. It reports a cluster that is away as a note, and tries again in the next step.
+    /// Records for a moment. If the cluster is unreachable, the host gets a note, and the next step tries again.
     ///
     /// # Errors
     /// [`ClientError::Stopped`], or the history cannot be written any more.
     pub fn step(&mut self, cluster: &mut Cluster, host: &mut dyn Host) -> Result<(), HistoryError> {
-        let outcome = match &mut self.session {
-            Some(session) => session.step(cluster, host),
-            None => Session::open(cluster, &self.options, host)
-                .map_err(Setback::Writing)
-                .and_then(|session| self.session.insert(session).step(cluster, host)),
+        let Err(failure) = self.step_session(cluster, host) else {
+            if self.problem.take().is_some() {
+                host.on_note("the recording goes on");
+            }
+            return Ok(());
         };
-        if matches!(outcome, Err(Setback::Writing(_) | Setback::Changed)) {
+
+        // The recorder no longer fits its history or its cluster, so the next step restores a new one.
+        if matches!(failure, StepError::Writing(_) | StepError::Changed) {
             self.session = None;
         }
-        let error = match outcome {
-            Ok(()) => {
-                if self.problem.take().is_some() {
-                    host.on_note("the recording goes on");
-                }
-                return Ok(());
+        match failure {
+            StepError::Changed => {}
+            StepError::Reading(error) => self.report_problem(&error, host),
+            // A history in a topic is unreachable while the cluster is. But waiting does not help if the user may not use that topic.
+            StepError::Writing(HistoryError::Cluster(error)) if !is_forbidden(&error) => {
+                self.report_problem(&error, host);
             }
-            Err(Setback::Changed) => return Ok(cluster.pause(RETRY_PAUSE)?),
-            Err(Setback::Reading(error)) => error,
-            Err(Setback::Writing(HistoryError::Cluster(error))) if !is_forbidden(&error) => error,
-            Err(Setback::Writing(error)) => return Err(error),
-        };
+            StepError::Writing(error) => return Err(error),
+        }
+        cluster.pause(RETRY_PAUSE)?;
+        Ok(())
+    }
+
+    /// Runs a step of the session, and first opens a session if there is none.
+    fn step_session(&mut self, cluster: &mut Cluster, host: &mut dyn Host) -> Result<(), StepError> {
+        if let Some(session) = &mut self.session {
+            return session.step(cluster, host);
+        }
+        let session = Session::open(cluster, &self.options, host).map_err(StepError::Writing)?;
+        self.session.insert(session).step(cluster, host)
+    }
+
+    /// Tells the user why the recording waits, unless the previous step has failed for the same reason.
+    fn report_problem(&mut self, error: &ClientError, host: &mut dyn Host) {
         let problem = Some(error.to_string());
         if !matches!(error, ClientError::Stopped) && problem != self.problem {
             host.on_note(&format!("the recording waits: {error}"));
             self.problem = problem;
         }
-        Ok(cluster.pause(RETRY_PAUSE)?)
     }
 
-    /// The time until which the history has each event, or a gap.
+    /// Returns the time until which the history has each event, or has noted a gap.
     #[must_use]
     pub fn through(&self) -> Option<Timestamp> {
-        self.session.as_ref()?.tape.recorder.through()
+        self.session.as_ref()?.durable.recorder.through()
     }
 
     /// Stores the last positions, so that the next start has little to read again.
@@ -154,89 +170,122 @@ impl Recording {
     /// # Errors
     /// If the history cannot be written.
     pub fn finish(self, cluster: &mut Cluster, host: &mut dyn Host) -> Result<(), HistoryError> {
-        let Some(Session { mut tape, has_begun, .. }) = self.session else { return Ok(()) };
-        tape.writer.ignore_stop();
-        if has_begun {
-            tape.recorder.sample_now();
-            tape.sample(cluster, host)?;
+        let Some(Session { mut durable, has_caught_up, .. }) = self.session else { return Ok(()) };
+        durable.writer.ignore_stop();
+        if has_caught_up {
+            durable.recorder.sample_now();
+            durable.sample(cluster, host)?;
         }
-        tape.store(host)
+        durable.store(host)
     }
 }
 
-/// The id of the cluster, and the refusal if the user may not read `__consumer_offsets`.
-fn probe(cluster: &mut Cluster) -> Result<(String, Option<ClientError>), ClientError> {
+/// The result of an attempt to read `__consumer_offsets`.
+struct Probe {
+    cluster_id: String,
+    /// The error, if the user may not read the topic or the cluster hides it.
+    refusal: Option<ClientError>,
+}
+
+/// Finds out whether the user may read `__consumer_offsets`.
+fn probe(cluster: &mut Cluster) -> Result<Probe, ClientError> {
     let metadata = cluster.metadata(Some(&[TOPIC]))?;
     let ends = offsets_log::ends(cluster, &metadata, None);
     let refusal = match ends.and_then(|ends| offsets_log::check_right(cluster, &ends)) {
+        Ok(()) => None,
         Err(error) if offsets_log::is_hidden(&error) => Some(error),
-        // A partition that is away shows nothing about the right. The first fetch will.
+        // An unavailable partition shows nothing about the user's rights. The first fetch will.
         Err(error) if error.is_transient() => None,
-        outcome => outcome.map(|()| None)?,
+        Err(error) => return Err(error),
     };
-    Ok((offsets_log::cluster_id(&metadata).to_owned(), refusal))
+    Ok(Probe { cluster_id: offsets_log::cluster_id(&metadata).to_owned(), refusal })
 }
 
 impl Session {
+    /// Decides between following and polling, and restores a recorder from the history.
     fn open(cluster: &mut Cluster, options: &Options, host: &mut dyn Host) -> Result<Self, HistoryError> {
-        let (cluster_id, refusal) = probe(cluster)?;
-        let refusal = refusal
-            .map(|error| error.to_string())
-            .or(options.always_polls.then(|| "--poll is given".to_owned()));
+        let Probe { cluster_id, refusal } = probe(cluster)?;
+        let reason_to_poll = match refusal {
+            Some(error) => Some(error.to_string()),
+            None if options.always_polls => Some("--poll is given".to_owned()),
+            None => None,
+        };
+
         let (mut writer, mut logs) = options.location.open_to_write(cluster, options.limits)?;
-        writer.take_notes().iter().for_each(|note| host.on_note(note));
+        for note in writer.take_notes() {
+            host.on_note(&note);
+        }
+
         let settings = Settings {
             sample_interval_ms: u64::try_from(options.interval.as_millis()).unwrap_or(u64::MAX).max(1),
             writes_heartbeats: true,
-            is_polling: refusal.is_some(),
+            is_polling: reason_to_poll.is_some(),
             ..Settings::new(&cluster_id, host.seed())
         };
         let recorder = kept::restore(&mut *logs, settings)?;
         let now = host.now();
-        recorder.damage().iter().for_each(|damage| host.on_note(&words::damage(*damage)));
-        let input = match refusal {
+        for damage in recorder.damage() {
+            host.on_note(&words::damage(*damage));
+        }
+
+        let input = match reason_to_poll {
             None => Input::Following(Box::default()),
-            Some(refusal) => {
-                host.on_note(&polling::warning(&refusal, options.poll_interval));
-                Input::Polling(Polling::new(options.poll_interval, (!options.always_polls).then_some(now)))
+            Some(reason) => {
+                host.on_note(&polling::warning(&reason, options.poll_interval));
+                // If the user has asked for polling, the recording never tries to follow instead.
+                let refused_at = if options.always_polls { None } else { Some(now) };
+                Input::Polling(Polling::new(options.poll_interval, refused_at))
             }
         };
         Ok(Self {
-            tape: Tape::new(cluster_id, recorder, writer),
+            durable: DurableRecorder::new(cluster_id, recorder, writer),
             input,
             clock: ClockWatch::of_old_data(now, kept::last_written(&*logs)),
             thin_at: Instant::default(),
-            has_begun: false,
+            has_caught_up: false,
             noted: BTreeSet::new(),
         })
     }
 
-    fn step(&mut self, cluster: &mut Cluster, host: &mut dyn Host) -> Result<(), Setback> {
-        let (through, mut notes) = (self.tape.recorder.through(), Vec::new());
+    /// Takes in new commits and stores their events. Also takes samples and removes old chunks, if that is due.
+    fn step(&mut self, cluster: &mut Cluster, host: &mut dyn Host) -> Result<(), StepError> {
+        let through_before = self.durable.recorder.through();
+        let mut notes = Vec::new();
         let outcome = match &mut self.input {
-            Input::Following(following) => following.step(&mut self.tape, cluster, host),
-            Input::Polling(polling) => polling
-                .step(&mut self.tape, cluster, host, &mut notes, &|cluster| Ok(probe(cluster)?.1.is_none())),
+            Input::Following(following) => following.step(&mut self.durable, cluster, host),
+            Input::Polling(polling) => {
+                let may_follow = |cluster: &mut Cluster| Ok(probe(cluster)?.refusal.is_none());
+                polling.step(&mut self.durable, cluster, host, &mut notes, &may_follow)
+            }
         };
-        if matches!(outcome, Err(Setback::Writing(_))) {
+
+        // Nothing more may be stored after a failed write. After any other error, what was found before it is still stored.
+        if matches!(outcome, Err(StepError::Writing(_))) {
             return outcome;
         }
-        self.has_begun |= self.tape.recorder.through() != through;
-        self.tape.store(host).map_err(Setback::Writing)?;
+        if self.durable.recorder.through() != through_before {
+            self.has_caught_up = true;
+        }
+        self.durable.store(host).map_err(StepError::Writing)?;
         outcome?;
+
         let now = host.now();
         let clock = self.clock.look(now);
-        if self.has_begun && self.tape.recorder.next_deadline() <= now.monotonic {
-            self.tape.note_logs(cluster, host)?;
-            self.tape.sample(cluster, host).map_err(Setback::Writing)?;
+        if self.has_caught_up && self.durable.recorder.next_deadline() <= now.monotonic {
+            self.durable.note_logs(cluster, host)?;
+            self.durable.sample(cluster, host).map_err(StepError::Writing)?;
         }
-        if self.has_begun && self.thin_at <= now.monotonic {
+
+        if self.has_caught_up && self.thin_at <= now.monotonic {
             self.thin_at = now.monotonic.plus_ms(THIN_INTERVAL_MS);
-            notes.extend(self.tape.writer.thin(clock.settled()).map_err(|error| match error {
-                HistoryError::Cluster(error) => Setback::Reading(error),
-                error => Setback::Writing(error),
-            })?);
+            match self.durable.writer.thin(clock.settled()) {
+                Ok(writer_notes) => notes.extend(writer_notes),
+                // No chunk was lost, so the recorder is intact.
+                Err(HistoryError::Cluster(error)) => return Err(StepError::Reading(error)),
+                Err(error) => return Err(StepError::Writing(error)),
+            }
         }
+
         for note in notes {
             if self.noted.len() < NOTES_MAX && self.noted.insert(note.clone()) {
                 host.on_note(&note);

@@ -8,8 +8,8 @@ use milepost_client::{ClientError, Cluster};
 use milepost_history::Members;
 use milepost_model::{Instant, Now};
 
-use super::tape::Tape;
-use super::{Host, Setback, fetching};
+use super::durable_recorder::DurableRecorder;
+use super::{Host, StepError, fetching};
 use crate::collect::GROUPS_AT_ONCE;
 use crate::history::offsets_log::TOPIC;
 
@@ -20,7 +20,7 @@ const PROBE_INTERVAL_MS: u64 = 300_000;
 /// A poll that comes this much too late, as after the sleep of a laptop, leaves a gap.
 const LATE_MS: u64 = 60_000;
 
-/// What polling cannot see.
+/// Returns the warning that tells the user why the recorder polls, and what polling cannot see.
 pub(super) fn warning(refusal: &str, interval: Duration) -> String {
     format!(
         "{refusal}; so the recorder polls every {} s. It sees only the groups and topics that this user may describe, misses \
@@ -34,97 +34,118 @@ pub(super) struct Polling {
     interval_ms: u64,
     next_poll: Instant,
     next_probe: Option<Instant>,
-    /// Whether the last poll of this recorder was complete.
-    is_unbroken: bool,
+    /// Whether the previous poll of this recorder was complete.
+    was_last_poll_complete: bool,
 }
 
 impl Polling {
-    /// `refused`: when the cluster refused to be followed, if that is the reason.
-    pub(super) fn new(interval: Duration, refused: Option<Now>) -> Self {
+    /// `refused_at` is when the cluster refused to let us read `__consumer_offsets`. With it, the poller regularly tries that again.
+    pub(super) fn new(interval: Duration, refused_at: Option<Now>) -> Self {
         Self {
             interval_ms: u64::try_from(interval.as_millis()).unwrap_or(u64::MAX),
             next_poll: Instant::default(),
-            next_probe: refused.map(|time| time.monotonic.plus_ms(PROBE_INTERVAL_MS)),
-            is_unbroken: false,
+            next_probe: refused_at.map(|time| time.monotonic.plus_ms(PROBE_INTERVAL_MS)),
+            was_last_poll_complete: false,
         }
     }
 
-    /// Polls if it is time. `may_follow` asks the cluster whether the user has got the right meanwhile.
+    /// Polls all groups if that is due, and otherwise waits a moment. `may_follow` asks the cluster whether the user may read
+    /// `__consumer_offsets` by now.
     pub(super) fn step(
         &mut self,
-        tape: &mut Tape,
+        durable: &mut DurableRecorder,
         cluster: &mut Cluster,
         host: &mut dyn Host,
         notes: &mut Vec<String>,
         may_follow: &dyn Fn(&mut Cluster) -> Result<bool, ClientError>,
-    ) -> Result<(), Setback> {
+    ) -> Result<(), StepError> {
         let now = host.now();
         if now.monotonic < self.next_poll {
-            return Ok(
-                cluster.pause(WAIT.min(Duration::from_micros(self.next_poll.us_since(now.monotonic))))?
-            );
+            let until_poll = Duration::from_micros(self.next_poll.us_since(now.monotonic));
+            cluster.pause(WAIT.min(until_poll))?;
+            return Ok(());
         }
-        let limit = self.interval_ms.saturating_add(LATE_MS).cast_signed();
-        let is_in_time = tape.recorder.through().is_some_and(|through| now.wall <= through.plus_ms(limit));
-        let has_gap = !(std::mem::take(&mut self.is_unbroken) && is_in_time);
+
+        // The history has a gap if the previous poll failed or this one comes much too late. This poll counts as failed until its end.
+        let limit_ms = self.interval_ms.saturating_add(LATE_MS).cast_signed();
+        let is_in_time =
+            durable.recorder.through().is_some_and(|through| now.wall <= through.plus_ms(limit_ms));
+        let has_gap = !self.was_last_poll_complete || !is_in_time;
+        self.was_last_poll_complete = false;
+
         if self.next_probe.is_some_and(|due| due <= now.monotonic) {
             self.next_probe = Some(now.monotonic.plus_ms(PROBE_INTERVAL_MS));
             if may_follow(cluster)? {
-                return Err(Setback::Changed);
+                return Err(StepError::Changed);
             }
         }
-        tape.metadata(cluster)?;
-        tape.watch_starts(cluster, host)?;
+        durable.checked_metadata(cluster)?;
+        durable.watch_starts(cluster, host)?;
+
         let now = host.now();
         let listed = groups::list(cluster, &ListFilter::default())?;
         if has_gap {
-            tape.recorder.note_missed_polls(now.wall);
+            durable.recorder.note_missed_polls(now.wall);
         }
-        let listed_names = listed.groups.into_values().filter(|one| one.kind != Some(GroupKind::Share));
-        let mut names: BTreeSet<String> = listed_names.map(|one| one.group).collect();
-        names.extend(tape.recorder.groups().map(ToString::to_string));
+
+        // Share groups have no committed offsets. Known groups are polled even if they are not listed, so that their deletion is seen.
+        let with_offsets =
+            listed.groups.into_values().filter(|listing| listing.kind != Some(GroupKind::Share));
+        let mut names: BTreeSet<String> = with_offsets.map(|listing| listing.group).collect();
+        names.extend(durable.recorder.groups().map(ToString::to_string));
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+
         let mut errors = listed.refused;
-        for part in Vec::from_iter(names.iter().map(String::as_str)).chunks(GROUPS_AT_ONCE) {
-            errors.extend(poll(tape, cluster, host, part)?);
+        for part in names.chunks(GROUPS_AT_ONCE) {
+            errors.extend(poll_groups(durable, cluster, host, part)?);
         }
+
+        // A transient error fails the poll, which is then repeated. A lasting one, such as a missing right, only leads to a note.
         if let Some(error) = errors.iter().find(|error| error.is_transient()) {
             return Err(error.clone().into());
         }
-        notes.extend(errors.first().map(|error| format!("the recorder cannot see all groups: {error}")));
-        tape.caught_up(cluster, now.wall);
-        (self.is_unbroken, self.next_poll) = (true, now.monotonic.plus_ms(self.interval_ms));
+        if let Some(error) = errors.first() {
+            notes.push(format!("the recorder cannot see all groups: {error}"));
+        }
+
+        durable.caught_up(cluster, now.wall);
+        self.was_last_poll_complete = true;
+        self.next_poll = now.monotonic.plus_ms(self.interval_ms);
         Ok(())
     }
 }
 
 /// Passes the offsets of these groups to the recorder. Returns the errors of single groups.
-fn poll(
-    tape: &mut Tape,
+fn poll_groups(
+    durable: &mut DurableRecorder,
     cluster: &mut Cluster,
     host: &mut dyn Host,
     names: &[&str],
-) -> Result<Vec<ClientError>, Setback> {
-    let positions = fetching::positions(cluster, &mut tape.recorder, names)?;
+) -> Result<Vec<ClientError>, StepError> {
+    let positions = fetching::positions(cluster, &mut durable.recorder, names)?;
     let time = host.now().wall;
-    // Members come second, so that the commit of one who has just joined does not look like a reset.
-    let mut described = groups::describe(cluster, names)?;
+    // The members are read after the offsets, so that the commit of a member that has just joined does not look like a reset.
+    let mut descriptions = groups::describe(cluster, names)?;
+
     let mut errors = Vec::new();
     for (group, positions) in positions {
-        let Some(description) = described.remove(&group) else { continue };
-        match positions.and_then(|positions| Ok((positions, members(&description?)))) {
-            Ok((positions, members)) => {
-                tape.with(cluster, |recorder, context| {
+        let Some(description) = descriptions.remove(&group) else { continue };
+        match (positions, description) {
+            (Ok(positions), Ok(description)) => {
+                let members = membership(&description);
+                durable.with_context(cluster, |recorder, context| {
                     recorder.observe(&group, members, &positions, time, context);
                 });
-                tape.make_room(host)?;
+                durable.store_if_full(host)?;
             }
-            Err(error) => errors.push(error),
+            (Err(error), _) | (_, Err(error)) => errors.push(error),
         }
     }
     Ok(errors)
 }
 
-fn members(group: &GroupDescription) -> Members {
+/// Tells whether a group has members, has had some, or never had any. A classic group gets its protocol type from its first member.
+fn membership(group: &GroupDescription) -> Members {
     if !group.members.is_empty() {
         Members::Active
     } else if !group.exists() || (group.kind == GroupKind::Classic && group.protocol_type.is_empty()) {
