@@ -1,7 +1,7 @@
 //! Translates positions between logs that have the same records at other offsets, by the timestamps of the records.
 //!
-//! If the other log has the record at the position, a translation may lie before the true position, never after it. Without a timestamp
-//! there is none.
+//! If the other log has the record at the position, a translation may lie before the true position, but never after it. A position
+//! without a timestamp cannot be translated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,38 +24,48 @@ pub enum Landmark {
     Next(Timestamp),
     /// The timestamp of a record that the group has read, for a group that has caught up.
     Previous(Timestamp),
-    /// Nothing does, for this reason.
+    /// Nothing identifies the position, for this reason.
     Unknown(Reason),
 }
 
 impl Landmark {
-    /// That of an offset for which a file has no timestamp.
+    /// Returns the landmark of an offset for which a file has no timestamp.
     #[must_use]
     pub fn without_time(offset: Offset) -> Self {
         let why = "the file has no record time for it; group export writes one while the log has the record";
-        Self::unknown(offset, Reason::other(why))
+        Self::start_or_unknown(offset, Reason::other(why))
     }
 
-    /// That of a committed offset in a snapshot.
+    /// Returns the landmark of a committed offset in a snapshot.
     #[must_use]
+    #[deprecated(note = "RENAME from_snapshot")]
     pub fn of_place(place: &Place, offset: Offset) -> Self {
-        let known = place.record_time.map(Self::Next).or(place.previous_record_time.map(Self::Previous));
-        known.unwrap_or_else(|| Self::without_time(offset))
+        if let Some(time) = place.record_time {
+            Self::Next(time)
+        } else if let Some(time) = place.previous_record_time {
+            Self::Previous(time)
+        } else {
+            Self::without_time(offset)
+        }
     }
 
-    /// Whether a search found no record with this timestamp, so that the group may miss records. A log may well begin after the last
-    /// record that the group has read, but not after the next one.
+    /// Whether a search has found no record with this timestamp, so that the group may miss records.
     pub(crate) fn is_missed(&self, found: &Found, log_start: Offset) -> bool {
-        let (Self::Next(time) | Self::Previous(time)) = self else { return false };
-        (found.offset > log_start || matches!(self, Self::Next(_))) && found.timestamp != Some(*time)
+        match self {
+            Self::Next(time) => found.timestamp != Some(*time),
+            // It does no harm if the log begins after the last record that the group has read.
+            Self::Previous(time) => found.offset > log_start && found.timestamp != Some(*time),
+            Self::Start | Self::Unknown(_) => false,
+        }
     }
 
-    fn unknown(offset: Offset, why: Reason) -> Self {
+    /// Returns the landmark of an offset without a timestamp. Offset 0 needs none, because the group has read nothing.
+    fn start_or_unknown(offset: Offset, why: Reason) -> Self {
         if offset == Offset::ZERO { Self::Start } else { Self::Unknown(why) }
     }
 }
 
-/// The landmarks of these committed offsets.
+/// Reads the landmarks of these committed offsets from the logs.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -63,30 +73,42 @@ pub fn landmarks(
     cluster: &mut Cluster,
     committed: &BTreeMap<TopicPartition, Committed>,
 ) -> Result<BTreeMap<TopicPartition, Landmark>, ClientError> {
-    let places: BTreeMap<TopicPartition, Offset> =
-        committed.iter().map(|(one, committed)| (one.clone(), committed.offset)).collect();
-    let nexts = stamps::first_committed_at(cluster, &places)?;
-    let caught_up = nexts.iter().filter(|(_, next)| matches!(next, Ok(None))).map(|(one, _)| one.clone());
-    let logs = collect::logs(cluster, caught_up.collect::<BTreeSet<_>>())?;
-    let read = logs
+    let positions: BTreeMap<TopicPartition, Offset> =
+        committed.iter().map(|(partition, committed)| (partition.clone(), committed.offset)).collect();
+    let next_records = stamps::first_committed_at(cluster, &positions)?;
+
+    // Where the group has caught up, there is no next record, so the last record that it has read serves instead.
+    let caught_up: BTreeSet<TopicPartition> = next_records
         .iter()
-        .filter_map(|(one, log)| Some((one.clone(), log.as_ref().ok()?.start.offset..places[one])));
-    let mut previous = stamps::last_in(cluster, &read.collect())?;
-    let landmark = |(one, next): (TopicPartition, Result<Option<stamps::Stamp>, ClientError>)| {
-        let found = match previous.remove(&one) {
-            Some(last) => last.map(|last| last?.timestamp.map(Landmark::Previous)),
-            None => next.map(|next| next?.timestamp.map(Landmark::Next)),
+        .filter(|(_, next)| matches!(next, Ok(None)))
+        .map(|(partition, _)| partition.clone())
+        .collect();
+    let mut read_ranges = BTreeMap::new();
+    for (partition, log) in collect::logs(cluster, caught_up)? {
+        if let Ok(log) = log {
+            let range = log.start.offset..positions[&partition];
+            read_ranges.insert(partition, range);
+        }
+    }
+    let mut previous_records = stamps::last_in(cluster, &read_ranges)?;
+
+    let mut landmarks = BTreeMap::new();
+    for (partition, next) in next_records {
+        let found = match previous_records.remove(&partition) {
+            Some(previous) => previous.map(|record| record?.timestamp.map(Landmark::Previous)),
+            None => next.map(|record| record?.timestamp.map(Landmark::Next)),
         };
         let landmark = match found {
             Ok(Some(landmark)) => landmark,
-            Ok(None) => {
-                Landmark::unknown(places[&one], Reason::other("the log has no record with a timestamp there"))
-            }
-            Err(error) => Landmark::unknown(places[&one], error.into()),
+            Ok(None) => Landmark::start_or_unknown(
+                positions[&partition],
+                Reason::other("the log has no record with a timestamp there"),
+            ),
+            Err(error) => Landmark::start_or_unknown(positions[&partition], error.into()),
         };
-        (one, landmark)
-    };
-    Ok(nexts.into_iter().map(landmark).collect())
+        landmarks.insert(partition, landmark);
+    }
+    Ok(landmarks)
 }
 
 /// Dates each position of a snapshot by a committed record: the next one, or else the previous one, if it can be found.
@@ -94,51 +116,76 @@ pub fn landmarks(
 /// # Errors
 /// If the cluster does not answer.
 pub fn add_landmarks(cluster: &mut Cluster, snapshot: &mut Snapshot) -> Result<(), ClientError> {
-    let dated = |place: &Place| place.record_time.and(place.committed.as_ref()).map(|one| one.offset);
+    // A position that has a time is looked up again, because that time may come from a record that is not committed.
     let mut wanted: BTreeMap<TopicPartition, BTreeSet<Offset>> = BTreeMap::new();
     for place in snapshot.rows.iter().filter_map(|row| row.place.as_ref()) {
-        wanted.entry(place.partition.clone()).or_default().extend(dated(place));
+        wanted.entry(place.partition.clone()).or_default().extend(offset_if_dated(place));
     }
-    let nexts = stamps::next_at_each(cluster, wanted, Isolation::ReadCommitted)?;
+    let next_records = stamps::next_at_each(cluster, wanted, Isolation::ReadCommitted)?;
+
     for place in snapshot.rows.iter_mut().filter_map(|row| row.place.as_mut()) {
-        place.record_time =
-            match dated(place).and_then(|offset| nexts.get(&(place.partition.clone(), offset))) {
-                Some(stamps::Next::Record(stamp)) => stamp.timestamp,
-                _ => None,
-            };
+        let next =
+            offset_if_dated(place).and_then(|offset| next_records.get(&(place.partition.clone(), offset)));
+        place.record_time = match next {
+            Some(stamps::Next::Record(stamp)) => stamp.timestamp,
+            _ => None,
+        };
     }
     add_previous_times(cluster, snapshot)
 }
 
+/// Returns the committed offset of a position that has the time of its next record.
+fn offset_if_dated(place: &Place) -> Option<Offset> {
+    let committed = place.committed.as_ref()?;
+    if place.record_time.is_some() { Some(committed.offset) } else { None }
+}
+
+/// Gives each position without the time of a next record the time of the last record before it.
 fn add_previous_times(cluster: &mut Cluster, snapshot: &mut Snapshot) -> Result<(), ClientError> {
-    let read = |place: &Place| {
-        let (start, offset) = (place.log_start?, place.committed.as_ref()?.offset);
-        (place.record_time.is_none() && start < offset && offset <= place.log_end?).then_some((start, offset))
-    };
-    let mut open: BTreeMap<TopicPartition, BTreeSet<(Offset, Offset)>> = BTreeMap::new();
+    let mut pending: BTreeMap<TopicPartition, BTreeSet<(Offset, Offset)>> = BTreeMap::new();
     for place in snapshot.rows.iter().filter_map(|row| row.place.as_ref()) {
-        open.entry(place.partition.clone()).or_default().extend(read(place));
+        pending.entry(place.partition.clone()).or_default().extend(read_range_if_undated(place));
     }
+
+    // Groups may be at different offsets of a partition, but a lookup takes only one range for each. So there are several rounds.
     let mut times = BTreeMap::new();
     loop {
-        let next = open.iter_mut().filter_map(|(one, ranges)| Some((one.clone(), ranges.pop_last()?)));
-        let round: BTreeMap<_, _> = next.map(|(one, (start, end))| (one, start..end)).collect();
+        let mut round = BTreeMap::new();
+        for (partition, ranges) in &mut pending {
+            if let Some((start, end)) = ranges.pop_last() {
+                round.insert(partition.clone(), start..end);
+            }
+        }
         if round.is_empty() {
             break;
         }
-        for (one, last) in stamps::last_in(cluster, &round)? {
-            match last {
-                Ok(last) => drop(times.insert((round[&one].end, one), last.and_then(|last| last.timestamp))),
-                // The other offsets would fail too. An import by time names the partition.
-                Err(_) => drop(open.remove(&one)),
+
+        for (partition, answer) in stamps::last_in(cluster, &round)? {
+            if let Ok(last) = answer {
+                let position = round[&partition].end;
+                times.insert((position, partition), last.and_then(|last| last.timestamp));
+            } else {
+                // The partition's other offsets would fail too. An import by time will name the partition.
+                pending.remove(&partition);
             }
         }
     }
+
     for place in snapshot.rows.iter_mut().filter_map(|row| row.place.as_mut()) {
-        place.previous_record_time =
-            read(place).and_then(|(_, end)| *times.get(&(end, place.partition.clone()))?);
+        place.previous_record_time = match read_range_if_undated(place) {
+            Some((_, position)) => times.get(&(position, place.partition.clone())).copied().flatten(),
+            None => None,
+        };
     }
     Ok(())
+}
+
+/// Returns the start of the log and the committed offset, if the position has no time yet and the log has records before it.
+fn read_range_if_undated(place: &Place) -> Option<(Offset, Offset)> {
+    let start = place.log_start?;
+    let end = place.log_end?;
+    let offset = place.committed.as_ref()?.offset;
+    if place.record_time.is_none() && start < offset && offset <= end { Some((start, offset)) } else { None }
 }
 
 /// Finds the landmarks in these logs. Their ends must be from before this call, so that no new record lies before an end.
@@ -147,47 +194,63 @@ pub(crate) fn translate(
     landmarks: &BTreeMap<TopicPartition, Landmark>,
     logs: &Logs,
 ) -> Result<BTreeMap<TopicPartition, Result<Found, Reason>>, ClientError> {
-    let moment = |(one, landmark): (&TopicPartition, &Landmark)| match landmark {
-        Landmark::Next(time) | Landmark::Previous(time) => Some((one.clone(), Moment::Time(*time))),
-        Landmark::Start | Landmark::Unknown(_) => None,
-    };
-    let mut answers = offsets::look_up(cluster, &landmarks.iter().filter_map(moment).collect())?;
+    let mut moments = BTreeMap::new();
+    for (partition, landmark) in landmarks {
+        if let Landmark::Next(time) | Landmark::Previous(time) = landmark {
+            moments.insert(partition.clone(), Moment::Time(*time));
+        }
+    }
+    let mut answers = offsets::look_up(cluster, &moments)?;
+
     let mut translated = BTreeMap::new();
-    for (one, landmark) in landmarks {
-        let log =
-            logs.get(one).cloned().unwrap_or_else(|| Err(Reason::other(format!("no data about {one}"))));
-        let found = log.and_then(|log| match (answers.remove(one), landmark) {
-            // If no record is that late, the next one will be written at the end.
-            (Some(answer), _) => answer.map(|found| found.unwrap_or(log.end)).map_err(Reason::from),
+    for (partition, landmark) in landmarks {
+        let log = logs
+            .get(partition)
+            .cloned()
+            .unwrap_or_else(|| Err(Reason::other(format!("no data about {partition}"))));
+        let found = log.and_then(|log| match (answers.remove(partition), landmark) {
+            (Some(Ok(Some(found))), _) => Ok(found),
+            // No record is that late, so the next one will be written at the end.
+            (Some(Ok(None)), _) => Ok(log.end),
+            (Some(Err(error)), _) => Err(Reason::from(error)),
             (None, Landmark::Unknown(why)) if log.start.offset < log.end.offset => Err(Reason {
-                message: format!("{one}: cannot find the position by time: {why}; set it with group reset"),
+                message: format!(
+                    "{partition}: cannot find the position by time: {why}; set it with group reset"
+                ),
                 cause: why.cause.clone(),
             }),
             // The group has read nothing, or the log is empty and has only one position.
             (None, _) => Ok(log.start),
         });
-        translated.insert(one.clone(), found);
+        translated.insert(partition.clone(), found);
     }
-    pass_previous(cluster, landmarks, &mut translated)?;
+
+    step_past_read_records(cluster, landmarks, &mut translated)?;
     Ok(translated)
 }
 
-/// Moves past the first record with the timestamp of the previous one, which the group has read. That is certain only if a record
-/// precedes it directly: otherwise the log may have lost the previous record, and this is a later one of the same millisecond.
-fn pass_previous(
+/// Advances by one offset each translation that has landed on a record with the time of a [`Landmark::Previous`], because the group has
+/// read that record. This is certain only if another record directly precedes it. Otherwise the log may have lost the record that the
+/// group has read, and the found one may be a later record of the same millisecond.
+fn step_past_read_records(
     cluster: &mut Cluster,
     landmarks: &BTreeMap<TopicPartition, Landmark>,
     translated: &mut BTreeMap<TopicPartition, Result<Found, Reason>>,
 ) -> Result<(), ClientError> {
-    let before = |(one, found): (&TopicPartition, &Result<Found, Reason>)| {
-        let found = found.as_ref().ok()?;
-        let is_previous = landmarks[one] == Landmark::Previous(found.timestamp?);
-        (is_previous && found.offset > Offset::ZERO).then(|| (one.clone(), Offset(found.offset.0 - 1)))
-    };
-    let asked: BTreeMap<TopicPartition, Offset> = translated.iter().filter_map(before).collect();
-    for (one, stamp) in stamps::first_at(cluster, &asked)? {
-        if let (Ok(Some(stamp)), Some(Ok(found))) = (stamp, translated.get_mut(&one))
-            && stamp.offset == asked[&one]
+    let mut preceding_offsets = BTreeMap::new();
+    for (partition, found) in translated.iter() {
+        let Ok(found) = found else { continue };
+        let is_read_record =
+            found.timestamp.is_some_and(|time| landmarks[partition] == Landmark::Previous(time));
+        if is_read_record && found.offset > Offset::ZERO {
+            preceding_offsets.insert(partition.clone(), Offset(found.offset.0 - 1));
+        }
+    }
+
+    for (partition, stamp) in stamps::first_at(cluster, &preceding_offsets)? {
+        if let Ok(Some(stamp)) = stamp
+            && let Some(Ok(found)) = translated.get_mut(&partition)
+            && stamp.offset == preceding_offsets[&partition]
         {
             found.offset = Offset(found.offset.0.saturating_add(1));
         }

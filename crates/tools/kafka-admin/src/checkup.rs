@@ -14,7 +14,6 @@ use milepost_model::PartitionIndex;
 
 use crate::collect::{self, Detail, GROUPS_AT_ONCE};
 use crate::facts::{GroupFacts, PartitionFacts, Position};
-use crate::lag::PositionStatus;
 use crate::ledger::Ledger;
 use crate::offsets_topic::{Layout, OffsetsTopic, TOPIC as OFFSETS_TOPIC};
 use crate::reason::{Cause, Reason};
@@ -26,7 +25,7 @@ const UNSTABLE: &str = "UNSTABLE_OFFSET_COMMIT";
 /// The error of brokers for a topic that the user may not describe.
 const FORBIDDEN_TOPIC: &str = "TOPIC_AUTHORIZATION_FAILED";
 const MINUTE_MS: i64 = 60_000;
-/// How many of the groups and topics are named that a broker gave no answer about.
+/// The most groups and topics that are named in the message about a broker that did not answer.
 const NAMES_SHOWN: usize = 5;
 
 /// The collected facts, and the gaps in them.
@@ -41,7 +40,7 @@ pub struct Checkup {
     pub absent: BTreeSet<String>,
     /// The groups and topics that a broker gave no answer about, by the error of that broker.
     unanswered: BTreeMap<String, BTreeSet<String>>,
-    /// `None` if it is unusable.
+    /// The cluster's `__consumer_offsets`, or `None` if it does not exist or cannot be used.
     offsets_topic: Option<OffsetsTopic>,
 }
 
@@ -53,10 +52,10 @@ pub fn gather(cluster: &mut Cluster, names: &[String]) -> Result<Checkup, Client
     gather_with(cluster, names, &mut |_, _| Ok(()))
 }
 
-/// As [`gather`], with an observer.
+/// Collects like [`gather`], and shows each collected part of the groups to an observer.
 ///
 /// # Errors
-/// Also those of the observer.
+/// If the cluster does not answer, or the observer fails.
 pub fn gather_with(
     cluster: &mut Cluster,
     names: &[String],
@@ -66,19 +65,21 @@ pub fn gather_with(
     checkup.look_at_cluster(cluster)?;
     checkup.look_at_store(cluster)?;
     checkup.look_at_server(cluster)?;
+
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     for part in names.chunks(GROUPS_AT_ONCE) {
         let groups = collect::groups(cluster, part, Detail::Members)?;
         observer(cluster, &groups)?;
         checkup.look_at_groups(cluster, part, groups)?;
     }
+
     checkup.look_at_retentions(cluster)?;
     checkup.look_at_holds(cluster)?;
     checkup.look_at_topics(cluster)?;
     Ok(checkup)
 }
 
-/// A group's own retention, if it has one, as the rules take it.
+/// Converts a group's own retention, if it has one, to the form that the rules take.
 #[must_use]
 pub fn retention(own: Option<Retention>) -> doctor::Retention {
     match own {
@@ -88,7 +89,7 @@ pub fn retention(own: Option<Retention>) -> doctor::Retention {
     }
 }
 
-/// `background` has only the stalled tasks.
+/// Converts the state of a milepost server to facts. The caller must have asked only for the stalled tasks.
 fn server_facts(background: &Background) -> doctor::ServerFacts {
     let stalled = background.tasks.iter().map(|task| doctor::StalledTask {
         name: task.name.clone(),
@@ -102,7 +103,7 @@ fn server_facts(background: &Background) -> doctor::ServerFacts {
         .map(|max_bytes| doctor::Usage { bytes: background.state_bytes, max_bytes });
     doctor::ServerFacts {
         stalled_tasks: stalled.collect(),
-        full_journal: background.refuses_producers.then_some(journal),
+        full_journal: if background.refuses_producers { Some(journal) } else { None },
         large_checkpoint: background.near_checkpoint_limit().map(checkpoint),
         full_memory: if background.is_memory_full { memory } else { None },
     }
@@ -111,35 +112,39 @@ fn server_facts(background: &Background) -> doctor::ServerFacts {
 impl Checkup {
     /// Notes that facts about `what` are missing.
     pub fn miss(&mut self, what: &str, reason: Reason) {
-        if let Some(code) = reason.code().filter(|_| reason.is_of_absent_coordinator()) {
+        // This error concerns all groups of a coordinator, so they are reported together, like the groups of an unreachable broker.
+        if reason.is_of_absent_coordinator()
+            && let Some(code) = reason.code()
+        {
             let message = format!("their coordinator is not ready [{code}]");
             self.unanswered.entry(message).or_default().insert(what.to_owned());
             return;
         }
+
         match reason.cause {
             Cause::Unreachable => {
                 self.unanswered.entry(reason.message).or_default().insert(what.to_owned());
             }
             Cause::Refused(_) | Cause::Other => {
-                let place = self.refused.len();
-                self.refused.entry(reason.message).or_insert((place, reason.cause));
+                let rank = self.refused.len();
+                self.refused.entry(reason.message).or_insert((rank, reason.cause));
             }
         }
     }
 
-    /// The missing facts, and why. Everything that one broker did not answer is a single reason.
+    /// Returns the reasons why facts are missing. Everything that one broker did not answer makes a single reason.
     #[must_use]
     pub fn unseen(&self) -> Vec<Reason> {
         let mut refused: Vec<_> = self.refused.iter().collect();
-        refused.sort_by_key(|(_, (place, _))| *place);
-        let reason = |(message, (_, cause)): (&String, &(usize, Cause))| Reason {
-            message: message.clone(),
-            cause: cause.clone(),
-        };
-        let mut unseen: Vec<Reason> = refused.into_iter().map(reason).collect();
-        for (message, what) in &self.unanswered {
-            let named: Vec<&str> = what.iter().map(String::as_str).take(NAMES_SHOWN).collect();
-            let more = match what.len() - named.len() {
+        refused.sort_by_key(|(_, (rank, _))| *rank);
+
+        let mut unseen = Vec::new();
+        for (message, (_, cause)) in refused {
+            unseen.push(Reason { message: message.clone(), cause: cause.clone() });
+        }
+        for (message, subjects) in &self.unanswered {
+            let named: Vec<&str> = subjects.iter().map(String::as_str).take(NAMES_SHOWN).collect();
+            let more = match subjects.len() - named.len() {
                 0 => String::new(),
                 more => format!(" and {more} more"),
             };
@@ -149,14 +154,15 @@ impl Checkup {
         unseen
     }
 
+    /// Collects facts about the brokers, their settings and `__consumer_offsets`.
     fn look_at_cluster(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         let metadata = cluster.metadata(Some(&[OFFSETS_TOPIC]))?;
-        // With a topic, a cluster of milepost also lists its absent servers.
+        // The brokers are requested separately, because in an answer about a topic a milepost cluster also lists its absent servers.
         let brokers = cluster.metadata(Some(&[]))?.brokers;
-        let broker = brokers.first();
-        let facts = &mut self.facts.cluster;
-        facts.brokers = brokers.len();
-        facts.address = broker.map(|broker| broker.address.to_string()).unwrap_or_default();
+        self.facts.cluster.brokers = brokers.len();
+        self.facts.cluster.address =
+            brokers.first().map(|broker| broker.address.to_string()).unwrap_or_default();
+
         let settings = match topics::settings_of_a_broker(cluster, &brokers) {
             Some(Ok(settings)) => settings,
             Some(Err(ClientError::Stopped)) => return Err(ClientError::Stopped),
@@ -166,6 +172,7 @@ impl Checkup {
             }
             None => Settings::new(),
         };
+
         // The topic is created with the first commit, so it may not exist yet.
         match OffsetsTopic::in_metadata(cluster, &metadata).map_err(Reason::from) {
             Ok(topic) => self.offsets_topic = Some(topic),
@@ -178,7 +185,7 @@ impl Checkup {
         Ok(())
     }
 
-    /// A setting that the brokers do not report stays unknown.
+    /// Takes the facts from the settings of a broker. A setting that the broker does not report stays unknown.
     fn note_brokers(&mut self, layout: Layout, settings: &Settings) {
         let facts = &mut self.facts.cluster;
         facts.is_milepost = settings.keys().any(|name| name.starts_with("milepost."));
@@ -220,26 +227,26 @@ impl Checkup {
         Ok(())
     }
 
+    /// Adds the collected groups to the facts, and notes what is unknown about them.
     fn look_at_groups(
         &mut self,
         cluster: &mut Cluster,
         names: &[&str],
-        collected: Vec<crate::GroupFacts>,
+        collected: Vec<GroupFacts>,
     ) -> Result<(), ClientError> {
-        let mut stable = groups::committed(cluster, names, Pending::Refused)?;
+        // With this option, brokers refuse to tell the offsets that an open transaction is about to change.
+        let mut stable_offsets = groups::committed(cluster, names, Pending::Refused)?;
         for group in collected {
-            let pending: BTreeSet<_> = match stable.remove(&group.group) {
-                Some(Ok(commits)) => {
-                    let is_pending = |error: &ClientError| Reason::from(error).code() == Some(UNSTABLE);
-                    let refused =
-                        commits.into_iter().filter(|(_, commit)| commit.as_ref().is_err_and(is_pending));
-                    refused.map(|(one, _)| one).collect()
-                }
+            let pending = match stable_offsets.remove(&group.group) {
+                Some(Ok(commits)) => pending_partitions(commits),
                 // The group's own error is reported below.
                 Some(Err(_)) | None => BTreeSet::new(),
             };
-            let description = group.description.as_ref().and_then(|description| description.as_ref().err());
-            for reason in group.unknown.iter().chain(description) {
+
+            if let Some(reason) = &group.unknown {
+                self.miss(&group.group, reason.clone());
+            }
+            if let Some(Err(reason)) = &group.description {
                 self.miss(&group.group, reason.clone());
             }
             if group.known().is_some_and(|description| !description.exists()) {
@@ -247,20 +254,10 @@ impl Checkup {
                 self.absent.insert(group.group);
                 continue;
             }
-            for one in &group.partitions {
-                let log =
-                    one.log.as_ref().err().filter(|reason| group.unknown.is_none() && !reason.is_gone());
-                match log {
-                    // Report a topic that the user may not describe once, not for each partition.
-                    Some(reason) if reason.code() == Some(FORBIDDEN_TOPIC) => {
-                        let message =
-                            reason.message.replace(&one.partition.to_string(), &one.partition.topic);
-                        self.miss(&one.partition.topic, Reason { message, cause: reason.cause.clone() });
-                    }
-                    // A rule of `doctor` reports these.
-                    Some(reason) if reason.is_offline() => {}
-                    Some(reason) => self.miss(&one.partition.to_string(), reason.clone()),
-                    None => {}
+
+            if group.unknown.is_none() {
+                for facts in &group.partitions {
+                    self.note_unknown_log(facts);
                 }
             }
             self.facts.groups.push(group_facts(&group, &pending));
@@ -268,18 +265,40 @@ impl Checkup {
         Ok(())
     }
 
-    /// Asks only about groups that have settings, so that nobody needs the right to read the settings of the others.
+    /// Notes why the ends of a partition's log are unknown, if they are.
+    fn note_unknown_log(&mut self, facts: &PartitionFacts) {
+        let Err(reason) = &facts.log else { return };
+        // Rules of `doctor` report logs that are gone or offline.
+        if reason.is_gone() || reason.is_offline() {
+            return;
+        }
+
+        let partition = &facts.partition;
+        if reason.code() == Some(FORBIDDEN_TOPIC) {
+            // A topic that the user may not describe is reported once, not for each partition.
+            let message = reason.message.replace(&partition.to_string(), &partition.topic);
+            self.miss(&partition.topic, Reason { message, cause: reason.cause.clone() });
+        } else {
+            self.miss(&partition.to_string(), reason.clone());
+        }
+    }
+
+    /// Collects the groups' own retentions, which only milepost's server has. It asks only about groups that have settings, so that
+    /// nobody needs the right to read the settings of the others.
     fn look_at_retentions(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         if !self.facts.cluster.is_milepost {
             return Ok(());
         }
-        let special = groups::with_settings(cluster)?;
+        let with_settings = groups::with_settings(cluster)?;
         let names = self.facts.groups.iter().map(|group| group.group.as_str());
-        let names: Vec<&str> = names.filter(|name| special.contains(*name)).collect();
-        let mut found = groups::retention(cluster, &names)?;
+        let names: Vec<&str> = names.filter(|name| with_settings.contains(*name)).collect();
+
+        let mut answers = groups::retention(cluster, &names)?;
         for index in 0..self.facts.groups.len() {
-            let Some((name, found)) = found.remove_entry(&self.facts.groups[index].group) else { continue };
-            self.facts.groups[index].retention = match found {
+            let Some((name, answer)) = answers.remove_entry(&self.facts.groups[index].group) else {
+                continue;
+            };
+            self.facts.groups[index].retention = match answer {
                 Ok(found) => retention(found.and_then(groups::GroupRetention::of_group)),
                 Err(error) => {
                     self.miss(&name, Reason::from(error));
@@ -290,28 +309,25 @@ impl Checkup {
         Ok(())
     }
 
+    /// Collects the facts about protected groups. Their offsets never expire.
     fn look_at_holds(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        let holds = groups::holds(cluster);
-        let holds = self.or_missed("protected groups", holds)?;
+        let holds = self.or_missed("protected groups", groups::holds(cluster))?;
         for group in &mut self.facts.groups {
-            if let Some(hold @ &groups::Hold { max_bytes, unread_bytes, given_up_offsets, is_disk_low, .. }) =
-                holds.get(&group.group)
-            {
-                group.hold = Some(doctor::HoldFacts {
-                    topics: hold.topics.keys().cloned().collect(),
-                    max_bytes,
-                    held_bytes: hold.held().bytes,
-                    unread_bytes,
-                    given_up_offsets,
-                    is_disk_low,
-                });
-                group.retention = doctor::Retention::Forever;
-            }
+            let Some(hold) = holds.get(&group.group) else { continue };
+            group.hold = Some(doctor::HoldFacts {
+                topics: hold.topics.keys().cloned().collect(),
+                max_bytes: hold.max_bytes,
+                held_bytes: hold.held().bytes,
+                unread_bytes: hold.unread_bytes,
+                given_up_offsets: hold.given_up_offsets,
+                is_disk_low: hold.is_disk_low,
+            });
+            group.retention = doctor::Retention::Forever;
         }
         Ok(())
     }
 
-    /// Notes an error as missing facts about `what`.
+    /// Returns the value of `result`. After an error, it notes that facts about `what` are missing, and returns the default.
     ///
     /// # Errors
     /// [`ClientError::Stopped`].
@@ -341,7 +357,7 @@ impl Checkup {
         for index in 0..self.facts.groups.len() {
             match found.remove_entry(&self.facts.groups[index].group) {
                 Some((_, Ok(found))) => {
-                    self.facts.groups[index].suspects = found.into_iter().map(suspect).collect();
+                    self.facts.groups[index].suspects = found.into_iter().map(suspect_facts).collect();
                 }
                 Some((name, Err(error))) => self.miss(&name, Reason::from(error)),
                 None => {}
@@ -350,7 +366,7 @@ impl Checkup {
         Ok(())
     }
 
-    /// The partitions of `__consumer_offsets` with the records of the collected groups, and of those that do not exist.
+    /// Returns the partitions of `__consumer_offsets` that hold the records of the requested groups, including the absent ones.
     #[must_use]
     pub fn homes(&self) -> BTreeSet<PartitionIndex> {
         let Some(topic) = self.offsets_topic else { return BTreeSet::new() };
@@ -369,33 +385,37 @@ impl Checkup {
         self.facts.earlier = Some(doctor::Earlier::new(ms, before.facts.groups));
     }
 
-    /// Adds the facts from the records of `__consumer_offsets`. Only the partitions in `whole` were read to their end.
-    pub fn note(&mut self, ledger: &Ledger, whole: &BTreeSet<PartitionIndex>) {
+    /// Adds the facts from the records of `__consumer_offsets`. Only the partitions that were `read_to_end` count.
+    pub fn note(&mut self, ledger: &Ledger, read_to_end: &BTreeSet<PartitionIndex>) {
         let Some(topic) = self.offsets_topic else { return };
-        let mut unseen = Vec::new();
+        let mut without_records = Vec::new();
         for group in &mut self.facts.groups {
-            if !whole.contains(&topic.partition_of(&group.group)) {
+            if !read_to_end.contains(&topic.partition_of(&group.group)) {
                 continue;
             }
+
+            // If a group has offsets but no records, the cluster keeps its offsets somewhere else.
             let has_offsets = group
                 .partitions
                 .iter()
                 .any(|partition| matches!(partition.position, doctor::Position::Committed { .. }));
             if has_offsets && !ledger.has_group(&group.group) && self.facts.earlier.is_none() {
-                unseen.push(group.group.clone());
+                without_records.push(group.group.clone());
             }
+
             let rounds = ledger.rounds(&group.group);
-            (group.empty_since, group.rounds_without_progress) =
-                (rounds.empty_since, rounds.without_progress);
-            for one in &mut group.partitions {
-                let partition = TopicPartition::new(one.topic.as_str(), one.partition);
-                one.commits = ledger.commit(&group.group, &partition).copied();
+            group.empty_since = rounds.empty_since;
+            group.rounds_without_progress = rounds.without_progress;
+            for facts in &mut group.partitions {
+                let partition = TopicPartition::new(facts.topic.as_str(), facts.partition);
+                facts.commits = ledger.commit(&group.group, &partition).copied();
             }
         }
+
         self.facts.logs = ledger.logs(|group| topic.partition_of(group));
-        self.facts.logs.retain(|log| whole.contains(&log.partition));
-        if !unseen.is_empty() {
-            let groups = few(unseen.iter().map(String::as_str));
+        self.facts.logs.retain(|log| read_to_end.contains(&log.partition));
+        if !without_records.is_empty() {
+            let groups = few(without_records.iter().map(String::as_str));
             self.miss(OFFSETS_TOPIC, Reason::other(recorded::words::unseen_history(&groups)));
         }
     }
@@ -432,6 +452,7 @@ impl Checkup {
         Ok(())
     }
 
+    /// Returns the settings and replicas of the named topics that exist.
     fn topics(
         &mut self,
         cluster: &mut Cluster,
@@ -450,11 +471,11 @@ impl Checkup {
                 Settings::new()
             });
             let partitions = metadata.topic(&name).into_iter().flat_map(|topic| &topic.partitions);
-            let partitions = partitions.map(|one| doctor::Replicas {
-                partition: one.index,
-                all: one.replicas.len(),
-                in_sync: one.in_sync.len(),
-                has_leader: one.leader.is_some(),
+            let partitions = partitions.map(|partition| doctor::Replicas {
+                partition: partition.index,
+                all: partition.replicas.len(),
+                in_sync: partition.in_sync.len(),
+                has_leader: partition.leader.is_some(),
             });
             let facts = doctor::TopicFacts {
                 cleanup_policy: settings.get("cleanup.policy").cloned(),
@@ -470,19 +491,34 @@ impl Checkup {
     }
 }
 
-/// A group as the rules take it. An open transaction is about to change its offsets in the partitions `pending`.
+/// Returns the partitions for which the broker has answered that an open transaction is about to change the offset.
+fn pending_partitions(commits: groups::Commits) -> BTreeSet<TopicPartition> {
+    let is_pending = |error: &ClientError| Reason::from(error).code() == Some(UNSTABLE);
+    commits
+        .into_iter()
+        .filter(|(_, commit)| commit.as_ref().is_err_and(is_pending))
+        .map(|(partition, _)| partition)
+        .collect()
+}
+
+/// Converts a group to the form that the rules take. An open transaction is about to change its offsets in the partitions `pending`.
 #[must_use]
 pub fn group_facts(group: &GroupFacts, pending: &BTreeSet<TopicPartition>) -> doctor::GroupFacts {
     let known = group.known();
-    let partitions =
-        group.partitions.iter().map(|facts| partition(facts, pending.contains(&facts.partition))).collect();
+    let partitions = group
+        .partitions
+        .iter()
+        .map(|facts| partition_facts(facts, pending.contains(&facts.partition)))
+        .collect();
     doctor::GroupFacts {
         group: group.group.clone(),
         state: known.map(|description| description.state.clone()),
         members: known.map(|description| description.members.len()),
         subscribed: known.and_then(GroupDescription::subscribed),
         kind: known.and_then(kind),
-        guest: known.and_then(GroupDescription::guest).map(|one| (one.member_id.clone(), one.host.clone())),
+        guest: known
+            .and_then(GroupDescription::guest)
+            .map(|guest| (guest.member_id.clone(), guest.host.clone())),
         elsewhere: group.elsewhere(),
         epoch: known.and_then(|description| description.epochs).map(|epochs| epochs.group),
         members_behind: known.map(members_behind).unwrap_or_default(),
@@ -491,7 +527,7 @@ pub fn group_facts(group: &GroupFacts, pending: &BTreeSet<TopicPartition>) -> do
     }
 }
 
-fn suspect(commits: SuspectCommits) -> doctor::SuspectFacts {
+fn suspect_facts(commits: SuspectCommits) -> doctor::SuspectFacts {
     doctor::SuspectFacts {
         suspicion: match commits.suspicion {
             Suspicion::ForeignStored => doctor::Suspicion::ForeignStored,
@@ -508,14 +544,19 @@ fn suspect(commits: SuspectCommits) -> doctor::SuspectFacts {
     }
 }
 
-/// Members that have not reached the epoch of the group. A member that is temporarily away has a negative epoch.
+/// Returns the members that have not reached the epoch of the group, with their epochs.
 fn members_behind(description: &GroupDescription) -> BTreeMap<String, i32> {
-    let Some(epochs) = description.epochs else { return BTreeMap::new() };
-    let behind = description.members.iter().filter_map(|member| {
-        let epoch = member.epoch.filter(|epoch| (0..epochs.group).contains(epoch))?;
-        Some((member.member_id.clone(), epoch))
-    });
-    behind.collect()
+    let mut behind = BTreeMap::new();
+    let Some(epochs) = description.epochs else { return behind };
+    for member in &description.members {
+        // A member that is temporarily away has a negative epoch, and does not count.
+        if let Some(epoch) = member.epoch
+            && (0..epochs.group).contains(&epoch)
+        {
+            behind.insert(member.member_id.clone(), epoch);
+        }
+    }
+    behind
 }
 
 /// The kind of a group, as far as the expiry of its offsets depends on it.
@@ -531,9 +572,30 @@ pub fn kind(description: &GroupDescription) -> Option<doctor::GroupKind> {
     }
 }
 
-fn partition(one: &PartitionFacts, is_pending: bool) -> doctor::PartitionFacts {
-    let position = match &one.position {
-        _ if is_pending => doctor::Position::Pending,
+fn partition_facts(facts: &PartitionFacts, is_pending: bool) -> doctor::PartitionFacts {
+    let position = if is_pending { doctor::Position::Pending } else { position_facts(&facts.position) };
+    let log = match &facts.log {
+        Ok(log) => doctor::Log::Ends {
+            start: log.start.offset,
+            end: log.end.offset,
+            leader_epoch: log.end.leader_epoch,
+        },
+        Err(reason) if reason.is_gone() => doctor::Log::Gone,
+        Err(reason) if reason.is_offline() => doctor::Log::Offline,
+        Err(_) => doctor::Log::Unknown,
+    };
+    doctor::PartitionFacts {
+        topic: facts.partition.topic.to_string(),
+        partition: facts.partition.partition,
+        position,
+        log,
+        has_reader: facts.member.is_some(),
+        commits: None,
+    }
+}
+
+fn position_facts(position: &Position) -> doctor::Position {
+    match position {
         Position::Committed(committed) => doctor::Position::Committed {
             offset: committed.offset,
             leader_epoch: committed.leader_epoch,
@@ -543,23 +605,5 @@ fn partition(one: &PartitionFacts, is_pending: bool) -> doctor::PartitionFacts {
         Position::Negative => doctor::Position::Negative,
         // The rules only check committed offsets.
         Position::Share(_) | Position::Unknown(_) => doctor::Position::Unknown,
-    };
-    let log = match &one.log {
-        _ if one.standing() == PositionStatus::Gone => doctor::Log::Gone,
-        Ok(log) => doctor::Log::Ends {
-            start: log.start.offset,
-            end: log.end.offset,
-            leader_epoch: log.end.leader_epoch,
-        },
-        Err(reason) if reason.is_offline() => doctor::Log::Offline,
-        Err(_) => doctor::Log::Unknown,
-    };
-    doctor::PartitionFacts {
-        topic: one.partition.topic.to_string(),
-        partition: one.partition.partition,
-        position,
-        log,
-        has_reader: one.member.is_some(),
-        commits: None,
     }
 }

@@ -41,49 +41,57 @@ pub fn groups(cluster: &mut Cluster, names: &[&str], detail: Detail) -> Result<V
         let commits = committed.remove(*name).unwrap_or_else(|| Err(lacking())).map_err(Reason::from);
         gathered.push(without_logs((*name).to_owned(), Some(description), commits));
     }
-    begin_shares(cluster, &mut gathered)?;
-    add_other_partitions(cluster, &mut gathered)?;
+    add_share_offsets(cluster, &mut gathered)?;
+    add_uncommitted_partitions(cluster, &mut gathered)?;
+
     let partitions: BTreeSet<TopicPartition> =
-        gathered.iter().flat_map(|group| &group.partitions).map(|one| one.partition.clone()).collect();
+        gathered.iter().flat_map(|group| &group.partitions).map(|facts| facts.partition.clone()).collect();
     let logs = logs(cluster, partitions)?;
-    for one in gathered.iter_mut().flat_map(|group| &mut group.partitions) {
-        if let Some(log) = logs.get(&one.partition) {
-            one.log.clone_from(log);
+    for group in &mut gathered {
+        for facts in &mut group.partitions {
+            if let Some(log) = logs.get(&facts.partition) {
+                facts.log.clone_from(log);
+            }
         }
+        drop_nonexistent_streams_partitions(group);
     }
-    gathered.iter_mut().for_each(drop_what_streams_do_not_read);
+
     if let Detail::Times(now) = detail {
         RecordTimes::new(true).add_to(cluster, &mut gathered, now)?;
     }
     Ok(gathered)
 }
 
-/// Adds the start offsets of share groups.
-fn begin_shares(cluster: &mut Cluster, gathered: &mut [GroupFacts]) -> Result<(), ClientError> {
+/// Fetches the start offsets of the share groups among these groups, and adds them to their facts.
+fn add_share_offsets(cluster: &mut Cluster, gathered: &mut [GroupFacts]) -> Result<(), ClientError> {
     let names: Vec<&str> =
         gathered.iter().filter(|group| group.is_share()).map(|group| group.group.as_str()).collect();
     if names.is_empty() {
         return Ok(());
     }
+
     let mut found: PerGroup<ShareOffsets> = groups::share_offsets(cluster, &names)?;
     for group in gathered {
         match found.remove(&group.group) {
             None => {}
             Some(Err(error)) => group.unknown = Some(error.into()),
-            Some(Ok(starts)) => begin_share(group, starts),
+            Some(Ok(starts)) => set_start_offsets(group, starts),
         }
     }
     Ok(())
 }
 
-fn begin_share(group: &mut GroupFacts, starts: ShareOffsets) {
-    let mut partitions: BTreeMap<TopicPartition, PartitionFacts> = std::mem::take(&mut group.partitions)
-        .into_iter()
-        .map(|one| (one.partition.clone(), PartitionFacts { position: Position::Share(None), ..one }))
-        .collect();
-    for (place, start) in starts {
-        let one = partitions.entry(place.clone()).or_insert_with(|| PartitionFacts::unasked(place));
-        one.position = match start {
+/// Replaces the positions of a share group with its start offsets. A known partition without a start offset counts as not begun.
+fn set_start_offsets(group: &mut GroupFacts, starts: ShareOffsets) {
+    let mut partitions = BTreeMap::new();
+    for mut facts in std::mem::take(&mut group.partitions) {
+        facts.position = Position::Share(None);
+        partitions.insert(facts.partition.clone(), facts);
+    }
+
+    for (partition, start) in starts {
+        let facts = partitions.entry(partition.clone()).or_insert_with(|| PartitionFacts::unasked(partition));
+        facts.position = match start {
             Ok(start) => Position::Share(start),
             Err(error) => Position::Unknown(error.into()),
         };
@@ -91,52 +99,62 @@ fn begin_share(group: &mut GroupFacts, starts: ShareOffsets) {
     group.partitions = partitions.into_values().collect();
 }
 
-/// Adds the partitions without a committed offset. Otherwise records that wait there would be overlooked.
-fn add_other_partitions(cluster: &mut Cluster, gathered: &mut [GroupFacts]) -> Result<(), ClientError> {
+/// Adds the partitions of the groups' topics that have no committed offset. Otherwise records that wait there would be overlooked.
+fn add_uncommitted_partitions(cluster: &mut Cluster, gathered: &mut [GroupFacts]) -> Result<(), ClientError> {
     let topics: BTreeSet<String> = gathered.iter().flat_map(GroupFacts::topics).map(str::to_owned).collect();
     if topics.is_empty() {
         return Ok(());
     }
+
     let partitions = partitions_of(cluster, &topics)?;
-    gathered.iter_mut().for_each(|group| add_partitions(group, &partitions));
+    for group in gathered {
+        add_missing_partitions(group, &partitions);
+    }
     Ok(())
 }
 
-fn add_partitions(
+/// Adds to a group the partitions of its topics that it lacks, and keeps its partitions sorted.
+fn add_missing_partitions(
     group: &mut GroupFacts,
-    partitions: &BTreeMap<String, Result<Vec<TopicPartition>, Reason>>,
+    by_topic: &BTreeMap<String, Result<Vec<TopicPartition>, Reason>>,
 ) {
     let position = match &group.unknown {
         Some(reason) => Position::Unknown(reason.clone()),
         None if group.is_share() => Position::Share(None),
         None => Position::Never,
     };
-    let is_new =
-        |one: &&TopicPartition| group.partitions.binary_search_by(|known| known.partition.cmp(one)).is_err();
-    // Partitions of topics that cannot be described are added only if they are known already.
-    let of_topics = group.topics().into_iter().filter_map(|topic| partitions.get(topic)?.as_ref().ok());
-    let others: Vec<PartitionFacts> = of_topics
-        .flatten()
-        .filter(is_new)
-        .map(|one| PartitionFacts { position: position.clone(), ..PartitionFacts::unasked(one.clone()) })
-        .collect();
-    if !others.is_empty() {
-        group.partitions.extend(others);
+
+    let mut missing = Vec::new();
+    for topic in group.topics() {
+        // A topic that cannot be described keeps only the partitions that are known already.
+        let Some(Ok(partitions)) = by_topic.get(topic) else { continue };
+        for partition in partitions {
+            if group.partitions.binary_search_by(|known| known.partition.cmp(partition)).is_err() {
+                missing.push(PartitionFacts {
+                    position: position.clone(),
+                    ..PartitionFacts::unasked(partition.clone())
+                });
+            }
+        }
+    }
+
+    if !missing.is_empty() {
+        group.partitions.extend(missing);
         group.partitions.sort_by(|left, right| left.partition.cmp(&right.partition));
     }
 }
 
-/// The partitions of a streams group are derived from the tasks of its members. A topic may have fewer partitions than its
-/// subtopology has tasks.
-fn drop_what_streams_do_not_read(group: &mut GroupFacts) {
+/// Removes the partitions of a streams group that neither exist nor have an offset. The partitions of such a group are derived from the
+/// tasks of its members, and a topic may have fewer partitions than its subtopology has tasks.
+fn drop_nonexistent_streams_partitions(group: &mut GroupFacts) {
     if group.known().is_some_and(|known| known.kind == GroupKind::Streams) {
-        group
-            .partitions
-            .retain(|one| one.position != Position::Never || !one.log.as_ref().is_err_and(Reason::is_gone));
+        group.partitions.retain(|facts| {
+            facts.position != Position::Never || !facts.log.as_ref().is_err_and(Reason::is_gone)
+        });
     }
 }
 
-/// The first and last offsets of these logs.
+/// Fetches the first and last offsets of these logs.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -145,10 +163,10 @@ pub fn logs(
     partitions: impl IntoIterator<Item = TopicPartition>,
 ) -> Result<Logs, ClientError> {
     let found = offsets::bounds(cluster, partitions)?;
-    Ok(found.into_iter().map(|(one, found)| (one, found.map_err(Reason::from))).collect())
+    Ok(found.into_iter().map(|(partition, found)| (partition, found.map_err(Reason::from))).collect())
 }
 
-/// All partitions of these topics, or the reason if a topic does not exist.
+/// Fetches all partitions of these topics. A topic that does not exist gets the reason instead.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -158,13 +176,10 @@ pub fn partitions_of(
 ) -> Result<BTreeMap<String, Result<Vec<TopicPartition>, Reason>>, ClientError> {
     let names: Vec<&str> = topics.iter().map(String::as_str).collect();
     let metadata = cluster.metadata(Some(&names))?;
-    let of_topic = |name: &String| {
-        let found = metadata.partitions_of(name).map_err(Reason::from);
-        (name.clone(), found)
-    };
-    Ok(topics.iter().map(of_topic).collect())
+    Ok(topics.iter().map(|name| (name.clone(), metadata.partitions_of(name).map_err(Reason::from))).collect())
 }
 
+/// Combines the description and the committed offsets of a group. The ends of the logs are added later.
 fn without_logs(
     group: String,
     mut description: Option<Result<GroupDescription, Reason>>,
@@ -174,45 +189,55 @@ fn without_logs(
         Ok(commits) => (commits, None),
         Err(reason) => (Commits::new(), Some(reason)),
     };
-    // Some clusters, such as Event Hubs, call every group without members Dead. One that has offsets exists.
+
+    // Some clusters, such as Event Hubs, call every group without members Dead. A group that has offsets exists nevertheless.
     if let Some(Ok(description)) = &mut description
         && !description.exists()
         && commits.values().any(|commit| matches!(commit, Ok(Some(_))))
     {
         "Empty".clone_into(&mut description.state);
     }
-    let mut members: BTreeMap<TopicPartition, Option<usize>> = BTreeMap::new();
-    if let Some(Ok(description)) = &description {
-        for (index, member) in description.members.iter().enumerate() {
-            for one in &member.assigned {
-                // Several members of a share group may read the same partition. Then no single member owns it.
-                let is_shared = description.kind == GroupKind::Share && members.contains_key(one);
-                members.insert(one.clone(), (!is_shared).then_some(index));
-            }
-        }
-    }
-    let mut positions: BTreeMap<TopicPartition, Position> = members
-        .keys()
-        .map(|one| (one.clone(), unknown.clone().map_or(Position::Never, Position::Unknown)))
-        .collect();
-    for (one, commit) in commits {
+
+    // An assigned partition belongs to the group even if it has no committed offset.
+    let owners = match &description {
+        Some(Ok(description)) => owners(description),
+        _ => BTreeMap::new(),
+    };
+    let without_commit = unknown.clone().map_or(Position::Never, Position::Unknown);
+    let mut positions: BTreeMap<TopicPartition, Position> =
+        owners.keys().map(|partition| (partition.clone(), without_commit.clone())).collect();
+
+    for (partition, commit) in commits {
         let position = match commit {
             Ok(Some(committed)) => Position::Committed(committed),
             Ok(None) => Position::Negative,
             Err(error) => Position::Unknown(Reason::from(error)),
         };
-        positions.insert(one, position);
+        positions.insert(partition, position);
     }
+
     let partitions = positions.into_iter().map(|(partition, position)| PartitionFacts {
-        member: members.get(&partition).copied().flatten(),
+        member: owners.get(&partition).copied().flatten(),
         position,
         ..PartitionFacts::unasked(partition)
     });
-    let partitions = partitions.collect();
-    GroupFacts { group, description, unknown, partitions }
+    GroupFacts { group, description, unknown, partitions: partitions.collect() }
 }
 
-/// Gets the facts about groups while another function collects them, so that nobody asks for them twice.
+/// Returns each assigned partition with the index of its member. Several members of a share group may read the same partition, which
+/// then has no single owner.
+fn owners(description: &GroupDescription) -> BTreeMap<TopicPartition, Option<usize>> {
+    let mut owners = BTreeMap::new();
+    for (index, member) in description.members.iter().enumerate() {
+        for partition in &member.assigned {
+            let is_shared = description.kind == GroupKind::Share && owners.contains_key(partition);
+            owners.insert(partition.clone(), if is_shared { None } else { Some(index) });
+        }
+    }
+    owners
+}
+
+/// A callback that receives the facts about groups while another function collects them, so that nobody asks for them twice.
 pub type Observer<'a> = &'a mut dyn FnMut(&mut Cluster, &[GroupFacts]) -> Result<(), ClientError>;
 
 #[cfg(test)]

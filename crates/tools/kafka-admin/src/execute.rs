@@ -12,14 +12,14 @@ use crate::plan::{Deletion, OffsetPlan, SpanEnd, Unchanged, share};
 use crate::reason::Reason;
 
 /// How long to look for the results of a change after a stop.
-const FINISH: Duration = Duration::from_secs(5);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The outcome for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// The partition.
     pub partition: TopicPartition,
-    /// Written and verified, or why not.
+    /// `Ok` if the change was written and verified, and otherwise why not.
     pub result: Result<(), Reason>,
     /// Whether the cluster refused the change, so the old offset is certainly still there.
     pub is_refused: bool,
@@ -29,26 +29,30 @@ pub struct Outcome {
 /// through here, so it also removes the metadata that no change may write.
 ///
 /// # Errors
-/// If the cluster does not answer. What is not known of a single partition stays open.
+/// If the cluster does not answer. A lookup that fails for a single partition only leaves its value unset.
 pub fn complete(cluster: &mut Cluster, plan: &mut OffsetPlan) -> Result<(), ClientError> {
-    for one in &mut plan.moves {
+    for planned in &mut plan.moves {
+        // A renewal commits an offset again exactly as it is.
         let is_renewal = plan.unchanged == Unchanged::Renewed
-            && one.old.as_ref().is_some_and(|old| old.offset == one.new.offset);
+            && planned.old.as_ref().is_some_and(|old| old.offset == planned.new.offset);
         if !is_renewal {
-            one.new.metadata = commit_metadata::writable(&one.new.metadata).to_owned();
+            planned.new.metadata = commit_metadata::writable(&planned.new.metadata).to_owned();
         }
     }
     plan.carry_finished();
-    let lacking = plan.without_epoch();
-    if !lacking.is_empty() {
-        let found = epochs::before(cluster, &lacking)?;
-        plan.set_epochs(&found);
+
+    let without_epoch = plan.without_epoch();
+    if !without_epoch.is_empty() {
+        let epochs = epochs::before(cluster, &without_epoch)?;
+        plan.set_epochs(&epochs);
     }
+
     for end in [SpanEnd::From, SpanEnd::To] {
-        let places = plan.span_ends(end);
-        if !places.is_empty() {
-            let found = stamps::first_at(cluster, &places)?;
-            let known = found.into_iter().filter_map(|(one, stamp)| Some((one, stamp.ok()?))).collect();
+        let offsets = plan.span_ends(end);
+        if !offsets.is_empty() {
+            let found = stamps::first_at(cluster, &offsets)?;
+            let known =
+                found.into_iter().filter_map(|(partition, stamp)| Some((partition, stamp.ok()?))).collect();
             plan.set_span(end, &known);
         }
     }
@@ -67,15 +71,11 @@ enum Reply {
 }
 
 impl Reply {
-    fn of(result: Result<(), ClientError>) -> Self {
-        match result {
-            Ok(()) => Self::Done,
-            Err(error) if error.is_connection() => Self::Missing(in_words(&error)),
-            Err(error @ (ClientError::Stopped | ClientError::Incomplete { .. })) => {
-                Self::Missing(in_words(&error))
-            }
-            Err(error) => Self::Refused(in_words(&error)),
-        }
+    fn from_result(result: Result<(), ClientError>) -> Self {
+        let Err(error) = result else { return Self::Done };
+        let is_unanswered =
+            error.is_connection() || matches!(error, ClientError::Stopped | ClientError::Incomplete { .. });
+        if is_unanswered { Self::Missing(explain(&error)) } else { Self::Refused(explain(&error)) }
     }
 }
 
@@ -95,41 +95,50 @@ pub fn write(
         return Err(ClientError::Stopped);
     }
     let wanted: BTreeMap<TopicPartition, Committed> =
-        plan.written().map(|one| (one.partition.clone(), one.new.clone())).collect();
-    let forgotten: Vec<TopicPartition> = plan.forgets.iter().map(|(one, _)| one.clone()).collect();
+        plan.written().map(|planned| (planned.partition.clone(), planned.new.clone())).collect();
     if plan.share.is_some() {
         return Ok(write_share(cluster, plan, &wanted));
     }
+
+    let to_delete: Vec<TopicPartition> =
+        plan.forgets.iter().map(|(partition, _)| partition.clone()).collect();
     let mut replies = Replies::new();
     if plan.deletion == Deletion::WithGroup {
         let deleted = delete_groups(cluster, &[&plan.group]).remove(&plan.group);
         if let Some(Err(reason)) = deleted {
             let is_refused = reason.code().is_some();
-            let refused = |partition| Outcome { partition, result: Err(reason.clone()), is_refused };
-            return Ok(plan.touched().into_iter().map(refused).collect());
+            let failed = |partition| Outcome { partition, result: Err(reason.clone()), is_refused };
+            return Ok(plan.touched().into_iter().map(failed).collect());
         }
         // From here on a stop must not end the command, because the remaining offsets would be lost.
         cluster.finish_within(cluster.options().timeout);
-        replies.extend(forgotten.iter().map(|one| (one.clone(), Reply::Done)));
+        replies.extend(to_delete.iter().map(|partition| (partition.clone(), Reply::Done)));
     }
+
     if !wanted.is_empty() {
-        let answers = each(committer.commit(cluster, &plan.group, &wanted), wanted.keys());
-        replies.extend(answers.into_iter().map(|(one, reply)| match reply {
-            // An earlier attempt may have stored the offset.
-            Reply::Refused(reason) if !matches!(committer, Committer::Outside | Committer::Retaining(_)) => {
-                (one, Reply::Missing(reason))
-            }
-            reply => (one, reply),
-        }));
+        let answer = committer.commit(cluster, &plan.group, &wanted);
+        let may_have_retried = !matches!(committer, Committer::Outside | Committer::Retaining(_));
+        for (partition, reply) in replies_by_partition(answer, wanted.keys()) {
+            let reply = match reply {
+                // The refusal may be the answer to a retry, after an earlier attempt has stored the offset.
+                Reply::Refused(reason) if may_have_retried => Reply::Missing(reason),
+                reply => reply,
+            };
+            replies.insert(partition, reply);
+        }
     }
-    if plan.deletion == Deletion::ByPartition && !forgotten.is_empty() {
-        replies.extend(each(groups::delete_offsets(cluster, &plan.group, &forgotten), &forgotten));
+
+    if plan.deletion == Deletion::ByPartition && !to_delete.is_empty() {
+        let answer = groups::delete_offsets(cluster, &plan.group, &to_delete);
+        replies.extend(replies_by_partition(answer, &to_delete));
     }
+
     let mut outcomes = read_back(cluster, plan, &wanted, replies);
     if plan.deletion == Deletion::WithGroup {
-        for one in &mut outcomes {
-            one.is_refused = false;
-            if let Err(reason) = &mut one.result {
+        // The old offsets went with the group, so even a refused commit has not left them in place.
+        for outcome in &mut outcomes {
+            outcome.is_refused = false;
+            if let Err(reason) = &mut outcome.result {
                 reason.message = format!(
                     "the group was deleted, but this offset was not committed again: {}",
                     reason.message
@@ -140,90 +149,99 @@ pub fn write(
     Ok(outcomes)
 }
 
+/// Sets the start offsets of a share group, and reads them back. A touched partition that is not in `wanted` loses its start offset.
 fn write_share(
     cluster: &mut Cluster,
     plan: &OffsetPlan,
     wanted: &BTreeMap<TopicPartition, Committed>,
 ) -> Vec<Outcome> {
-    let starts: BTreeMap<_, _> =
-        plan.touched().iter().map(|one| (one.clone(), wanted.get(one).map(|new| new.offset))).collect();
-    let mut replies = each(groups::alter_share_offsets(cluster, &plan.group, &starts), starts.keys());
+    let mut starts = BTreeMap::new();
+    for partition in plan.touched() {
+        let start = wanted.get(&partition).map(|new| new.offset);
+        starts.insert(partition, start);
+    }
+    let answer = groups::alter_share_offsets(cluster, &plan.group, &starts);
+    let mut replies = replies_by_partition(answer, starts.keys());
+
+    // If the start offset stays the same, reading it back does not show whether a request without an answer has worked.
     let mut outcomes = Vec::new();
-    // A start offset that stays does not show whether a request without an answer has worked.
-    for one in plan.written().filter(|one| !one.changes()) {
-        if let Some(Reply::Missing(reason)) = replies.get(&one.partition).cloned() {
-            replies.remove(&one.partition);
+    for planned in plan.written().filter(|planned| !planned.changes()) {
+        if let Some(Reply::Missing(reason)) = replies.get(&planned.partition).cloned() {
+            replies.remove(&planned.partition);
             outcomes.push(Outcome {
-                partition: one.partition.clone(),
+                partition: planned.partition.clone(),
                 result: Err(in_doubt(reason)),
                 is_refused: false,
             });
         }
     }
+
     outcomes.extend(read_back(cluster, plan, wanted, replies));
     outcomes
 }
 
-/// Deletes existing groups. If there was no answer for a group, checks whether it still exists.
+/// Deletes groups that are known to exist. If there was no answer for a group, checks whether it still exists.
 pub fn delete_groups(cluster: &mut Cluster, groups: &[&str]) -> BTreeMap<String, Result<(), Reason>> {
     let mut outcomes = BTreeMap::new();
     let mut unanswered = BTreeMap::new();
     let mut deleted = groups::delete(cluster, groups);
-    for group in groups {
+    for &group in groups {
         let result = match &mut deleted {
-            Ok(deleted) => deleted.remove(*group).unwrap_or_else(|| {
-                Err(ClientError::Incomplete { what: "DeleteGroups".to_owned(), lacks: (*group).to_owned() })
+            Ok(deleted) => deleted.remove(group).unwrap_or_else(|| {
+                Err(ClientError::Incomplete { what: "DeleteGroups".to_owned(), lacks: group.to_owned() })
             }),
             Err(error) => Err(error.clone()),
         };
-        match Reply::of(result) {
-            Reply::Done => drop(outcomes.insert((*group).to_owned(), Ok(()))),
-            // It existed, so an earlier attempt whose answer was lost has deleted it.
-            Reply::Refused(reason) if reason.code() == Some("GROUP_ID_NOT_FOUND") => {
-                outcomes.insert((*group).to_owned(), Ok(()));
+        let outcome = match Reply::from_result(result) {
+            Reply::Done => Ok(()),
+            // The group existed, so an earlier attempt whose answer was lost has deleted it.
+            Reply::Refused(reason) if reason.code() == Some("GROUP_ID_NOT_FOUND") => Ok(()),
+            Reply::Refused(reason) => Err(reason),
+            Reply::Missing(reason) => {
+                unanswered.insert(group, reason);
+                continue;
             }
-            Reply::Refused(reason) => drop(outcomes.insert((*group).to_owned(), Err(reason))),
-            Reply::Missing(reason) => drop(unanswered.insert(*group, reason)),
-        }
+        };
+        outcomes.insert(group.to_owned(), outcome);
     }
-    if !unanswered.is_empty() {
-        finish(cluster);
-        let names: Vec<&str> = unanswered.keys().copied().collect();
-        let mut described = groups::describe(cluster, &names);
-        for (group, reason) in unanswered {
-            let there = match &mut described {
-                Ok(described) => described.remove(group).and_then(Result::ok).map(|known| known.exists()),
-                Err(_) => None,
-            };
-            let outcome = match there {
-                Some(false) => Ok(()),
-                Some(true) => Err(reason),
-                None => Err(in_doubt(reason)),
-            };
-            outcomes.insert(group.to_owned(), outcome);
-        }
+    if unanswered.is_empty() {
+        return outcomes;
+    }
+
+    allow_time_after_stop(cluster);
+    let names: Vec<&str> = unanswered.keys().copied().collect();
+    let mut described = groups::describe(cluster, &names).unwrap_or_default();
+    for (group, reason) in unanswered {
+        let outcome = match described.remove(group) {
+            Some(Ok(description)) if description.exists() => Err(reason),
+            Some(Ok(_)) => Ok(()),
+            Some(Err(_)) | None => Err(in_doubt(reason)),
+        };
+        outcomes.insert(group.to_owned(), outcome);
     }
     outcomes
 }
 
-/// The answer for each partition. The request as a whole may have failed.
-fn each<'a>(
+/// Splits an answer into a reply for each partition. If the request failed as a whole, each of `partitions` gets that error.
+fn replies_by_partition<'a>(
     answer: Result<PerPartition<()>, ClientError>,
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
 ) -> Replies {
     match answer {
-        Ok(answer) => answer.into_iter().map(|(one, result)| (one, Reply::of(result))).collect(),
+        Ok(answer) => {
+            answer.into_iter().map(|(partition, result)| (partition, Reply::from_result(result))).collect()
+        }
         Err(error) => {
-            let reply = Reply::of(Err(error));
-            partitions.into_iter().map(|one| (one.clone(), reply.clone())).collect()
+            let reply = Reply::from_result(Err(error));
+            partitions.into_iter().map(|partition| (partition.clone(), reply.clone())).collect()
         }
     }
 }
 
-/// After a stop, allows a little time to look for the results.
-fn finish(cluster: &mut Cluster) {
+/// If the user has asked to stop, allows a little more time for requests, so that the results of a change can still be read.
+fn allow_time_after_stop(cluster: &mut Cluster) {
     if cluster.options().stop.is_set() {
-        cluster.finish_within(FINISH);
+        cluster.finish_within(FINISH_TIMEOUT);
     }
 }
 
@@ -231,8 +249,8 @@ fn in_doubt(reason: Reason) -> Reason {
     Reason { message: format!("the outcome is unknown: {}", reason.message), ..reason }
 }
 
-/// A group with members refuses commits from outside with UNKNOWN_MEMBER_ID.
-fn in_words(error: &ClientError) -> Reason {
+/// Converts an error to a reason. It explains UNKNOWN_MEMBER_ID, with which a group that has members refuses commits from outside.
+fn explain(error: &ClientError) -> Reason {
     let mut reason = Reason::from(error);
     if reason.code() == Some("UNKNOWN_MEMBER_ID") {
         reason.message = "a member joined the group in the meantime [UNKNOWN_MEMBER_ID]".to_owned();
@@ -240,52 +258,57 @@ fn in_words(error: &ClientError) -> Reason {
     reason
 }
 
-/// Compares the committed offsets with the plan. A partition whose offset was deleted must have none.
+/// Reads the group's offsets, and compares them with the plan. A partition whose offset was deleted must have none.
 fn read_back(
     cluster: &mut Cluster,
     plan: &OffsetPlan,
     wanted: &BTreeMap<TopicPartition, Committed>,
     replies: Replies,
 ) -> Vec<Outcome> {
-    let mut shown = Ok(groups::Commits::new());
-    if replies.values().any(|reply| !matches!(reply, Reply::Refused(_))) {
-        finish(cluster);
-        shown = stored(cluster, plan);
-    }
-    let outcome = |(partition, reply): (TopicPartition, Reply)| {
-        let there = match &shown {
-            Ok(shown) => shown.get(&partition).map(Result::as_ref).transpose(),
-            Err(error) => Err(error),
-        };
-        let there = there.map(|there| there.and_then(Option::as_ref));
-        let is_refused = matches!(reply, Reply::Refused(_));
-        let result = judge(&partition, reply, there, wanted.get(&partition));
-        Outcome { partition, result, is_refused }
+    let is_all_refused = replies.values().all(|reply| matches!(reply, Reply::Refused(_)));
+    let fetched = if is_all_refused {
+        Ok(groups::Commits::new())
+    } else {
+        allow_time_after_stop(cluster);
+        fetch_offsets(cluster, plan)
     };
-    replies.into_iter().map(outcome).collect()
+
+    let mut outcomes = Vec::new();
+    for (partition, reply) in replies {
+        let stored = match fetched.as_ref().map(|commits| commits.get(&partition)) {
+            Ok(Some(Ok(committed))) => Ok(committed.as_ref()),
+            Ok(None) => Ok(None),
+            Ok(Some(Err(error))) | Err(error) => Err(error),
+        };
+        let is_refused = matches!(reply, Reply::Refused(_));
+        let result = judge(&partition, reply, stored, wanted.get(&partition));
+        outcomes.push(Outcome { partition, result, is_refused });
+    }
+    outcomes
 }
 
-/// The committed offsets or start offsets of the plan's group.
-fn stored(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<groups::Commits, ClientError> {
+/// Fetches the committed offsets of the plan's group, or its start offsets if it is a share group.
+fn fetch_offsets(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<groups::Commits, ClientError> {
     let group = plan.group.as_str();
     if plan.share.is_none() {
-        return Ok(groups::committed(cluster, &[group], Pending::Passed)?
-            .remove(group)
-            .transpose()?
-            .unwrap_or_default());
+        let commits = groups::committed(cluster, &[group], Pending::Passed)?.remove(group).transpose()?;
+        return Ok(commits.unwrap_or_default());
     }
+
     let starts = groups::share_offsets(cluster, &[group])?.remove(group).transpose()?.unwrap_or_default();
-    let committed = |start: Option<groups::ShareStart>| start.map(|start| share::as_committed(start.offset));
-    Ok(starts.into_iter().map(|(one, start)| (one, start.map(committed))).collect())
+    let as_committed =
+        |start: Option<groups::ShareStart>| start.map(|start| share::as_committed(start.offset));
+    Ok(starts.into_iter().map(|(partition, start)| (partition, start.map(as_committed))).collect())
 }
 
+/// Decides whether the change of a partition has worked, from the reply to the change and from the offset that is `stored` afterwards.
 fn judge(
     partition: &TopicPartition,
     reply: Reply,
-    there: Result<Option<&Committed>, &ClientError>,
+    stored: Result<Option<&Committed>, &ClientError>,
     wanted: Option<&Committed>,
 ) -> Result<(), Reason> {
-    match (reply, there) {
+    match (reply, stored) {
         (Reply::Refused(reason), _) => Err(reason),
         (Reply::Done, Err(error)) => {
             let reason = Reason::from(error);
@@ -295,23 +318,24 @@ fn judge(
             })
         }
         (Reply::Missing(reason), Err(_)) => Err(in_doubt(reason)),
-        (_, Ok(there)) if is_as_wanted(there, wanted) => Ok(()),
-        (Reply::Done, Ok(there)) => {
-            let shown = there.map_or_else(|| "no offset".to_owned(), |there| there.offset.to_string());
+        // The right offset is enough, even if the reply was lost.
+        (_, Ok(stored)) if is_as_wanted(stored, wanted) => Ok(()),
+        (Reply::Done, Ok(stored)) => {
+            let shown = stored.map_or_else(|| "no offset".to_owned(), |stored| stored.offset.to_string());
             Err(Reason::other(format!("{partition}: committed, but the cluster now returns {shown}")))
         }
         (Reply::Missing(reason), Ok(_)) => Err(reason),
     }
 }
 
-/// Brokers that store no leader epochs return none.
-fn is_as_wanted(there: Option<&Committed>, wanted: Option<&Committed>) -> bool {
-    match (there, wanted) {
+/// Whether the stored offset is the wanted one. It may lack the leader epoch, because some brokers do not store that.
+fn is_as_wanted(stored: Option<&Committed>, wanted: Option<&Committed>) -> bool {
+    match (stored, wanted) {
         (None, None) => true,
-        (Some(there), Some(wanted)) => {
-            there.offset == wanted.offset
-                && there.metadata == wanted.metadata
-                && (there.leader_epoch == wanted.leader_epoch || there.leader_epoch.is_none())
+        (Some(stored), Some(wanted)) => {
+            stored.offset == wanted.offset
+                && stored.metadata == wanted.metadata
+                && (stored.leader_epoch == wanted.leader_epoch || stored.leader_epoch.is_none())
         }
         _ => false,
     }

@@ -14,40 +14,61 @@ use milepost_model::Timestamp;
 const GROUPS_MAX: usize = 100_000;
 /// An expiry this near is checked again, because a member or a commit of the same offset may have moved it unnoticed.
 const NEAR_MS: i64 = 2 * 86_400_000;
-/// Any other is checked after this time, because the retention may have changed.
+/// A more distant expiry is checked again after this time, because the retention may have changed.
 const STALE_MS: i64 = 86_400_000;
 
 /// The stopped groups of a cluster.
 #[derive(Debug, Default)]
 pub struct Expiries {
     groups: BTreeMap<Arc<str>, Stopped>,
-    look: u64,
+    /// The number of the current poll.
+    poll: u64,
 }
 
+/// A group that has lag and no members.
 #[derive(Debug, Default)]
 struct Stopped {
-    /// The sum of its offsets in each topic.
-    sums: Vec<i64>,
-    /// The first and the last look that found these offsets.
-    looks: (u64, u64),
+    /// The sum of the group's offsets in each topic. It shows whether an offset has moved.
+    offset_sums: Vec<i64>,
+    /// The first poll that found these offsets.
+    first_poll: u64,
+    /// The last poll that found these offsets.
+    last_poll: u64,
     /// When `by_topic` was read.
-    read: Option<Timestamp>,
+    read_at: Option<Timestamp>,
+    /// The earliest expiry of an offset in each topic.
     by_topic: BTreeMap<String, Timestamp>,
 }
 
+impl Stopped {
+    /// Whether the expiries of the group should be read, for the first time or again.
+    fn needs_reading(&self, now: Timestamp) -> bool {
+        // Only a second poll with the same offsets shows that they stand still.
+        if self.first_poll >= self.last_poll {
+            return false;
+        }
+        let is_near = self.by_topic.values().any(|expiry| expiry.0.saturating_sub(now.0) < NEAR_MS);
+        is_near || self.read_at.is_none_or(|read_at| now.0 - read_at.0 >= STALE_MS)
+    }
+}
+
 impl Expiries {
-    /// Notes a group of the current look, and adds the expiries that are known.
+    /// Notes a group of the current poll, and adds the known expiries to its metrics.
     pub fn complete(&mut self, group: &mut Group) {
         let is_stopped = group.members == 0 && group.topics.iter().any(|topic| topic.lag_sum > 0);
-        if !is_stopped || (self.groups.len() >= GROUPS_MAX && !self.groups.contains_key(&group.group)) {
+        let has_room = self.groups.len() < GROUPS_MAX || self.groups.contains_key(&group.group);
+        if !is_stopped || !has_room {
             return;
         }
-        let sums: Vec<i64> = group.topics.iter().map(|topic| topic.offset_sum).collect();
+
+        // A commit postpones the expiry, so what was read before is void once the offsets have moved.
+        let offset_sums: Vec<i64> = group.topics.iter().map(|topic| topic.offset_sum).collect();
         let stopped = self.groups.entry(Arc::clone(&group.group)).or_default();
-        if stopped.sums != sums {
-            *stopped = Stopped { sums, looks: (self.look, self.look), ..Stopped::default() };
+        if stopped.offset_sums != offset_sums {
+            *stopped = Stopped { offset_sums, first_poll: self.poll, ..Stopped::default() };
         }
-        stopped.looks.1 = self.look;
+        stopped.last_poll = self.poll;
+
         let topics = std::mem::take(&mut group.topics).into_iter().map(|topic| {
             let expires = stopped.by_topic.get(&*topic.topic);
             topic.expiring(expires.map(|time| time.0))
@@ -55,39 +76,37 @@ impl Expiries {
         group.topics = topics.collect();
     }
 
-    /// Ends a look, and forgets the groups that it did not find stopped.
+    /// Ends a poll, and forgets the groups that it did not find stopped.
     pub fn end_poll(&mut self) {
-        self.groups.retain(|_, stopped| stopped.looks.1 == self.look);
-        self.look += 1;
+        self.groups.retain(|_, stopped| stopped.last_poll == self.poll);
+        self.poll += 1;
     }
 
-    /// The groups whose expiries should be read.
+    /// Returns the groups whose expiries should be read.
     #[must_use]
     pub fn wanted(&self, now: Timestamp) -> Vec<String> {
-        let is_wanted = |stopped: &Stopped| {
-            let is_near = stopped.by_topic.values().any(|end| end.0.saturating_sub(now.0) < NEAR_MS);
-            stopped.looks.0 < stopped.looks.1
-                && (is_near || stopped.read.is_none_or(|read| now.0 - read.0 >= STALE_MS))
-        };
         self.groups
             .iter()
-            .filter(|(_, stopped)| is_wanted(stopped))
+            .filter(|(_, stopped)| stopped.needs_reading(now))
             .map(|(name, _)| name.to_string())
             .collect()
     }
 
-    /// Takes what was read. A group whose commits could not be read stays wanted.
+    /// Takes the expiries from facts that were read for the wanted groups.
     pub fn learn(&mut self, facts: &Facts, now: Timestamp) {
-        for group in
-            facts.groups.iter().filter(|group| group.partitions.iter().any(|one| one.commits.is_some()))
-        {
+        for group in &facts.groups {
+            // A group whose commits could not be read stays wanted.
+            if group.partitions.iter().all(|partition| partition.commits.is_none()) {
+                continue;
+            }
             let Some(stopped) = self.groups.get_mut(group.group.as_str()) else { continue };
-            stopped.read = Some(now);
+
+            stopped.read_at = Some(now);
             stopped.by_topic.clear();
-            for one in &group.partitions {
-                let Some(end) = expires(facts, group, one) else { continue };
-                let first = stopped.by_topic.entry(one.topic.clone()).or_insert(end);
-                *first = end.min(*first);
+            for partition in &group.partitions {
+                let Some(expiry) = expires(facts, group, partition) else { continue };
+                let earliest = stopped.by_topic.entry(partition.topic.clone()).or_insert(expiry);
+                *earliest = expiry.min(*earliest);
             }
         }
     }
@@ -115,7 +134,7 @@ mod tests {
     }
 
     fn committed_at_0(retention_ms: i64) -> Facts {
-        let one = PartitionFacts {
+        let facts = PartitionFacts {
             topic: "t".to_owned(),
             partition: PartitionIndex(0),
             position: Position::Unknown,
@@ -129,7 +148,7 @@ mod tests {
             members: Some(0),
             kind: Some(GroupKind::OffsetsOnly),
             retention: Retention::OwnMs(retention_ms),
-            partitions: vec![one],
+            partitions: vec![facts],
             ..GroupFacts::default()
         };
         Facts { groups: vec![group], ..Facts::default() }

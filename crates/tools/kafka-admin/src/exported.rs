@@ -20,11 +20,11 @@ const REASONS_MAX: usize = 10;
 /// The groups and topics of a cluster.
 #[derive(Debug)]
 pub struct Exported {
-    /// What is known of them.
+    /// The metrics of everything that could be read.
     pub collected: Collected,
     /// How many groups and partitions could not be read.
     pub missing: usize,
-    /// The first reasons for that, each once.
+    /// The first reasons why something could not be read, each once.
     pub reasons: Vec<Reason>,
 }
 
@@ -38,10 +38,12 @@ pub struct Collecting<'a> {
 }
 
 impl<'a> Collecting<'a> {
-    /// There will be no more than `series_max` series about groups and topics.
+    /// Begins a poll that yields at most `series_max` series about groups and topics.
     pub fn new(skipped: &'a [Skipped], series_max: usize, expiries: &'a mut Expiries) -> Self {
         let mut skips: BTreeMap<&str, Vec<&Skipped>> = BTreeMap::new();
-        skipped.iter().for_each(|one| skips.entry(&one.group).or_default().push(one));
+        for skip in skipped {
+            skips.entry(&skip.group).or_default().push(skip);
+        }
         let exported = Exported { collected: Collected::new(series_max), missing: 0, reasons: Vec::new() };
         Self { exported, skips, expiries, groups: Vec::new() }
     }
@@ -49,66 +51,78 @@ impl<'a> Collecting<'a> {
     /// Adds groups with their skips, in any order.
     pub fn add(&mut self, groups: &[GroupFacts]) {
         for facts in groups {
-            let is_open = |one: &&Skipped| {
-                facts.unknown.is_some()
-                    || facts.partitions.iter().any(|known| known.partition.topic == one.topic)
-            };
-            for one in self.skips.remove(facts.group.as_str()).into_iter().flatten().filter(is_open) {
-                self.exported.collected.add_skipped(one.clone());
+            for skip in self.skips.remove(facts.group.as_str()).unwrap_or_default() {
+                // A skip is exported only while the group still has the topic, or may have it.
+                let has_topic = facts.partitions.iter().any(|known| known.partition.topic == skip.topic);
+                if has_topic || facts.unknown.is_some() {
+                    self.exported.collected.add_skipped(skip.clone());
+                }
             }
-            if let Some(mut group) = self.exported.group(facts) {
+
+            if let Some(mut group) = self.exported.group_metrics(facts) {
                 self.expiries.complete(&mut group);
                 self.groups.push(group);
             }
         }
     }
 
-    /// Applies the limit to the groups so far, by name, so that each poll leaves out the same series.
+    /// Passes the added groups on to the metrics, which apply the limit of series. The groups go in the order of their names, so that
+    /// each poll leaves out the same series.
     pub fn flush(&mut self) {
-        self.groups.sort_by(|one, other| one.group.cmp(&other.group));
-        self.groups.drain(..).for_each(|group| self.exported.collected.add_group(group));
+        self.groups.sort_by(|left, right| left.group.cmp(&right.group));
+        for group in self.groups.drain(..) {
+            self.exported.collected.add_group(group);
+        }
     }
 
-    /// Adds all topics.
+    /// Adds the brokers and all topics, and ends the poll.
     ///
     /// # Errors
     /// If the cluster does not answer at all.
     pub fn finish(mut self, cluster: &mut Cluster) -> Result<Exported, ClientError> {
         self.flush();
         self.expiries.end_poll();
-        // The ends of the logs come last, so that no group seems to be ahead of its log.
+
         let metadata = cluster.metadata(None)?;
-        let address = |broker: &milepost_client::Broker| broker.address.to_string();
-        let brokers =
-            metadata.brokers.iter().map(|broker| Broker { id: broker.id, address: address(broker) });
+        let brokers = metadata
+            .brokers
+            .iter()
+            .map(|broker| Broker { id: broker.id, address: broker.address.to_string() });
         self.exported.collected.brokers = brokers.collect();
-        let led = metadata.topics.iter().flat_map(|topic| {
-            let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
-            led.map(|partition| TopicPartition::new(topic.name.as_str(), partition.index))
-        });
-        let logs = collect::logs(cluster, led.collect::<BTreeSet<_>>())?;
+
+        // The ends of the logs come last, so that no group seems to be ahead of its log.
+        let mut with_leader = BTreeSet::new();
+        for topic in &metadata.topics {
+            for partition in topic.partitions.iter().filter(|partition| partition.leader.is_some()) {
+                with_leader.insert(TopicPartition::new(topic.name.as_str(), partition.index));
+            }
+        }
+        let logs = collect::logs(cluster, with_leader)?;
         self.exported.add_topics(&metadata, &logs);
         Ok(self.exported)
     }
 }
 
 impl Exported {
-    /// `None` if it is not known, or was deleted since the list was made.
-    fn group(&mut self, facts: &GroupFacts) -> Option<Group> {
+    /// Returns the metrics of a group. Returns `None` if the group could not be read, or was deleted since it was listed.
+    fn group_metrics(&mut self, facts: &GroupFacts) -> Option<Group> {
         let description = match (&facts.unknown, &facts.description) {
             (Some(reason), _) | (None, Some(Err(reason))) => {
                 self.note_missing(reason.clone());
                 return None;
             }
-            (None, _) => facts.known().filter(|description| description.exists())?,
+            (None, Some(Ok(description))) if description.exists() => description,
+            (None, _) => return None,
         };
+
         let mut topics = Vec::new();
-        for of_topic in facts.partitions.chunk_by(|left, right| left.partition.topic == right.partition.topic)
+        for in_topic in facts.partitions.chunk_by(|left, right| left.partition.topic == right.partition.topic)
         {
             // A topic that the group never committed to has no lag, although the group may have subscribed to it.
-            if of_topic.iter().any(|one| one.position.next().is_some()) {
-                let partitions = of_topic.iter().filter_map(|one| self.partition(one)).collect();
-                topics.push(GroupTopic::new(Arc::clone(&of_topic[0].partition.topic), partitions));
+            if in_topic.iter().any(|partition| partition.position.next().is_some()) {
+                let partitions =
+                    in_topic.iter().filter_map(|partition| self.position_metrics(partition)).collect();
+                topics.push(GroupTopic::new(Arc::clone(&in_topic[0].partition.topic), partitions));
             }
         }
         Some(Group {
@@ -120,16 +134,16 @@ impl Exported {
         })
     }
 
-    /// The position of a group in a partition; `None` if it is not known, or the partition does not exist any more.
-    fn partition(&mut self, one: &PartitionFacts) -> Option<GroupPartition> {
-        if let Position::Unknown(reason) = &one.position {
+    /// Returns the offset and lag of a group in a partition. Returns `None` if the offset is unknown, or the partition does not exist any more.
+    fn position_metrics(&mut self, facts: &PartitionFacts) -> Option<GroupPartition> {
+        if let Position::Unknown(reason) = &facts.position {
             self.note_missing(reason.clone());
             return None;
         }
-        if one.log.as_ref().is_err_and(Reason::is_gone) {
+        if facts.log.as_ref().is_err_and(Reason::is_gone) {
             return None;
         }
-        let lag = match one.lag() {
+        let lag = match facts.lag() {
             Lag::Behind(count) => Some(count),
             Lag::BeyondEnd(_) => Some(0),
             Lag::Never => None,
@@ -138,8 +152,8 @@ impl Exported {
                 None
             }
         };
-        let offset = one.position.next().map(|offset| offset.0);
-        Some(GroupPartition { partition: one.partition.partition.0, offset, lag })
+        let offset = facts.position.next().map(|offset| offset.0);
+        Some(GroupPartition { partition: facts.partition.partition.0, offset, lag })
     }
 
     fn add_topics(&mut self, metadata: &Metadata, logs: &Logs) {
@@ -149,7 +163,7 @@ impl Exported {
                 if let Some(Err(reason)) = log {
                     self.note_missing(reason.clone());
                 }
-                measured(partition, log.and_then(|log| log.as_ref().ok()))
+                partition_metrics(partition, log.and_then(|log| log.as_ref().ok()))
             });
             let partitions = partitions.collect();
             self.collected.add_topic(Topic { topic: topic.name.as_str().into(), partitions });
@@ -164,7 +178,10 @@ impl Exported {
     }
 }
 
-fn measured(partition: &PartitionMetadata, log: Option<&LogFacts>) -> milepost_metrics::TopicPartition {
+fn partition_metrics(
+    partition: &PartitionMetadata,
+    log: Option<&LogFacts>,
+) -> milepost_metrics::TopicPartition {
     milepost_metrics::TopicPartition {
         partition: partition.index.0,
         start: log.map(|log| log.start.offset.0),

@@ -42,7 +42,7 @@ pub struct NextRecord {
 }
 
 impl PartitionFacts {
-    /// A partition without any facts yet.
+    /// Creates the facts for a partition about which nothing was asked yet.
     pub(crate) fn unasked(partition: TopicPartition) -> Self {
         Self {
             position: Position::Never,
@@ -66,16 +66,15 @@ impl PartitionFacts {
         if matches!(self.position, Position::Share(_)) {
             return None;
         }
-        match &self.log {
-            Ok(log) => {
-                let stable = log.stable_end?;
-                // Readers of uncommitted records may be after the last stable offset.
-                Some(match Lag::between(&self.position, Ok(stable)) {
-                    Lag::BeyondEnd(_) if self.lag().behind().is_some() => Lag::Behind(0),
-                    lag => lag,
-                })
-            }
-            Err(reason) => Some(Lag::between(&self.position, Err(reason))),
+        let log = match &self.log {
+            Ok(log) => log,
+            Err(reason) => return Some(Lag::between(&self.position, Err(reason))),
+        };
+
+        match Lag::between(&self.position, Ok(log.stable_end?)) {
+            // A reader of uncommitted records may be after the last stable offset, and yet within the log.
+            Lag::BeyondEnd(_) if self.lag().behind().is_some() => Some(Lag::Behind(0)),
+            lag => Some(lag),
         }
     }
 
@@ -101,16 +100,16 @@ impl PartitionFacts {
     /// make this an estimate, so show how it was determined.
     #[must_use]
     pub fn time_lag_ms(&self) -> Option<i64> {
-        match (self.lag().behind()?, self.next_record) {
-            (0, _) => Some(0),
-            (_, next) => next.map(|next| next.age_ms),
+        if self.lag().behind()? == 0 {
+            return Some(0);
         }
+        self.next_record.map(|next| next.age_ms)
     }
 
     /// The state of the position.
     #[must_use]
     pub fn standing(&self) -> PositionStatus {
-        PositionStatus::of(&self.position, self.log.as_ref())
+        PositionStatus::classify(&self.position, self.log.as_ref())
     }
 }
 
@@ -134,7 +133,7 @@ pub struct Totals {
     pub partitions: usize,
     /// The lag, over the partitions whose lag is known. `None` if it is known for none of them.
     pub lag: Option<i64>,
-    /// The same for the lag to the last stable offset.
+    /// The lag to the last stable offset, over the partitions for which that is known.
     pub stable_lag: Option<i64>,
     /// Waiting records: the lag, and all records of partitions without a committed offset. `None` if unknown for all partitions.
     pub waiting: Option<i64>,
@@ -172,16 +171,17 @@ pub(crate) struct Counted<'a> {
 impl Totals {
     /// Sums over these partitions.
     #[must_use]
+    #[deprecated(note = "RENAME from_partitions")]
     pub fn of<'a>(partitions: impl IntoIterator<Item = &'a PartitionFacts>) -> Self {
         let mut totals = Self::default();
-        for one in partitions {
+        for facts in partitions {
             totals.count(&Counted {
-                lag: &one.lag(),
-                stable_lag: one.stable_lag().and_then(|lag| lag.behind()),
-                waiting: one.waiting(),
-                standing: one.standing(),
-                is_unbegun: one.is_unbegun(),
-                time_lag_ms: one.time_lag_ms(),
+                lag: &facts.lag(),
+                stable_lag: facts.stable_lag().and_then(|lag| lag.behind()),
+                waiting: facts.waiting(),
+                standing: facts.standing(),
+                is_unbegun: facts.is_unbegun(),
+                time_lag_ms: facts.time_lag_ms(),
             });
         }
         totals
@@ -196,24 +196,35 @@ impl Totals {
     /// How long the oldest waiting record has been waiting. `None` if that is unknown for a partition, which could have the oldest.
     #[must_use]
     pub fn time_lag_ms(&self) -> Option<i64> {
-        self.longest_wait_ms.filter(|_| self.untimed + self.unknown == 0)
+        let is_known_for_all = self.untimed + self.unknown == 0;
+        if is_known_for_all { self.longest_wait_ms } else { None }
     }
 
     /// Adds one partition.
-    pub(crate) fn count(&mut self, one: &Counted<'_>) {
+    pub(crate) fn count(&mut self, partition: &Counted<'_>) {
         let add = |sum: &mut Option<i64>, count: i64| *sum = Some(sum.unwrap_or(0).saturating_add(count));
+
         self.partitions += 1;
-        self.below_start += usize::from(one.standing == PositionStatus::BelowStart);
-        self.unbegun += usize::from(one.is_unbegun);
-        self.longest_wait_ms = self.longest_wait_ms.max(one.time_lag_ms);
-        self.untimed += usize::from(one.lag.behind().is_some() && one.time_lag_ms.is_none());
-        if let Some(count) = one.stable_lag {
+        if partition.standing == PositionStatus::BelowStart {
+            self.below_start += 1;
+        }
+        if partition.is_unbegun {
+            self.unbegun += 1;
+        }
+
+        if let Some(wait_ms) = partition.time_lag_ms {
+            self.longest_wait_ms = Some(self.longest_wait_ms.map_or(wait_ms, |longest| longest.max(wait_ms)));
+        } else if partition.lag.behind().is_some() {
+            self.untimed += 1;
+        }
+
+        if let Some(count) = partition.stable_lag {
             add(&mut self.stable_lag, count);
         }
-        if let Some(count) = one.waiting {
+        if let Some(count) = partition.waiting {
             add(&mut self.waiting, count);
         }
-        match one.lag {
+        match partition.lag {
             Lag::Behind(count) => add(&mut self.lag, *count),
             Lag::BeyondEnd(_) => self.beyond_end += 1,
             Lag::Never => self.never += 1,
@@ -226,16 +237,16 @@ impl GroupFacts {
     /// Where its real position is, if its committed offsets are only a copy.
     #[must_use]
     pub fn elsewhere(&self) -> Option<Elsewhere> {
-        commit_metadata::elsewhere(self.partitions.iter().filter_map(|one| one.position.committed()))
+        commit_metadata::elsewhere(self.partitions.iter().filter_map(|facts| facts.position.committed()))
     }
 
     /// Every topic with a committed offset, an assignment or a subscription, as far as known.
     #[must_use]
     pub fn topics(&self) -> BTreeSet<&str> {
-        let of_partitions = self.partitions.iter().map(|one| &*one.partition.topic);
+        let with_partitions = self.partitions.iter().map(|facts| &*facts.partition.topic);
         let members = self.known().into_iter().flat_map(|known| &known.members);
         let subscribed = members.filter_map(|member| member.subscribed.as_ref()).flatten();
-        of_partitions.chain(subscribed.map(String::as_str)).collect()
+        with_partitions.chain(subscribed.map(String::as_str)).collect()
     }
 
     /// Sums over all its partitions.
@@ -253,7 +264,7 @@ impl GroupFacts {
     /// Why the group has neither committed offsets nor start offsets, if that is by design.
     #[must_use]
     pub fn keeps_no_positions(&self) -> Option<Reason> {
-        self.keeps_no_offsets().filter(|_| !self.is_share())
+        if self.is_share() { None } else { self.keeps_no_offsets() }
     }
 
     /// Why committed offsets cannot be written for the group, if it has none by design.
@@ -276,7 +287,7 @@ impl GroupFacts {
     #[must_use]
     pub fn absence(&self) -> Option<Reason> {
         let is_absent = self.known().is_some_and(|known| !known.exists()) && self.partitions.is_empty();
-        is_absent.then(|| Reason::no_such_group(&self.group))
+        if is_absent { Some(Reason::no_such_group(&self.group)) } else { None }
     }
 
     /// Its description, if it is known.

@@ -21,7 +21,7 @@ use crate::same_topic;
 use crate::snapshot::Snapshot;
 use crate::topic_filter::TopicFilter;
 
-/// All facts about one group. A group that does not exist is `Dead` and has no partitions.
+/// Collects all facts about one group. A group that does not exist is `Dead` and has no partitions.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -30,7 +30,8 @@ pub fn group(cluster: &mut Cluster, name: &str) -> Result<GroupFacts, ClientErro
     found.ok_or_else(|| ClientError::Incomplete { what: "DescribeGroups".to_owned(), lacks: name.to_owned() })
 }
 
-/// All facts about a group whose offsets are about to be changed, or the reason if it is of a kind without committed offsets.
+/// Collects all facts about a group whose offsets are about to be changed. The inner error refuses a kind of group that has no
+/// committed offsets.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -42,31 +43,36 @@ pub fn group_to_write(cluster: &mut Cluster, name: &str) -> Result<Result<GroupF
     })
 }
 
-/// The known committed offsets of a group, or the start offsets of a share group.
+/// Returns the known committed offsets of a group, or the start offsets of a share group.
 #[must_use]
 pub fn committed(group: &GroupFacts) -> BTreeMap<TopicPartition, Committed> {
-    let of = group.partitions.iter();
-    of.filter_map(|one| Some((one.partition.clone(), one.position.stored()?))).collect()
+    group
+        .partitions
+        .iter()
+        .filter_map(|facts| Some((facts.partition.clone(), facts.position.stored()?)))
+        .collect()
 }
 
-/// The partitions whose committed offset is unknown, with the reason. If nothing about the group is known, these are all of `scope`.
+/// Returns the partitions whose committed offset is unknown, with the reason. If none of the group's offsets is known, that includes
+/// all of `scope`.
 #[must_use]
 pub fn unknown<'a>(
     group: &GroupFacts,
     scope: impl IntoIterator<Item = &'a TopicPartition>,
 ) -> BTreeMap<TopicPartition, Reason> {
-    let unknown = group.partitions.iter().filter_map(|one| match &one.position {
-        Position::Unknown(reason) => Some((one.partition.clone(), reason.clone())),
-        Position::Committed(_) | Position::Never | Position::Negative | Position::Share(_) => None,
-    });
-    let mut unknown: BTreeMap<TopicPartition, Reason> = unknown.collect();
+    let mut unknown = BTreeMap::new();
+    for facts in &group.partitions {
+        if let Position::Unknown(reason) = &facts.position {
+            unknown.insert(facts.partition.clone(), reason.clone());
+        }
+    }
     if let Some(reason) = &group.unknown {
-        unknown.extend(scope.into_iter().map(|one| (one.clone(), reason.clone())));
+        unknown.extend(scope.into_iter().map(|partition| (partition.clone(), reason.clone())));
     }
     unknown
 }
 
-/// The partitions that some filters select, or the reason if a topic does not exist.
+/// Returns the partitions that these filters select. The inner error says that a topic does not exist.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -91,7 +97,7 @@ pub fn scope(
     Ok(Ok(scope))
 }
 
-/// The facts for a reset.
+/// Collects the facts for a reset of the partitions in `scope`.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -110,7 +116,7 @@ pub fn reset(
     })
 }
 
-/// Makes a plan that of a share group.
+/// Turns an ordinary plan into the plan for a share group. For that, it reads the group's lags a second time.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -130,14 +136,16 @@ pub fn since(
     time: Timestamp,
 ) -> Result<Destination, ClientError> {
     let found = offsets::look_up_all(cluster, scope.iter().cloned(), Moment::Time(time))?;
-    Ok(Destination::Found(found.into_iter().map(|(one, found)| (one, found.map_err(Reason::from))).collect()))
+    Ok(Destination::Found(
+        found.into_iter().map(|(partition, found)| (partition, found.map_err(Reason::from))).collect(),
+    ))
 }
 
-/// The offsets for a group in the rows of another tool's file. Rows without a group apply to every group.
+/// Returns the offsets for a group from the rows of another tool's file. Rows without a group apply to every group.
 #[must_use]
 pub fn offsets_in_rows(rows: &[OffsetRow], group: &str) -> BTreeMap<TopicPartition, Committed> {
-    let meant = rows.iter().filter(|row| row.group.as_deref().is_none_or(|name| name == group));
-    meant
+    rows.iter()
+        .filter(|row| row.group.as_deref().is_none_or(|name| name == group))
         .map(|row| {
             let committed = Committed { offset: row.offset, leader_epoch: None, metadata: String::new() };
             (row.partition.clone(), committed)
@@ -145,22 +153,26 @@ pub fn offsets_in_rows(rows: &[OffsetRow], group: &str) -> BTreeMap<TopicPartiti
         .collect()
 }
 
-/// The offsets for a group in a snapshot. Their leader epochs are kept only if the snapshot is from this cluster.
+/// Returns the offsets of a group in a snapshot, or `None` if the snapshot lacks the group. Leader epochs are kept only if the snapshot
+/// is from this cluster.
 #[must_use]
 pub fn offsets_in_snapshot(
     snapshot: &Snapshot,
     group: &str,
     cluster_id: Option<&str>,
 ) -> Option<BTreeMap<TopicPartition, Committed>> {
-    let is_ours = snapshot.header.cluster_id.as_deref() == cluster_id;
-    let mut groups = snapshot.groups();
-    let offsets = groups.remove(group)?;
-    let offsets = offsets.into_iter().filter_map(|(one, committed)| {
-        let committed = committed?;
-        let leader_epoch = committed.leader_epoch.filter(|_| is_ours);
-        Some((one, Committed { leader_epoch, ..committed }))
-    });
-    Some(offsets.collect())
+    let is_same_cluster = snapshot.header.cluster_id.as_deref() == cluster_id;
+    let saved = snapshot.groups().remove(group)?;
+
+    let mut offsets = BTreeMap::new();
+    for (partition, committed) in saved {
+        let Some(mut committed) = committed else { continue };
+        if !is_same_cluster {
+            committed.leader_epoch = None;
+        }
+        offsets.insert(partition, committed);
+    }
+    Some(offsets)
 }
 
 /// A committed offset to copy, before its new partition is known.
@@ -168,25 +180,25 @@ pub fn offsets_in_snapshot(
 pub struct Source {
     /// The committed offset.
     pub committed: Committed,
-    /// What identifies it in another log.
+    /// The timestamp that identifies the position in another log.
     pub landmark: Landmark,
     /// The id of the topic, if it is known and the topic may have been recreated since.
     pub topic_id: Option<TopicId>,
-    /// The fingerprints of records before it.
+    /// The fingerprints of records before the position.
     pub marks: Option<Marks>,
-    /// Where a search has found them.
+    /// Where a search by record has found the position in the target.
     pub located: Result<Located, Refusal>,
 }
 
 impl Source {
-    /// An offset about which nothing else is known.
+    /// Creates a source without topic id and marks.
     #[must_use]
     pub fn new(committed: Committed, landmark: Landmark) -> Self {
         Self { committed, landmark, topic_id: None, marks: None, located: Err(Refusal::NoMarks) }
     }
 }
 
-/// The sources of a copy. Only a copy by time looks up their landmarks.
+/// Turns committed offsets into the sources of a copy. Only a copy by time looks up their landmarks.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -199,12 +211,15 @@ pub fn sources(
         Places::ByTime => by_time::landmarks(cluster, &committed)?,
         Places::ByOffset | Places::ByRecord(_) => BTreeMap::new(),
     };
-    let source = |(one, committed)| {
-        let unasked = || Landmark::Unknown(Reason::other("its record was not looked up"));
-        let landmark = landmarks.remove(&one).unwrap_or_else(unasked);
-        (one, Source::new(committed, landmark))
-    };
-    Ok(committed.into_iter().map(source).collect())
+
+    let mut sources = BTreeMap::new();
+    for (partition, committed) in committed {
+        let landmark = landmarks
+            .remove(&partition)
+            .unwrap_or_else(|| Landmark::Unknown(Reason::other("its record was not looked up")));
+        sources.insert(partition, Source::new(committed, landmark));
+    }
+    Ok(sources)
 }
 
 /// How a copy finds the new offsets.
@@ -225,11 +240,11 @@ pub enum Origin {
     SameCluster,
     /// Another cluster: leader epochs are not valid here.
     Elsewhere,
-    /// A file that does not name its cluster. Its offsets count as meant for this one.
+    /// A file that does not name its cluster. Its offsets count as meant for this cluster.
     Unnamed,
 }
 
-/// The facts for a copy to `group`.
+/// Collects the facts for a copy to `group`. `map` tells the target partition of each source.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -244,38 +259,59 @@ pub fn copy(
     let mut foreign = BTreeSet::new();
     let mut landmarks = BTreeMap::new();
     let mut by_record = BTreeMap::new();
-    let mut ids = BTreeMap::new();
+    let mut topic_ids = BTreeMap::new();
     let mut doubts = BTreeMap::new();
-    for (one, source) in sources {
-        let to = map.apply(one);
-        if origin != Origin::SameCluster || !map.keeps(one) {
+    for (from, source) in sources {
+        let to = map.apply(from);
+        let is_renamed = !map.keeps(from);
+        if origin != Origin::SameCluster || is_renamed {
             foreign.insert(to.clone());
         }
-        if places == Places::ByTime {
-            landmarks.insert(to.clone(), source.landmark.clone());
-        } else if let Places::ByRecord(_) = places {
-            by_record.insert(to.clone(), source.located.clone());
-        } else if origin == Origin::Elsewhere || !map.keeps(one) {
-            doubts.insert(to.clone(), Doubt::OtherLog);
-        } else if let (Origin::SameCluster, Some(id)) = (origin, source.topic_id) {
-            ids.insert(to.clone(), id);
+
+        match places {
+            Places::ByTime => {
+                landmarks.insert(to.clone(), source.landmark.clone());
+            }
+            Places::ByRecord(_) => {
+                by_record.insert(to.clone(), source.located.clone());
+            }
+            Places::ByOffset => {
+                // A plain offset is valid only in its own log. That is certainly another log in another cluster or topic, and perhaps
+                // another in a topic with the same name, which the topic id shows.
+                if origin == Origin::Elsewhere || is_renamed {
+                    doubts.insert(to.clone(), Doubt::OtherLog);
+                } else if origin == Origin::SameCluster
+                    && let Some(id) = source.topic_id
+                {
+                    topic_ids.insert(to.clone(), id);
+                }
+            }
         }
         copied.insert(to, Copied { committed: source.committed.clone(), by_time: None });
     }
-    let mut left_out = same_topic::made_again(cluster, &ids)?;
+
+    let mut left_out = same_topic::made_again(cluster, &topic_ids)?;
     left_out.extend(unknown(group, copied.keys()));
     let logs = collect::logs(cluster, copied.keys().cloned())?;
-    for (one, found) in by_time::translate(cluster, &landmarks, &logs)? {
-        if let (Ok(found), Some(Ok(log))) = (&found, logs.get(&one))
-            && landmarks[&one].is_missed(found, log.start.offset)
+
+    for (partition, answer) in by_time::translate(cluster, &landmarks, &logs)? {
+        let found = match answer {
+            Ok(found) => found,
+            Err(why) => {
+                left_out.entry(partition).or_insert(why);
+                continue;
+            }
+        };
+        if let Some(Ok(log)) = logs.get(&partition)
+            && landmarks[&partition].is_missed(&found, log.start.offset)
         {
-            doubts.insert(one.clone(), Doubt::OtherRecord);
+            doubts.insert(partition.clone(), Doubt::OtherRecord);
         }
-        match found {
-            Ok(found) => _ = copied.entry(one).and_modify(|copied| copied.by_time = Some(found)),
-            Err(why) => _ = left_out.entry(one).or_insert(why),
+        if let Some(copy) = copied.get_mut(&partition) {
+            copy.by_time = Some(found);
         }
     }
+
     Ok(copy::Facts {
         group: group.group.clone(),
         presence: Presence::of(group.description.as_ref()),
@@ -289,7 +325,7 @@ pub fn copy(
     })
 }
 
-/// The facts for restoring a group from a snapshot.
+/// Collects the facts for restoring a group from a snapshot. `topic_ids` has the ids that the topics had at that time.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -300,11 +336,14 @@ pub fn restore(
     topic_ids: &BTreeMap<TopicPartition, TopicId>,
 ) -> Result<restore::Facts, ClientError> {
     let committed = committed(group);
+
     // If no offset was committed then or now, it does not matter whether the topic was recreated.
-    let matters =
-        |one: &TopicPartition| committed.contains_key(one) || snapshot.get(one).is_some_and(Option::is_some);
-    let ids = topic_ids.iter().filter(|(one, _)| matters(one)).map(|(one, id)| (one.clone(), *id)).collect();
-    let mut left_out = same_topic::made_again(cluster, &ids)?;
+    let mut ids_to_check = topic_ids.clone();
+    ids_to_check.retain(|partition, _| {
+        committed.contains_key(partition) || snapshot.get(partition).is_some_and(Option::is_some)
+    });
+
+    let mut left_out = same_topic::made_again(cluster, &ids_to_check)?;
     left_out.extend(unknown(group, snapshot.keys()));
     Ok(restore::Facts {
         group: group.group.clone(),

@@ -27,10 +27,10 @@ impl Lag {
             (_, Err(reason)) => Self::Unknown(reason.clone()),
             (Position::Never | Position::Negative | Position::Share(None), Ok(_)) => Self::Never,
             // The broker counts the lag, because some of the records in between may be processed already.
-            (Position::Share(Some(start)), Ok(_)) => start.lag.map_or_else(
-                || Self::Unknown(Reason::other("the broker does not report the lag of share groups")),
-                Self::Behind,
-            ),
+            (Position::Share(Some(start)), Ok(_)) => match start.lag {
+                Some(lag) => Self::Behind(lag),
+                None => Self::Unknown(Reason::other("the broker does not report the lag of share groups")),
+            },
             (Position::Committed(committed), Ok(end)) => {
                 let behind = end.0.saturating_sub(committed.offset.0);
                 if behind >= 0 { Self::Behind(behind) } else { Self::BeyondEnd(-behind) }
@@ -48,11 +48,11 @@ impl Lag {
 /// The state of a position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PositionStatus {
-    /// It is in the log.
+    /// The position is in the log.
     Inside,
-    /// It is before the first record. The records in between were deleted.
+    /// The position is before the first record. The records in between were deleted.
     BelowStart,
-    /// It is after the end of the log.
+    /// The position is after the end of the log.
     BeyondEnd,
     /// No offset was committed.
     NeverCommitted,
@@ -62,12 +62,13 @@ pub enum PositionStatus {
     NotBegun,
     /// The topic or partition does not exist.
     Gone,
-    /// Unknown.
+    /// The position or the ends of the log are unknown.
     Unknown,
 }
 
 impl PositionStatus {
-    pub(crate) fn of(position: &Position, log: Result<&LogFacts, &Reason>) -> Self {
+    /// Compares a position with the ends of its log.
+    pub(crate) fn classify(position: &Position, log: Result<&LogFacts, &Reason>) -> Self {
         match (position, log) {
             (_, Err(reason)) if reason.is_gone() => Self::Gone,
             (Position::Unknown(_), _) | (_, Err(_)) => Self::Unknown,

@@ -25,39 +25,43 @@ const MINUTE_MS: i64 = 60_000;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Rounds {
     generation: Option<Generation>,
-    /// The time at which it became empty, if it is empty.
+    /// The time at which the group became empty, if it is empty.
     pub(crate) empty_since: Option<Timestamp>,
-    /// The number of rebalances since one of its offsets last moved forward.
+    /// The number of rebalances since one of the group's offsets last moved forward.
     pub(crate) without_progress: u32,
-    /// Whether it has had members. Otherwise each offset expires by the time of its commit.
+    /// Whether the group has had members. Otherwise each offset expires by the time of its commit.
     has_protocol: bool,
 }
 
-/// The statistics. An offset counts when its partition of the log was read to the end.
+/// The statistics of all groups. They are complete for a group only when its partition of the log was read to the end.
 #[derive(Debug, Default)]
 pub struct Ledger {
-    positions: BTreeMap<Arc<str>, BTreeMap<TopicPartition, Box<Line>>>,
-    held: usize,
+    positions: BTreeMap<Arc<str>, BTreeMap<TopicPartition, Box<OffsetStats>>>,
+    /// The number of offsets in `positions`, over all groups.
+    position_count: usize,
+    /// The number of commits that were dropped because of [`POSITIONS_MAX`].
     left_out: usize,
     rounds: BTreeMap<Arc<str>, Rounds>,
-    /// A series outlives the deletion of its group, as its consumer does.
+    /// The commits of each group since its members last changed. A series outlives the deletion of its group, as its consumer does.
     series: BTreeMap<Arc<str>, Series>,
     traces: Traces,
-    /// For the groups with a trace: the last removal in each partition that has no offset now.
+    /// For the groups with a trace: the last removal in each partition that has no offset.
     removals: BTreeMap<Arc<str>, BTreeMap<TopicPartition, Removal>>,
+    /// The records of open transactions.
     open: Open<Entry>,
     logs: BTreeMap<PartitionIndex, LogFacts>,
 }
 
+/// What the ledger needs of one record of the log.
 #[derive(Debug)]
 struct Entry {
     place: Written,
     group: Arc<str>,
-    what: What,
+    change: Change,
 }
 
 #[derive(Debug)]
-enum What {
+enum Change {
     Committed {
         partition: TopicPartition,
         offset: Offset,
@@ -66,37 +70,45 @@ enum What {
     Removed {
         partition: TopicPartition,
     },
-    Shared {
-        generation: Generation,
-        members: Vec<Arc<str>>,
-        since: Option<Timestamp>,
-        has_protocol: bool,
-    },
-    /// A record about the members of a consumer group (KIP-848).
-    Members,
-    /// The same, if it says whether a member is there.
-    Member {
+    /// The state of a classic group was written.
+    ClassicGroup(ClassicState),
+    /// The state of a classic group was deleted.
+    ClassicGroupRemoved,
+    /// A member of a consumer group (KIP-848) has joined or changed, or has left.
+    ConsumerMember {
         id: Arc<str>,
         is_present: bool,
     },
-    Gone,
+    /// Any other record about a consumer group was written.
+    ConsumerGroup,
 }
 
 #[derive(Debug)]
-struct Line {
+struct ClassicState {
+    generation: Generation,
+    members: Vec<Arc<str>>,
+    /// Since when the group has been in this state.
+    since: Option<Timestamp>,
+    has_protocol: bool,
+}
+
+/// The statistics of one group's offset in one partition.
+#[derive(Debug)]
+struct OffsetStats {
     facts: CommitFacts,
-    /// The minute of the last commit, and the number of commits in it.
-    minute: (i64, u32),
-    /// What its offset has replaced.
+    /// The minute of the last commit, counted from the epoch.
+    minute: i64,
+    commits_in_minute: u32,
+    /// What the present offset has replaced.
     replaced: Option<Replaced>,
 }
 
 /// What a partition had before its present offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replaced {
-    /// Another offset.
+    /// The partition had this other offset.
     Offset(Offset),
-    /// None, because the one before had been removed.
+    /// The partition had no offset, because an earlier one had been removed.
     Removal,
 }
 
@@ -104,13 +116,14 @@ pub enum Replaced {
 #[derive(Debug)]
 struct Removal {
     time: Timestamp,
-    /// The last commit before it, if the log still has that.
+    /// The last commit before the tombstone, if the log still has it.
     commit: Option<CommitFacts>,
-    /// Since when its classic group had been empty.
+    /// Since when the classic group had been empty.
     empty_since: Option<Timestamp>,
 }
 
 impl Removal {
+    /// Whether the offset was old enough to expire when it was removed.
     fn was_due(&self, retention_ms: i64) -> bool {
         let Some(commit) = self.commit else { return false };
         let by_retention = self.empty_since.unwrap_or(commit.last).plus_ms(retention_ms);
@@ -119,13 +132,13 @@ impl Removal {
 }
 
 impl Ledger {
-    /// A ledger that also keeps a [`Trace`] of these groups.
+    /// Creates a ledger that also keeps a [`Trace`] of these groups.
     #[must_use]
     pub fn tracing(groups: impl IntoIterator<Item = String>) -> Self {
-        Self { traces: Traces::of(groups), ..Self::default() }
+        Self { traces: Traces::new(groups), ..Self::default() }
     }
 
-    /// The trace of a group, if it was asked for.
+    /// Returns the trace of a group, if the ledger was asked to keep one.
     #[must_use]
     pub fn trace(&self, group: &str) -> Option<&Trace> {
         self.traces.get(group)
@@ -136,135 +149,178 @@ impl Ledger {
     /// # Errors
     /// If the batch cannot be decompressed, or a record in it is malformed.
     pub fn take(&mut self, log: PartitionIndex, batch: &BatchView<'_>) -> Result<(), BatchError> {
-        let of_log = self.logs.entry(log).or_default();
-        of_log.partition = log;
-        of_log.bytes += u64::try_from(batch.size_bytes()).unwrap_or(u64::MAX);
-        let (mut records, mut unreadable) = (0, None);
+        let mut records = 0;
+        let mut last_unreadable = None;
         let mut settled = Vec::new();
+        // `open` holds the records of a transaction back until its marker arrives.
         let outcome = self.open.take(
             log,
             batch,
             |place, record| {
                 records += 1;
                 if record.is_none() {
-                    unreadable = Some(place.offset);
+                    last_unreadable = Some(place.offset);
                 }
-                entry(place, record?)
+                to_entry(place, record?)
             },
             |entry| settled.push(entry),
         );
-        of_log.records += records;
-        if unreadable.is_some() {
-            of_log.unreadable += 1;
-            of_log.last_unreadable = unreadable;
+
+        let log_facts = self.logs.entry(log).or_default();
+        log_facts.partition = log;
+        log_facts.bytes += u64::try_from(batch.size_bytes()).unwrap_or(u64::MAX);
+        log_facts.records += records;
+        if last_unreadable.is_some() {
+            log_facts.unreadable += 1;
+            log_facts.last_unreadable = last_unreadable;
         }
+
         for entry in settled {
-            self.settle(entry);
+            self.apply(entry);
         }
         outcome
     }
 
-    fn settle(&mut self, entry: Entry) {
-        let Entry { place, group, what } = entry;
-        match what {
-            What::Committed { partition, offset, expires } => {
-                let lines = self.positions.entry(Arc::clone(&group)).or_default();
-                if !lines.contains_key(&partition) && self.held == POSITIONS_MAX {
-                    self.left_out += 1;
-                    return;
-                }
-                if lines.get(&partition).is_none_or(|line| line.facts.offset != offset) {
-                    self.traces.note_move(&group, &partition, place.time, offset);
-                }
-                let was_removed =
-                    self.removals.get_mut(&group).and_then(|removals| removals.remove(&partition)).is_some();
-                let line = lines.entry(partition).or_insert_with(|| {
-                    self.held += 1;
-                    let replaced = was_removed.then_some(Replaced::Removal);
-                    Box::new(Line { facts: CommitFacts::first(offset, place.time), minute: (0, 0), replaced })
-                });
-                let has_room = self.series.len() < POSITIONS_MAX || self.series.contains_key(&group);
-                let is_renewal = expires.is_some() && offset == line.facts.offset;
-                if offset >= line.facts.offset && has_room && !is_renewal {
-                    self.series.entry(Arc::clone(&group)).or_default().add(place.time);
-                }
-                let is_empty = self.rounds.get(&group).is_some_and(|rounds| rounds.empty_since.is_some());
-                if line.commit(offset, place.time, expires, is_empty) {
-                    self.rounds.entry(group).or_default().without_progress = 0;
-                }
+    /// Applies a record that is not, or no longer, in an open transaction.
+    fn apply(&mut self, entry: Entry) {
+        let Entry { place, group, change } = entry;
+        match change {
+            Change::Committed { partition, offset, expires } => {
+                self.apply_commit(group, partition, offset, place.time, expires);
             }
-            What::Removed { partition } => self.remove(group, partition, place.time),
-            What::Shared { generation, members, since, has_protocol } => {
-                let has_members = !members.is_empty();
-                self.traces
-                    .note_members(&group, place.time, |present| *present = members.into_iter().collect());
-                self.series.remove(&group);
-                let rounds = self.rounds.entry(group).or_default();
-                if has_members && rounds.generation != Some(generation) {
-                    rounds.without_progress += u32::from(rounds.generation.is_some());
-                }
-                rounds.generation = Some(generation);
-                rounds.has_protocol = has_protocol;
-                rounds.empty_since = since.filter(|_| !has_members);
+            Change::Removed { partition } => self.apply_removal(group, partition, place.time),
+            Change::ClassicGroup(state) => self.apply_classic_state(group, state, place.time),
+            Change::ClassicGroupRemoved => {
+                self.rounds.remove(&group);
             }
-            What::Members => drop(self.series.remove(&group)),
-            What::Member { id, is_present } => {
+            Change::ConsumerMember { id, is_present } => {
                 self.series.remove(&group);
-                self.traces.note_members(&group, place.time, |present| {
+                self.traces.note_members(&group, place.time, |members| {
                     if is_present {
-                        present.insert(id);
+                        members.insert(id);
                     } else {
-                        present.remove(&id);
+                        members.remove(&id);
                     }
                 });
             }
-            What::Gone => drop(self.rounds.remove(&group)),
+            Change::ConsumerGroup => {
+                self.series.remove(&group);
+            }
         }
     }
 
-    fn remove(&mut self, group: Arc<str>, partition: TopicPartition, time: Timestamp) {
-        let line = self.positions.get_mut(&group).and_then(|lines| lines.remove(&partition));
-        if line.is_some() {
-            self.held -= 1;
+    fn apply_commit(
+        &mut self,
+        group: Arc<str>,
+        partition: TopicPartition,
+        offset: Offset,
+        time: Timestamp,
+        expires: Option<Timestamp>,
+    ) {
+        let offsets = self.positions.entry(Arc::clone(&group)).or_default();
+        if !offsets.contains_key(&partition) && self.position_count == POSITIONS_MAX {
+            self.left_out += 1;
+            return;
         }
+        if offsets.get(&partition).is_none_or(|stats| stats.facts.offset != offset) {
+            self.traces.note_move(&group, &partition, time, offset);
+        }
+
+        let removal = self.removals.get_mut(&group).and_then(|removals| removals.remove(&partition));
+        let stats = offsets.entry(partition).or_insert_with(|| {
+            self.position_count += 1;
+            let replaced = if removal.is_some() { Some(Replaced::Removal) } else { None };
+            Box::new(OffsetStats {
+                facts: CommitFacts::first(offset, time),
+                minute: 0,
+                commits_in_minute: 0,
+                replaced,
+            })
+        });
+
+        // A series should reveal a consumer. A consumer does not go back, and does not renew offsets with an expiry time, as a tool does.
+        let has_room = self.series.len() < POSITIONS_MAX || self.series.contains_key(&group);
+        let is_renewal = expires.is_some() && offset == stats.facts.offset;
+        if offset >= stats.facts.offset && has_room && !is_renewal {
+            self.series.entry(Arc::clone(&group)).or_default().add(time);
+        }
+
+        let is_group_empty = self.rounds.get(&group).is_some_and(|rounds| rounds.empty_since.is_some());
+        let has_advanced = stats.add_commit(offset, time, expires, is_group_empty);
+        if has_advanced {
+            self.rounds.entry(group).or_default().without_progress = 0;
+        }
+    }
+
+    fn apply_classic_state(&mut self, group: Arc<str>, state: ClassicState, time: Timestamp) {
+        let has_members = !state.members.is_empty();
+        self.traces.note_members(&group, time, |members| *members = state.members.into_iter().collect());
+        self.series.remove(&group);
+
+        let rounds = self.rounds.entry(group).or_default();
+        let has_rebalanced =
+            has_members && rounds.generation.is_some_and(|previous| previous != state.generation);
+        if has_rebalanced {
+            rounds.without_progress += 1;
+        }
+        rounds.generation = Some(state.generation);
+        rounds.has_protocol = state.has_protocol;
+        rounds.empty_since = if has_members { None } else { state.since };
+    }
+
+    fn apply_removal(&mut self, group: Arc<str>, partition: TopicPartition, time: Timestamp) {
+        let stats = self.positions.get_mut(&group).and_then(|offsets| offsets.remove(&partition));
+        if stats.is_some() {
+            self.position_count -= 1;
+        }
+
         self.traces.note_removal(&group, &partition);
         if self.traces.get(&group).is_some() {
-            let removal =
-                Removal { time, commit: line.map(|line| line.facts), empty_since: self.empty_since(&group) };
+            let removal = Removal {
+                time,
+                commit: stats.map(|stats| stats.facts),
+                empty_since: self.empty_since(&group),
+            };
             self.removals.entry(group).or_default().insert(partition, removal);
         }
     }
 
-    /// The offsets of a group with a trace that have certainly expired. A deletion leaves the same tombstones, but it also takes offsets
-    /// that are not due yet. So all that were removed at one time must have been due.
+    /// Returns the offsets of a traced group that have certainly expired, and were not deleted.
+    ///
+    /// A deletion leaves the same tombstones as an expiry, but it also takes offsets that are not due yet. So a removal counts as an expiry
+    /// only if all offsets that were removed at the same time were due.
     #[must_use]
     pub fn expired(&self, group: &str, retention_ms: i64) -> BTreeMap<TopicPartition, Offset> {
         let Some(removals) = self.removals.get(group) else { return BTreeMap::new() };
-        let deletions: BTreeSet<Timestamp> = removals
+        let deletion_times: BTreeSet<Timestamp> = removals
             .values()
             .filter(|removal| !removal.was_due(retention_ms))
             .map(|removal| removal.time)
             .collect();
-        let expired = removals.iter().filter(|(_, removal)| !deletions.contains(&removal.time));
-        expired.filter_map(|(partition, removal)| Some((partition.clone(), removal.commit?.offset))).collect()
+
+        removals
+            .iter()
+            .filter(|(_, removal)| !deletion_times.contains(&removal.time))
+            .filter_map(|(partition, removal)| Some((partition.clone(), removal.commit?.offset)))
+            .collect()
     }
 
-    /// What the present offset of a partition has replaced. Only a group with a trace has [`Replaced::Removal`].
+    /// Returns what the present offset of a partition has replaced. Only a traced group can have [`Replaced::Removal`].
     #[must_use]
     pub fn replaced(&self, group: &str, partition: &TopicPartition) -> Option<Replaced> {
         self.positions.get(group)?.get(partition)?.replaced
     }
 
-    /// Since when a classic group that has had members is empty. The expiry of its offsets counts from then.
+    /// Returns since when a classic group that has had members is empty. The expiry of its offsets counts from then.
     #[must_use]
     pub fn empty_since(&self, group: &str) -> Option<Timestamp> {
         let rounds = self.rounds(group);
-        rounds.empty_since.filter(|_| rounds.has_protocol)
+        if rounds.has_protocol { rounds.empty_since } else { None }
     }
 
-    /// The last commits of a group.
+    /// Returns the statistics of a group's commits in each partition.
     pub fn commits(&self, group: &str) -> impl Iterator<Item = &CommitFacts> {
-        self.positions.get(group).into_iter().flat_map(BTreeMap::values).map(|line| &line.facts)
+        self.positions.get(group).into_iter().flat_map(BTreeMap::values).map(|stats| &stats.facts)
     }
 
     /// Whether somebody outside has committed for a group more than once, the last time at `since` or later.
@@ -278,26 +334,26 @@ impl Ledger {
         self.positions.contains_key(group)
     }
 
-    /// When a group without members last committed an offset or had a member, as far as it is known.
+    /// Returns when a group without members last committed an offset or had a member, as far as that is known.
     #[must_use]
     pub fn last_use(&self, group: &str) -> Option<Timestamp> {
-        let commits = self.positions.get(group).into_iter().flat_map(BTreeMap::values);
-        commits.map(|line| line.facts.last).chain(self.rounds(group).empty_since).max()
+        let commit_times = self.commits(group).map(|commit| commit.last);
+        commit_times.chain(self.rounds(group).empty_since).max()
     }
 
-    /// The last commit of a consumer that still seems to commit for a group without members.
+    /// Returns the time of the last commit, if a consumer still seems to commit for a group without being its member.
     #[must_use]
     pub fn outside_commit(&self, group: &str, now: Timestamp) -> Option<Timestamp> {
         self.series.get(group)?.going_on(now)
     }
 
-    /// The number of offsets that were dropped.
+    /// Returns the number of commits that were dropped for lack of memory.
     #[must_use]
     pub fn left_out(&self) -> usize {
         self.left_out + self.open.left_out()
     }
 
-    /// The last commit of a group for a partition.
+    /// Returns the statistics of a group's commits in one partition.
     #[must_use]
     pub fn commit(&self, group: &str, partition: &TopicPartition) -> Option<&CommitFacts> {
         Some(&self.positions.get(group)?.get(partition)?.facts)
@@ -307,21 +363,21 @@ impl Ledger {
         self.rounds.get(group).copied().unwrap_or_default()
     }
 
-    /// The facts about each partition of the log, with the number of offsets that its records describe.
+    /// Returns the facts about each partition of the log, with the number of live offsets in it. `home` tells the partition of a group.
     pub(crate) fn logs(&self, home: impl Fn(&str) -> PartitionIndex) -> Vec<LogFacts> {
         let mut logs = self.logs.clone();
-        for (group, lines) in &self.positions {
+        for (group, offsets) in &self.positions {
             if let Some(log) = logs.get_mut(&home(group)) {
-                log.live += lines.len();
+                log.live += offsets.len();
             }
         }
         logs.into_values().collect()
     }
 }
 
-impl Line {
+impl OffsetStats {
     /// Adds a commit. Returns whether the offset moved forward.
-    fn commit(
+    fn add_commit(
         &mut self,
         offset: Offset,
         time: Timestamp,
@@ -331,58 +387,75 @@ impl Line {
         let facts = &mut self.facts;
         let before = facts.offset;
         facts.commits += 1;
-        let moved = facts.commits > 1 && offset > before;
-        if offset != before {
+        facts.offset = offset;
+        facts.last = time;
+        facts.expires = expires;
+
+        if offset == before {
+            facts.unmoved += 1;
+        } else {
+            facts.unmoved = 0;
             facts.reached = time;
             self.replaced = Some(Replaced::Offset(before));
         }
-        // Whoever moves a group back while its members are away does so on purpose.
+
+        let has_advanced = facts.commits > 1 && offset > before;
+        if has_advanced {
+            facts.moves += 1;
+        }
+        // Whoever moves a group back while its members are away does so on purpose, so that counts as no rewind.
         if offset < before && !is_group_empty {
             facts.rewinds += 1;
             facts.last_rewind = Some((before, offset, time));
         }
-        facts.unmoved = if offset == before { facts.unmoved + 1 } else { 0 };
-        facts.moves += u32::from(moved);
-        (facts.offset, facts.last, facts.expires) = (offset, time, expires);
+
         let minute = time.0.div_euclid(MINUTE_MS);
-        self.minute = if self.minute.0 == minute { (minute, self.minute.1 + 1) } else { (minute, 1) };
-        facts.most_a_minute = facts.most_a_minute.max(self.minute.1);
-        moved
+        if minute != self.minute {
+            self.minute = minute;
+            self.commits_in_minute = 0;
+        }
+        self.commits_in_minute += 1;
+        facts.most_a_minute = facts.most_a_minute.max(self.commits_in_minute);
+        has_advanced
     }
 }
 
-fn entry(place: Written, record: Record<'_>) -> Option<Entry> {
-    let (group, what) = match record {
+/// Converts a record of the log to an entry. Returns `None` for a record of an unknown type.
+fn to_entry(mut place: Written, record: Record<'_>) -> Option<Entry> {
+    let (group, change) = match record {
         Record::OffsetCommit { key, value } => {
             let partition = TopicPartition::new(key.topic, key.partition);
-            let what = match value {
-                None => What::Removed { partition },
+            let change = match value {
+                None => Change::Removed { partition },
                 Some(value) => {
-                    What::Committed { partition, offset: value.offset, expires: value.expire_timestamp }
+                    // Expiry counts from the commit timestamp inside the record, so that replaces the time of the record itself.
+                    place.time = value.commit_timestamp;
+                    Change::Committed { partition, offset: value.offset, expires: value.expire_timestamp }
                 }
             };
-            // The commit timestamp in the record, because expiry counts from it.
-            let time = value.map_or(place.time, |value| value.commit_timestamp);
-            return Some(Entry { place: Written { time, ..place }, group: key.group.into(), what });
+            (key.group, change)
         }
         Record::GroupMetadata { key, value } => {
-            let what = value.map_or(What::Gone, |value| What::Shared {
-                generation: value.generation,
-                members: value.members.iter().map(|member| member.member_id.into()).collect(),
-                since: value.current_state_timestamp,
-                has_protocol: value.protocol_type.is_some(),
-            });
-            (key.group, what)
+            let change = match value {
+                None => Change::ClassicGroupRemoved,
+                Some(value) => Change::ClassicGroup(ClassicState {
+                    generation: value.generation,
+                    members: value.members.iter().map(|member| member.member_id.into()).collect(),
+                    since: value.current_state_timestamp,
+                    has_protocol: value.protocol_type.is_some(),
+                }),
+            };
+            (key.group, change)
         }
         Record::ConsumerGroup { key, value } => match key.part {
             ConsumerGroupPart::MemberMetadata(id) => {
-                (key.group, What::Member { id: id.into(), is_present: value.is_some() })
+                (key.group, Change::ConsumerMember { id: id.into(), is_present: value.is_some() })
             }
-            _ => (key.group, What::Members),
+            _ => (key.group, Change::ConsumerGroup),
         },
         Record::Unknown { .. } => return None,
     };
-    Some(Entry { place, group: group.into(), what })
+    Some(Entry { place, group: group.into(), change })
 }
 
 #[cfg(test)]

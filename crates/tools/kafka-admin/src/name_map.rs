@@ -19,32 +19,50 @@ pub struct NameMap {
     patterns: Vec<Pattern>,
 }
 
-/// The text before and after the asterisk in the old and the new name.
+/// An old and a new name with one asterisk each.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Pattern {
-    old: (String, String),
-    new: (String, String),
+    old: Affixes,
+    new: Affixes,
+}
+
+/// The text before and after the asterisk in a name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Affixes {
+    prefix: String,
+    suffix: String,
+}
+
+impl Affixes {
+    /// Returns `None` unless the name has exactly one asterisk.
+    fn parse(name: &str) -> Option<Self> {
+        let (prefix, suffix) = name.split_once(ANY)?;
+        if suffix.contains(ANY) {
+            return None;
+        }
+        Some(Self { prefix: prefix.to_owned(), suffix: suffix.to_owned() })
+    }
 }
 
 impl Pattern {
-    /// A pattern from an old and a new name with one asterisk each.
-    fn of(old: &str, new: &str) -> Option<Self> {
-        let parts = |name: &str| {
-            let (before, after) = name.split_once(ANY)?;
-            (!after.contains(ANY)).then(|| (before.to_owned(), after.to_owned()))
-        };
-        Some(Self { old: parts(old)?, new: parts(new)? })
+    fn parse(old: &str, new: &str) -> Option<Self> {
+        Some(Self { old: Affixes::parse(old)?, new: Affixes::parse(new)? })
     }
 
-    fn name(&self, old: &str) -> Option<String> {
-        let any = old.strip_prefix(self.old.0.as_str())?.strip_suffix(self.old.1.as_str())?;
-        Some(format!("{}{any}{}", self.new.0, self.new.1))
+    /// Returns the new name, if the pattern matches this old one.
+    fn rename(&self, name: &str) -> Option<String> {
+        let middle = name.strip_prefix(self.old.prefix.as_str())?.strip_suffix(self.old.suffix.as_str())?;
+        Some(format!("{}{middle}{}", self.new.prefix, self.new.suffix))
+    }
+
+    fn matches(&self, name: &str) -> bool {
+        self.rename(name).is_some()
     }
 }
 
 impl fmt::Display for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{ANY}{}={}{ANY}{}", self.old.0, self.old.1, self.new.0, self.new.1)
+        write!(f, "{}{ANY}{}={}{ANY}{}", self.old.prefix, self.old.suffix, self.new.prefix, self.new.suffix)
     }
 }
 
@@ -57,7 +75,7 @@ impl NameMap {
     pub fn new(pairs: &[(String, String)]) -> Result<Self, String> {
         let mut map = Self::default();
         for (old, new) in pairs {
-            if let Some(pattern) = Pattern::of(old, new) {
+            if let Some(pattern) = Pattern::parse(old, new) {
                 match map.patterns.iter().find(|other| other.old == pattern.old) {
                     None => map.patterns.push(pattern),
                     Some(other) if *other == pattern => {}
@@ -75,16 +93,14 @@ impl NameMap {
         Ok(map)
     }
 
-    /// The new name for this one.
+    /// Returns the new name for an old one.
     #[must_use]
     pub fn name<'a>(&'a self, old: &'a str) -> Cow<'a, str> {
-        match self.names.get(old) {
-            Some(new) => Cow::Borrowed(new),
-            None => {
-                let new = self.patterns.iter().find_map(|pattern| pattern.name(old));
-                new.map_or(Cow::Borrowed(old), Cow::Owned)
-            }
+        if let Some(new) = self.names.get(old) {
+            return Cow::Borrowed(new);
         }
+        let by_pattern = self.patterns.iter().find_map(|pattern| pattern.rename(old));
+        by_pattern.map_or(Cow::Borrowed(old), Cow::Owned)
     }
 
     /// The partition with the new name of its topic.
@@ -102,28 +118,30 @@ impl NameMap {
     /// Checks that every entry of the map matches at least one of these names.
     ///
     /// # Errors
-    /// If an entry matches none. It was probably mistyped.
+    /// If an entry matches none, so that it was probably mistyped. Also if earlier patterns take all names that a pattern matches.
     pub fn check_used(&self, names: &BTreeSet<&str>) -> Result<(), String> {
         if let Some((old, new)) = self.names.iter().find(|(old, _)| !names.contains(old.as_str())) {
+            // An entry with the wrong number of asterisks was stored as an exact name.
             return Err(if old.contains(ANY) || new.contains(ANY) {
                 format!("{old}={new}: a pattern needs one {ANY} in OLD and one in NEW")
             } else {
                 format!("{old}={new}: {} is not among the names to write", shown_name(old))
             });
         }
+
         for (index, pattern) in self.patterns.iter().enumerate() {
-            let fits = |pattern: &Pattern, name: &str| pattern.name(name).is_some();
-            let fitting: Vec<&str> = names.iter().copied().filter(|name| fits(pattern, name)).collect();
-            let Some(first) = fitting.first() else {
+            let matching: Vec<&str> = names.iter().copied().filter(|name| pattern.matches(name)).collect();
+            let Some(first_name) = matching.first() else {
                 return Err(format!(
                     "{pattern}: no name matches; the names are {}",
                     few(names.iter().copied())
                 ));
             };
-            let before = &self.patterns[..index];
-            if fitting.iter().all(|name| before.iter().any(|other| fits(other, name)))
-                && let Some(other) = before.iter().find(|other| fits(other, first))
-            {
+
+            let earlier_match =
+                |name: &str| self.patterns[..index].iter().find(|earlier| earlier.matches(name));
+            let is_shadowed = matching.iter().all(|name| earlier_match(name).is_some());
+            if is_shadowed && let Some(other) = earlier_match(first_name) {
                 return Err(format!(
                     "{pattern} has no effect: {other} comes first and matches the same names; swap them"
                 ));

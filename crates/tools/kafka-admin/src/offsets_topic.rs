@@ -19,7 +19,7 @@ pub enum Layout {
 }
 
 impl Layout {
-    /// The layout of the cluster that has sent this metadata.
+    /// Finds out the layout of the cluster that has sent this metadata.
     ///
     /// # Errors
     /// If the cluster does not answer.
@@ -38,7 +38,7 @@ pub struct OffsetsTopic {
 }
 
 impl OffsetsTopic {
-    /// Asks the cluster.
+    /// Asks the cluster for the topic's partitions and layout.
     ///
     /// # Errors
     /// Why the topic is unusable: it does not exist yet, or the cluster hides it, refuses it or does not answer.
@@ -47,10 +47,10 @@ impl OffsetsTopic {
         Self::in_metadata(cluster, &metadata)
     }
 
-    /// As [`OffsetsTopic::find`], for a caller that has the metadata of the topic.
+    /// Works like [`OffsetsTopic::find`], for a caller that already has the metadata of the topic.
     ///
     /// # Errors
-    /// The same.
+    /// Why the topic is unusable.
     pub fn in_metadata(cluster: &mut Cluster, metadata: &Metadata) -> Result<Self, ClientError> {
         let partition_count = u32::try_from(metadata.partitions_of(TOPIC)?.len()).unwrap_or(u32::MAX);
         if partition_count == 0 {

@@ -4,7 +4,7 @@
 
 use milepost_model::Timestamp;
 
-/// A tool commits less often than this in a row.
+/// This many commits in a row show a consumer, because a tool makes fewer.
 const COMMITS_MIN: u32 = 4;
 /// A longer pause ends a series.
 const PAUSE_MS_MAX: i64 = 600_000;
@@ -17,12 +17,12 @@ pub const LOOKBACK_MS: i64 = PAUSE_MS_MAX * COMMITS_MIN as i64;
 /// What is known about a consumer that commits for a group without being its member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Outside {
-    /// Nothing points to one.
+    /// Nothing points to such a consumer.
     #[default]
     NotSeen,
     /// The group's recent commits cannot be read.
     Unknown,
-    /// One committed at this time, and still seems to run.
+    /// Such a consumer committed at this time, and still seems to run.
     Committing(Timestamp),
 }
 
@@ -35,17 +35,19 @@ pub(crate) struct Series {
 }
 
 impl Series {
-    /// Adds the commit of a partition. Those of one request have the same time, and count once.
+    /// Adds the commit of a partition.
     pub(crate) fn add(&mut self, time: Timestamp) {
-        match time.0.saturating_sub(self.last.0) {
-            pause_ms if self.commits == 0 || pause_ms > PAUSE_MS_MAX => {
-                *self = Self { commits: 1, last: time, longest_pause_ms: 0 };
-            }
-            ..=0 => {}
-            pause_ms => {
-                let longest_pause_ms = self.longest_pause_ms.max(pause_ms);
-                *self = Self { commits: self.commits.saturating_add(1), last: time, longest_pause_ms };
-            }
+        let pause_ms = time.0.saturating_sub(self.last.0);
+        if self.commits == 0 || pause_ms > PAUSE_MS_MAX {
+            *self = Self { commits: 1, last: time, longest_pause_ms: 0 };
+            return;
+        }
+
+        // The commits of one request have the same time, and count once.
+        if pause_ms > 0 {
+            self.commits = self.commits.saturating_add(1);
+            self.last = time;
+            self.longest_pause_ms = self.longest_pause_ms.max(pause_ms);
         }
     }
 
@@ -53,10 +55,12 @@ impl Series {
         self.commits > 1 && self.last >= since
     }
 
-    /// The time of the last commit, if another one must be expected.
+    /// Returns the time of the last commit, if the series comes from a consumer that has not been silent for long enough to have stopped.
     pub(crate) fn going_on(self, now: Timestamp) -> Option<Timestamp> {
-        let silence_ms = (self.longest_pause_ms * PAUSES_MISSED).clamp(SILENCE_MS_MIN, PAUSE_MS_MAX);
-        (self.commits >= COMMITS_MIN && now.0.saturating_sub(self.last.0) <= silence_ms).then_some(self.last)
+        let silence_ms_max = (self.longest_pause_ms * PAUSES_MISSED).clamp(SILENCE_MS_MIN, PAUSE_MS_MAX);
+        let is_consumer = self.commits >= COMMITS_MIN;
+        let is_running = now.0.saturating_sub(self.last.0) <= silence_ms_max;
+        if is_consumer && is_running { Some(self.last) } else { None }
     }
 }
 
@@ -66,7 +70,9 @@ mod tests {
 
     fn goes_on(seconds: &[i64], now: i64) -> bool {
         let mut series = Series::default();
-        seconds.iter().for_each(|second| series.add(Timestamp(second * 1000)));
+        for second in seconds {
+            series.add(Timestamp(second * 1000));
+        }
         series.going_on(Timestamp(now * 1000)).is_some()
     }
 

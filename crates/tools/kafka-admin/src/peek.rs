@@ -13,13 +13,16 @@ pub struct Window {
     pub to: Offset,
 }
 
-/// The range of existing records from `before` offsets before a position to `after` offsets from it on. For a position outside
-/// of the log, the range is at its nearest end.
+/// Returns the offsets to show around a position: up to `before` offsets before it, and up to `after` offsets from it on. A position
+/// outside the log counts as being at the nearest end.
 #[must_use]
 pub fn window(position: Offset, log: &LogFacts, before: i64, after: i64) -> Window {
-    let inside = |offset: i64| Offset(offset).clamp(log.start.offset, log.end.offset);
-    let near = inside(position.0);
-    Window { from: inside(near.0.saturating_sub(before)), to: inside(near.0.saturating_add(after)) }
+    let within_log = |offset: i64| Offset(offset).clamp(log.start.offset, log.end.offset);
+    let centre = within_log(position.0);
+    Window {
+        from: within_log(centre.0.saturating_sub(before)),
+        to: within_log(centre.0.saturating_add(after)),
+    }
 }
 
 #[cfg(test)]

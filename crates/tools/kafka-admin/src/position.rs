@@ -34,15 +34,23 @@ impl Position {
     /// What a snapshot saves and a reset replaces: the committed offset, or the start offset of a share group.
     #[must_use]
     pub fn stored(&self) -> Option<Committed> {
-        let start = |offset| Committed { offset, leader_epoch: None, metadata: String::new() };
-        self.committed().cloned().or_else(|| self.next().map(start))
+        match self {
+            Self::Committed(committed) => Some(committed.clone()),
+            Self::Share(Some(start)) => {
+                Some(Committed { offset: start.offset, leader_epoch: None, metadata: String::new() })
+            }
+            _ => None,
+        }
     }
 
     /// The offset of the next record to read: the committed offset, or the start offset of a share group.
     #[must_use]
     pub fn next(&self) -> Option<Offset> {
-        let committed = self.committed().map(|committed| committed.offset);
-        committed.or_else(|| self.share_start().map(|start| start.offset))
+        match self {
+            Self::Committed(committed) => Some(committed.offset),
+            Self::Share(Some(start)) => Some(start.offset),
+            _ => None,
+        }
     }
 
     /// The start offset of a share group.

@@ -42,8 +42,9 @@ impl Reason {
         }
     }
 
-    /// Adds which fact is missing, unless the error of the cluster already names it.
+    /// Adds the name of the missing fact to the error of a connection. Other errors already name what they are about.
     #[must_use]
+    #[deprecated(note = "RENAME with_subject")]
     pub fn of(self, what: &str) -> Self {
         match self.cause {
             Cause::Unreachable => Self { message: format!("{what}: {}", self.message), cause: self.cause },
@@ -69,6 +70,7 @@ impl Reason {
 
     /// Whether the coordinator of a group is loading or moving, so that it answers for none of its groups.
     #[must_use]
+    #[deprecated(note = "RENAME is_coordinator_unavailable")]
     pub fn is_of_absent_coordinator(&self) -> bool {
         matches!(
             self.code(),

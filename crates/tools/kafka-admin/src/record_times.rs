@@ -3,6 +3,7 @@
 //! That takes a Fetch for each position, so commands that show it without being asked limit the number of them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use milepost_client::stamps::{self, Next};
@@ -30,19 +31,28 @@ const END_INTERVAL_MS: i64 = 500;
 /// The ends of a log in the last seconds, the oldest first.
 type Ends = VecDeque<(Timestamp, Offset)>;
 
-/// The records at the positions of groups.
+/// Finds and remembers the records at the positions of groups.
 #[derive(Debug, Default)]
 pub struct RecordTimes {
-    /// What is at each position, and whether a group was there in this refresh.
-    known: BTreeMap<(TopicPartition, Offset), (Next, bool)>,
+    /// What the lookups have found at each position.
+    known: BTreeMap<(TopicPartition, Offset), Known>,
     /// Topics that the user may not read. Each further attempt would be another line in the cluster's audit log.
     forbidden: BTreeSet<Arc<str>>,
-    /// When a watch tries them again.
+    /// When a watch tries the forbidden topics again.
     forbidden_until: Timestamp,
     lookups_left: usize,
+    /// Whether a position was not looked up because no lookups were left.
     is_cut: bool,
-    /// Only for a watch.
+    /// The recent ends of each log. Only a watch has them.
     ends: Option<BTreeMap<TopicPartition, Ends>>,
+}
+
+/// The result of a lookup.
+#[derive(Debug)]
+struct Known {
+    next: Next,
+    /// Whether a group was at this position in the current refresh.
+    is_used: bool,
 }
 
 impl RecordTimes {
@@ -52,7 +62,7 @@ impl RecordTimes {
         Self { lookups_left: if is_asked { usize::MAX } else { UNASKED_MAX }, ..Self::default() }
     }
 
-    /// For a watch, which calls [`RecordTimes::begin_refresh`].
+    /// Creates the state for a watch, which must call [`RecordTimes::begin_refresh`] before each refresh.
     #[must_use]
     pub fn watching() -> Self {
         Self { ends: Some(BTreeMap::new()), ..Self::default() }
@@ -65,7 +75,13 @@ impl RecordTimes {
             self.forbidden.clear();
             self.forbidden_until = now.plus_ms(FORBIDDEN_MS);
         }
-        self.known.retain(|_, (next, is_used)| std::mem::take(is_used) && !matches!(next, Next::Unknown(_)));
+
+        // Failed lookups are forgotten too, so that they are tried again.
+        self.known.retain(|_, known| known.is_used && !matches!(known.next, Next::Unknown(_)));
+        for known in self.known.values_mut() {
+            known.is_used = false;
+        }
+
         if let Some(logs) = &mut self.ends {
             logs.retain(|_, ends| {
                 ends.retain(|(time, _)| (0..=FRESH_MS).contains(&(now.0 - time.0)));
@@ -90,20 +106,23 @@ impl RecordTimes {
         groups: &mut [GroupFacts],
         now: Timestamp,
     ) -> Result<(), ClientError> {
-        let wanted = self.wanted(groups, now);
-        if self.ends.is_some() {
-            self.look_up_readable(cluster, wanted, groups)?;
+        let wanted = self.choose_lookups(groups, now);
+        let is_watch = self.ends.is_some();
+        if is_watch {
+            self.look_up_committed(cluster, wanted, groups)?;
         } else {
-            self.learn(stamps::next_at_each(cluster, wanted, Isolation::ReadUncommitted)?);
+            self.remember(stamps::next_at_each(cluster, wanted, Isolation::ReadUncommitted)?);
         }
-        for one in groups.iter_mut().flat_map(|group| &mut group.partitions) {
-            one.next_record = self.next_record(one, now);
+
+        for facts in groups.iter_mut().flat_map(|group| &mut group.partitions) {
+            facts.next_record = self.next_record(facts, now);
         }
         Ok(())
     }
 
-    /// A watch judges readers by these records, so an aborted one must not count as waiting.
-    fn look_up_readable(
+    /// Looks up the next record at each position, and passes over aborted records. A watch judges consumers by these records, so an
+    /// aborted one must not count as waiting.
+    fn look_up_committed(
         &mut self,
         cluster: &mut Cluster,
         mut wanted: BTreeMap<TopicPartition, BTreeSet<Offset>>,
@@ -112,22 +131,23 @@ impl RecordTimes {
         if wanted.is_empty() {
             return Ok(());
         }
-        let partitions = groups
+        let stable_ends: BTreeMap<TopicPartition, Offset> = groups
             .iter()
             .flat_map(|group| &group.partitions)
-            .filter(|facts| wanted.contains_key(&facts.partition));
-        let stable_ends: BTreeMap<TopicPartition, Offset> = partitions
+            .filter(|facts| wanted.contains_key(&facts.partition))
             .filter_map(|facts| Some((facts.partition.clone(), facts.log.as_ref().ok()?.stable_end?)))
             .collect();
 
-        // Only a reader of uncommitted records gets those of an open transaction.
+        // From the last stable offset on, only a reader of uncommitted records gets anything. The same reader is used if that offset is
+        // unknown.
         let mut unstable = BTreeMap::new();
         for (partition, offsets) in &mut wanted {
             let stable_end = stable_ends.get(partition).copied().unwrap_or(Offset::ZERO);
             unstable.insert(partition.clone(), offsets.split_off(&stable_end));
         }
-        self.learn(stamps::next_at_each(cluster, unstable, Isolation::ReadUncommitted)?);
+        self.remember(stamps::next_at_each(cluster, unstable, Isolation::ReadUncommitted)?);
 
+        // A fetch may return nothing but aborted records and markers. The lookup then goes on where that fetch has ended.
         let mut found = stamps::next_at_each(cluster, wanted, Isolation::ReadCommitted)?;
         for _ in 0..ABORTED_FETCHES_MAX {
             let mut further: BTreeMap<TopicPartition, BTreeSet<Offset>> = BTreeMap::new();
@@ -138,6 +158,7 @@ impl RecordTimes {
                     further.entry(partition.clone()).or_default().insert(*until);
                 }
             }
+
             let after_aborted = stamps::next_at_each(cluster, further, Isolation::ReadCommitted)?;
             for ((partition, _), next) in &mut found {
                 if let Next::NoneBefore(until) = next
@@ -147,11 +168,12 @@ impl RecordTimes {
                 }
             }
         }
-        self.learn(found);
+        self.remember(found);
         Ok(())
     }
 
-    fn wanted(
+    /// Returns the positions whose next record is still unknown, as far as lookups are left. Also notes the ends of the logs.
+    fn choose_lookups(
         &mut self,
         groups: &[GroupFacts],
         now: Timestamp,
@@ -159,83 +181,102 @@ impl RecordTimes {
         if self.known.len() >= KNOWN_MAX {
             self.known.clear();
         }
+
         let mut wanted: BTreeMap<TopicPartition, BTreeSet<Offset>> = BTreeMap::new();
-        for one in groups.iter().flat_map(|group| &group.partitions) {
-            self.note_end(one, now);
-            let Some((offset, _)) = waiting(one) else { continue };
-            let is_settled = self.forbidden.contains(&one.partition.topic)
-                || self.next_record(one, now).is_some()
-                || wanted.get(&one.partition).is_some_and(|offsets| offsets.contains(&offset));
-            if is_settled {
+        for facts in groups.iter().flat_map(|group| &group.partitions) {
+            self.note_end(facts, now);
+            let Some(unread) = unread_offsets(facts) else { continue };
+            let needs_no_lookup = self.forbidden.contains(&facts.partition.topic)
+                || self.next_record(facts, now).is_some()
+                || wanted.get(&facts.partition).is_some_and(|offsets| offsets.contains(&unread.start));
+            if needs_no_lookup {
                 continue;
             }
-            match self.lookups_left.checked_sub(1) {
-                Some(left) => {
-                    self.lookups_left = left;
-                    wanted.entry(one.partition.clone()).or_default().insert(offset);
-                }
-                None => self.is_cut = true,
+
+            if self.lookups_left == 0 {
+                self.is_cut = true;
+                continue;
             }
+            self.lookups_left -= 1;
+            wanted.entry(facts.partition.clone()).or_default().insert(unread.start);
         }
         wanted
     }
 
-    fn learn(&mut self, found: BTreeMap<(TopicPartition, Offset), Next>) {
-        for (place, next) in found {
+    /// Stores the results of lookups, and notes the topics that the user may not read.
+    fn remember(&mut self, found: BTreeMap<(TopicPartition, Offset), Next>) {
+        for ((partition, offset), next) in found {
             if let Next::Unknown(Some(error)) = &next
                 && Reason::from(error).code() == Some("TOPIC_AUTHORIZATION_FAILED")
             {
-                self.forbidden.insert(Arc::clone(&place.0.topic));
+                self.forbidden.insert(Arc::clone(&partition.topic));
             }
-            self.known.insert(place, (next, true));
+            self.known.insert((partition, offset), Known { next, is_used: true });
         }
     }
 
-    fn note_end(&mut self, one: &PartitionFacts, now: Timestamp) {
-        let (Some(logs), Ok(log)) = (&mut self.ends, &one.log) else { return };
-        let ends = logs.entry(one.partition.clone()).or_default();
+    /// Remembers the current end of a log, if this is a watch.
+    fn note_end(&mut self, facts: &PartitionFacts, now: Timestamp) {
+        let (Some(logs), Ok(log)) = (&mut self.ends, &facts.log) else { return };
+        let ends = logs.entry(facts.partition.clone()).or_default();
+
+        // If the log has become shorter, the earlier ends beyond the current one no longer apply.
         ends.retain(|(_, end)| *end <= log.end.offset);
         if ends.back().is_none_or(|(time, _)| now.0 - time.0 >= END_INTERVAL_MS) {
             ends.push_back((now, log.end.offset));
         }
     }
 
-    fn next_record(&mut self, one: &PartitionFacts, now: Timestamp) -> Option<NextRecord> {
-        let (offset, end) = waiting(one)?;
-        let Some((next, is_used)) = self.known.get_mut(&(one.partition.clone(), offset)) else {
-            return self.seen_arriving(&one.partition, offset, now);
+    /// Returns what is known of a group's next record without a further lookup. Also marks the position as used in this refresh.
+    fn next_record(&mut self, facts: &PartitionFacts, now: Timestamp) -> Option<NextRecord> {
+        let unread = unread_offsets(facts)?;
+        let Some(known) = self.known.get_mut(&(facts.partition.clone(), unread.start)) else {
+            return self.estimate_from_ends(&facts.partition, unread.start, now);
         };
-        *is_used = true;
-        match next {
-            // A producer's clock may be ahead. The age 0 means that nothing waits.
+        known.is_used = true;
+
+        match &known.next {
+            // A producer's clock may be ahead, but the age must be at least 1, because 0 means that nothing waits.
             Next::Record(stamp) => stamp.timestamp.map(|time| NextRecord {
                 timestamp: Some(time),
                 age_ms: now.0.saturating_sub(time.0).max(1),
             }),
-            Next::NoneBefore(until) if *until >= end => Some(NextRecord { timestamp: None, age_ms: 0 }),
+            // No record lies between the position and the end of the log, for example only the marker of a transaction.
+            Next::NoneBefore(until) if *until >= unread.end => {
+                Some(NextRecord { timestamp: None, age_ms: 0 })
+            }
             Next::NoneBefore(_) | Next::Unknown(_) => None,
         }
     }
 
-    /// A record that was written between two refreshes is taken to be from the middle of that time.
-    fn seen_arriving(
+    /// Estimates the age of a record from the remembered ends of its log. A record that appeared between two refreshes is taken to be
+    /// from the middle of that time.
+    fn estimate_from_ends(
         &self,
         partition: &TopicPartition,
         offset: Offset,
         now: Timestamp,
     ) -> Option<NextRecord> {
         let ends = self.ends.as_ref()?.get(partition)?;
-        let first_with = ends.partition_point(|(_, end)| *end <= offset);
-        let (without, with) =
-            (ends[first_with.checked_sub(1)?].0, ends.get(first_with).map_or(now, |end| end.0));
-        Some(NextRecord { timestamp: None, age_ms: (now.0 - without.0.midpoint(with.0)).max(1) })
+        let first_with_record = ends.partition_point(|(_, end)| *end <= offset);
+        // The record was already there at the oldest remembered refresh, so it may have any age.
+        if first_with_record == 0 {
+            return None;
+        }
+
+        let (absent_at, _) = ends[first_with_record - 1];
+        let present_at = ends.get(first_with_record).map_or(now, |(time, _)| *time);
+        let written_ms = absent_at.0.midpoint(present_at.0);
+        Some(NextRecord { timestamp: None, age_ms: (now.0 - written_ms).max(1) })
     }
 }
 
-/// The position and the end of the log, if the log has the position.
-fn waiting(one: &PartitionFacts) -> Option<(Offset, Offset)> {
-    let (offset, log) = (one.position.next()?, one.log.as_ref().ok()?);
-    (log.start.offset..log.end.offset).contains(&offset).then_some((offset, log.end.offset))
+/// Returns the offsets from the group's position to the end of the log, if the position is at one of the log's offsets.
+fn unread_offsets(facts: &PartitionFacts) -> Option<Range<Offset>> {
+    let position = facts.position.next()?;
+    let log = facts.log.as_ref().ok()?;
+    let is_in_log = (log.start.offset..log.end.offset).contains(&position);
+    if is_in_log { Some(position..log.end.offset) } else { None }
 }
 
 #[cfg(test)]
@@ -250,7 +291,7 @@ mod tests {
 
     fn group(offset: i64, end: i64) -> GroupFacts {
         let found = |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: None };
-        let one = PartitionFacts {
+        let facts = PartitionFacts {
             position: Position::Committed(Committed {
                 offset: Offset(offset),
                 leader_epoch: None,
@@ -259,7 +300,7 @@ mod tests {
             log: Ok(Bounds { start: found(0), end: found(end), stable_end: None }),
             ..PartitionFacts::unasked(TopicPartition::new("t", PartitionIndex(0)))
         };
-        GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![one] }
+        GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![facts] }
     }
 
     /// One refresh, in which a lookup finds `next`. Returns whether there was a lookup, and the age.
@@ -271,8 +312,10 @@ mod tests {
     ) -> (bool, Option<i64>) {
         let (now, groups) = (Timestamp(now_ms), [group(offset, end)]);
         times.begin_refresh(now);
-        let wanted = times.wanted(&groups, now);
-        times.learn(wanted.keys().map(|one| ((one.clone(), Offset(offset)), next.clone())).collect());
+        let wanted = times.choose_lookups(&groups, now);
+        times.remember(
+            wanted.keys().map(|partition| ((partition.clone(), Offset(offset)), next.clone())).collect(),
+        );
         (!wanted.is_empty(), times.next_record(&groups[0].partitions[0], now).map(|next| next.age_ms))
     }
 
@@ -282,7 +325,10 @@ mod tests {
             let groups: Vec<GroupFacts> =
                 (0..10_000).map(|number| group(number % positions, 20_000)).collect();
             let mut times = RecordTimes::new(is_asked);
-            (times.wanted(&groups, Timestamp(0)).values().map(BTreeSet::len).sum::<usize>(), times.is_cut())
+            (
+                times.choose_lookups(&groups, Timestamp(0)).values().map(BTreeSet::len).sum::<usize>(),
+                times.is_cut(),
+            )
         };
         assert_eq!(
             [lookups(false, 3), lookups(false, 10_000), lookups(true, 10_000)],

@@ -12,32 +12,38 @@ use crate::reason::Reason;
 /// # Errors
 /// The reason why offsets of the earlier topic are not valid now.
 pub fn check(partition: &TopicPartition, then: Option<TopicId>, now: Option<TopicId>) -> Result<(), Reason> {
-    if then.zip(now).is_some_and(|(then, now)| then != now) {
+    if let (Some(then), Some(now)) = (then, now)
+        && then != now
+    {
         let why = "the topic was recreated since; its offsets now refer to other records";
         return Err(Reason::other(format!("{partition}: {why}")));
     }
     Ok(())
 }
 
-/// The partitions whose topics were recreated, and why their offsets are left out.
+/// Returns the partitions whose topic no longer has the id in `earlier_ids`, each with the reason why its offset is left out.
 ///
 /// # Errors
 /// If the cluster does not answer.
+#[deprecated(note = "RENAME find_recreated")]
 pub fn made_again(
     cluster: &mut Cluster,
-    then: &BTreeMap<TopicPartition, TopicId>,
+    earlier_ids: &BTreeMap<TopicPartition, TopicId>,
 ) -> Result<BTreeMap<TopicPartition, Reason>, ClientError> {
-    if then.is_empty() {
+    if earlier_ids.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let names: BTreeSet<&str> = then.keys().map(|one| &*one.topic).collect();
-    let names: Vec<&str> = names.into_iter().collect();
-    let metadata = cluster.metadata(Some(&names))?;
-    let why = |(one, then): (&TopicPartition, &TopicId)| {
-        let now = metadata.topic(&one.topic).and_then(|topic| topic.id);
-        Some((one.clone(), check(one, Some(*then), now).err()?))
-    };
-    Ok(then.iter().filter_map(why).collect())
+    let names: BTreeSet<&str> = earlier_ids.keys().map(|partition| &*partition.topic).collect();
+    let metadata = cluster.metadata(Some(&Vec::from_iter(names)))?;
+
+    let mut recreated = BTreeMap::new();
+    for (partition, earlier_id) in earlier_ids {
+        let current_id = metadata.topic(&partition.topic).and_then(|topic| topic.id);
+        if let Err(why) = check(partition, Some(*earlier_id), current_id) {
+            recreated.insert(partition.clone(), why);
+        }
+    }
+    Ok(recreated)
 }
 
 #[cfg(test)]
@@ -48,12 +54,12 @@ mod tests {
 
     #[test]
     fn only_a_known_difference_is_refused() {
-        let one = TopicPartition::new("t", PartitionIndex(0));
+        let partition = TopicPartition::new("t", PartitionIndex(0));
         let id = |text: &str| Some(text.parse::<TopicId>().unwrap());
         let (a, b) = (id("AAAAAAAAAAAAAAAAAAAAAQ"), id("AAAAAAAAAAAAAAAAAAAAAg"));
         for (then, now) in [(a, a), (None, b), (a, None)] {
-            assert_eq!(check(&one, then, now), Ok(()));
+            assert_eq!(check(&partition, then, now), Ok(()));
         }
-        assert!(check(&one, a, b).unwrap_err().message.starts_with("t:0: the topic was recreated"));
+        assert!(check(&partition, a, b).unwrap_err().message.starts_with("t:0: the topic was recreated"));
     }
 }

@@ -10,12 +10,12 @@ pub use crate::time::{parse_time, write_time};
 /// Why a text is not a target.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TargetError {
-    /// It has none of the forms of a target.
+    /// The text has none of the forms of a target.
     #[error(
         "invalid target {0:?}: expected earliest, latest, N, +N, -N, @TIME ({TIMES}), position@TIME, group:NAME, file:PATH, or snapshot:NAME"
     )]
     Unreadable(String),
-    /// It is a time without an `@` before it.
+    /// The text is a time without an `@` before it.
     #[error("invalid target {0:?}: a time begins with @")]
     Unmarked(String),
     /// The text after its `@` is not a time.
@@ -72,7 +72,6 @@ impl Target {
     /// # Errors
     /// What is wrong, and what is expected.
     pub fn parse(text: &str, now: Timestamp) -> Result<Self, TargetError> {
-        let named = |name: &str| (!name.is_empty()).then(|| name.to_owned());
         if let Some(time) = text.strip_prefix('@') {
             return Ok(Self::Since(parse_time(time, now)?));
         }
@@ -86,26 +85,35 @@ impl Target {
         } else if let Some(group) = text.strip_prefix("group:") {
             // The id of a group may be empty.
             Some(Self::Group(group.to_owned()))
-        } else if let Some(path) = text.strip_prefix("file:") {
-            named(path).map(|path| Self::File(path.into()))
-        } else if let Some(name) = text.strip_prefix("snapshot:") {
-            named(name).map(Self::Snapshot)
+        } else if let Some(path) = text.strip_prefix("file:")
+            && !path.is_empty()
+        {
+            Some(Self::File(path.into()))
+        } else if let Some(name) = text.strip_prefix("snapshot:")
+            && !name.is_empty()
+        {
+            Some(Self::Snapshot(name.to_owned()))
         } else if let Some(count) = text.strip_prefix('+') {
-            digits(count).map(Self::Shift)
+            parse_digits(count).map(Self::Shift)
         } else if let Some(count) = text.strip_prefix('-') {
-            digits(count).map(|count| Self::Shift(-count))
+            parse_digits(count).map(|count| Self::Shift(-count))
         } else {
-            digits(text).map(|offset| Self::At(Offset(offset)))
+            parse_digits(text).map(|offset| Self::At(Offset(offset)))
         };
-        target.ok_or_else(|| match parse_time(text, now) {
-            Ok(_) | Err(TimeError::NoZone { .. }) => TargetError::Unmarked(text.to_owned()),
-            Err(_) => TargetError::Unreadable(text.to_owned()),
-        })
+        if let Some(target) = target {
+            return Ok(target);
+        }
+
+        // If the text looks like a time, the user has probably forgotten the `@`.
+        match parse_time(text, now) {
+            Ok(_) | Err(TimeError::NoZone { .. }) => Err(TargetError::Unmarked(text.to_owned())),
+            Err(_) => Err(TargetError::Unreadable(text.to_owned())),
+        }
     }
 }
 
-/// A number without a sign.
-fn digits(text: &str) -> Option<i64> {
+/// Parses a number without a sign.
+fn parse_digits(text: &str) -> Option<i64> {
     if text.bytes().all(|byte| byte.is_ascii_digit()) { text.parse().ok() } else { None }
 }
 

@@ -1,9 +1,8 @@
 //! Parses and writes times in the forms that people use on a command line and in tables.
 
-use std::str::FromStr;
-
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
+use std::str::FromStr;
 
 use jiff::civil::DateTime;
 use jiff::{Span, SpanRelativeTo, Timestamp as Moment};
@@ -24,16 +23,16 @@ const LIKELY_YEARS: RangeInclusive<i16> = 1980..=2100;
 /// Why a text is not accepted as a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TimeError {
-    /// It is not a time.
+    /// The text is not a time.
     Unreadable(String),
-    /// It has a date and a time, but no time zone.
+    /// The text has a date and a time, but no time zone.
     NoZone {
         /// The text.
         text: String,
         /// The same time in UTC, in an accepted form.
         utc: String,
     },
-    /// It is a number that is probably not in milliseconds.
+    /// The text is a number that is probably not in milliseconds.
     Number {
         /// The text.
         text: String,
@@ -87,24 +86,30 @@ pub fn parse_time(text: &str, now: Timestamp) -> Result<Timestamp, TimeError> {
         return Ok(now);
     }
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return by_number(text, text.parse().map_err(|_| unreadable())?);
+        let number = text.parse().map_err(|_| unreadable())?;
+        return time_from_number(text, number);
     }
-    if let Some(span) = text.strip_prefix('-') {
-        let ago = parse_span_ms(span).ok_or_else(unreadable)?;
-        return Some(now.plus_ms(-ago)).filter(|time| time.0 >= 0).ok_or_else(unreadable);
+
+    let time = if let Some(span) = text.strip_prefix('-') {
+        let ago_ms = parse_span_ms(span).ok_or_else(unreadable)?;
+        now.plus_ms(-ago_ms)
+    } else if let Ok(moment) = Moment::from_str(text) {
+        Timestamp(moment.as_millisecond())
+    } else if let Ok(local) = DateTime::from_str(text) {
+        return Err(TimeError::NoZone { text: text.to_owned(), utc: format!("{local}Z") });
+    } else {
+        return Err(unreadable());
+    };
+
+    // Kafka has no times before 1970.
+    if time.0 < 0 {
+        return Err(unreadable());
     }
-    match Moment::from_str(text) {
-        Ok(moment) => {
-            Some(Timestamp(moment.as_millisecond())).filter(|time| time.0 >= 0).ok_or_else(unreadable)
-        }
-        Err(_) => {
-            let local = DateTime::from_str(text).map_err(|_| unreadable())?;
-            Err(TimeError::NoZone { text: text.to_owned(), utc: format!("{local}Z") })
-        }
-    }
+    Ok(time)
 }
 
-fn by_number(text: &str, number: i64) -> Result<Timestamp, TimeError> {
+/// Reads a number as milliseconds since 1970, or as a smaller unit. Refuses a number that more likely means a date or seconds.
+fn time_from_number(text: &str, number: i64) -> Result<Timestamp, TimeError> {
     let written = |ms| {
         Moment::from_millisecond(ms)
             .expect("a date in digits or a likely time is before the year 9999")
@@ -113,20 +118,21 @@ fn by_number(text: &str, number: i64) -> Result<Timestamp, TimeError> {
     let ambiguous = |reading, meant| {
         Err(TimeError::Number { text: text.to_owned(), in_ms: written(number), reading, meant })
     };
-    if let Some(date) = date_of_digits(text) {
+    if let Some(date) = date_from_digits(text) {
         return ambiguous("if it is a date", date);
     }
     if LIKELY_SECONDS.contains(&number) {
         return ambiguous("if it is in seconds", written(number * 1000));
     }
-    // Microseconds and nanoseconds are not ambiguous: as milliseconds they are after the year 9999.
-    let of_smaller_unit = [number / 1000, number / 1_000_000].into_iter().find(|ms| LIKELY_MS.contains(ms));
-    Ok(Timestamp(of_smaller_unit.unwrap_or(number)))
+
+    // Microseconds and nanoseconds are not ambiguous: as milliseconds they would be after the year 9999.
+    let converted_ms = [number / 1000, number / 1_000_000].into_iter().find(|ms| LIKELY_MS.contains(ms));
+    Ok(Timestamp(converted_ms.unwrap_or(number)))
 }
 
-/// The meaning of digits as a year, or as a date with an optional time and without separators: `2026`, `20261217`,
-/// `202612171200`, `20261217120000`.
-fn date_of_digits(digits: &str) -> Option<String> {
+/// Reads digits as a year, or as a date with an optional time and without separators: `2026`, `20261217`, `202612171200`,
+/// `20261217120000`. Returns that time in an accepted form, if it is a plausible one.
+fn date_from_digits(digits: &str) -> Option<String> {
     let whole = match digits.len() {
         4 => format!("{digits}0101000000"),
         8 => format!("{digits}000000"),
@@ -137,7 +143,7 @@ fn date_of_digits(digits: &str) -> Option<String> {
     let [year, month, day] = [&whole[..4], &whole[4..6], &whole[6..8]];
     let [hour, minute, second] = [&whole[8..10], &whole[10..12], &whole[12..]];
     let date = DateTime::from_str(&format!("{year}-{month}-{day}T{hour}:{minute}:{second}")).ok()?;
-    LIKELY_YEARS.contains(&date.year()).then(|| format!("{date}Z"))
+    if LIKELY_YEARS.contains(&date.year()) { Some(format!("{date}Z")) } else { None }
 }
 
 /// Parses a duration such as `1h30m` and returns milliseconds.

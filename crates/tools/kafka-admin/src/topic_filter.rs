@@ -28,7 +28,7 @@ impl TopicFilter {
     /// # Errors
     /// If a filter matches none. Its topic was mistyped, or has no offsets.
     pub fn check_used(filters: &[Self], partitions: &BTreeSet<&TopicPartition>) -> Result<(), String> {
-        match filters.iter().find(|filter| !partitions.iter().any(|one| filter.takes(one))) {
+        match filters.iter().find(|filter| !partitions.iter().any(|partition| filter.takes(partition))) {
             Some(filter) => Err(format!("no offsets for topic {}", filter.topic)),
             None => Ok(()),
         }
@@ -43,15 +43,9 @@ impl FromStr for TopicFilter {
         let (topic, partitions) = match text.split_once(':') {
             None => (text, Vec::new()),
             Some((topic, list)) => {
-                let number =
-                    |part: &str| part.trim().parse().ok().filter(|index| *index >= 0).map(PartitionIndex);
-                let list: Option<Vec<PartitionIndex>> = list.split(',').map(number).collect();
-                (
-                    topic,
-                    list.ok_or_else(|| {
-                        format!("invalid topic filter {text:?}: expected TOPIC or TOPIC:0,1")
-                    })?,
-                )
+                let partitions = parse_partitions(list)
+                    .ok_or_else(|| format!("invalid topic filter {text:?}: expected TOPIC or TOPIC:0,1"))?;
+                (topic, partitions)
             }
         };
         if topic.is_empty() {
@@ -59,6 +53,19 @@ impl FromStr for TopicFilter {
         }
         Ok(Self { topic: topic.to_owned(), partitions })
     }
+}
+
+/// Parses a list of partition numbers that are separated by commas.
+fn parse_partitions(list: &str) -> Option<Vec<PartitionIndex>> {
+    let mut partitions = Vec::new();
+    for part in list.split(',') {
+        let index = part.trim().parse().ok()?;
+        if index < 0 {
+            return None;
+        }
+        partitions.push(PartitionIndex(index));
+    }
+    Some(partitions)
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use milepost_client::TopicPartition;
 use milepost_model::{Offset, Timestamp};
 
-/// Of each partition, a trace has so many of the latest moves, and as many earlier ones that are at least [`SPARSE_MS`] apart.
+/// For each partition, a trace has this many of the latest moves, and as many earlier ones that are at least [`SPARSE_MS`] apart.
 const DENSE_MOVES: usize = 12;
 const SPARSE_MS: i64 = 120_000;
-/// The changes of members that a trace has.
+/// The most changes of members that a trace has.
 const MEMBERSHIPS_MAX: usize = 32;
 /// The most partitions of all traces, about 100 MB.
 const PARTITIONS_MAX: usize = 100_000;
@@ -44,7 +44,8 @@ pub(crate) struct Traces {
 }
 
 impl Traces {
-    pub(crate) fn of(groups: impl IntoIterator<Item = String>) -> Self {
+    /// Creates empty traces for these groups. Notes about any other group are ignored.
+    pub(crate) fn new(groups: impl IntoIterator<Item = String>) -> Self {
         Self { groups: groups.into_iter().map(|group| (group, Trace::default())).collect(), partitions: 0 }
     }
 
@@ -68,19 +69,20 @@ impl Traces {
         }
 
         let moves = trace.moves.entry(partition.clone()).or_default();
-        // The clocks of clients and brokers may differ.
+        // The clocks of clients and brokers may differ, but the times in a trace must not go back.
         let time = moves.last().map_or(time, |last| time.max(last.time));
         moves.push(Move { time, offset, follows_last: !moves.is_empty() });
         thin(moves);
     }
 
     pub(crate) fn note_removal(&mut self, group: &str, partition: &TopicPartition) {
-        if self.groups.get_mut(group).is_some_and(|trace| trace.moves.remove(partition).is_some()) {
+        let Some(trace) = self.groups.get_mut(group) else { return };
+        if trace.moves.remove(partition).is_some() {
             self.partitions -= 1;
         }
     }
 
-    /// `change` gets the members so far.
+    /// Notes a change of a group's members. `change` receives the current members, and edits them.
     pub(crate) fn note_members(
         &mut self,
         group: &str,
@@ -103,20 +105,25 @@ impl Traces {
     }
 }
 
-/// Call it after each new move.
+/// Drops at most one move, to keep the latest [`DENSE_MOVES`] and a sparse selection of earlier ones. Call it after each new move.
 fn thin(moves: &mut Vec<Move>) {
-    let Some(no_longer_dense) = moves.len().checked_sub(DENSE_MOVES + 1).filter(|index| *index > 0) else {
+    if moves.len() <= DENSE_MOVES + 1 {
         return;
-    };
-    let is_near_last = moves[no_longer_dense].time.0 - moves[no_longer_dense - 1].time.0 < SPARSE_MS;
-    let dropped = if is_near_last {
-        no_longer_dense
+    }
+
+    // The new move has pushed this one out of the dense part. It stays only if it is far enough from the move before it.
+    let newest_sparse = moves.len() - DENSE_MOVES - 1;
+    let is_near_previous = moves[newest_sparse].time.0 - moves[newest_sparse - 1].time.0 < SPARSE_MS;
+    let dropped = if is_near_previous {
+        newest_sparse
     } else if moves.len() > 2 * DENSE_MOVES {
         0
     } else {
         return;
     };
+
     moves.remove(dropped);
+    // The successor of the dropped move has taken its index.
     moves[dropped].follows_last = false;
 }
 
@@ -129,7 +136,7 @@ mod tests {
     #[test]
     fn a_trace_has_each_of_the_last_moves_and_some_earlier_ones() {
         let partition = TopicPartition::new("t", PartitionIndex(0));
-        let mut traces = Traces::of(["g".to_owned()]);
+        let mut traces = Traces::new(["g".to_owned()]);
         for second in (0..3600).step_by(5) {
             traces.note_move("g", &partition, Timestamp(second * 1000), Offset(second));
             traces.note_move("other", &partition, Timestamp(second * 1000), Offset(second));

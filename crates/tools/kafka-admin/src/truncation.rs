@@ -1,4 +1,4 @@
-//! Finds committed offsets whose leader epoch ends before them.
+//! Finds committed offsets whose leader epoch ends before them. The log was then truncated, and has other records at these offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,23 +19,29 @@ struct Commit {
     log_start: Offset,
 }
 
-/// Sets [`GroupFacts::diverged`].
+/// Sets [`GroupFacts::diverged`] for each stopped group whose committed offset lies after the end of its leader epoch.
 ///
 /// # Errors
-/// The first one of the cluster or of a partition. The facts then have what the others have answered.
+/// If the cluster does not answer. Also the first error of a single partition; the facts then have the answers of the others.
 pub fn find(cluster: &mut Cluster, groups: &mut [GroupFacts]) -> Result<(), ClientError> {
-    let mut open = past_epochs(groups);
+    let mut pending = past_epochs(groups);
     let mut ends = EpochEnds::new();
-    let mut result = Ok(());
-    for _ in 0..open.values().map(BTreeSet::len).max().unwrap_or(0).min(EPOCHS_MAX) {
-        let newest = open.iter_mut().filter_map(|(log, epochs)| Some((log.clone(), epochs.pop_last()?)));
-        let asked = newest.collect();
+    let mut first_error = None;
+
+    // A request can name only one epoch for each log, so there are several rounds.
+    let rounds = pending.values().map(BTreeSet::len).max().unwrap_or(0).min(EPOCHS_MAX);
+    for _ in 0..rounds {
+        let asked =
+            pending.iter_mut().filter_map(|(log, epochs)| Some((log.clone(), epochs.pop_last()?))).collect();
         for (log, answer) in epochs::ends(cluster, &asked)? {
             match (answer, asked.get(&log)) {
                 (Ok(Some(found)), Some(epoch)) => {
                     ends.entry(log.topic).or_default().insert((log.partition, *epoch), found.end);
                 }
-                (other, _) => result = result.and(other.map(drop)),
+                (Ok(_), _) => {}
+                (Err(error), _) => {
+                    first_error.get_or_insert(error);
+                }
             }
         }
     }
@@ -43,24 +49,23 @@ pub fn find(cluster: &mut Cluster, groups: &mut [GroupFacts]) -> Result<(), Clie
     for group in groups.iter_mut().filter(|group| is_stopped(group)) {
         for partition in &group.partitions {
             let Some(commit) = commit_of_past_epoch(partition) else { continue };
-            let of_topic = ends.get(partition.topic.as_str());
-            let Some(&end) = of_topic.and_then(|ends| ends.get(&(partition.partition, commit.epoch))) else {
-                continue;
-            };
+            let Some(topic_ends) = ends.get(partition.topic.as_str()) else { continue };
+            let Some(&end) = topic_ends.get(&(partition.partition, commit.epoch)) else { continue };
             if commit.log_start < end && end < commit.offset {
                 group.diverged.insert(format!("{}:{}", partition.topic, partition.partition), end);
             }
         }
     }
-    result
+    first_error.map_or(Ok(()), Err)
 }
 
-/// Running groups are left out, because some clients commit the epoch with which they started again and again.
+/// Whether the group has no members. Running groups are not checked, because some clients keep committing the epoch with which they
+/// started.
 fn is_stopped(group: &GroupFacts) -> bool {
     group.members == Some(0)
 }
 
-/// The epochs to ask for in each log.
+/// Returns, for each log, the past epochs that stopped groups have committed.
 fn past_epochs(groups: &[GroupFacts]) -> BTreeMap<TopicPartition, BTreeSet<LeaderEpoch>> {
     let mut by_topic: BTreeMap<&str, BTreeSet<(PartitionIndex, LeaderEpoch)>> = BTreeMap::new();
     for partition in groups.iter().filter(|group| is_stopped(group)).flat_map(|group| &group.partitions) {
@@ -78,7 +83,7 @@ fn past_epochs(groups: &[GroupFacts]) -> BTreeMap<TopicPartition, BTreeSet<Leade
     by_log
 }
 
-/// `None` if the commit is outside the log, or its epoch still lasts.
+/// Returns the partition's commit if it lies in the log and has a leader epoch that is over.
 fn commit_of_past_epoch(partition: &PartitionFacts) -> Option<Commit> {
     let Position::Committed { offset, leader_epoch: Some(epoch), .. } = partition.position else {
         return None;

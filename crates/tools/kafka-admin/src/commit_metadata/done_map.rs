@@ -33,18 +33,21 @@ pub struct DoneMap {
 /// Consecutive records that are done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DoneRange {
-    /// The first.
+    /// The offset of the first record.
     pub first: Offset,
-    /// The last.
+    /// The offset of the last record.
     pub last: Offset,
 }
 
 impl DoneMap {
-    /// The number of records that are not done in a log that ends at `log_end`. `None` if the map has records after that end: it
-    /// belongs to another log, or is forged.
+    /// Returns the number of records that are not done in a log that ends at `log_end`. Returns `None` if the map has records after
+    /// that end, because it then belongs to another log, or is forged.
     #[must_use]
     pub fn remaining(&self, log_end: Offset) -> Option<i64> {
-        (self.end <= log_end).then_some(log_end.0 - self.base.0 - self.done)
+        if self.end > log_end {
+            return None;
+        }
+        Some(log_end.0 - self.base.0 - self.done)
     }
 }
 
@@ -55,7 +58,7 @@ enum Body {
     Runs(Width),
 }
 
-/// The width of its numbers. The first version of the format used numbers that are too short for large maps.
+/// The width of the numbers in the body. The first version of the format used numbers that are too short for large maps.
 #[derive(Clone, Copy)]
 enum Width {
     Short,
@@ -77,29 +80,33 @@ pub(super) fn decode(base: Offset, bytes: &[u8]) -> Option<DoneMap> {
         _ => return None,
     };
     let body = codec.decompress(body, MAP_MAX_BYTES).ok()?;
-    let mut collected = Collected::new(encoding, base);
+    let mut builder = MapBuilder::new(encoding, base);
     match kind {
-        Body::Bits(width) => read_bits(&body, width, &mut collected)?,
-        Body::Runs(width) => read_runs(&body, width, &mut collected)?,
+        Body::Bits(width) => read_bits(&body, width, &mut builder)?,
+        Body::Runs(width) => read_runs(&body, width, &mut builder)?,
     }
-    Some(collected.map)
+    Some(builder.map)
 }
 
-/// Decodes the map of `milepost-consumer` from its version on; `kafka/done.rs` of that crate has the format. It checks the offset
-/// in the map, but not the checksum, which needs the names of the group and the partition.
+/// Decodes the map of `milepost-consumer`, whose text after the prefix is `1:OFFSET:NEWEST_MS:RUNS:CHECKSUM`; `kafka/done.rs` of that
+/// crate has the format. This checks the offset in the map, but not the checksum, which needs the names of the group and the partition.
 pub(super) fn decode_own(base: Offset, text: &str) -> Option<DoneMap> {
     let fields: Vec<&str> = text.strip_prefix(&format!("1:{}:", base.0))?.split(':').collect();
     let [_newest_ms, runs, _checksum] = fields[..] else { return None };
-    let mut collected = Collected::new("MilepostV1", base);
+
+    // Each run ends with a letter. The runs alternate between records that are not done and records that are.
+    let mut builder = MapBuilder::new("MilepostV1", base);
     let marks = [Mark::Open, Mark::Done].into_iter().cycle();
-    for (run, mark) in runs.split_inclusive(|one: char| one.is_ascii_lowercase()).zip(marks) {
-        collected.add(super::finished::decode_run(run)?, mark)?;
+    for (run, mark) in runs.split_inclusive(|letter: char| letter.is_ascii_lowercase()).zip(marks) {
+        builder.add(super::finished::decode_run(run)?, mark)?;
     }
-    (collected.before == Mark::Done).then_some(collected.map)
+
+    // A valid map ends with records that are done.
+    if builder.last_mark == Mark::Done { Some(builder.map) } else { None }
 }
 
 impl Width {
-    /// Takes a number from the beginning of the bytes; `None` if it is missing or negative.
+    /// Takes a number from the beginning of the bytes, and also returns the rest. Returns `None` if the number is missing or negative.
     fn take(self, bytes: &[u8]) -> Option<(i64, &[u8])> {
         let (number, rest) = match self {
             Self::Short => {
@@ -111,59 +118,67 @@ impl Width {
                 (i64::from(i32::from_be_bytes(*head)), rest)
             }
         };
-        (number >= 0).then_some((number, rest))
+        if number >= 0 { Some((number, rest)) } else { None }
     }
 }
 
-/// Reads the number of bits, the bits, lowest first, and one byte that the consumer leaves empty.
-fn read_bits(body: &[u8], width: Width, collected: &mut Collected) -> Option<()> {
-    let (count, bits) = width.take(body)?;
+/// Reads a bit set: the number of bits, then the bits, lowest first, and one byte that the consumer leaves empty. Returns `None` if the
+/// body has another form.
+fn read_bits(body: &[u8], width: Width, builder: &mut MapBuilder) -> Option<()> {
+    let (count, rest) = width.take(body)?;
     let count = usize::try_from(count).ok()?;
-    let (bits, spare) = bits.split_at_checked(count.div_ceil(8))?;
-    if spare != [0] {
-        return None;
-    }
+    let (bits, spare) = rest.split_at_checked(count.div_ceil(8))?;
     let is_done = |index: usize| bits.get(index / 8).is_some_and(|byte| byte >> (index % 8) & 1 == 1);
-    if (count..bits.len() * 8).any(is_done) {
+
+    // In a real map, everything after the counted bits is zero.
+    if spare != [0] || (count..bits.len() * 8).any(is_done) {
         return None;
     }
-    (0..count).try_for_each(|index| collected.add(1, if is_done(index) { Mark::Done } else { Mark::Open }))
+
+    for index in 0..count {
+        let mark = if is_done(index) { Mark::Done } else { Mark::Open };
+        builder.add(1, mark)?;
+    }
+    Some(())
 }
 
-/// Reads the lengths of runs: not done, done, not done, …
-fn read_runs(mut body: &[u8], width: Width, collected: &mut Collected) -> Option<()> {
-    let mut mark = Mark::Open;
+/// Reads the lengths of runs, which alternate between "not done" and "done". Returns `None` if the body has another form.
+fn read_runs(mut body: &[u8], width: Width, builder: &mut MapBuilder) -> Option<()> {
     if body.is_empty() {
         return None;
     }
+
+    let mut mark = Mark::Open;
     while !body.is_empty() {
         let (length, rest) = width.take(body)?;
-        collected.add(length, mark)?;
+        builder.add(length, mark)?;
         mark = if mark == Mark::Open { Mark::Done } else { Mark::Open };
         body = rest;
     }
     Some(())
 }
 
+/// Whether a record is done.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mark {
     Open,
     Done,
 }
 
-/// A map that is being built.
-struct Collected {
+/// Builds a map from consecutive runs of records.
+struct MapBuilder {
     map: DoneMap,
-    before: Mark,
+    /// The mark of the last record so far.
+    last_mark: Mark,
 }
 
-impl Collected {
+impl MapBuilder {
     fn new(encoding: &'static str, base: Offset) -> Self {
         let map = DoneMap { encoding, base, end: base, done: 0, ranges: Vec::new(), more_ranges: 0 };
-        Self { map, before: Mark::Open }
+        Self { map, last_mark: Mark::Open }
     }
 
-    /// Returns `None` if the offsets exceed their range.
+    /// Appends `count` records with the same mark. Returns `None` if their offsets would overflow.
     fn add(&mut self, count: i64, mark: Mark) -> Option<()> {
         if count == 0 {
             return Some(());
@@ -172,17 +187,24 @@ impl Collected {
         self.map.end = Offset(first.0.checked_add(count)?);
         if mark == Mark::Done {
             self.map.done += count;
-            let last = Offset(self.map.end.0 - 1);
-            let kept = self.map.ranges.len();
-            match (self.before, self.map.ranges.last_mut()) {
-                // The last range is only counted, so its length does not matter.
-                (Mark::Done, _) if self.map.more_ranges > 0 => {}
-                (Mark::Done, Some(range)) => range.last = last,
-                _ if kept == RANGES_MAX => self.map.more_ranges += 1,
-                _ => self.map.ranges.push(DoneRange { first, last }),
-            }
+            self.add_done_range(DoneRange { first, last: Offset(self.map.end.0 - 1) });
         }
-        self.before = mark;
+        self.last_mark = mark;
         Some(())
+    }
+
+    fn add_done_range(&mut self, range: DoneRange) {
+        if self.last_mark == Mark::Done {
+            // The records continue the previous range. If that one is only counted, its length does not matter.
+            if self.map.more_ranges == 0
+                && let Some(previous) = self.map.ranges.last_mut()
+            {
+                previous.last = range.last;
+            }
+        } else if self.map.ranges.len() == RANGES_MAX {
+            self.map.more_ranges += 1;
+        } else {
+            self.map.ranges.push(range);
+        }
     }
 }

@@ -11,11 +11,13 @@ const LETTERS: i64 = 26;
 /// Kafka's default for `offset.metadata.max.bytes`, less the checksum.
 const TEXT_BYTES_MAX: usize = 4096 - 9;
 
-/// The metadata for `offset` with the finished records that `old` has from there on. Empty if it has none, or is no valid map.
+/// Returns the metadata for a commit of `offset` that keeps the finished records which the `old` commit has from that offset on. The
+/// result is empty if there are no such records, or if `old` has no valid map.
 #[must_use]
 pub fn finished_from(group: &str, partition: &TopicPartition, old: &Committed, offset: Offset) -> String {
     let Some((newest_ms, ranges)) = decode(group, partition, old) else { return String::new() };
 
+    // Each range takes two runs: the unfinished records before it, and its own. Ranges that do not fit into the metadata are left out.
     let mut text = format!("{DONE_MAP_PREFIX}1:{offset}:{newest_ms}:");
     let mut end = offset.0;
     for range in ranges.iter().filter(|range| range.end > offset.0) {
@@ -33,7 +35,8 @@ pub fn finished_from(group: &str, partition: &TopicPartition, old: &Committed, o
     format!("{text}:{}", checksum(group, partition, &text))
 }
 
-/// The newest timestamp and the finished ranges. The checksum keeps a map of another group from becoming valid.
+/// Returns the newest timestamp and the finished ranges of a map. It verifies the checksum, because a map from another group would
+/// otherwise get a new checksum and so become valid.
 fn decode<'a>(
     group: &str,
     partition: &TopicPartition,
@@ -50,8 +53,9 @@ fn decode<'a>(
     let mut ranges = Vec::new();
     let mut end = committed.offset.0;
     while let Some(unfinished) = lengths.next() {
+        let finished = lengths.next()?;
         let start = end.checked_add(unfinished?)?;
-        end = start.checked_add(lengths.next()??)?;
+        end = start.checked_add(finished?)?;
         ranges.push(start..end);
     }
     Some((newest_ms, ranges))
@@ -62,7 +66,8 @@ fn encode_run(length: i64) -> String {
     if length < LETTERS { letter.into() } else { format!("{}{letter}", length / LETTERS) }
 }
 
-/// A run is a number of 26s in decimal, and the rest as a letter.
+/// Decodes the length of a run. It is written as the quotient by 26 in decimal, unless that is 0, and the remainder as a letter: `c` is 2,
+/// and `2i` is 60.
 pub(super) fn decode_run(run: &str) -> Option<i64> {
     let letter = run.bytes().last().filter(u8::is_ascii_lowercase)?;
     let high: u32 = format!("0{}", &run[..run.len() - 1]).parse().ok()?;

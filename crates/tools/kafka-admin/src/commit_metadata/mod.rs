@@ -19,9 +19,9 @@ use done_map::DoneMap;
 pub use finished::finished_from;
 use streams::StreamsMetadata;
 
-/// Precedes the name of a table. `MARK` in `milepost-consumer` begins with it.
+/// The text before the name of a table. `MARK` in `milepost-consumer` begins with it.
 const COPY_OF_TABLE: &str = "milepost:copy-of-table=";
-/// Longer than PostgreSQL allows for a schema and a table together.
+/// This is longer than PostgreSQL allows for a schema and a table together.
 const MAX_TABLE_BYTES: usize = 128;
 
 /// The decoded metadata of an offset.
@@ -35,21 +35,22 @@ pub enum CommitMetadata {
     CopyOfTable(String),
 }
 
-/// Where the real position is, if one of these offsets is marked as a copy.
+/// Returns where the real position is, if one of these offsets is marked as a copy.
 #[must_use]
 pub fn elsewhere<'a>(offsets: impl IntoIterator<Item = &'a Committed>) -> Option<Elsewhere> {
-    offsets.into_iter().find_map(table).map(Elsewhere::Table)
+    offsets.into_iter().find_map(source_table).map(Elsewhere::Table)
 }
 
-/// Any client may write metadata, and messages quote the name, so only a plain one counts.
-fn table(committed: &Committed) -> Option<String> {
+/// Returns the name of the table, if the metadata marks the offset as a copy of a row in it.
+fn source_table(committed: &Committed) -> Option<String> {
     let name = committed.metadata.strip_prefix(COPY_OF_TABLE)?;
+    // Any client may write metadata, and messages quote the name, so only a plain name counts.
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.".contains(&byte));
-    (is_plain && (1..=MAX_TABLE_BYTES).contains(&name.len())).then(|| name.to_owned())
+    if is_plain && (1..=MAX_TABLE_BYTES).contains(&name.len()) { Some(name.to_owned()) } else { None }
 }
 
-/// The metadata that a change of an offset may write: none instead of a map of `milepost-consumer`, of any version. With the
-/// map, the consumer would leave out records that the change promises it.
+/// Returns the metadata that a change of an offset may write. A map of `milepost-consumer`, of any version, is replaced by no metadata,
+/// because with the map the consumer would leave out records that the change promises it.
 #[must_use]
 pub fn writable(metadata: &str) -> &str {
     if metadata.starts_with(DONE_MAP_PREFIX) { "" } else { metadata }
@@ -61,7 +62,7 @@ pub fn decode(committed: &Committed) -> Option<CommitMetadata> {
     if committed.metadata.is_empty() {
         return None;
     }
-    if let Some(table) = table(committed) {
+    if let Some(table) = source_table(committed) {
         return Some(CommitMetadata::CopyOfTable(table));
     }
     if let Some(text) = committed.metadata.strip_prefix(DONE_MAP_PREFIX) {

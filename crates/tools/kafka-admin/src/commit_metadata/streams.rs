@@ -30,10 +30,11 @@ pub(super) fn decode(bytes: &[u8]) -> Option<StreamsMetadata> {
     if !(1..=2).contains(version) || time < UNKNOWN || (*version == 1 && !rest.is_empty()) {
         return None;
     }
-    let partition_time = Some(time).filter(|time| *time != UNKNOWN).map(Timestamp);
+    let partition_time = if time == UNKNOWN { None } else { Some(Timestamp(time)) };
     Some(StreamsMetadata { version: *version, partition_time, processors: processors(rest)? })
 }
 
+/// Decodes the values of the processors: their count, then for each the length of its name, the name and a number.
 fn processors(bytes: &[u8]) -> Option<BTreeMap<String, i64>> {
     let mut processors = BTreeMap::new();
     if bytes.is_empty() {
@@ -50,7 +51,7 @@ fn processors(bytes: &[u8]) -> Option<BTreeMap<String, i64>> {
         processors.insert(std::str::from_utf8(name).ok()?.to_owned(), number);
         rest = after;
     }
-    rest.is_empty().then_some(processors)
+    if rest.is_empty() { Some(processors) } else { None }
 }
 
 fn take_i64(bytes: &[u8]) -> Option<(i64, &[u8])> {

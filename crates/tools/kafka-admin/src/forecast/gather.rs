@@ -8,19 +8,19 @@ use milepost_model::{Offset, Timestamp};
 
 use super::{Deletion, Facts, PRODUCTION_MIN_MS, PRODUCTION_MS, Start, rate};
 
-/// The most partitions whose records are sampled for their size. The others are taken to be like those of their topic.
+/// The most partitions whose records are sampled for their size. Any other partition gets the mean of its topic.
 const SAMPLES_MAX: usize = 64;
 
-/// How much to ask.
+/// How many facts to collect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
-    /// Enough for sizes and times. It fetches few records, however many partitions there are.
+    /// The facts for sizes and times. This fetches few records, however many partitions there are.
     Totals,
-    /// Also for the losses to retention, which needs a record of each partition with lag.
+    /// Also the facts for losses to retention. This fetches a record of each partition with lag.
     Losses,
 }
 
-/// The facts about these partitions.
+/// Collects the facts about these partitions.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -30,77 +30,109 @@ pub fn facts(
     depth: Depth,
     now: Timestamp,
 ) -> Result<Vec<Facts>, ClientError> {
-    let readable = || starts.iter().filter(|one| one.log.is_ok());
-    let sizes = sizes(cluster, &starts)?;
-    let since = Moment::Time(now.plus_ms(-PRODUCTION_MS));
-    let mut recent = offsets::look_up_all(cluster, readable().map(|one| one.partition.clone()), since)?;
-    let (mut nexts, mut settings) = (BTreeMap::new(), BTreeMap::new());
+    let readable = || starts.iter().filter(|start| start.log.is_ok());
+    let sizes = sample_sizes(cluster, &starts)?;
+    let hour_ago = Moment::Time(now.plus_ms(-PRODUCTION_MS));
+    let mut first_recent =
+        offsets::look_up_all(cluster, readable().map(|start| start.partition.clone()), hour_ago)?;
+
+    let mut next_records = BTreeMap::new();
+    let mut settings = BTreeMap::new();
     if depth == Depth::Losses {
-        let waiting = |one: &Start| {
-            one.unread()
-                .filter(|unread| unread.start < unread.end)
-                .map(|unread| (one.partition.clone(), unread.start))
-        };
-        nexts = stamps::first_at(cluster, &starts.iter().filter_map(waiting).collect())?;
-        let names: BTreeSet<&str> = readable().map(|one| &*one.partition.topic).collect();
+        let mut first_unread = BTreeMap::new();
+        for start in &starts {
+            if let Some(unread) = start.unread()
+                && !unread.is_empty()
+            {
+                first_unread.insert(start.partition.clone(), unread.start);
+            }
+        }
+        next_records = stamps::first_at(cluster, &first_unread)?;
+
+        let names: BTreeSet<&str> = readable().map(|start| &*start.partition.topic).collect();
         settings = topics::settings_of_topics(cluster, &Vec::from_iter(names))?;
     }
-    let of_one = |start: Start| Facts {
-        bytes_per_offset: sizes.of(&start.partition),
-        next_time: nexts.remove(&start.partition).and_then(|next| next.ok()??.timestamp),
-        stamped_per_second: recent
-            .remove(&start.partition)
-            .and_then(|found| stamped(&start, found.ok()?, now)),
-        deletion: settings
-            .get(&*start.partition.topic)
-            .and_then(|settings| Deletion::of(settings.as_ref().ok()?)),
-        start,
-    };
-    Ok(starts.into_iter().map(of_one).collect())
+
+    let mut facts = Vec::new();
+    for start in starts {
+        let next_time = match next_records.remove(&start.partition) {
+            Some(Ok(Some(next))) => next.timestamp,
+            _ => None,
+        };
+        let stamped_per_second = match first_recent.remove(&start.partition) {
+            Some(Ok(first)) => rate_by_timestamps(&start, first, now),
+            _ => None,
+        };
+        let deletion = match settings.get(&*start.partition.topic) {
+            Some(Ok(settings)) => Deletion::of(settings),
+            _ => None,
+        };
+        let bytes_per_offset = sizes.bytes_per_offset(&start.partition);
+        facts.push(Facts { start, bytes_per_offset, next_time, stamped_per_second, deletion });
+    }
+    Ok(facts)
 }
 
-/// The growth of a log, by its first record of the last hour.
-fn stamped(start: &Start, first: Option<Found>, now: Timestamp) -> Option<f64> {
+/// Returns the growth of a log in records a second. `first` is its first record of the last hour, or `None` if it has got none.
+fn rate_by_timestamps(start: &Start, first: Option<Found>, now: Timestamp) -> Option<f64> {
     let log = start.log.as_ref().ok()?;
     let Some(first) = first else { return Some(0.0) };
-    // A log that begins within the hour may be younger, or have lost the records before.
+
+    // A log that begins within the hour may be younger than an hour, or have lost its earlier records. Only the time since its first
+    // record counts then.
     let ms = if first.offset > log.start { PRODUCTION_MS } else { now.0 - first.timestamp?.0 };
-    (ms >= PRODUCTION_MIN_MS).then(|| rate(first.offset.min(log.end), log.end, ms))
+    if ms < PRODUCTION_MIN_MS {
+        return None;
+    }
+    Some(rate(first.offset.min(log.end), log.end, ms))
 }
 
-/// Samples of logs: their bytes and offsets.
+/// The stored size of some offsets of a log.
+#[derive(Clone, Copy, Default)]
+struct Sample {
+    bytes: f64,
+    offsets: f64,
+}
+
+/// The samples of single partitions, and their sums for each topic.
 #[derive(Default)]
 struct Sizes {
-    partitions: BTreeMap<TopicPartition, (f64, f64)>,
-    topics: BTreeMap<String, (f64, f64)>,
+    partitions: BTreeMap<TopicPartition, Sample>,
+    topics: BTreeMap<String, Sample>,
 }
 
 impl Sizes {
-    fn of(&self, one: &TopicPartition) -> Option<f64> {
-        let (bytes, offsets) = self.partitions.get(one).or_else(|| self.topics.get(&*one.topic))?;
-        Some(bytes / offsets)
+    fn bytes_per_offset(&self, partition: &TopicPartition) -> Option<f64> {
+        let sample = self.partitions.get(partition).or_else(|| self.topics.get(&*partition.topic))?;
+        Some(sample.bytes / sample.offsets)
     }
 }
 
-/// Samples the middle of the largest backlogs, and of one in each topic. A log without a backlog is sampled at its end.
-fn sizes(cluster: &mut Cluster, starts: &[Start]) -> Result<Sizes, ClientError> {
-    let mut ranked: Vec<&Start> =
-        starts.iter().filter(|one| one.log.as_ref().is_ok_and(|log| log.start < log.end)).collect();
-    ranked.sort_by_key(|one| std::cmp::Reverse(one.records()));
-    let mut topics = BTreeSet::new();
-    let (firsts, others): (Vec<&Start>, Vec<&Start>) =
-        ranked.into_iter().partition(|one| topics.insert(&one.partition.topic));
-    let middle = |one: &Start| {
-        let unread = one.unread()?;
-        Some((one.partition.clone(), Offset(unread.start.0.midpoint(unread.end.0).min(unread.end.0 - 1))))
-    };
-    let asked = firsts.into_iter().chain(others).take(SAMPLES_MAX).filter_map(middle).collect();
+/// Samples the size of records in at most [`SAMPLES_MAX`] partitions: first the largest backlog of each topic, then the largest others.
+fn sample_sizes(cluster: &mut Cluster, starts: &[Start]) -> Result<Sizes, ClientError> {
+    let mut with_records: Vec<&Start> =
+        starts.iter().filter(|start| start.log.as_ref().is_ok_and(|log| !log.is_empty())).collect();
+    with_records.sort_by_key(|start| std::cmp::Reverse(start.records()));
+    let mut seen_topics = BTreeSet::new();
+    let (largest_in_topic, others): (Vec<&Start>, Vec<&Start>) =
+        with_records.into_iter().partition(|start| seen_topics.insert(&start.partition.topic));
+
+    let mut sample_offsets = BTreeMap::new();
+    for start in largest_in_topic.into_iter().chain(others).take(SAMPLES_MAX) {
+        let Some(unread) = start.unread() else { continue };
+        // The sample is taken in the middle of the backlog. Without a backlog, it is taken at the last record of the log.
+        let middle = unread.start.0.midpoint(unread.end.0).min(unread.end.0 - 1);
+        sample_offsets.insert(start.partition.clone(), Offset(middle));
+    }
+
     let mut sizes = Sizes::default();
-    for (one, sample) in stamps::sizes_at(cluster, &asked)? {
-        let Ok(Some((bytes, offsets @ 1..))) = sample else { continue };
-        let sum = sizes.topics.entry(one.topic.to_string()).or_default();
-        *sum = (sum.0 + bytes as f64, sum.1 + offsets as f64);
-        sizes.partitions.insert(one, (bytes as f64, offsets as f64));
+    for (partition, answer) in stamps::sizes_at(cluster, &sample_offsets)? {
+        let Ok(Some((bytes, offsets @ 1..))) = answer else { continue };
+        let sample = Sample { bytes: bytes as f64, offsets: offsets as f64 };
+        let topic_sum = sizes.topics.entry(partition.topic.to_string()).or_default();
+        topic_sum.bytes += sample.bytes;
+        topic_sum.offsets += sample.offsets;
+        sizes.partitions.insert(partition, sample);
     }
     Ok(sizes)
 }

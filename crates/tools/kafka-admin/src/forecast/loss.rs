@@ -1,55 +1,64 @@
-//! When retention may delete records that a group has not read. Brokers delete whole segments, so it can happen later, never earlier.
+//! Estimates when retention may delete records that a group has not read. Brokers delete whole segments, so the loss can come later
+//! than the estimate, but not earlier.
 
 use milepost_client::topics::Settings;
 use milepost_model::Timestamp;
 
 use super::{Facts, When};
 
-/// When a topic deletes records.
+/// When a topic deletes records. `None` means that there is no such limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Deletion {
-    /// At this age.
+    /// The age at which records are deleted.
     pub after_ms: Option<i64>,
-    /// If a partition is larger.
+    /// The size of a partition above which its oldest records are deleted.
     pub above_bytes: Option<i64>,
-    /// In a compacted topic: the age from which a tombstone may go. Nobody knows whether there is one.
+    /// The age from which a compacted topic may drop a tombstone. We cannot tell whether the topic has any.
     pub tombstones_after_ms: Option<i64>,
 }
 
 impl Deletion {
-    /// What the settings of a topic say; `None` if one is missing.
+    /// Reads the limits from the settings of a topic. Returns `None` if a necessary setting is missing.
     #[must_use]
+    #[deprecated(note = "RENAME from_settings")]
     pub fn of(settings: &Settings) -> Option<Self> {
         let policy = settings.get("cleanup.policy")?;
-        let limit =
-            |name: &str| settings.get(name)?.parse().ok().map(|limit: i64| (limit >= 0).then_some(limit));
-        let of = |kind: &str, name| if policy.contains(kind) { limit(name) } else { Some(None) };
-        Some(Self {
-            after_ms: of("delete", "retention.ms")?,
-            above_bytes: of("delete", "retention.bytes")?,
-            tombstones_after_ms: of("compact", "delete.retention.ms")?,
-        })
+        let number = |name: &str| settings.get(name)?.parse::<i64>().ok();
+        // A negative number means that there is no limit.
+        let limit = |number: i64| if number >= 0 { Some(number) } else { None };
+
+        let mut deletion = Self::default();
+        if policy.contains("delete") {
+            deletion.after_ms = limit(number("retention.ms")?);
+            deletion.above_bytes = limit(number("retention.bytes")?);
+        }
+        if policy.contains("compact") {
+            deletion.tombstones_after_ms = limit(number("delete.retention.ms")?);
+        }
+        Some(deletion)
     }
 
     /// Whether retention removes segments.
     #[must_use]
     pub fn has_limit(self) -> bool {
-        self.after_ms.or(self.above_bytes).is_some()
+        self.after_ms.is_some() || self.above_bytes.is_some()
     }
 }
 
-/// When retention may delete the first unread record of a partition. `None` is unknown.
+/// When retention may delete the first unread record of a partition. `None` means that this is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Loss {
-    /// If the group does not read.
+    /// The time of the loss if the group does not read.
     pub if_stopped: Option<When>,
-    /// If it reads at its pace.
+    /// The time of the loss if the group reads at its pace.
     pub at_pace: Option<When>,
 }
 
 impl Loss {
-    /// `production` and `speed` are records a second. A speed that is only a lower bound cannot show a loss.
+    /// Estimates the loss in a partition that grows by `production` and is read at `speed`, both in records a second. `is_lower_bound`
+    /// says that the group may be able to read faster than that.
     #[must_use]
+    #[deprecated(note = "RENAME estimate")]
     pub fn of(
         facts: &Facts,
         production: Option<f64>,
@@ -57,57 +66,98 @@ impl Loss {
         is_lower_bound: bool,
         now: Timestamp,
     ) -> Self {
-        let if_stopped = first(facts, production, 0.0, now);
-        let at_pace = match if_stopped {
-            Some(When::Never | When::After(0)) => if_stopped,
-            _ => speed
-                .and_then(|speed| first(facts, production, speed, now))
-                .filter(|when| !is_lower_bound || *when == When::Never),
+        let if_stopped = first_loss(facts, production, 0.0, now);
+        // If records are never lost, or may be lost already, reading makes no difference.
+        if matches!(if_stopped, Some(When::Never | When::After(0))) {
+            return Self { if_stopped, at_pace: if_stopped };
+        }
+
+        let at_pace = match speed.and_then(|speed| first_loss(facts, production, speed, now)) {
+            // A lower bound of the speed can show that there is no loss, but not that there is one.
+            Some(When::After(_)) if is_lower_bound => None,
+            when => when,
         };
         Self { if_stopped, at_pace }
     }
 
-    /// Sorts the most urgent first.
+    /// Returns a key that sorts the most urgent loss first.
     pub(super) fn urgency(self) -> (When, When) {
         (self.at_pace.unwrap_or(When::Never), self.if_stopped.unwrap_or(When::Never))
     }
 }
 
-/// The earlier of the losses by age and by size.
-fn first(facts: &Facts, production: Option<f64>, speed: f64, now: Timestamp) -> Option<When> {
-    let (deletion, records) = (facts.deletion?, facts.start.records()? as f64);
-    let aged = |limit_ms: i64| {
+/// Returns the earlier of the losses by age and by size, for a group that reads at `speed`. Returns `None` if that is unknown.
+fn first_loss(facts: &Facts, production: Option<f64>, speed: f64, now: Timestamp) -> Option<When> {
+    let deletion = facts.deletion?;
+    let records = facts.start.records()? as f64;
+    let time_until_age = |limit_ms: i64| {
         let age_ms = if records > 0.0 { now.0.saturating_sub(facts.next_time?.0).max(1) } else { 0 };
-        by_age(limit_ms as f64 / 1000.0, age_ms as f64 / 1000.0, records, production, speed)
+        loss_by_age(limit_ms as f64 / 1000.0, age_ms as f64 / 1000.0, records, production, speed)
     };
-    let by_age = deletion.after_ms.map_or(Some(When::Never), aged);
-    let may_miss_tombstones =
-        records > 0.0 && deletion.tombstones_after_ms.is_some_and(|ms| aged(ms) != Some(When::Never));
-    let by_size = deletion.above_bytes.map_or(Some(When::Never), |limit| {
-        let room = limit as f64 / facts.bytes_per_offset? - records;
-        if room <= 0.0 { Some(When::After(0)) } else { Some(When::covering(room, production? - speed)) }
-    });
-    match (by_age, by_size) {
-        (Some(When::After(0)), _) | (_, Some(When::After(0))) => Some(When::After(0)),
-        _ => Some(by_age?.min(by_size?)).filter(|when| *when != When::Never || !may_miss_tombstones),
+
+    let by_age = match deletion.after_ms {
+        Some(limit_ms) => time_until_age(limit_ms),
+        None => Some(When::Never),
+    };
+    let by_size = match deletion.above_bytes {
+        Some(limit_bytes) => loss_by_size(limit_bytes, facts.bytes_per_offset, records, production, speed),
+        None => Some(When::Never),
+    };
+
+    // Nothing is earlier than now, so in this case it does not matter whether the other time is known.
+    if by_age == Some(When::After(0)) || by_size == Some(When::After(0)) {
+        return Some(When::After(0));
     }
+    let earlier = by_age?.min(by_size?);
+
+    // Compaction may drop a tombstone before the group reaches it. We cannot tell whether there is one, and so do not promise "never".
+    let may_miss_tombstones = records > 0.0
+        && deletion.tombstones_after_ms.is_some_and(|limit_ms| time_until_age(limit_ms) != Some(When::Never));
+    if earlier == When::Never && may_miss_tombstones {
+        return None;
+    }
+    Some(earlier)
 }
 
-/// The next record grows older while the group reads more slowly than the records were written: first the backlog, then the new ones.
-/// Times are seconds.
-fn by_age(limit: f64, age: f64, records: f64, production: Option<f64>, speed: f64) -> Option<When> {
-    let mut backlog = 0.0;
+/// Returns when the backlog of `records` will have grown to the size that the partition may have.
+fn loss_by_size(
+    limit_bytes: i64,
+    bytes_per_offset: Option<f64>,
+    records: f64,
+    production: Option<f64>,
+    speed: f64,
+) -> Option<When> {
+    let spare_records = limit_bytes as f64 / bytes_per_offset? - records;
+    if spare_records <= 0.0 {
+        return Some(When::After(0));
+    }
+    Some(When::covering(spare_records, production? - speed))
+}
+
+/// Returns when the group's next record, which is `age` seconds old, will be `limit` seconds old.
+///
+/// The next record grows older while the group reads more slowly than the records were written. That can happen in the backlog of
+/// `records`, or afterwards in the records that are written from now on.
+fn loss_by_age(limit: f64, age: f64, records: f64, production: Option<f64>, speed: f64) -> Option<When> {
+    let mut backlog_seconds = 0.0;
     if records > 0.0 {
-        backlog = records / speed;
-        let within = When::covering(limit - age, 1.0 - speed * age / records);
-        if within.ms().is_some_and(|ms| ms as f64 <= backlog * 1000.0) {
-            return Some(within);
+        backlog_seconds = records / speed;
+
+        // The backlog was written in `age` seconds, so each second of reading reaches records that are `speed * age / records` younger.
+        let ageing_per_second = 1.0 - speed * age / records;
+        let in_backlog = When::covering(limit - age, ageing_per_second);
+        if in_backlog.ms().is_some_and(|ms| ms as f64 <= backlog_seconds * 1000.0) {
+            return Some(in_backlog);
         }
     }
+
     let production = production?;
     if production <= speed {
         return Some(When::Never);
     }
-    // After the backlog, the next record is the first one that is written from now on.
-    Some(When::covering(backlog + (limit - backlog) / (1.0 - speed / production), 1.0))
+
+    // After the backlog, the next record is the first one that is written from now on, which is then `backlog_seconds` old.
+    let ageing_per_second = 1.0 - speed / production;
+    let seconds = backlog_seconds + (limit - backlog_seconds) / ageing_per_second;
+    Some(When::covering(seconds, 1.0))
 }

@@ -20,7 +20,7 @@ pub use start::{Origin, Start, recorded_topics, starts};
 
 /// The time over which the growth of a log is measured.
 const PRODUCTION_MS: i64 = 3_600_000;
-/// A shorter time says too little about it.
+/// A measurement over a shorter time than this says too little about the growth of a log.
 const PRODUCTION_MIN_MS: i64 = 60_000;
 
 /// The facts about one partition.
@@ -48,16 +48,16 @@ pub enum When {
 }
 
 impl When {
-    /// When a distance is covered at this speed a second.
+    /// Returns when a distance is covered at a speed, which is given for each second.
     fn covering(distance: f64, speed: f64) -> Self {
-        match distance / speed * 1000.0 {
-            _ if distance <= 0.0 => Self::After(0),
-            ms if speed > 0.0 && ms < i64::MAX as f64 => Self::After(ms.round() as i64),
-            _ => Self::Never,
+        if distance <= 0.0 {
+            return Self::After(0);
         }
+        let ms = distance / speed * 1000.0;
+        if speed > 0.0 && ms < i64::MAX as f64 { Self::After(ms.round() as i64) } else { Self::Never }
     }
 
-    /// The milliseconds until then, unless it is never.
+    /// Returns the milliseconds until then, unless it is never.
     #[must_use]
     pub const fn ms(self) -> Option<i64> {
         if let Self::After(ms) = self { Some(ms) } else { None }
@@ -69,7 +69,7 @@ impl When {
 pub struct PartitionForecast {
     /// Where the group starts, and how many records it reads.
     pub start: Start,
-    /// About how many stored bytes they have.
+    /// About how many stored bytes the records to read have.
     pub bytes: Option<i64>,
     /// The growth of the log, in records a second.
     pub production: Option<f64>,
@@ -82,7 +82,7 @@ pub struct PartitionForecast {
 pub struct Forecast {
     /// The records to read. `None` if they are unknown for a partition.
     pub records: Option<i64>,
-    /// About how many stored bytes they have.
+    /// About how many stored bytes the records to read have.
     pub bytes: Option<i64>,
     /// The pace of the group.
     pub pace: Option<Pace>,
@@ -90,101 +90,138 @@ pub struct Forecast {
     pub production: Option<f64>,
     /// How long it takes to read the records that wait now.
     pub reading_ms: Option<i64>,
-    /// When it has also read those that arrive meanwhile.
+    /// When the group has also read the records that arrive meanwhile.
     pub catch_up: Option<When>,
-    /// The partitions. Those that lose records first come first.
+    /// The partitions, sorted by how soon they lose records.
     pub partitions: Vec<PartitionForecast>,
 }
 
-/// The forecast for a group that starts now.
+/// Makes the forecast for a group that starts to read now.
 #[must_use]
 pub fn forecast(group: &str, facts: &[Facts], history: &History, now: Timestamp) -> Forecast {
-    let productions: Vec<Option<f64>> = facts.iter().map(|one| production(one, history, now)).collect();
-    let records = sum(facts.iter().map(|one| one.start.records()));
-    let production: Option<f64> = productions.iter().copied().sum();
-    let pace = Pace::recorded(group, facts.iter().map(|one| &one.start.partition), history);
-    let work: Vec<Work> = facts
+    let pace = Pace::recorded(group, facts.iter().map(|partition| &partition.start.partition), history);
+    // A group that never had a backlog may be able to read faster than the history shows.
+    let is_pace_lower_bound = pace.as_ref().is_some_and(|pace| pace.basis == Basis::Peak);
+
+    let parts: Vec<Work> = facts
         .iter()
-        .zip(productions)
-        .map(|(one, production)| Work::of(one, production, pace.as_ref()))
+        .map(|partition| {
+            Work::in_partition(partition, production_rate(partition, history, now), pace.as_ref())
+        })
         .collect();
+    let records = sum_if_known(facts.iter().map(|partition| partition.start.records()));
+    let production: Option<f64> = parts.iter().map(|work| work.production).sum();
     let whole = Work {
         records: records.unwrap_or(0) as f64,
         production,
         pace: pace.as_ref().map(|pace| pace.per_second),
     };
-    let reading_ms = records.and_then(|_| latest(&whole, &work, |_| Some(0.0))).and_then(When::ms);
-    let is_lower_bound = pace.as_ref().is_some_and(|pace| pace.basis == Basis::Peak);
-    let catch_up = records
-        .and_then(|_| latest(&whole, &work, |one| one.production))
-        .filter(|when| !is_lower_bound || *when != When::Never);
-    let of_one = |(one, work): (&Facts, &Work)| PartitionForecast {
-        start: one.start.clone(),
-        bytes: bytes(one),
-        production: work.production,
-        loss: Loss::of(one, work.production, records.and_then(|_| work.speed(&whole)), is_lower_bound, now),
-    };
-    let mut partitions: Vec<PartitionForecast> = facts.iter().zip(&work).map(of_one).collect();
-    partitions.sort_by_key(|one| (std::cmp::Reverse(one.start.deleted() > 0), one.loss.urgency()));
-    let bytes = sum(partitions.iter().map(|one| one.bytes));
+
+    let mut reading_ms = None;
+    let mut catch_up = None;
+    if records.is_some() {
+        reading_ms = finish_time(&whole, &parts, |_| Some(0.0)).and_then(When::ms);
+        catch_up = finish_time(&whole, &parts, |work| work.production);
+    }
+    // A lower bound of the pace cannot show that the group is too slow.
+    if is_pace_lower_bound && catch_up == Some(When::Never) {
+        catch_up = None;
+    }
+
+    let mut partitions = Vec::new();
+    for (partition, work) in facts.iter().zip(&parts) {
+        let speed = if records.is_some() { work.speed(&whole) } else { None };
+        partitions.push(PartitionForecast {
+            start: partition.start.clone(),
+            bytes: unread_bytes(partition),
+            production: work.production,
+            loss: Loss::of(partition, work.production, speed, is_pace_lower_bound, now),
+        });
+    }
+    // Partitions that have already lost records come first.
+    partitions.sort_by_key(|partition| {
+        (std::cmp::Reverse(partition.start.deleted() > 0), partition.loss.urgency())
+    });
+
+    let bytes = sum_if_known(partitions.iter().map(|partition| partition.bytes));
     Forecast { records, bytes, pace, production, reading_ms, catch_up, partitions }
 }
 
 /// What a group has to do in one partition, or in all. The rates are records a second.
 struct Work {
+    /// The records that wait.
     records: f64,
+    /// How fast new records arrive.
     production: Option<f64>,
+    /// How fast the group can read.
     pace: Option<f64>,
 }
 
 impl Work {
-    fn of(one: &Facts, production: Option<f64>, pace: Option<&Pace>) -> Self {
-        let pace = pace.and_then(|pace| pace.by_partition.get(&one.start.partition)).copied();
-        Self { records: one.start.records().unwrap_or(0) as f64, production, pace }
+    fn in_partition(facts: &Facts, production: Option<f64>, pace: Option<&Pace>) -> Self {
+        let pace = pace.and_then(|pace| pace.by_partition.get(&facts.start.partition)).copied();
+        Self { records: facts.start.records().unwrap_or(0) as f64, production, pace }
     }
 
-    /// The pace in this partition: that of its new records, and a share of what the group has to spare.
+    /// Estimates how fast the group will read this partition while it also works on all others.
     fn speed(&self, whole: &Self) -> Option<f64> {
-        let (own, all, pace) = (self.production?, whole.production?, whole.pace?);
-        let share = if pace < all {
-            pace * own / all
+        let own_production = self.production?;
+        let total_production = whole.production?;
+        let total_pace = whole.pace?;
+
+        let share = if total_pace < total_production {
+            // The group falls behind, and divides its pace in proportion to the new records.
+            total_pace * own_production / total_production
         } else {
-            own + (pace - all) * self.records / whole.records.max(1.0)
+            // The group keeps up with the new records, and divides the rest of its pace in proportion to the backlogs.
+            own_production + (total_pace - total_production) * self.records / whole.records.max(1.0)
         };
-        Some(self.pace.map_or(share, |most| share.min(most)))
+        // The group reads a partition no faster than the history has shown for that partition.
+        Some(self.pace.map_or(share, |own_pace| share.min(own_pace)))
     }
 }
 
-/// When the group is done. Consumers share the partitions, so neither the pace of the group nor that of a partition can be exceeded.
-fn latest(whole: &Work, parts: &[Work], growth: fn(&Work) -> Option<f64>) -> Option<When> {
+/// Returns when the group has no records left, if `growth` tells how fast new ones arrive. Each partition has only one consumer, so the
+/// slowest partition may take longer than the sums suggest.
+fn finish_time(whole: &Work, parts: &[Work], growth: fn(&Work) -> Option<f64>) -> Option<When> {
     if whole.records <= 0.0 {
         return Some(When::After(0));
     }
-    let done = |work: &Work| Some(When::covering(work.records, work.pace? - growth(work)?));
-    Some(parts.iter().filter_map(done).fold(done(whole)?, When::max))
+    let time_for = |work: &Work| Some(When::covering(work.records, work.pace? - growth(work)?));
+    let by_sums = time_for(whole)?;
+    Some(parts.iter().filter_map(time_for).fold(by_sums, When::max))
 }
 
-fn sum(mut numbers: impl Iterator<Item = Option<i64>>) -> Option<i64> {
+/// Returns the sum, or `None` if any of the numbers is unknown.
+fn sum_if_known(mut numbers: impl Iterator<Item = Option<i64>>) -> Option<i64> {
     numbers.try_fold(0_i64, |sum, number| Some(sum.saturating_add(number?)))
 }
 
-fn bytes(one: &Facts) -> Option<i64> {
-    match one.start.records()? {
+fn unread_bytes(facts: &Facts) -> Option<i64> {
+    match facts.start.records()? {
         0 => Some(0),
-        records => Some((records as f64 * one.bytes_per_offset?).round() as i64),
+        records => Some((records as f64 * facts.bytes_per_offset?).round() as i64),
     }
 }
 
-fn production(one: &Facts, history: &History, now: Timestamp) -> Option<f64> {
-    let (place, end) = (place(&one.start.partition), one.start.log.as_ref().ok()?.end);
-    let earlier = history.log_at(&place, now.plus_ms(-PRODUCTION_MS)).or(history.log_points(&place).first());
-    // An older point would hide how fast the log grows today.
-    let is_fit = |ms: i64| (PRODUCTION_MIN_MS..=3 * PRODUCTION_MS).contains(&ms);
-    let earlier = earlier.filter(|point| is_fit(now.0 - point.time.0) && point.ends.end <= end);
-    earlier.map(|point| rate(point.ends.end, end, now.0 - point.time.0)).or(one.stamped_per_second)
+/// Returns how fast a log grows, in records a second. It prefers the end that the history has for about an hour ago, and otherwise
+/// relies on the timestamps of the records.
+fn production_rate(facts: &Facts, history: &History, now: Timestamp) -> Option<f64> {
+    let end = facts.start.log.as_ref().ok()?.end;
+    let place = place(&facts.start.partition);
+
+    let hour_ago = history.log_at(&place, now.plus_ms(-PRODUCTION_MS));
+    if let Some(sample) = hour_ago.or(history.log_points(&place).first()) {
+        // A much older sample would hide how fast the log grows today. A sample beyond the end is from a log that was replaced.
+        let age_ms = now.0 - sample.time.0;
+        if (PRODUCTION_MIN_MS..=3 * PRODUCTION_MS).contains(&age_ms) && sample.ends.end <= end {
+            return Some(rate(sample.ends.end, end, age_ms));
+        }
+    }
+    facts.stamped_per_second
 }
 
-/// Records a second.
+/// Returns the records a second of an offset that went from `from` to `to` in `ms` milliseconds.
 fn rate(from: Offset, to: Offset, ms: i64) -> f64 {
     to.0.saturating_sub(from.0) as f64 * 1000.0 / ms as f64
 }

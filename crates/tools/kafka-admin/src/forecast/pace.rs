@@ -1,7 +1,7 @@
 //! How fast a group reads, by its history.
 //!
 //! A group that keeps up only shows how fast its producers write. Its own pace shows while it has a backlog: between two samples in which
-//! it read only records that were already there at the first.
+//! it read only records that were already there at the first. The progress between two samples is called a stride here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,23 +11,23 @@ use milepost_model::{Offset, Timestamp};
 
 use super::{place, rate};
 
-/// A shorter time shows when the members commit, and not how fast they read.
+/// A shorter stride shows when the members commit, and not how fast they read.
 const STRIDE_MIN_MS: i64 = 30_000;
-/// A longer time between two samples includes a pause: even the coarse samples come each hour.
+/// A longer stride includes a pause, because even the coarse samples come each hour.
 const STRIDE_MAX_MS: i64 = 2 * 3_600_000;
 /// Strides up to this length come from fine samples. They are preferred, because a pause hides in them less easily.
 const FINE_MAX_MS: i64 = 5 * 60_000;
-/// A stride that is this many times as long as one next to it includes a pause.
+/// A stride that is this many times as long as its neighbours includes a pause.
 const PAUSE_RATIO: i64 = 3;
-/// The pace is that of the last strides, because consumers change.
+/// Only this many of the latest strides count, because consumers change.
 const STRIDES_MAX: usize = 240;
 
 /// Which pace the history shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Basis {
-    /// The usual one while the group had a backlog.
+    /// The median pace while the group had a backlog.
     Backlog,
-    /// The fastest one of a group that never had a backlog. It may be able to read faster.
+    /// The highest pace of a group that never had a backlog. The group may be able to read faster.
     Peak,
 }
 
@@ -36,9 +36,9 @@ pub enum Basis {
 pub struct Pace {
     /// Records a second.
     pub per_second: f64,
-    /// Which pace that is.
+    /// Whether this is the median or the highest pace.
     pub basis: Basis,
-    /// For how long it was measured.
+    /// For how long the pace was measured.
     pub measured_ms: i64,
     /// The end of the last measurement.
     pub until: Timestamp,
@@ -62,119 +62,159 @@ impl Stride {
 }
 
 impl Pace {
-    /// The pace of a group in the topics of these partitions. `None` if the history has no ordinary progress there.
+    /// Measures the pace of a group in the topics of these partitions. Returns `None` if the history has no ordinary progress there.
     pub(super) fn recorded<'a>(
         group: &str,
         partitions: impl Iterator<Item = &'a TopicPartition>,
         history: &History,
     ) -> Option<Self> {
-        let wanted: BTreeMap<Place, &TopicPartition> = partitions.map(|one| (place(one), one)).collect();
-        let topics: BTreeSet<&str> = wanted.keys().map(|one| &*one.topic).collect();
-        let jumps = jumps(history.events_of(group));
-        let grid = grid(history.points_of(group).flat_map(|(_, points)| points));
-        let (mut of_group, mut by_partition) = (BTreeMap::<_, Stride>::new(), BTreeMap::new());
+        let wanted: BTreeMap<Place, &TopicPartition> =
+            partitions.map(|partition| (place(partition), partition)).collect();
+        let topics: BTreeSet<&str> = wanted.keys().map(|place| &*place.topic).collect();
+        let jumps = jump_times(history.events_of(group));
+        let grid = time_grid(history.points_of(group).flat_map(|(_, points)| points));
+
+        // All partitions are measured at the times of the grid, so that their strides can be added up to strides of the group.
+        let mut group_strides: BTreeMap<(Timestamp, Timestamp), Stride> = BTreeMap::new();
+        let mut by_partition = BTreeMap::new();
         for (place, points) in history.points_of(group).filter(|(place, _)| topics.contains(&*place.topic)) {
-            let strides = strides(points, &grid, jumps.get(place).map_or(&[], Vec::as_slice), |time| {
-                history.log_at(place, time).map(|point| point.ends.end)
-            });
+            let jumps = jumps.get(place).map_or(&[][..], Vec::as_slice);
+            let end_at = |time| history.log_at(place, time).map(|point| point.ends.end);
+            let strides = without_pauses(&strides(points, &grid, jumps, end_at));
+
             for stride in &strides {
-                let sum = of_group
+                let sum = group_strides
                     .entry((stride.until, stride.from))
                     .or_insert(Stride { per_second: 0.0, ..*stride });
                 sum.per_second += stride.per_second;
                 sum.has_backlog |= stride.has_backlog;
             }
-            if let Some((one, usual)) = wanted.get(place).zip(usual(&with_backlog(&strides))) {
-                by_partition.insert((*one).clone(), usual);
+            if let Some(&partition) = wanted.get(place)
+                && let Some(pace) = median_pace(&latest_with_backlog(&strides))
+            {
+                by_partition.insert(partition.clone(), pace);
             }
         }
-        let all: Vec<Stride> = of_group.into_values().collect();
-        let mut measured = with_backlog(&all);
-        let basis = if measured.is_empty() { Basis::Peak } else { Basis::Backlog };
-        if basis == Basis::Peak {
-            measured.extend(all.into_iter().max_by(|one, other| one.per_second.total_cmp(&other.per_second)));
+
+        let group_strides: Vec<Stride> = group_strides.into_values().collect();
+        let mut measured = latest_with_backlog(&group_strides);
+        let mut basis = Basis::Backlog;
+        if measured.is_empty() {
+            let fastest = group_strides
+                .into_iter()
+                .max_by(|left, right| left.per_second.total_cmp(&right.per_second))?;
+            measured.push(fastest);
+            basis = Basis::Peak;
         }
-        let measured_ms = measured.iter().map(Stride::ms).sum();
+
         Some(Self {
-            per_second: usual(&measured)?,
+            per_second: median_pace(&measured)?,
             basis,
-            measured_ms,
+            measured_ms: measured.iter().map(Stride::ms).sum(),
             until: measured.last()?.until,
             by_partition,
         })
     }
 }
 
-/// The times at which all partitions of a group are compared.
-fn grid<'a>(points: impl Iterator<Item = &'a Point>) -> Vec<Timestamp> {
-    let mut times = Vec::from_iter(points.map(|point| point.time).collect::<BTreeSet<_>>());
+/// Returns the times of the samples, thinned out so that they are at least [`STRIDE_MIN_MS`] apart.
+fn time_grid<'a>(points: impl Iterator<Item = &'a Point>) -> Vec<Timestamp> {
+    let sorted: BTreeSet<Timestamp> = points.map(|point| point.time).collect();
+    let mut times = Vec::from_iter(sorted);
     times.dedup_by(|later, earlier| later.0.saturating_sub(earlier.0) < STRIDE_MIN_MS);
     times
 }
 
-/// For each partition, the times of the events that changed its position.
-fn jumps<'a>(events: impl Iterator<Item = &'a Event>) -> BTreeMap<&'a Place, Vec<Timestamp>> {
+/// Returns, for each partition, the sorted times of the events that changed its position.
+fn jump_times<'a>(events: impl Iterator<Item = &'a Event>) -> BTreeMap<&'a Place, Vec<Timestamp>> {
     let mut jumps: BTreeMap<&Place, Vec<Timestamp>> = BTreeMap::new();
     for event in events {
-        // The first commit of a consumer is where its reading begins, so what follows it counts.
+        // The first commit of a consumer is where its reading begins. It is dated earlier, so that a stride can begin with it.
         let time = if event.kind == EventKind::Start { event.time.plus_ms(-1) } else { event.time };
-        event.moves.iter().for_each(|one| jumps.entry(&one.place).or_default().push(time));
+        for moved in &event.moves {
+            jumps.entry(&moved.place).or_default().push(time);
+        }
     }
-    jumps.values_mut().for_each(|times| times.sort());
+
+    for times in jumps.values_mut() {
+        times.sort();
+    }
     jumps
 }
 
-/// The progress in one partition, without events and pauses. `end_at` tells the end of its log at a time, or an earlier end.
+/// Returns the strides of one partition between the times of the grid, in which the group advanced without an event. `end_at` tells the
+/// end of the partition's log at a time, or an earlier end.
 fn strides(
     points: &[Point],
     grid: &[Timestamp],
     jumps: &[Timestamp],
     end_at: impl Fn(Timestamp) -> Option<Offset>,
 ) -> Vec<Stride> {
-    let offset_at = |time: Timestamp| {
-        Some(points[..points.partition_point(|point| point.time <= time)].last()?.position.as_ref()?.offset)
-    };
-    let stride = |pair: &[Timestamp]| {
-        let (from, until) = (pair[0], pair[1]);
-        let (before, after) = (offset_at(from)?, offset_at(until)?);
-        let has_jump =
-            jumps.get(jumps.partition_point(|time| *time < from)).is_some_and(|time| *time <= until);
+    let mut strides = Vec::new();
+    for pair in grid.windows(2) {
+        let from = pair[0];
+        let until = pair[1];
+        let Some(before) = offset_at(points, from) else { continue };
+        let Some(after) = offset_at(points, until) else { continue };
+
+        let next_jump = jumps.get(jumps.partition_point(|time| *time < from));
+        let has_jump = next_jump.is_some_and(|time| *time <= until);
         let is_progress = before.0 >= 0 && before < after && until.0.saturating_sub(from.0) <= STRIDE_MAX_MS;
-        (is_progress && !has_jump).then(|| Stride {
-            from,
-            until,
-            per_second: rate(before, after, until.0 - from.0),
-            has_backlog: end_at(from).is_some_and(|end| after < end),
-        })
-    };
-    let all: Vec<Stride> = grid.windows(2).filter_map(stride).collect();
-    // A short stride at the start or the end of a run says nothing against its neighbour, so both neighbours must be short.
-    let has_pause = |index: usize| {
-        let neighbours =
-            [index.checked_sub(1), Some(index + 1)].into_iter().filter_map(|index| all.get(index?));
-        neighbours.map(Stride::ms).max().is_some_and(|ms| all[index].ms() > ms * PAUSE_RATIO)
-    };
-    (0..all.len()).filter(|index| !has_pause(*index)).map(|index| all[index]).collect()
+        if is_progress && !has_jump {
+            strides.push(Stride {
+                from,
+                until,
+                per_second: rate(before, after, until.0 - from.0),
+                has_backlog: end_at(from).is_some_and(|end| after < end),
+            });
+        }
+    }
+    strides
 }
 
-/// The last strides with a backlog: the fine ones, if there are any.
-fn with_backlog(strides: &[Stride]) -> Vec<Stride> {
-    let mut found: Vec<Stride> = strides.iter().filter(|one| one.has_backlog).copied().collect();
-    if found.iter().any(|one| one.ms() <= FINE_MAX_MS) {
-        found.retain(|one| one.ms() <= FINE_MAX_MS);
+/// Returns the offset of the last sample at or before a time.
+fn offset_at(points: &[Point], time: Timestamp) -> Option<Offset> {
+    let count = points.partition_point(|point| point.time <= time);
+    let position = points[..count].last()?.position.as_ref()?;
+    Some(position.offset)
+}
+
+/// Leaves out the strides that are much longer than their neighbours, and so probably include a pause of the consumers.
+fn without_pauses(strides: &[Stride]) -> Vec<Stride> {
+    let mut kept = Vec::new();
+    for (index, stride) in strides.iter().enumerate() {
+        // A short stride at the start or the end of a run says nothing against its neighbour, so the longer neighbour counts.
+        let neighbours = strides[..index].last().into_iter().chain(strides.get(index + 1));
+        let longer_neighbour_ms = neighbours.map(Stride::ms).max();
+        let has_pause = longer_neighbour_ms.is_some_and(|ms| stride.ms() > ms * PAUSE_RATIO);
+        if !has_pause {
+            kept.push(*stride);
+        }
+    }
+    kept
+}
+
+/// Returns the latest strides with a backlog. If some of them come from fine samples, only those count.
+fn latest_with_backlog(strides: &[Stride]) -> Vec<Stride> {
+    let mut found: Vec<Stride> = strides.iter().filter(|stride| stride.has_backlog).copied().collect();
+    if found.iter().any(|stride| stride.ms() <= FINE_MAX_MS) {
+        found.retain(|stride| stride.ms() <= FINE_MAX_MS);
     }
     found.split_off(found.len().saturating_sub(STRIDES_MAX))
 }
 
-/// The median pace, weighted by records. A stride with a pause has few records for its time, so it hardly counts.
-fn usual(strides: &[Stride]) -> Option<f64> {
-    let mut sorted = strides.to_vec();
-    sorted.sort_by(|one, other| one.per_second.total_cmp(&other.per_second));
-    let weight = |one: &Stride| one.per_second * one.ms() as f64;
-    let mut left = sorted.iter().map(weight).sum::<f64>() / 2.0;
-    let middle = sorted.iter().find(|one| {
-        left -= weight(one);
-        left <= 0.0
-    });
-    middle.map(|one| one.per_second)
+/// Returns the median pace, weighted by records. A stride with a pause has few records for its time, so it hardly counts.
+fn median_pace(strides: &[Stride]) -> Option<f64> {
+    let mut slowest_first = strides.to_vec();
+    slowest_first.sort_by(|left, right| left.per_second.total_cmp(&right.per_second));
+
+    let weight = |stride: &Stride| stride.per_second * stride.ms() as f64;
+    let mut weight_until_middle = slowest_first.iter().map(weight).sum::<f64>() / 2.0;
+    for stride in &slowest_first {
+        weight_until_middle -= weight(stride);
+        if weight_until_middle <= 0.0 {
+            return Some(stride.per_second);
+        }
+    }
+    None
 }

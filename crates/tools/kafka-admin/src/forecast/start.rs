@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use milepost_client::TopicPartition;
-use milepost_history::{EventKind, History};
+use milepost_history::{EventKind, History, Place};
 use milepost_model::Offset;
 
 use super::place;
@@ -39,66 +39,57 @@ pub struct Start {
 }
 
 impl Start {
-    /// The offsets that the group reads. `None` if that is unknown.
+    /// Returns the offsets that the group will read, or `None` if they are unknown.
     #[must_use]
     pub fn unread(&self) -> Option<Range<Offset>> {
         let log = self.log.as_ref().ok()?;
         Some(self.offset?.max(log.start)..log.end)
     }
 
-    /// Their number.
+    /// Returns the number of offsets that the group will read.
     #[must_use]
     pub fn records(&self) -> Option<i64> {
         self.unread().map(|unread| unread.end.0.saturating_sub(unread.start.0).max(0))
     }
 
-    /// The number of unread records that retention has already deleted.
+    /// Returns the number of unread records that retention has already deleted.
     #[must_use]
     pub fn deleted(&self) -> i64 {
-        self.unread().zip(self.offset).map_or(0, |(unread, offset)| unread.start.0.saturating_sub(offset.0))
+        let (Some(unread), Some(offset)) = (self.unread(), self.offset) else { return 0 };
+        unread.start.0.saturating_sub(offset.0)
     }
 }
 
-/// The topics in which a group lost its offsets last, unless that was with the topics themselves.
+/// Returns the topics of the group's last removal of offsets. Returns none if the offsets were removed together with their topics.
 #[must_use]
 pub fn recorded_topics(group: &str, history: &History) -> BTreeSet<String> {
-    let last = history.events_of(group).rfind(|event| event.kind.is_removal());
-    let moves = last
-        .into_iter()
-        .filter(|event| event.kind != EventKind::TopicDeletion)
-        .flat_map(|event| &event.moves);
-    moves.map(|one| one.place.topic.to_string()).collect()
+    match history.events_of(group).rfind(|event| event.kind.is_removal()) {
+        Some(removal) if removal.kind != EventKind::TopicDeletion => {
+            removal.moves.iter().map(|moved| moved.place.topic.to_string()).collect()
+        }
+        _ => BTreeSet::new(),
+    }
 }
 
-/// The start in each of these logs: by the plan, the committed offset, the history, or else the log. After a plan the history does not
-/// count, because the plan says all that is restored.
+/// Returns where the group starts in each of these logs. The first of these that exists decides: the plan's target, the committed offset,
+/// a removed offset from the history, the start of the log.
 #[must_use]
 pub fn starts(group: &GroupFacts, plan: Option<&OffsetPlan>, logs: Logs, history: &History) -> Vec<Start> {
-    let mut known: BTreeMap<&TopicPartition, (Origin, Result<Offset, Reason>)> = BTreeMap::new();
-    for one in &group.partitions {
-        if let Position::Unknown(reason) = &one.position {
-            known.insert(&one.partition, (Origin::Committed, Err(reason.clone())));
-        }
-        known.extend(one.position.next().map(|offset| (&one.partition, (Origin::Committed, Ok(offset)))));
-    }
-    if let Some(plan) = plan {
-        plan.forgets.iter().for_each(|(one, _)| drop(known.remove(one)));
-        known.extend(plan.moves.iter().map(|one| (&one.partition, (Origin::Target, Ok(one.new.offset)))));
-    }
-    let mut recorded = BTreeMap::new();
-    for event in history.events_of(&group.group).filter(|event| plan.is_none() && event.kind.is_removal()) {
-        for one in &event.moves {
-            let before = one.before.as_ref().filter(|_| event.kind != EventKind::TopicDeletion);
-            recorded.insert(&one.place, before.map(|before| before.offset).filter(|offset| offset.0 >= 0));
-        }
-    }
-    let start = |(partition, log): (TopicPartition, Result<crate::LogFacts, Reason>)| {
+    let mut known = known_positions(group, plan);
+    // With a plan, the history does not count, because the plan names all offsets that are restored.
+    let removed = if plan.is_none() { removed_offsets(&group.group, history) } else { BTreeMap::new() };
+
+    let mut starts = Vec::new();
+    for (partition, log) in logs {
         let log = log.map(|log| log.start.offset..log.end.offset);
-        let (origin, offset) = match (known.remove(&partition), recorded.get(&place(&partition))) {
-            (Some(known), _) => known,
-            (None, Some(Some(offset))) => (Origin::Recorded, Ok(*offset)),
-            (None, _) => (Origin::Earliest, log.clone().map(|log| log.start)),
+        let (origin, offset) = if let Some(position) = known.remove(&partition) {
+            position
+        } else if let Some(offset) = removed.get(&place(&partition)) {
+            (Origin::Recorded, Ok(*offset))
+        } else {
+            (Origin::Earliest, log.clone().map(|log| log.start))
         };
+
         let log = match (&offset, log) {
             (Err(reason), _) => Err(reason.clone()),
             (Ok(offset), Ok(log)) if *offset > log.end => Err(Reason::other(format!(
@@ -106,7 +97,51 @@ pub fn starts(group: &GroupFacts, plan: Option<&OffsetPlan>, logs: Logs, history
             ))),
             (Ok(_), log) => log,
         };
-        Start { partition, origin, offset: offset.ok(), log }
-    };
-    logs.into_iter().map(start).collect()
+        starts.push(Start { partition, origin, offset: offset.ok(), log });
+    }
+    starts
+}
+
+/// Returns the positions that the group has after the plan, or without one. An error means that a committed offset is unknown.
+fn known_positions<'a>(
+    group: &'a GroupFacts,
+    plan: Option<&'a OffsetPlan>,
+) -> BTreeMap<&'a TopicPartition, (Origin, Result<Offset, Reason>)> {
+    let mut known = BTreeMap::new();
+    for facts in &group.partitions {
+        if let Some(offset) = facts.position.next() {
+            known.insert(&facts.partition, (Origin::Committed, Ok(offset)));
+        } else if let Position::Unknown(reason) = &facts.position {
+            known.insert(&facts.partition, (Origin::Committed, Err(reason.clone())));
+        }
+    }
+
+    if let Some(plan) = plan {
+        for (partition, _) in &plan.forgets {
+            known.remove(partition);
+        }
+        for planned in &plan.moves {
+            known.insert(&planned.partition, (Origin::Target, Ok(planned.new.offset)));
+        }
+    }
+    known
+}
+
+/// Returns the offset before the last removal in each partition, if that offset is known and can be restored.
+fn removed_offsets<'a>(group: &'a str, history: &'a History) -> BTreeMap<&'a Place, Offset> {
+    let mut removed = BTreeMap::new();
+    for event in history.events_of(group).filter(|event| event.kind.is_removal()) {
+        for moved in &event.moves {
+            // The offset of a deleted topic means nothing in a new topic with the same name.
+            if let Some(before) = &moved.before
+                && before.offset >= Offset::ZERO
+                && event.kind != EventKind::TopicDeletion
+            {
+                removed.insert(&moved.place, before.offset);
+            } else {
+                removed.remove(&moved.place);
+            }
+        }
+    }
+    removed
 }

@@ -7,19 +7,19 @@ use std::path::Path;
 use milepost_client::TopicPartition;
 use milepost_model::Offset;
 
-use super::{OffsetFile, Rows, first_line, is_commented, json, kafka_csv, rpk, table, text};
+use super::{OffsetFile, OffsetRow, first_line, is_commented, json, kafka_csv, rpk, table, text};
 use crate::words::shown_name;
 
 /// The path that means standard input.
 const STANDARD_INPUT: &str = "-";
 /// The maximum size of a file with rows, which is in memory as a whole. That is enough for millions of rows.
 const FILE_BYTES_MAX: usize = 256 << 20;
-/// The maximum length of a line in it. Names have at most 32 KiB.
+/// The maximum length of a line in such a file. Names have at most 32 KiB.
 const LINE_BYTES_MAX: usize = 1 << 20;
-/// How many lines with content may pass before one shows the format.
+/// How many lines with content are examined to detect the format.
 const DETECTION_LINES_MAX: usize = 20;
 /// The byte order mark of UTF-8.
-const MARK: &[u8] = "\u{feff}".as_bytes();
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Reads a file, or standard input if the path is `-`.
 ///
@@ -35,7 +35,10 @@ pub fn read(path: &Path) -> Result<OffsetFile, String> {
 
 fn parse(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
     match read_any(input)? {
-        OffsetFile::Rows(rows) => apart(rows),
+        OffsetFile::Rows(rows) => {
+            check_conflicts(&rows.rows)?;
+            Ok(OffsetFile::Rows(rows))
+        }
         OffsetFile::Snapshot(snapshot) if snapshot.readers.is_empty() => Ok(OffsetFile::Snapshot(snapshot)),
         OffsetFile::Snapshot(_) => {
             Err("this is a snapshot of addresses; use group snapshot restore".to_owned())
@@ -44,16 +47,21 @@ fn parse(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
 }
 
 fn read_any(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
-    let begin = input.fill_buf().map_err(|error| error.to_string())?;
-    match begin {
+    let head = input.fill_buf().map_err(|error| error.to_string())?;
+    match head {
+        // These are the signatures of ZIP, which includes .xlsx, and of the older .xls.
         [b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] => {
             return Err("this is a workbook or an archive; save the sheet as CSV".to_owned());
         }
         [0x1f, 0x8b, ..] => return Err("the file is compressed with gzip; decompress it".to_owned()),
-        // An export may be large, so it is read row by row.
-        _ if json::begins(begin.strip_prefix(MARK).unwrap_or(begin)) => return json::read(input),
         _ => {}
     }
+
+    // An export may be large, so JSON is read value by value. The other formats are read into memory as a whole.
+    if json::begins(head.strip_prefix(BYTE_ORDER_MARK).unwrap_or(head)) {
+        return json::read(input);
+    }
+
     let text = text::decode(&read_bounded(input, FILE_BYTES_MAX)?)?;
     let rows = match detect(&text)? {
         Format::Json => return json::read(&mut text.as_bytes()),
@@ -71,12 +79,15 @@ enum Format {
     Rpk,
 }
 
-/// The first valid line decides, so that a title or a wrong first row gets the error of the file's real format.
+/// Detects the format from the first line that is valid in any format. Invalid lines before it, such as a title or a wrong first row, then
+/// get their error from the reader of the file's real format.
 fn detect(text: &str) -> Result<Format, String> {
     if let Some(separator) = kafka_csv::declared_separator(text) {
         return Ok(Format::Csv(separator));
     }
-    let (mut rest, mut unclear) = (text, Vec::new());
+
+    let mut rest = text;
+    let mut unclear = Vec::new();
     while !rest.is_empty() && unclear.len() < DETECTION_LINES_MAX {
         let line = first_line(rest);
         if !is_commented(line) && !table::is_remark(line) {
@@ -96,7 +107,7 @@ fn detect(text: &str) -> Result<Format, String> {
     guess(&unclear)
 }
 
-/// The format that invalid lines resemble. Its reader then says what is wrong with them.
+/// Returns the format that these invalid lines resemble. The reader of that format then says what is wrong with them.
 fn guess(lines: &[&str]) -> Result<Format, String> {
     let Some(first) = lines.first() else { return Err("the file is empty".to_owned()) };
     if first.contains('\0') {
@@ -118,9 +129,10 @@ fn guess(lines: &[&str]) -> Result<Format, String> {
     }
 }
 
-/// Reads all of the input. What has no lines is refused long before `max_bytes`.
+/// Reads all of the input, up to `max_bytes`. Input without line ends, such as binary data, is refused much earlier.
 fn read_bounded(input: &mut dyn BufRead, max_bytes: usize) -> Result<Vec<u8>, String> {
-    let (mut bytes, mut line_start) = (Vec::new(), 0);
+    let mut bytes = Vec::new();
+    let mut line_start = 0;
     loop {
         let piece = match input.fill_buf() {
             Ok([]) => return Ok(bytes),
@@ -145,29 +157,27 @@ fn read_bounded(input: &mut dyn BufRead, max_bytes: usize) -> Result<Vec<u8>, St
 
 /// Refuses rows of one partition with different offsets, because one of them would be lost. Also refuses a mixture of rows with
 /// and without a group, because their groups are unclear.
-fn apart(read: Rows) -> Result<OffsetFile, String> {
-    let rows = &read.rows;
+fn check_conflicts(rows: &[OffsetRow]) -> Result<(), String> {
     if rows.iter().any(|row| row.group.is_some()) && rows.iter().any(|row| row.group.is_none()) {
         return Err("some rows have a group and others do not".to_owned());
     }
+
     let mut seen: BTreeMap<(Option<&str>, &TopicPartition), Offset> = BTreeMap::new();
-    for row in rows {
-        match seen.insert((row.group.as_deref(), &row.partition), row.offset) {
-            Some(other) if other != row.offset => {
-                let (partition, offset) = (&row.partition, row.offset);
-                let group =
-                    row.group.as_ref().map_or_else(String::new, |group| format!("{} ", shown_name(group)));
-                return Err(format!("conflicting rows for {group}{partition}: {other} and {offset}"));
-            }
-            _ => {}
+    for OffsetRow { group, partition, offset } in rows {
+        if let Some(other) = seen.insert((group.as_deref(), partition), *offset)
+            && other != *offset
+        {
+            let group = group.as_ref().map_or_else(String::new, |group| format!("{} ", shown_name(group)));
+            return Err(format!("conflicting rows for {group}{partition}: {other} and {offset}"));
         }
     }
-    Ok(OffsetFile::Rows(read))
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::formats::Rows;
 
     #[test]
     fn the_format_is_detected_from_the_content() {

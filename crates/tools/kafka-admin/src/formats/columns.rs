@@ -1,7 +1,7 @@
 //! Finds the columns of a table that have the group, the topic, the partition and the offset, by their headings.
 
 use super::formula::unmarked;
-use super::{OffsetRow, row};
+use super::{OffsetRow, parse_row};
 use crate::words::counted;
 
 /// A kind of column that is read.
@@ -95,54 +95,59 @@ pub(super) struct Columns {
     topic: usize,
     partition: usize,
     offset: usize,
+    /// The number of all columns.
     count: usize,
 }
 
-/// Whether these are headings. A row is never mistaken for them, because its partition is a number.
-pub(super) fn are_headings(fields: &[&str]) -> bool {
-    let is_number =
-        |field: &&str| !field.trim().is_empty() && field.trim().bytes().all(|b| b.is_ascii_digit());
-    let has = |kind: &Kind| fields.iter().any(|field| kind.headings.contains(&plain(field).as_str()));
-    has(&TOPIC) && has(&PARTITION) && !fields.iter().any(is_number)
+impl Kind {
+    fn has_heading(&self, heading: &str) -> bool {
+        self.headings.contains(&normalize(heading).as_str())
+    }
 }
 
-fn plain(heading: &str) -> String {
+/// Whether these fields are headings. A row is never mistaken for headings, because its partition is a number.
+pub(super) fn are_headings(fields: &[&str]) -> bool {
+    let is_number =
+        |field: &&str| !field.trim().is_empty() && field.trim().bytes().all(|byte| byte.is_ascii_digit());
+    let has_column = |kind: &Kind| fields.iter().any(|field| kind.has_heading(field));
+    has_column(&TOPIC) && has_column(&PARTITION) && !fields.iter().any(is_number)
+}
+
+/// Returns only the letters and digits of a heading, in upper case.
+fn normalize(heading: &str) -> String {
     heading.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_uppercase).collect()
 }
 
 impl Columns {
-    /// The columns below a line of headings. `None` if the line has no headings.
+    /// Finds the columns by the fields of a line. Returns `None` if these fields are no headings.
     ///
     /// # Errors
     /// If the meaning of a column is ambiguous. Otherwise offsets could be read from the wrong column, or written to another group.
-    pub(super) fn of_headings(fields: &[&str]) -> Result<Option<Self>, String> {
+    pub(super) fn from_headings(fields: &[&str]) -> Result<Option<Self>, String> {
         if !are_headings(fields) {
             return Ok(None);
         }
-        let find = |kind: &Kind| column(fields, kind);
-        let group = find(&GROUP)?;
+
         let missing = |kind: &Kind| format!("column {} is missing", kind.name);
-        let position = |heading: &str| fields.iter().position(|field| plain(field) == heading);
-        // Our plans call the offset NEW. In other tables that heading could mean anything.
-        let planned = || position("CHANGE").and_then(|_| position("NEW"));
-        let found = Self {
-            group,
-            topic: find(&TOPIC)?.ok_or_else(|| missing(&TOPIC))?,
-            partition: find(&PARTITION)?.ok_or_else(|| missing(&PARTITION))?,
-            offset: find(&OFFSET)?.or_else(planned).ok_or_else(|| missing(&OFFSET))?,
-            count: fields.len(),
-        };
+        let group = find_column(fields, &GROUP)?;
+        let topic = find_column(fields, &TOPIC)?.ok_or_else(|| missing(&TOPIC))?;
+        let partition = find_column(fields, &PARTITION)?.ok_or_else(|| missing(&PARTITION))?;
+        let offset = find_column(fields, &OFFSET)?
+            .or_else(|| planned_offset_column(fields))
+            .ok_or_else(|| missing(&OFFSET))?;
+
+        // Rows without a group apply to any group. So if no group column was found, no unknown column may be one.
         if group.is_none() {
             // Spreadsheets write empty fields at the end of a line.
             let filled = fields.iter().rposition(|field| !field.trim().is_empty()).map_or(0, |last| last + 1);
-            if let Some(unknown) = fields[..filled].iter().find(|field| !is_known(&plain(field))) {
-                return Err(unclear(unknown, &GROUP));
+            if let Some(unknown) = fields[..filled].iter().find(|field| !is_known(&normalize(field))) {
+                return Err(unknown_column_error(unknown, &GROUP));
             }
         }
-        Ok(Some(found))
+        Ok(Some(Self { group, topic, partition, offset, count: fields.len() }))
     }
 
-    /// Converts a row below these headings; `None` if it has no committed offset.
+    /// Converts a row below these headings. Returns `None` if it has no committed offset.
     pub(super) fn row(&self, fields: &[&str]) -> Result<Option<OffsetRow>, String> {
         if fields.len() != self.count {
             return Err(format!("found {}, expected {}", counted(fields.len(), "field"), self.count));
@@ -151,22 +156,23 @@ impl Columns {
             return Ok(None);
         }
         let group = self.group.map(|index| unmarked(fields[index]));
-        row(group, unmarked(fields[self.topic]), fields[self.partition], fields[self.offset]).map(Some)
+        parse_row(group, unmarked(fields[self.topic]), fields[self.partition], fields[self.offset]).map(Some)
     }
 }
 
-/// Finds the only column that can be of this kind.
-fn column(fields: &[&str], kind: &Kind) -> Result<Option<usize>, String> {
-    let may_be = |field: &str| {
-        let heading = plain(field);
-        kind.headings.contains(&heading.as_str())
-            || (!is_known(&heading) && kind.parts.iter().any(|part| heading.contains(part)))
+/// Finds the column of this kind. Fails if several columns may be of this kind, or if the only one has an unknown heading.
+fn find_column(fields: &[&str], kind: &Kind) -> Result<Option<usize>, String> {
+    let is_candidate = |field: &str| {
+        let heading = normalize(field);
+        let is_similar = !is_known(&heading) && kind.parts.iter().any(|part| heading.contains(part));
+        kind.has_heading(field) || is_similar
     };
-    let found: Vec<usize> = (0..fields.len()).filter(|index| may_be(fields[*index])).collect();
-    match found.as_slice() {
+    let candidates: Vec<usize> = (0..fields.len()).filter(|index| is_candidate(fields[*index])).collect();
+
+    match candidates.as_slice() {
         [] => Ok(None),
-        [one] if kind.headings.contains(&plain(fields[*one]).as_str()) => Ok(Some(*one)),
-        [one] => Err(unclear(fields[*one], kind)),
+        [only] if kind.has_heading(fields[*only]) => Ok(Some(*only)),
+        [only] => Err(unknown_column_error(fields[*only], kind)),
         many => {
             let names: Vec<String> = many.iter().map(|index| format!("{:?}", fields[*index])).collect();
             Err(format!(
@@ -178,11 +184,19 @@ fn column(fields: &[&str], kind: &Kind) -> Result<Option<usize>, String> {
     }
 }
 
+/// Finds the column NEW, which has the offset in the tables of our plans. In other tables that heading could mean anything, so it counts
+/// only beside a column CHANGE.
+fn planned_offset_column(fields: &[&str]) -> Option<usize> {
+    let position = |heading: &str| fields.iter().position(|field| normalize(field) == heading);
+    if position("CHANGE").is_some() { position("NEW") } else { None }
+}
+
+/// Whether a normalized heading is one that we read or deliberately ignore.
 fn is_known(heading: &str) -> bool {
     OTHERS.contains(&heading) || KINDS.iter().any(|kind| kind.headings.contains(&heading))
 }
 
-fn unclear(heading: &str, kind: &Kind) -> String {
+fn unknown_column_error(heading: &str, kind: &Kind) -> String {
     let name = kind.name;
     format!("unknown column {heading:?}; rename it to {name} if that is what it contains, or remove it")
 }
@@ -193,7 +207,7 @@ mod tests {
 
     fn group_column(headings: &str) -> Result<Option<usize>, String> {
         let fields: Vec<&str> = headings.split(',').collect();
-        Columns::of_headings(&fields).map(|columns| columns.expect("these are headings").group)
+        Columns::from_headings(&fields).map(|columns| columns.expect("these are headings").group)
     }
 
     #[test]

@@ -22,10 +22,13 @@ pub fn marked(field: &str) -> Cow<'_, str> {
     }
 }
 
-/// The field without the apostrophe of [`marked`].
+/// Returns the field without the apostrophe that [`marked`] has added.
 #[must_use]
 pub fn unmarked(field: &str) -> &str {
-    field.strip_prefix('\'').filter(|rest| is_formula(rest.trim_start_matches('\''))).unwrap_or(field)
+    match field.strip_prefix('\'') {
+        Some(rest) if is_formula(rest.trim_start_matches('\'')) => rest,
+        _ => field,
+    }
 }
 
 #[cfg(test)]

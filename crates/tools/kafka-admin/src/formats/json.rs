@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use super::columns::{Columns, NOTHING};
 use super::json_values::Values;
-use super::{OffsetFile, OffsetRow, Rows, add, formula};
+use super::{OffsetFile, OffsetRow, Rows, add_row, formula};
 use crate::snapshot;
 
 /// The maximum size of a document, which is in memory as a whole, and of all documents of a file.
@@ -23,29 +23,37 @@ pub(super) fn begins(text: &[u8]) -> bool {
     }
 }
 
-/// Reads all values of the input.
+/// Reads all values of the input, as an export if the first value is the header of one, and otherwise as rows.
 pub(super) fn read(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
-    let (mut values, mut rows, mut is_first) = (Values::new(input)?, Vec::new(), true);
+    let mut values = Values::new(input)?;
+    let mut rows = Vec::new();
+    let mut is_first = true;
     while values.advance(DOCUMENT_BYTES_MAX)? {
         let value: Value = values.parse("")?;
-        if std::mem::take(&mut is_first) {
+
+        // Only the header of an export has the field `format`.
+        if is_first {
             if value.get("format").is_some() {
                 return snapshot::read_from_header(&mut values).map(OffsetFile::Snapshot);
             }
-            if let Some(lines) = value.as_array().filter(|_| value[0].get("format").is_some()) {
+            if let Some(lines) = value.as_array()
+                && lines.first().is_some_and(|first| first.get("format").is_some())
+            {
                 return read_wrapped(lines, &mut values);
             }
         }
+        is_first = false;
+
         if values.size_bytes > DOCUMENT_BYTES_MAX {
             return Err(format!(
                 "the file is too large; the limit is {DOCUMENT_BYTES_MAX} bytes, so split it"
             ));
         }
         let mut found = Vec::new();
-        collect(&value, None, "", &mut found)
+        collect_rows(&value, None, "", &mut found)
             .map_err(|why| format!("line {}: {why}", values.first_line()))?;
         for row in found {
-            add(&mut rows, values.first_line(), Ok(Some(row)))?;
+            add_row(&mut rows, values.first_line(), Ok(Some(row)))?;
         }
     }
     Ok(OffsetFile::Rows(Rows { rows, comments: values.comments }))
@@ -59,6 +67,8 @@ fn read_wrapped(lines: &[Value], rest: &mut Values<'_>) -> Result<OffsetFile, St
             rest.first_line()
         ));
     }
+
+    // Each element becomes a line again, so the line number in an error is the number of the element.
     let text = lines.iter().map(Value::to_string).collect::<Vec<_>>().join("\n");
     let snapshot = snapshot::read(&mut text.as_bytes()).map_err(|why| match why.strip_prefix("line ") {
         Some(rest) => format!("element {rest}"),
@@ -67,37 +77,53 @@ fn read_wrapped(lines: &[Value], rest: &mut Values<'_>) -> Result<OffsetFile, St
     snapshot.map(OffsetFile::Snapshot)
 }
 
-/// Adds the rows in a value. `group` is that of the objects around it, and `path` leads to it in the notation of jq.
-fn collect(value: &Value, group: Option<&str>, path: &str, rows: &mut Vec<OffsetRow>) -> Result<(), String> {
+/// Adds the rows in a value, however deeply they are nested. `group` is the group that the objects around the value name. `path` leads
+/// to the value in the notation of jq, for errors.
+fn collect_rows(
+    value: &Value,
+    group: Option<&str>,
+    path: &str,
+    rows: &mut Vec<OffsetRow>,
+) -> Result<(), String> {
     let at_path = |why: String| if path.is_empty() { why } else { format!("{path}: {why}") };
     let object = match value {
-        Value::Array(list) => {
-            let mut elements = list.iter().enumerate();
-            return elements
-                .try_for_each(|(index, one)| collect(one, group, &format!("{path}[{index}]"), rows));
+        Value::Array(elements) => {
+            for (index, element) in elements.iter().enumerate() {
+                collect_rows(element, group, &format!("{path}[{index}]"), rows)?;
+            }
+            return Ok(());
         }
         Value::Object(object) => object,
         _ => return Err(at_path(format!("found {value}, expected an object"))),
     };
+
     if object.contains_key("format") {
         return Err(at_path("the header of an export must be the first value of the file".to_owned()));
     }
+    // Without `at_ms`, the events are all changes over time, and not the offsets of one moment.
     if object.contains_key("events") && object.get("at_ms").is_none_or(Value::is_null) {
         return Err("this is a history; for the offsets of one moment, use offsets history --at".to_owned());
     }
-    let Some(list) = LISTS.into_iter().find(|list| object.get(*list).is_some_and(Value::is_array)) else {
-        rows.extend(row(object, group).map_err(at_path)?);
-        return Ok(());
-    };
-    let group = object.get("group").and_then(Value::as_str).or(group);
-    collect(&object[list], group, &format!("{path}.{list}"), rows)
+
+    // An object either contains a list of further objects, or is a row itself.
+    if let Some(list) = LISTS.into_iter().find(|list| object.get(*list).is_some_and(Value::is_array)) {
+        let group = object.get("group").and_then(Value::as_str).or(group);
+        return collect_rows(&object[list], group, &format!("{path}.{list}"), rows);
+    }
+    if let Some(row) = object_to_row(object, group).map_err(at_path)? {
+        rows.push(row);
+    }
+    Ok(())
 }
 
-/// Converts an object like a row below headings; `None` if it has no committed offset.
-fn row(object: &Map<String, Value>, group: Option<&str>) -> Result<Option<OffsetRow>, String> {
+/// Converts an object as if its keys were headings and its values a row below them. Returns `None` if it has no committed offset.
+fn object_to_row(object: &Map<String, Value>, group: Option<&str>) -> Result<Option<OffsetRow>, String> {
+    // Such an object stands for a group without offsets.
     if ["topic", "partition"].into_iter().all(|name| object.get(name).is_some_and(Value::is_null)) {
         return Ok(None);
     }
+
+    // `Columns::row` removes the apostrophe that protects a formula in CSV. Texts get one here, so that they come out unchanged.
     let mut cells: Vec<(&str, Cow<'_, str>)> = Vec::new();
     for (name, value) in object {
         match value {
@@ -109,11 +135,14 @@ fn row(object: &Map<String, Value>, group: Option<&str>) -> Result<Option<Offset
             other => cells.push((name, other.to_string().into())),
         }
     }
-    if !object.contains_key("group") {
-        cells.extend(group.map(|group| ("group", formula::marked(group))));
+    if let Some(group) = group
+        && !object.contains_key("group")
+    {
+        cells.push(("group", formula::marked(group)));
     }
+
     let (names, fields): (Vec<&str>, Vec<&str>) = cells.iter().map(|(name, text)| (*name, &**text)).unzip();
-    let columns = Columns::of_headings(&names)?.ok_or(
+    let columns = Columns::from_headings(&names)?.ok_or(
         "expected the fields topic, partition and offset, as group export and group describe --format json print them",
     )?;
     columns.row(&fields)

@@ -23,18 +23,56 @@ pub(crate) struct Values<'a> {
     pub(crate) comments: usize,
 }
 
-/// Where a byte is.
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// The kind of text that a byte belongs to.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Within {
+    /// The blanks between values.
+    #[default]
     Gap,
+    /// A line between values that begins with `#`.
     Comment,
+    /// A value, outside of its strings.
     Value,
-    Text,
+    /// A string in a value.
+    String,
+    /// The byte after a backslash in a string.
     Escape,
 }
 
+/// Finds the end of a value by its brackets and quotes, without parsing it.
+#[derive(Default)]
+struct Scanner {
+    within: Within,
+    /// The number of open brackets.
+    depth: usize,
+}
+
+impl Scanner {
+    /// Takes the next byte. Returns whether it is the last one of the value.
+    fn take(&mut self, byte: u8) -> bool {
+        let ends_line = matches!(byte, b'\n' | b'\r');
+        match (self.within, byte) {
+            (Within::Comment, _) if ends_line => self.within = Within::Gap,
+            (Within::Gap | Within::Comment, _) => {}
+            (Within::Value, b'{' | b'[') => self.depth += 1,
+            (Within::Value, b'}' | b']') => {
+                self.depth = self.depth.saturating_sub(1);
+                return self.depth == 0;
+            }
+            (Within::Value, b'"') | (Within::Escape, _) => self.within = Within::String,
+            // A value without brackets, such as a number, ends with its line.
+            (Within::Value, _) => return ends_line && self.depth == 0,
+            (Within::String, b'"') => self.within = Within::Value,
+            (Within::String, b'\\') => self.within = Within::Escape,
+            // A string cannot contain a line end. The value is cut there, and the parser reports the error.
+            (Within::String, _) => return ends_line,
+        }
+        false
+    }
+}
+
 impl<'a> Values<'a> {
-    /// Begins after the byte order mark, if there is one.
+    /// Begins to read after the byte order mark, if there is one. Input in UTF-16 is converted to UTF-8 first.
     pub(crate) fn new(input: &'a mut dyn BufRead) -> Result<Self, String> {
         let input: Box<dyn BufRead + 'a> = match input.fill_buf().map_err(|error| error.to_string())? {
             [0xef, 0xbb, 0xbf, ..] => {
@@ -56,10 +94,12 @@ impl<'a> Values<'a> {
         Ok(Self { input, text: Vec::new(), first_line: 1, line: 1, size_bytes: 0, comments: 0 })
     }
 
-    /// Reads the next value, which with the blanks and comments before it has less than `bytes_max`. Returns whether there was one.
+    /// Reads the next value, and returns whether there was one. Together with the blanks and comments before it, the value must be
+    /// shorter than `bytes_max`.
     pub(crate) fn advance(&mut self, bytes_max: u64) -> Result<bool, String> {
         self.text.clear();
-        let (mut within, mut depth, end) = (Within::Gap, 0_usize, self.size_bytes + bytes_max);
+        let size_limit = self.size_bytes + bytes_max;
+        let mut scanner = Scanner::default();
         loop {
             let piece = match self.input.fill_buf() {
                 Ok([]) => return Ok(!self.text.is_empty()),
@@ -67,38 +107,36 @@ impl<'a> Values<'a> {
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(error) => return Err(format!("line {}: {error}", self.line)),
             };
-            let (mut count, mut is_whole) = (0, false);
+
+            let mut count = 0;
+            let mut is_whole = false;
             while count < piece.len() && !is_whole {
                 let byte = piece[count];
                 count += 1;
-                let ends_line = matches!(byte, b'\n' | b'\r');
-                if within == Within::Gap && !byte.is_ascii_whitespace() {
-                    within = if byte == b'#' { Within::Comment } else { Within::Value };
-                    self.comments += usize::from(byte == b'#');
+
+                // The first byte after a gap begins a comment or the value.
+                if scanner.within == Within::Gap && !byte.is_ascii_whitespace() {
                     self.first_line = self.line;
-                }
-                match (within, byte) {
-                    (Within::Comment, _) if ends_line => within = Within::Gap,
-                    (Within::Value, b'{' | b'[') => depth += 1,
-                    (Within::Value, b'}' | b']') => {
-                        depth = depth.saturating_sub(1);
-                        is_whole = depth == 0;
+                    if byte == b'#' {
+                        scanner.within = Within::Comment;
+                        self.comments += 1;
+                    } else {
+                        scanner.within = Within::Value;
                     }
-                    (Within::Value, b'"') | (Within::Escape, _) => within = Within::Text,
-                    (Within::Value, _) => is_whole = ends_line && depth == 0,
-                    (Within::Text, b'"') => within = Within::Value,
-                    (Within::Text, b'\\') => within = Within::Escape,
-                    (Within::Text, _) => is_whole = ends_line,
-                    (Within::Gap | Within::Comment, _) => {}
                 }
-                if !matches!(within, Within::Gap | Within::Comment) {
+
+                is_whole = scanner.take(byte);
+                if !matches!(scanner.within, Within::Gap | Within::Comment) {
                     self.text.push(byte);
                 }
-                self.line += usize::from(byte == b'\n');
+                if byte == b'\n' {
+                    self.line += 1;
+                }
             }
+
             self.input.consume(count);
             self.size_bytes += count as u64;
-            if self.size_bytes >= end {
+            if self.size_bytes >= size_limit {
                 return Err(self.too_long(bytes_max));
             }
             if is_whole {
@@ -107,7 +145,7 @@ impl<'a> Values<'a> {
         }
     }
 
-    /// A missing bracket also makes a value long, so a syntax error comes first.
+    /// Returns the error for a value that exceeds the limit. A missing bracket also makes a value long, so a syntax error is preferred.
     fn too_long(&self, bytes_max: u64) -> String {
         match serde_json::from_slice::<serde::de::IgnoredAny>(&self.text) {
             Err(error) if error.is_syntax() => self.explain(&error, ""),
@@ -128,6 +166,7 @@ impl<'a> Values<'a> {
         serde_json::from_slice(&self.text).map_err(|error| self.explain(&error, prefix))
     }
 
+    /// Converts an error of the parser to a message with the line in the file.
     fn explain(&self, error: &serde_json::Error, prefix: &str) -> String {
         if error.is_eof() {
             return format!("line {}: {prefix}the file ends inside this JSON value", self.first_line);
@@ -136,7 +175,8 @@ impl<'a> Values<'a> {
         if std::str::from_utf8(&self.text).is_err_and(|error| error.error_len().is_some()) {
             return format!("line {line} is not valid UTF-8; save the file as UTF-8");
         }
-        // The parser counts lines from the beginning of the value.
+
+        // The parser's own position is cut off, because it counts lines from the beginning of the value.
         let why = error.to_string();
         let why = why.rsplit_once(" at line ").map_or(why.as_str(), |(why, _)| why);
         let kind = if error.is_syntax() && prefix.is_empty() { "invalid JSON: " } else { prefix };

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::io::Write;
 
 use super::columns::{self, Columns};
-use super::{OffsetRow, Rows, TITLE_HINT, add, first_line, is_commented, lines, row};
+use super::{OffsetRow, Rows, TITLE_HINT, add_row, first_line, is_commented, lines, parse_row};
 use crate::words::counted;
 
 /// Kafka's tool puts all longer names into quotes. It counts in UTF-16.
@@ -18,32 +18,34 @@ const FIELDS_MIN: usize = 3;
 /// The possible separators, and the number of fields that proves one. Three fields with tabs are text of rpk.
 const SEPARATORS: [(char, usize); 3] = [(',', FIELDS_MIN), (';', FIELDS_MIN), ('\t', FIELDS_MIN + 1)];
 
-/// The separator of the first line, if it has the fields of a row.
-pub(super) fn separator(first: &str) -> Option<char> {
-    let has_fields = |(separator, count): &(char, usize)| {
-        record(first, *separator).is_ok_and(|(fields, _)| fields.len() >= *count)
-    };
-    SEPARATORS.into_iter().find(has_fields).map(|(separator, _)| separator)
+/// Returns the first separator that splits the first record of a text into enough fields for a row.
+pub(super) fn separator(text: &str) -> Option<char> {
+    for (separator, fields_min) in SEPARATORS {
+        if split_record(text, separator).is_ok_and(|(fields, _)| fields.len() >= fields_min) {
+            return Some(separator);
+        }
+    }
+    None
 }
 
-/// The separator that the first line declares for Excel: `sep=;`.
+/// Returns the separator that the first line declares for Excel, as in `sep=;`.
 pub(super) fn declared_separator(text: &str) -> Option<char> {
     let line = first_line(text).trim_end_matches(['\n', '\r']).trim_matches('"');
     let (key, value) = line.split_once('=')?;
     let separator = value.chars().next()?;
-    let is_alone = value.chars().all(|letter| letter == separator || letter == ' ');
-    (key.eq_ignore_ascii_case("sep") && is_alone).then_some(separator)
+    let has_nothing_else = value.chars().all(|letter| letter == separator || letter == ' ');
+    if key.eq_ignore_ascii_case("sep") && has_nothing_else { Some(separator) } else { None }
 }
 
-/// The separator with which the first record is a valid row, or headings. Headings count in a comment too, because the order of the
-/// columns depends on them.
+/// Returns the separator with which the first record is a valid row, or headings. Headings count in a comment too, because the order of
+/// the columns depends on them.
 pub(super) fn proven_separator(text: &str) -> Option<char> {
-    separator(text).filter(|separator| {
-        record(text, *separator).is_ok_and(|(fields, _)| {
-            let fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
-            columns::are_headings(&fields) || (!is_commented(text) && by_order(&fields).is_ok())
-        })
-    })
+    let separator = separator(text)?;
+    let (fields, _) = split_record(text, separator).ok()?;
+    let fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
+
+    let is_valid_row = !is_commented(text) && row_without_headings(&fields).is_ok();
+    if is_valid_row || columns::are_headings(&fields) { Some(separator) } else { None }
 }
 
 /// Reads rows with or without a group, or below headings.
@@ -51,59 +53,99 @@ pub(super) fn proven_separator(text: &str) -> Option<char> {
 /// # Errors
 /// A description of the problem, with the line number.
 pub fn read(text: &str, separator: char) -> Result<Rows, String> {
-    let (mut read, mut line, mut rest) = (Rows::default(), 1, text);
-    let mut columns: Option<Columns> = None;
+    let mut reader = CsvReader { separator, line: 1, columns: None, read: Rows::default() };
+    let mut rest = text;
     while !rest.is_empty() {
-        let at_line = |why: String| format!("line {line}: {why}");
-        let length = if line == 1 && declared_separator(rest).is_some() {
+        let length = if reader.line == 1 && declared_separator(rest).is_some() {
             first_line(rest).len()
         } else if is_commented(rest) {
-            let comment = first_line(rest);
-            let fields = record(comment, separator).map(|(fields, _)| fields).unwrap_or_default();
-            let fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
-            if columns.is_none() && fields.len() >= FIELDS_MIN && columns::are_headings(&fields) {
-                columns = Columns::of_headings(&fields).map_err(at_line)?;
-            } else {
-                read.comments += 1;
-            }
-            comment.len()
+            reader.take_comment(rest)?
         } else {
-            let (fields, length) = record(rest, separator).map_err(at_line)?;
-            let mut fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
-            if columns.is_none() && !rest.starts_with('"') && is_padded(&fields[1..]) {
-                fields[0] = fields[0].trim();
-            }
-            let is_alone = fields[1..].iter().all(|field| field.trim().is_empty());
-            if let Some(found) = Columns::of_headings(&fields).map_err(at_line)? {
-                columns = Some(found);
-            } else if is_alone && is_commented(fields[0]) {
-                // A spreadsheet has put the comment into quotes.
-                read.comments += 1;
-            } else if !is_alone || !fields[0].trim().is_empty() {
-                let row = columns.map_or_else(|| by_order(&fields).map(Some), |columns| columns.row(&fields));
-                let is_title = || is_alone || !fields.iter().any(|field| field.contains(char::is_numeric));
-                let row = row.map_err(|why| if is_title() { format!("{why}; {TITLE_HINT}") } else { why });
-                add(&mut read.rows, line, row)?;
-            }
-            length
+            reader.take_record(rest)?
         };
-        line += lines(&rest[..length]).count();
+        reader.line += lines(&rest[..length]).count();
         rest = &rest[length..];
     }
-    Ok(read)
+    Ok(reader.read)
 }
 
-/// Whether a topic or a number has blanks around it. Those only align the columns, so those around the group do too.
-fn is_padded(fields: &[&str]) -> bool {
-    fields.iter().any(|field| field.trim() != *field)
+/// The state of [`read`].
+struct CsvReader {
+    separator: char,
+    /// The number of the current line.
+    line: usize,
+    /// The columns by the latest headings, if there were any.
+    columns: Option<Columns>,
+    read: Rows,
 }
 
-/// Converts a row without headings. Spreadsheets write empty fields at the end of a line.
-fn by_order(fields: &[&str]) -> Result<OffsetRow, String> {
+impl CsvReader {
+    /// Takes the comment in the first line of `text`, and returns its length in bytes.
+    fn take_comment(&mut self, text: &str) -> Result<usize, String> {
+        let comment = first_line(text);
+        let fields = split_record(comment, self.separator).map(|(fields, _)| fields).unwrap_or_default();
+        let fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
+
+        // The first headings count even in a comment, because the order of the columns depends on them.
+        if self.columns.is_none() && fields.len() >= FIELDS_MIN && columns::are_headings(&fields) {
+            self.columns = Columns::from_headings(&fields).map_err(|why| self.at_line(&why))?;
+        } else {
+            self.read.comments += 1;
+        }
+        Ok(comment.len())
+    }
+
+    /// Takes the first record of `text`, and returns its length in bytes. The record may be a row, headings, a comment or empty.
+    fn take_record(&mut self, text: &str) -> Result<usize, String> {
+        let (fields, length) = split_record(text, self.separator).map_err(|why| self.at_line(&why))?;
+        let mut fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
+
+        // Blanks around a group are usually part of its name. But if a topic or a number has some too, they only align the columns.
+        let has_padding = fields[1..].iter().any(|field| field.trim() != *field);
+        if self.columns.is_none() && !text.starts_with('"') && has_padding {
+            fields[0] = fields[0].trim();
+        }
+
+        if let Some(columns) = Columns::from_headings(&fields).map_err(|why| self.at_line(&why))? {
+            self.columns = Some(columns);
+            return Ok(length);
+        }
+
+        let has_only_first_field = fields[1..].iter().all(|field| field.trim().is_empty());
+        if has_only_first_field && is_commented(fields[0]) {
+            // A spreadsheet has put the comment into quotes.
+            self.read.comments += 1;
+            return Ok(length);
+        }
+        if has_only_first_field && fields[0].trim().is_empty() {
+            return Ok(length);
+        }
+
+        let row = match self.columns {
+            Some(columns) => columns.row(&fields),
+            None => row_without_headings(&fields).map(Some),
+        };
+        let row = row.map_err(|why| {
+            let looks_like_title =
+                has_only_first_field || !fields.iter().any(|field| field.contains(char::is_numeric));
+            if looks_like_title { format!("{why}; {TITLE_HINT}") } else { why }
+        });
+        add_row(&mut self.read.rows, self.line, row)?;
+        Ok(length)
+    }
+
+    fn at_line(&self, why: &str) -> String {
+        format!("line {}: {why}", self.line)
+    }
+}
+
+/// Converts a row by the number and order of its fields.
+fn row_without_headings(fields: &[&str]) -> Result<OffsetRow, String> {
+    // Spreadsheets write empty fields at the end of a line.
     let filled = fields.iter().rposition(|field| !field.is_empty()).map_or(0, |last| last + 1);
     match &fields[..filled] {
-        [topic, partition, offset] => row(None, topic, partition, offset),
-        [group, topic, partition, offset] => row(Some(group), topic, partition, offset),
+        [topic, partition, offset] => parse_row(None, topic, partition, offset),
+        [group, topic, partition, offset] => parse_row(Some(group), topic, partition, offset),
         other => Err(format!(
             "found {}, expected TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET",
             counted(other.len(), "field")
@@ -113,38 +155,42 @@ fn by_order(fields: &[&str]) -> Result<OffsetRow, String> {
 
 /// Splits the first record into its fields, and returns its length in bytes. It may have several lines, because a name in quotes
 /// may contain any character.
-fn record(text: &str, separator: char) -> Result<(Vec<Cow<'_, str>>, usize), String> {
+fn split_record(text: &str, separator: char) -> Result<(Vec<Cow<'_, str>>, usize), String> {
     let mut fields = Vec::new();
     let mut rest = text;
     loop {
         let (field, after) = match rest.strip_prefix('"') {
-            Some(inside) => quoted(inside)?,
+            Some(inside) => read_quoted(inside)?,
             None => {
                 let end = rest.find([separator, '\n', '\r']).unwrap_or(rest.len());
                 (Cow::Borrowed(&rest[..end]), &rest[end..])
             }
         };
         fields.push(field);
-        match after.strip_prefix(separator) {
-            Some(next) => rest = next,
-            None => {
-                let next = after.strip_prefix("\r\n").or_else(|| after.strip_prefix(['\n', '\r']));
-                return match next {
-                    None if !after.is_empty() => Err("unexpected text after a closing quote".to_owned()),
-                    next => Ok((fields, text.len() - next.unwrap_or_default().len())),
-                };
-            }
+        if let Some(next_field) = after.strip_prefix(separator) {
+            rest = next_field;
+            continue;
         }
+
+        // The last field must be followed by a line end, or by the end of the text.
+        if after.is_empty() {
+            return Ok((fields, text.len()));
+        }
+        let Some(next_record) = after.strip_prefix("\r\n").or_else(|| after.strip_prefix(['\n', '\r']))
+        else {
+            return Err("unexpected text after a closing quote".to_owned());
+        };
+        return Ok((fields, text.len() - next_record.len()));
     }
 }
 
 /// Reads a name after its opening quote. Also returns the text after the closing one.
-fn quoted(mut rest: &str) -> Result<(Cow<'_, str>, &str), String> {
+fn read_quoted(mut rest: &str) -> Result<(Cow<'_, str>, &str), String> {
     let mut name = Cow::Borrowed("");
     loop {
         let (part, after) = rest.split_once('"').ok_or("missing closing quote")?;
         name += part;
-        // Two quotes mean one.
+        // Two quotes in a row stand for one quote in the name.
         match after.strip_prefix('"') {
             Some(next) => {
                 name += "\"";
@@ -158,19 +204,25 @@ fn quoted(mut rest: &str) -> Result<(Cow<'_, str>, &str), String> {
 /// Writes rows in the same way as Kafka's tool, with the group if they have one.
 ///
 /// # Errors
-/// Those of `out`.
+/// If `out` fails.
 pub fn write(out: &mut dyn Write, rows: &[OffsetRow]) -> std::io::Result<()> {
-    for one in rows {
-        if let Some(group) = &one.group {
-            write!(out, "{},", field(group))?;
+    for row in rows {
+        if let Some(group) = &row.group {
+            write!(out, "{},", quote_if_needed(group))?;
         }
-        writeln!(out, "{},{},{}", field(&one.partition.topic), one.partition.partition, one.offset)?;
+        writeln!(
+            out,
+            "{},{},{}",
+            quote_if_needed(&row.partition.topic),
+            row.partition.partition,
+            row.offset
+        )?;
     }
     Ok(())
 }
 
-/// A name, in quotes if Kafka's tool would quote it.
-fn field(name: &str) -> Cow<'_, str> {
+/// Returns a name, in quotes if Kafka's tool would quote it.
+fn quote_if_needed(name: &str) -> Cow<'_, str> {
     let is_plain = |letter: char| letter > ',' && letter != '\\';
     if name.encode_utf16().count() <= PLAIN_UNITS_MAX && name.chars().all(is_plain) {
         return Cow::Borrowed(name);
@@ -267,7 +319,7 @@ mod tests {
         ] {
             assert_eq!(text.lines().find_map(proven_separator), Some(separator), "{text:?}");
             let rows = read(text, separator).unwrap().rows;
-            assert_eq!(rows, [row(Some("g"), "t", "0", "5").unwrap()], "{text:?}");
+            assert_eq!(rows, [parse_row(Some("g"), "t", "0", "5").unwrap()], "{text:?}");
         }
         assert_eq!(groups("GROUP,TOPIC,PARTITION,COMMITTED\n\"#x\",t,0,5\n"), ["#x"]);
     }

@@ -19,7 +19,7 @@ use crate::snapshot::Snapshot;
 const ROWS_MAX: usize = 10_000_000;
 /// The maximum length of a topic name, as in Kafka.
 const TOPIC_BYTES_MAX: usize = 249;
-/// Begins a comment. The name of a group that begins with it must be in quotes.
+/// The character that begins a comment. The name of a group that begins with it must be in quotes.
 pub const COMMENT: u8 = b'#';
 /// What to do about a line that is no row.
 const TITLE_HINT: &str = "if the line is a title or a note, put # before it";
@@ -49,47 +49,61 @@ fn is_commented(text: &str) -> bool {
     text.trim_start_matches([' ', '\t']).as_bytes().first() == Some(&COMMENT)
 }
 
-/// The first line of a text with its line end: a line feed, a carriage return, or both.
+/// Returns the first line of a text with its line end: a line feed, a carriage return, or both.
 fn first_line(text: &str) -> &str {
-    let end = text.find(['\n', '\r']).map_or(text.len(), |end| {
-        let is_both = text[end..].starts_with("\r\n");
-        end + if is_both { 2 } else { 1 }
-    });
-    &text[..end]
+    let Some(line_end) = text.find(['\n', '\r']) else { return text };
+    let line_end_bytes = if text[line_end..].starts_with("\r\n") { 2 } else { 1 };
+    &text[..line_end + line_end_bytes]
 }
 
-/// The lines of a text without their line ends.
+/// Returns the lines of a text without their line ends. Unlike [`str::lines`], it also ends a line at a lone carriage return.
 fn lines(text: &str) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
+        if rest.is_empty() {
+            return None;
+        }
         let line = first_line(rest);
         rest = &rest[line.len()..];
-        (!line.is_empty()).then(|| line.trim_end_matches(['\n', '\r']))
+        Some(line.trim_end_matches(['\n', '\r']))
     })
 }
 
 /// Converts the text of the three fields that every format has. Blanks around these are ignored; the name of a group is used
 /// exactly as it is.
-fn row(group: Option<&str>, topic: &str, partition: &str, offset: &str) -> Result<OffsetRow, String> {
-    let (topic, partition, offset) = (topic.trim(), partition.trim(), offset.trim());
-    let index = partition.parse().ok().filter(|index| *index >= 0);
-    let index = index.ok_or_else(|| format!("invalid partition number {partition:?}"))?;
-    let number = offset.parse().ok().filter(|offset| *offset >= 0).map(Offset);
-    let offset = number.ok_or_else(|| format!("invalid offset {offset:?}"))?;
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '.' | '_' | '-');
-    if topic.is_empty() || topic.len() > TOPIC_BYTES_MAX || !topic.chars().all(is_plain) {
+fn parse_row(group: Option<&str>, topic: &str, partition: &str, offset: &str) -> Result<OffsetRow, String> {
+    let partition = partition.trim();
+    let Ok(index @ 0..) = partition.parse::<i32>() else {
+        return Err(format!("invalid partition number {partition:?}"));
+    };
+
+    let offset = offset.trim();
+    let Ok(number @ 0..) = offset.parse::<i64>() else {
+        return Err(format!("invalid offset {offset:?}"));
+    };
+
+    let topic = topic.trim();
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '.' | '_' | '-');
+    if topic.is_empty() || topic.len() > TOPIC_BYTES_MAX || !topic.chars().all(is_allowed) {
         return Err(format!("invalid topic name {topic:?}"));
     }
+
     Ok(OffsetRow {
         group: group.map(str::to_owned),
         partition: TopicPartition::new(topic, PartitionIndex(index)),
-        offset,
+        offset: Offset(number),
     })
 }
 
-/// Adds a row. An error gets the line number.
-fn add(rows: &mut Vec<OffsetRow>, line: usize, row: Result<Option<OffsetRow>, String>) -> Result<(), String> {
-    rows.extend(row.map_err(|why| format!("line {line}: {why}"))?);
+/// Adds the row that a line has yielded, if any. An error gets the number of the line.
+fn add_row(
+    rows: &mut Vec<OffsetRow>,
+    line: usize,
+    row: Result<Option<OffsetRow>, String>,
+) -> Result<(), String> {
+    if let Some(row) = row.map_err(|why| format!("line {line}: {why}"))? {
+        rows.push(row);
+    }
     if rows.len() > ROWS_MAX {
         return Err(format!("the file has too many rows; the limit is {ROWS_MAX}"));
     }

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use super::{OffsetRow, Rows, TITLE_HINT, add, is_commented, lines, row};
+use super::{OffsetRow, Rows, TITLE_HINT, add_row, is_commented, lines, parse_row};
 use crate::words::counted;
 
 /// Whether a line is a valid row.
@@ -17,20 +17,21 @@ pub(super) fn is_row(line: &str) -> bool {
 pub fn read(text: &str) -> Result<Rows, String> {
     let mut read = Rows::default();
     for (index, line) in lines(text).enumerate() {
+        if is_commented(line) {
+            read.comments += 1;
+            continue;
+        }
+
         let fields: Vec<&str> = line.split_whitespace().collect();
         let row = match fields.as_slice() {
             [] => continue,
-            _ if is_commented(line) => {
-                read.comments += 1;
-                continue;
-            }
-            [topic, partition, offset] => row(None, topic, partition, offset).map(Some),
+            [topic, partition, offset] => parse_row(None, topic, partition, offset).map(Some),
             _ => Err(format!(
                 "found {}, expected TOPIC PARTITION OFFSET; {TITLE_HINT}",
                 counted(fields.len(), "word")
             )),
         };
-        add(&mut read.rows, index + 1, row)?;
+        add_row(&mut read.rows, index + 1, row)?;
     }
     Ok(read)
 }
@@ -38,10 +39,10 @@ pub fn read(text: &str) -> Result<Rows, String> {
 /// Writes rows, without their groups.
 ///
 /// # Errors
-/// Those of `out`.
+/// If `out` fails.
 pub fn write(out: &mut dyn Write, rows: &[OffsetRow]) -> std::io::Result<()> {
-    for one in rows {
-        writeln!(out, "{} {} {}", one.partition.topic, one.partition.partition, one.offset)?;
+    for row in rows {
+        writeln!(out, "{} {} {}", row.partition.topic, row.partition.partition, row.offset)?;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 //! so the fields are found by the positions of the headings.
 
 use super::columns::{self, Columns};
-use super::{Rows, TITLE_HINT, add, is_commented, lines};
+use super::{OffsetRow, Rows, TITLE_HINT, add_row, is_commented, lines};
 use crate::words::EMPTY_NAME;
 
 /// The messages of Kafka's tool above or below its tables.
@@ -24,67 +24,82 @@ pub(super) fn is_headings(line: &str) -> bool {
 /// A description of the problem, with the line number.
 pub(super) fn read(text: &str) -> Result<Rows, String> {
     let mut read = Rows::default();
-    let mut columns: Option<(Columns, Vec<usize>)> = None;
+    // These are the columns of the current table, and the positions at which they start.
+    let mut table: Option<(Columns, Vec<usize>)> = None;
     for (index, line) in lines(text).enumerate() {
         if is_commented(line) {
             read.comments += 1;
             continue;
         }
-        let headings: Vec<&str> = line.split_whitespace().collect();
-        let found = Columns::of_headings(&headings).map_err(|why| format!("line {}: {why}", index + 1))?;
-        if let Some(found) = found {
-            columns = Some((found, starts(line)));
-        } else if let Some((columns, starts)) = columns.as_ref().filter(|_| !is_remark(line)) {
-            let row = cut(line, starts).and_then(|fields| {
-                if fields.iter().any(|field| field.contains('\\') || *field == EMPTY_NAME) {
-                    return Err("tables escape some names; export with --format csv instead".to_owned());
-                }
-                columns.row(&fields)
-            });
-            add(&mut read.rows, index + 1, row)?;
-        } else if !is_remark(line) {
-            return Err(format!("line {}: expected the headings of the table; {TITLE_HINT}", index + 1));
+
+        let words: Vec<&str> = line.split_whitespace().collect();
+        if let Some(columns) =
+            Columns::from_headings(&words).map_err(|why| format!("line {}: {why}", index + 1))?
+        {
+            table = Some((columns, word_starts(line)));
+            continue;
         }
+        if is_remark(line) {
+            continue;
+        }
+
+        let Some((columns, starts)) = &table else {
+            return Err(format!("line {}: expected the headings of the table; {TITLE_HINT}", index + 1));
+        };
+        add_row(&mut read.rows, index + 1, read_row(line, columns, starts))?;
     }
     Ok(read)
 }
 
-/// The positions of the words in a line, in UTF-16 units, because Java pads columns by these.
-fn starts(line: &str) -> Vec<usize> {
-    let (mut starts, mut at, mut is_inside) = (Vec::new(), 0, false);
+/// Converts a line of a table. Returns `None` if it has no committed offset.
+fn read_row(line: &str, columns: &Columns, starts: &[usize]) -> Result<Option<OffsetRow>, String> {
+    let fields = split_at_columns(line, starts)?;
+    if fields.iter().any(|field| field.contains('\\') || *field == EMPTY_NAME) {
+        return Err("tables escape some names; export with --format csv instead".to_owned());
+    }
+    columns.row(&fields)
+}
+
+/// Returns the positions at which the words of a line start. They count UTF-16 units, because Java pads columns by those.
+fn word_starts(line: &str) -> Vec<usize> {
+    let mut starts = Vec::new();
+    let mut position = 0;
+    let mut follows_blank = true;
     for letter in line.chars() {
-        if !letter.is_whitespace() && !is_inside {
-            starts.push(at);
+        if follows_blank && !letter.is_whitespace() {
+            starts.push(position);
         }
-        is_inside = !letter.is_whitespace();
-        at += letter.len_utf16();
+        follows_blank = letter.is_whitespace();
+        position += letter.len_utf16();
     }
     starts
 }
 
-/// Splits a line into fields at the positions of the headings.
-fn cut<'a>(line: &'a str, starts: &[usize]) -> Result<Vec<&'a str>, String> {
-    let mut cuts = Vec::with_capacity(starts.len() + 1);
-    let (mut at, mut is_blank) = (0, true);
+/// Splits a line into fields at the positions of the headings, which count UTF-16 units.
+fn split_at_columns<'a>(line: &'a str, starts: &[usize]) -> Result<Vec<&'a str>, String> {
+    let mut byte_starts = Vec::with_capacity(starts.len() + 1);
+    let mut position = 0;
+    let mut follows_blank = true;
     for (index, letter) in line.char_indices() {
-        if starts.get(cuts.len()) == Some(&at) {
-            if !is_blank {
+        let next_column_start = starts.get(byte_starts.len());
+        if next_column_start == Some(&position) {
+            if !follows_blank {
                 return Err("the fields are not aligned with the headings".to_owned());
             }
-            cuts.push(index);
+            byte_starts.push(index);
         }
-        is_blank = letter.is_whitespace();
-        at += letter.len_utf16();
+        follows_blank = letter.is_whitespace();
+        position += letter.len_utf16();
     }
-    // The last columns may be empty.
-    cuts.resize(starts.len() + 1, line.len());
-    Ok(cuts.windows(2).map(|ends| line[ends[0]..ends[1]].trim_end()).collect())
+
+    // The last field ends with the line. If the line is short, its last columns are empty.
+    byte_starts.resize(starts.len() + 1, line.len());
+    Ok(byte_starts.windows(2).map(|ends| line[ends[0]..ends[1]].trim_end()).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::formats::OffsetRow;
 
     /// The output of Kafka 4.4.0 for `--describe --all-groups`.
     const KAFKA: &str = include_str!("fixtures/describe.txt");

@@ -49,7 +49,11 @@ pub fn plan(groups: &[GroupFacts]) -> DeletePlan {
                 plan.refused.push((name, Reason { message, cause: Cause::Refused(NON_EMPTY) }));
             }
             Presence::Absent | Presence::Empty | Presence::Unknown(_) => {
-                plan.groups.push(GroupToDelete { group: name, offsets, not_kept: group.keeps_no_positions() });
+                plan.groups.push(GroupToDelete {
+                    group: name,
+                    offsets,
+                    not_kept: group.keeps_no_positions(),
+                });
             }
         }
     }

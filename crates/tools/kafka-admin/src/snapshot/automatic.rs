@@ -9,21 +9,26 @@ use crate::time::write_time;
 /// The longest part of a group's name in the name of an automatic snapshot.
 const GROUP_IN_NAME_MAX: usize = 120;
 
-/// A unique name: `reset-billing-20261128T120000123Z`.
+/// Returns a unique name such as `reset-billing-20261128T120000123Z`.
 #[must_use]
 pub fn automatic_name(verb: &str, group: &str, now: Timestamp) -> String {
-    let plain = |letter: char| if letter.is_ascii_alphanumeric() || letter == '_' { letter } else { '-' };
-    let group: String = group.chars().take(GROUP_IN_NAME_MAX).map(plain).collect();
+    let safe_char = |letter: char| if letter.is_ascii_alphanumeric() || letter == '_' { letter } else { '-' };
+    let group: String = group.chars().take(GROUP_IN_NAME_MAX).map(safe_char).collect();
     let time: String = write_time(now).chars().filter(char::is_ascii_alphanumeric).collect();
     format!("{verb}-{group}-{time}")
 }
 
-/// The time in such a name; `None` for any other name.
+/// Returns the time in a name that [`automatic_name`] has made, or `None` for any other name.
 #[must_use]
 pub fn automatic_time(name: &str) -> Option<Timestamp> {
-    let (seconds, ms) = name.rsplit_once('-')?.1.strip_suffix('Z')?.split_at_checked(15)?;
-    let moment = Offset::UTC.to_timestamp(seconds.parse::<DateTime>().ok()?).ok()?;
-    Some(Timestamp(moment.as_millisecond()).plus_ms(ms.parse::<u16>().ok()?.into()))
+    // The time has the form `20261128T120000123Z`: 15 characters up to the seconds, then the milliseconds.
+    let (_, time) = name.rsplit_once('-')?;
+    let (up_to_seconds, ms) = time.strip_suffix('Z')?.split_at_checked(15)?;
+
+    let date_time: DateTime = up_to_seconds.parse().ok()?;
+    let ms: u16 = ms.parse().ok()?;
+    let moment = Offset::UTC.to_timestamp(date_time).ok()?;
+    Some(Timestamp(moment.as_millisecond()).plus_ms(ms.into()))
 }
 
 #[cfg(test)]

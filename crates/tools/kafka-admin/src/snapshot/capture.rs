@@ -26,9 +26,10 @@ pub enum Scope {
 }
 
 impl Scope {
-    fn noted(&self) -> impl Iterator<Item = &TopicPartition> {
-        let noted = if let Self::Partitions(partitions) = self { Some(partitions) } else { None };
-        noted.into_iter().flatten()
+    /// Returns the partitions that the scope names explicitly.
+    fn named(&self) -> impl Iterator<Item = &TopicPartition> {
+        let named = if let Self::Partitions(partitions) = self { Some(partitions) } else { None };
+        named.into_iter().flatten()
     }
 
     fn takes(&self, partition: &TopicPartition) -> bool {
@@ -62,50 +63,62 @@ pub fn capture(
     groups: &[&str],
     scope: &Scope,
 ) -> Result<Capture, ClientError> {
-    let mut unreadable: BTreeMap<TopicPartition, Reason> = BTreeMap::new();
-    let mut hidden = None;
     let mut snapshot = Snapshot { header, ..Snapshot::default() };
     let mut lacking = Vec::new();
+    let mut offline: BTreeMap<TopicPartition, Reason> = BTreeMap::new();
+    let mut hidden_note = None;
+    let wants_everything = matches!(scope, Scope::Everything);
+
     for part in groups.chunks(GROUPS_AT_ONCE) {
         let gathered = collect::groups(cluster, part, Detail::Times(snapshot.header.created))?;
-        let topics = gathered.iter().flat_map(|group| &group.partitions);
-        let topics: BTreeSet<&str> =
-            topics.map(|one| &*one.partition.topic).chain(scope.noted().map(|one| &*one.topic)).collect();
-        // Brokers log a denial for this name, so ask only if hidden topics matter.
-        let probe = matches!(scope, Scope::Everything).then_some(NO_TOPIC);
-        let names: Vec<&str> = topics.into_iter().chain(probe).collect();
+        let all_facts = || gathered.iter().flat_map(|group| &group.partitions);
+        let partitions = all_facts().map(|facts| &facts.partition).chain(scope.named());
+        let topics: BTreeSet<&str> = partitions.map(|partition| &*partition.topic).collect();
+
+        // The answer for `NO_TOPIC` shows whether topics may be hidden. Brokers log a denial for it, so we ask only if that matters.
+        let mut names = Vec::from_iter(topics);
+        if wants_everything {
+            names.push(NO_TOPIC);
+        }
         let metadata = cluster.metadata(Some(&names))?;
-        hidden = probe.and_then(|_| hidden_topics(&metadata));
+        if wants_everything {
+            hidden_note = hidden_topics_note(&metadata);
+        }
+
         // Nothing is known about hidden topics, so a restore must not delete their offsets.
-        let captured = match (scope, &hidden) {
-            (Scope::Everything, None) => Captured::Group,
-            (Scope::Everything, Some(_)) | (Scope::Partitions(_), _) => Captured::Partitions,
-        };
+        let captured =
+            if wants_everything && hidden_note.is_none() { Captured::Group } else { Captured::Partitions };
         let ids = topic_ids(metadata);
-        for one in gathered.iter().flat_map(|group| &group.partitions) {
-            if let Err(reason) = &one.log
+
+        for facts in all_facts() {
+            if let Err(reason) = &facts.log
                 && reason.is_offline()
             {
-                unreadable.insert(one.partition.clone(), reason.clone());
+                offline.insert(facts.partition.clone(), reason.clone());
             }
         }
         for group in &gathered {
             match &group.unknown {
                 Some(reason) => lacking.push(reason.clone().of(&group.group)),
-                None => snapshot.rows.extend(rows(group, (scope, captured), &ids, &mut lacking)),
+                None => snapshot.rows.extend(group_rows(group, scope, captured, &ids, &mut lacking)),
             }
         }
     }
+
     if snapshot.header.cluster_id.is_none() {
         snapshot.header.cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     }
-    Ok(Capture { snapshot, lacking, notes: hidden.into_iter().chain(unreadable.into_values()).collect() })
+    let notes = hidden_note.into_iter().chain(offline.into_values()).collect();
+    Ok(Capture { snapshot, lacking, notes })
 }
 
-/// A note if this user may not describe all topics. Brokers then omit the committed offsets of the others without an error.
-fn hidden_topics(metadata: &Metadata) -> Option<Reason> {
+/// Returns a note if this user may not describe all topics. Brokers then omit the committed offsets of the others without an error.
+fn hidden_topics_note(metadata: &Metadata) -> Option<Reason> {
     let why = Reason::from(metadata.partitions_of(NO_TOPIC).err()?);
-    (why.code() == Some(UNAUTHORIZED)).then(|| Reason {
+    if why.code() != Some(UNAUTHORIZED) {
+        return None;
+    }
+    Some(Reason {
         message: format!(
             "this user may not describe all topics; committed offsets for the others are hidden and not saved [{UNAUTHORIZED}]"
         ),
@@ -117,12 +130,29 @@ fn topic_ids(metadata: Metadata) -> BTreeMap<String, String> {
     metadata.topics.into_iter().filter_map(|topic| Some((topic.name, topic.id?.to_string()))).collect()
 }
 
-fn rows(
+/// Returns the rows for the partitions of a group that are in the scope, and adds to `lacking` what could not be read.
+fn group_rows(
     group: &GroupFacts,
-    (scope, captured): (&Scope, Captured),
+    scope: &Scope,
+    captured: Captured,
     ids: &BTreeMap<String, String>,
     lacking: &mut Vec<Reason>,
 ) -> Vec<Row> {
+    // A named partition gets a row even if the group has no offset there.
+    let mut places: BTreeMap<TopicPartition, Place> = BTreeMap::new();
+    for partition in scope.named() {
+        places.insert(partition.clone(), empty_place(partition, ids));
+    }
+    for facts in group.partitions.iter().filter(|facts| scope.takes(&facts.partition)) {
+        if let Position::Unknown(reason) = &facts.position {
+            // A restore must not delete an offset that is not known.
+            places.remove(&facts.partition);
+            lacking.push(reason.clone());
+        } else {
+            places.insert(facts.partition.clone(), place_from_facts(facts, ids));
+        }
+    }
+
     let row = |place| Row {
         group: group.group.clone(),
         kind: group.known().filter(|known| known.exists()).map(|known| known.kind.name().to_owned()),
@@ -130,24 +160,8 @@ fn rows(
         captured,
         place,
     };
-    let mut places: BTreeMap<TopicPartition, Place> = BTreeMap::new();
-    for one in scope.noted() {
-        places.insert(one.clone(), place(one, ids));
-    }
-    for one in group.partitions.iter().filter(|one| scope.takes(&one.partition)) {
-        match &one.position {
-            Position::Unknown(reason) => {
-                // A restore must not delete an offset that is not known.
-                places.remove(&one.partition);
-                lacking.push(reason.clone());
-            }
-            Position::Committed(_) | Position::Never | Position::Negative | Position::Share(_) => {
-                places.insert(one.partition.clone(), with_facts(one, ids));
-            }
-        }
-    }
     if places.is_empty() {
-        // The row then only says whether the group exists.
+        // A row without a partition only says whether the group exists, so it needs the description.
         if let Some(Err(reason)) = &group.description {
             lacking.push(reason.clone().of(&group.group));
             return Vec::new();
@@ -157,7 +171,7 @@ fn rows(
     places.into_values().map(|place| row(Some(place))).collect()
 }
 
-fn place(partition: &TopicPartition, ids: &BTreeMap<String, String>) -> Place {
+fn empty_place(partition: &TopicPartition, ids: &BTreeMap<String, String>) -> Place {
     Place {
         partition: partition.clone(),
         topic_id: ids.get(&*partition.topic).cloned(),
@@ -172,13 +186,13 @@ fn place(partition: &TopicPartition, ids: &BTreeMap<String, String>) -> Place {
     }
 }
 
-fn with_facts(one: &PartitionFacts, ids: &BTreeMap<String, String>) -> Place {
-    let committed = one.position.stored();
+fn place_from_facts(facts: &PartitionFacts, ids: &BTreeMap<String, String>) -> Place {
+    let log = facts.log.as_ref().ok();
     Place {
-        committed,
-        log_start: one.log.as_ref().ok().map(|log| log.start.offset),
-        log_end: one.log.as_ref().ok().map(|log| log.end.offset),
-        record_time: one.next_record.and_then(|next| next.timestamp),
-        ..place(&one.partition, ids)
+        committed: facts.position.stored(),
+        log_start: log.map(|log| log.start.offset),
+        log_end: log.map(|log| log.end.offset),
+        record_time: facts.next_record.and_then(|next| next.timestamp),
+        ..empty_place(&facts.partition, ids)
     }
 }

@@ -24,29 +24,33 @@ pub struct Difference {
 /// partitions of the group, the offsets of the others are unknown and never a difference.
 #[must_use]
 pub fn diff(old: &Snapshot, new: &Snapshot) -> Vec<Difference> {
-    let (old_parts, new_parts) = (old.part_groups(), new.part_groups());
-    let (old, new) = (old.groups(), new.groups());
-    let names: BTreeSet<&str> = old.keys().chain(new.keys()).copied().collect();
+    let old_partial = old.part_groups();
+    let new_partial = new.part_groups();
+    let old_groups = old.groups();
+    let new_groups = new.groups();
+    let names: BTreeSet<&str> = old_groups.keys().chain(new_groups.keys()).copied().collect();
+
+    let no_rows = BTreeMap::new();
     let mut differences = Vec::new();
     for group in names {
-        let (before, after) = (old.get(group), new.get(group));
-        let partitions: BTreeSet<&TopicPartition> =
-            before.into_iter().chain(after).flat_map(|of_group| of_group.keys()).collect();
+        let old_rows = old_groups.get(group).unwrap_or(&no_rows);
+        let new_rows = new_groups.get(group).unwrap_or(&no_rows);
+        let partitions: BTreeSet<&TopicPartition> = old_rows.keys().chain(new_rows.keys()).collect();
         for partition in partitions {
-            let is_silent = |parts: &BTreeSet<&str>, of_group: Option<&BTreeMap<TopicPartition, _>>| {
-                parts.contains(group) && of_group.is_none_or(|of_group| !of_group.contains_key(partition))
-            };
-            if is_silent(&old_parts, before) || is_silent(&new_parts, after) {
+            let is_old_unknown = old_partial.contains(group) && !old_rows.contains_key(partition);
+            let is_new_unknown = new_partial.contains(group) && !new_rows.contains_key(partition);
+            if is_old_unknown || is_new_unknown {
                 continue;
             }
-            let was = before.and_then(|of_group| of_group.get(partition)).cloned().flatten();
-            let is = after.and_then(|of_group| of_group.get(partition)).cloned().flatten();
-            if was != is {
+
+            let old = old_rows.get(partition).cloned().flatten();
+            let new = new_rows.get(partition).cloned().flatten();
+            if old != new {
                 differences.push(Difference {
                     group: group.to_owned(),
                     partition: partition.clone(),
-                    old: was,
-                    new: is,
+                    old,
+                    new,
                 });
             }
         }
@@ -92,9 +96,14 @@ mod tests {
         let new = snapshot(&[("a", 0, Some(1)), ("a", 1, Some(2)), ("c", 0, Some(1))]);
         let found: Vec<(String, i32, Option<i64>, Option<i64>)> = diff(&old, &new)
             .into_iter()
-            .map(|one| {
+            .map(|difference| {
                 let offset = |committed: Option<Committed>| committed.map(|committed| committed.offset.0);
-                (one.group, one.partition.partition.0, offset(one.old), offset(one.new))
+                (
+                    difference.group,
+                    difference.partition.partition.0,
+                    offset(difference.old),
+                    offset(difference.new),
+                )
             })
             .collect();
         assert_eq!(
@@ -112,7 +121,8 @@ mod tests {
         let mut old = snapshot(&[("a", 0, Some(1))]);
         old.rows[0].captured = Captured::Partitions;
         let new = snapshot(&[("a", 0, Some(2)), ("a", 1, Some(2))]);
-        let found: Vec<i32> = diff(&old, &new).into_iter().map(|one| one.partition.partition.0).collect();
+        let found: Vec<i32> =
+            diff(&old, &new).into_iter().map(|difference| difference.partition.partition.0).collect();
         assert_eq!(found, [0]);
     }
 }

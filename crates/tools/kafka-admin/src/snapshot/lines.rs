@@ -1,5 +1,5 @@
-//! The file format: a header in the first line, then one line for each partition of each group. In version 2, each line is a reader
-//! that an address names instead. Fields are only ever added.
+//! The file format: a header in the first line, then one line for each partition of each group. In version 2, each line has a reader of
+//! another system instead. Fields are only ever added.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write};
@@ -82,7 +82,7 @@ struct RowLine {
 /// Writes a snapshot.
 ///
 /// # Errors
-/// Those of `out`.
+/// If `out` fails, or a reader is too large for a line.
 pub fn write(out: &mut dyn Write, snapshot: &Snapshot) -> io::Result<()> {
     let Header { name, label, created, cluster_id } = &snapshot.header;
     let header = HeaderLine {
@@ -95,7 +95,7 @@ pub fn write(out: &mut dyn Write, snapshot: &Snapshot) -> io::Result<()> {
     };
     writeln!(out, "{}", serde_json::to_string(&header)?)?;
     for row in &snapshot.rows {
-        writeln!(out, "{}", serde_json::to_string(&line_of(row, cluster_id.as_ref()))?)?;
+        writeln!(out, "{}", serde_json::to_string(&to_line(row, cluster_id.as_ref()))?)?;
     }
     for reader in &snapshot.readers {
         let line = serde_json::to_string(reader)?;
@@ -110,6 +110,7 @@ pub fn write(out: &mut dyn Write, snapshot: &Snapshot) -> io::Result<()> {
     Ok(())
 }
 
+/// Returns the lowest version of the format that can hold this snapshot.
 fn version_of(snapshot: &Snapshot) -> u32 {
     if !snapshot.readers.is_empty() {
         READERS_VERSION
@@ -120,7 +121,7 @@ fn version_of(snapshot: &Snapshot) -> u32 {
     }
 }
 
-fn line_of(row: &Row, cluster_id: Option<&String>) -> RowLine {
+fn to_line(row: &Row, cluster_id: Option<&String>) -> RowLine {
     let place = row.place.as_ref();
     let committed = place.and_then(|place| place.committed.as_ref());
     RowLine {
@@ -161,7 +162,8 @@ pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
 pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, String> {
     let header: HeaderLine = values.parse("invalid snapshot header: ")?;
     if header.format != FORMAT || !(VERSION..=SHARE_VERSION).contains(&header.version) {
-        let (line, format, version) = (values.first_line(), header.format, header.version);
+        let line = values.first_line();
+        let HeaderLine { format, version, .. } = header;
         return Err(format!(
             "line {line}: unsupported format {format} {version}; expected {FORMAT} {VERSION} to {SHARE_VERSION}"
         ));
@@ -170,32 +172,35 @@ pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, Stri
     let HeaderLine { name, label, created_ms, cluster_id, .. } = header;
     let header = Header { name, label, created: Timestamp(created_ms), cluster_id };
     let mut snapshot = Snapshot { header, ..Snapshot::default() };
+
     let comments_above = values.comments;
-    while values.advance(if has_readers { READER_BYTES_MAX } else { LINE_BYTES_MAX })? {
+    let line_bytes_max = if has_readers { READER_BYTES_MAX } else { LINE_BYTES_MAX };
+    while values.advance(line_bytes_max)? {
         if values.size_bytes > FILE_BYTES_MAX {
             return Err(format!("the file is too large; the limit is {FILE_BYTES_MAX} bytes"));
         }
         if has_readers {
             snapshot.readers.push(values.parse("")?);
         } else {
-            let row = row_of(values.parse("")?);
+            let row = to_row(values.parse("")?);
             snapshot.rows.push(row.map_err(|error| format!("line {}: {error}", values.first_line()))?);
         }
         if snapshot.rows.len() + snapshot.readers.len() > ROWS_MAX {
             return Err(format!("the file has too many rows; the limit is {ROWS_MAX}"));
         }
     }
+
+    // A row that was turned into a comment should leave its offset alone, but a restore of the whole group would delete that offset.
     if values.comments > comments_above {
-        // A commented row should leave its offset alone, but a restore of the whole group would delete it.
         for row in snapshot.rows.iter_mut().filter(|row| row.place.is_some()) {
             row.captured = Captured::Partitions;
         }
     }
-    check_apart(&snapshot)?;
+    check_conflicts(&snapshot)?;
     Ok(snapshot)
 }
 
-fn row_of(line: RowLine) -> Result<Row, String> {
+fn to_row(line: RowLine) -> Result<Row, String> {
     let place = match (line.topic, line.partition) {
         (None, None) => None,
         (Some(topic), Some(partition)) if partition >= 0 => {
@@ -223,7 +228,8 @@ fn row_of(line: RowLine) -> Result<Row, String> {
         }
         _ => return Err("specify both topic and partition, or neither".to_owned()),
     };
-    // If the field is missing, the file may lack partitions of the group.
+
+    // If `captured` is missing, the file may lack partitions of the group.
     let is_whole = line.captured.as_deref() == Some(captured_name(Captured::Group));
     let captured = if is_whole { Captured::Group } else { Captured::Partitions };
     Ok(Row { group: line.group, kind: line.group_type, state: line.state, captured, place })
@@ -237,7 +243,7 @@ fn captured_name(captured: Captured) -> &'static str {
 }
 
 /// Refuses two rows of one partition with different offsets, because one of them would be lost.
-fn check_apart(snapshot: &Snapshot) -> Result<(), String> {
+fn check_conflicts(snapshot: &Snapshot) -> Result<(), String> {
     let mut seen: BTreeMap<(&str, &TopicPartition), &Option<Committed>> = BTreeMap::new();
     for row in &snapshot.rows {
         let Some(place) = &row.place else { continue };

@@ -96,13 +96,13 @@ pub struct Snapshot {
 }
 
 impl Row {
-    /// Whether it is of a share group. Its offset is then a start offset.
+    /// Whether the row belongs to a share group. Its offset is then a start offset.
     #[must_use]
     pub fn is_share(&self) -> bool {
         self.kind.as_deref() == Some(GroupKind::Share.name())
     }
 
-    /// Whether the group did not exist: its state is known and its type is not.
+    /// Whether the group did not exist. The row of such a group has a state, but neither a type nor a partition.
     #[must_use]
     pub fn is_absent(&self) -> bool {
         self.place.is_none() && self.kind.is_none() && self.state.is_some()
@@ -115,9 +115,9 @@ impl Snapshot {
     pub fn groups(&self) -> BTreeMap<&str, BTreeMap<TopicPartition, Option<Committed>>> {
         let mut groups: BTreeMap<&str, BTreeMap<TopicPartition, Option<Committed>>> = BTreeMap::new();
         for row in &self.rows {
-            let of_group = groups.entry(&row.group).or_default();
+            let offsets = groups.entry(&row.group).or_default();
             if let Some(place) = &row.place {
-                of_group.insert(place.partition.clone(), place.committed.clone());
+                offsets.insert(place.partition.clone(), place.committed.clone());
             }
         }
         groups

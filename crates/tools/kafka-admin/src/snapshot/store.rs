@@ -111,8 +111,8 @@ impl Store {
     /// # Errors
     /// If it does not.
     pub fn check_writable(&self) -> Result<(), StoreError> {
-        let made = fs::create_dir_all(&self.folder).and_then(|()| tempfile::tempfile_in(&self.folder));
-        made.map(drop).map_err(|source| StoreError::Io { path: self.folder.clone(), source })
+        let test_file = fs::create_dir_all(&self.folder).and_then(|()| tempfile::tempfile_in(&self.folder));
+        test_file.map(drop).map_err(|source| StoreError::Io { path: self.folder.clone(), source })
     }
 
     /// Writes a file into the folder, durably. At any moment it is absent, the old one or the new one.
@@ -128,10 +128,17 @@ impl Store {
         fs::create_dir_all(&self.folder)?;
         let mut file = tempfile::NamedTempFile::new_in(&self.folder)?;
         let mut out = BufWriter::new(file.as_file_mut());
-        content(&mut out).and_then(|()| out.flush())?;
+        content(&mut out)?;
+        out.flush()?;
         drop(out);
         file.as_file().sync_all()?;
-        if replaces { file.persist(path) } else { file.persist_noclobber(path) }?;
+
+        if replaces {
+            file.persist(path)?;
+        } else {
+            file.persist_noclobber(path)?;
+        }
+        // The new name is durable only once the folder is synced.
         File::open(&self.folder)?.sync_all()
     }
 
@@ -154,11 +161,14 @@ impl Store {
     /// # Errors
     /// If the folder cannot be read.
     pub fn list(&self) -> Result<Vec<Kept>, StoreError> {
-        let kept = |name: String| {
-            let found = self.load(&name).map(|one| (one.header, one.rows.len() + one.readers.len()));
-            (name, found)
-        };
-        Ok(self.names()?.into_iter().map(kept).collect())
+        let mut kept = Vec::new();
+        for name in self.names()? {
+            let summary = self
+                .load(&name)
+                .map(|snapshot| (snapshot.header, snapshot.rows.len() + snapshot.readers.len()));
+            kept.push((name, summary));
+        }
+        Ok(kept)
     }
 
     /// The names of all snapshots, in order. This reads none of them.
@@ -169,7 +179,7 @@ impl Store {
         self.names_with(EXTENSION)
     }
 
-    /// The same for the files with another extension.
+    /// Returns the names of the files with the `wanted` extension, in order and without that extension.
     ///
     /// # Errors
     /// If the folder cannot be read.

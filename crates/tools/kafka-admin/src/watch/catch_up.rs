@@ -13,11 +13,11 @@ const KEEPS_UP_RATIO: f64 = 1.5;
 pub enum CatchUp {
     /// The group has no lag.
     Even,
-    /// It reads about as fast as the log grows, and its lag is less than ten seconds, beside the time between rare commits.
+    /// The group reads about as fast as the log grows, and its lag is worth less than ten seconds plus the time between rare commits.
     KeepsUp,
-    /// After this time.
+    /// The group will have no lag after this time.
     After(Duration),
-    /// Never: it does not read faster than the log grows.
+    /// The group does not read faster than the log grows.
     Never,
 }
 
@@ -26,12 +26,12 @@ impl CatchUp {
     /// is unknown.
     #[must_use]
     pub fn estimate(lag: i64, consumed: Option<f64>, produced: Option<f64>) -> Option<Self> {
-        Self::within(KEEPS_UP_SECONDS, lag, consumed, produced)
+        Self::estimate_with_tolerance(KEEPS_UP_SECONDS, lag, consumed, produced)
     }
 
-    /// The same, if the interval between commits explains a lag of so many seconds.
-    pub(super) fn within(
-        seconds: f64,
+    /// Estimates like [`Self::estimate`], for a group whose interval between commits explains a lag of `tolerated_seconds`.
+    pub(super) fn estimate_with_tolerance(
+        tolerated_seconds: f64,
         lag: i64,
         consumed: Option<f64>,
         produced: Option<f64>,
@@ -39,17 +39,21 @@ impl CatchUp {
         if lag <= 0 {
             return Some(Self::Even);
         }
-        let (consumed, produced) = (consumed?, produced?);
+        let consumed = consumed?;
+        let produced = produced?;
         let lag = lag as f64;
+
         let is_as_fast = produced <= consumed * KEEPS_UP_RATIO && consumed <= produced * KEEPS_UP_RATIO;
-        if lag <= consumed * seconds && is_as_fast {
+        if lag <= consumed * tolerated_seconds && is_as_fast {
             return Some(Self::KeepsUp);
         }
-        let gained = consumed - produced;
-        if gained <= 0.0 {
+
+        let gained_per_second = consumed - produced;
+        if gained_per_second <= 0.0 {
             return Some(Self::Never);
         }
-        Some(Duration::try_from_secs_f64(lag / gained).map_or(Self::Never, Self::After))
+        // A time that is too long for a `Duration` is as good as never.
+        Some(Duration::try_from_secs_f64(lag / gained_per_second).map_or(Self::Never, Self::After))
     }
 }
 

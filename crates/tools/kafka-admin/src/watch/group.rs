@@ -26,7 +26,7 @@ pub struct WatchedGroup {
     pub members: Option<Vec<WatchedMember>>,
     /// Why facts about the whole group are missing.
     pub unknown: Option<Reason>,
-    /// Its partitions. A node of the map has room for eleven, and most groups have fewer.
+    /// Its partitions. They are boxed because a node of the map has room for eleven values, and most groups have fewer partitions.
     pub partitions: BTreeMap<TopicPartition, Box<WatchedPartition>>,
     /// Sums over its partitions.
     pub figures: Figures,
@@ -34,6 +34,7 @@ pub struct WatchedGroup {
     pub near_loss_ms: Option<i64>,
     /// Its lag at the last refreshes, oldest first; `None` where it was unknown. At most [`HISTORY_POLLS_MAX`].
     pub lags: VecDeque<Option<i64>>,
+    /// The number of the last refresh that had this group.
     pub(super) seen_in: u64,
 }
 
@@ -80,23 +81,28 @@ impl WatchedGroup {
         self.unknown.is_some() || self.figures.totals.is_behind()
     }
 
+    /// Takes the facts of a refresh, and computes the figures again.
     pub(super) fn note(&mut self, at: Duration, facts: GroupFacts) {
-        let (description, mut unknown) = match facts.description {
+        if let Some(reason) = &facts.unknown {
+            // The partitions stay while the group's offsets are unknown, so that their measurements can go on afterwards.
+            for partition in self.partitions.values_mut() {
+                partition.note_unknown(reason);
+            }
+        } else {
+            self.partitions.retain(|partition, _| {
+                facts.partitions.binary_search_by(|current| current.partition.cmp(partition)).is_ok()
+            });
+        }
+        self.note_partitions(at, &facts.partitions);
+
+        let (description, description_error) = match facts.description {
             Some(Ok(description)) => (Some(description), None),
             Some(Err(reason)) => (None, Some(reason)),
             None => (None, None),
         };
-        if let Some(reason) = facts.unknown {
-            self.partitions.values_mut().for_each(|one| one.hide(&reason));
-            self.add(at, &facts.partitions);
-            unknown = Some(reason);
-        } else {
-            self.partitions
-                .retain(|one, _| facts.partitions.binary_search_by(|facts| facts.partition.cmp(one)).is_ok());
-            self.add(at, &facts.partitions);
-        }
-        self.unknown = unknown;
-        self.describe(description);
+        self.unknown = facts.unknown.or(description_error);
+        self.note_description(description);
+
         self.figures = figures(&self.partitions);
         if self.lags.len() >= HISTORY_POLLS_MAX {
             self.lags.pop_front();
@@ -104,20 +110,23 @@ impl WatchedGroup {
         self.lags.push_back(self.figures.lag);
     }
 
-    fn add(&mut self, at: Duration, facts: &[PartitionFacts]) {
-        for one in facts {
-            match self.partitions.get_mut(&one.partition) {
-                Some(known) => known.note(at, one),
+    fn note_partitions(&mut self, at: Duration, partitions: &[PartitionFacts]) {
+        for facts in partitions {
+            match self.partitions.get_mut(&facts.partition) {
+                Some(known) => known.note(at, facts),
                 None => {
-                    self.partitions.insert(one.partition.clone(), Box::new(WatchedPartition::first(at, one)));
+                    self.partitions
+                        .insert(facts.partition.clone(), Box::new(WatchedPartition::first(at, facts)));
                 }
             }
         }
     }
 
-    fn describe(&mut self, description: Option<GroupDescription>) {
+    fn note_description(&mut self, description: Option<GroupDescription>) {
         let Some(description) = description else {
-            (self.kind, self.state, self.members) = (None, None, None);
+            self.kind = None;
+            self.state = None;
+            self.members = None;
             return;
         };
         self.kind = Some(description.kind);
@@ -131,55 +140,83 @@ impl WatchedGroup {
     }
 }
 
-fn figures(partitions: &BTreeMap<TopicPartition, Box<WatchedPartition>>) -> Figures {
+type Partitions = BTreeMap<TopicPartition, Box<WatchedPartition>>;
+
+/// Sums up the partitions of a group.
+fn figures(partitions: &Partitions) -> Figures {
     let mut totals = Totals::default();
-    let mut worst: Option<(bool, i64, &TopicPartition)> = None;
-    // Only partitions with a known lag count for the estimate. Reading from the others would not reduce the lag.
-    let mut rates_of_known = (None, None);
-    let (mut consumption, mut production) = (None, None);
-    for (partition, one) in partitions {
+    let mut consumption = None;
+    let mut production = None;
+    for watched in partitions.values() {
         totals.count(&Counted {
-            lag: &one.lag,
-            stable_lag: one.stable_lag,
-            waiting: one.waiting,
-            standing: one.standing,
-            is_unbegun: one.is_unbegun,
-            time_lag_ms: one.time_lag_ms,
+            lag: &watched.lag,
+            stable_lag: watched.stable_lag,
+            waiting: watched.waiting,
+            standing: watched.standing,
+            is_unbegun: watched.is_unbegun,
+            time_lag_ms: watched.time_lag_ms,
         });
-        let standing = match one.lag {
-            Lag::BeyondEnd(count) => Some((true, count, partition)),
-            Lag::Behind(count) if count > 0 => Some((false, count, partition)),
-            Lag::Behind(_) | Lag::Never | Lag::Unknown(_) => None,
-        };
-        // Among equal partitions, the first one is kept.
-        if standing.map(|(beyond, count, _)| (beyond, count))
-            > worst.map(|(beyond, count, _)| (beyond, count))
-        {
-            worst = standing;
-        }
-        add(&mut consumption, one.consumption());
-        add(&mut production, one.production());
-        if one.lag.behind().is_some() {
-            add(&mut rates_of_known.0, one.consumption());
-            add(&mut rates_of_known.1, one.production());
-        }
+        add_rate(&mut consumption, watched.consumption());
+        add_rate(&mut production, watched.production());
     }
-    let lag = totals.lag;
-    let seconds = partitions.values().map(|one| one.usual_wait_seconds()).fold(0.0, f64::max);
-    let catch_up = lag.and_then(|lag| CatchUp::within(seconds, lag, rates_of_known.0, rates_of_known.1));
-    let catch_up = partitions.values().fold(catch_up, |catch_up, one| one.correct(catch_up));
+
+    // If the group reads nothing at all, it has stopped, and no single partition is to blame.
     let is_reading = consumption.is_some_and(|rate| rate > 0.0);
-    let stuck = partitions.values().filter(|one| is_reading && one.is_stuck()).count();
-    // Records wait in partitions without a committed offset. It is unknown whether the group will read them. And a
-    // partition whose lag is unknown may have any.
-    let catch_up = catch_up.filter(|one| {
-        !matches!(one, CatchUp::Even | CatchUp::KeepsUp) || totals.unbegun + totals.unknown == 0
-    });
-    let worst = worst.map(|(_, _, partition)| partition.clone());
-    Figures { totals, lag, consumption, production, catch_up, stuck, worst }
+    let stuck = if is_reading { partitions.values().filter(|watched| watched.is_stuck()).count() } else { 0 };
+
+    let catch_up = estimate_catch_up(partitions, &totals);
+    let worst = worst_partition(partitions).cloned();
+    Figures { totals, lag: totals.lag, consumption, production, catch_up, stuck, worst }
 }
 
-fn add(sum: &mut Option<f64>, rate: Option<f64>) {
+/// Estimates when the group will have no lag. Returns `None` if that is unknown.
+fn estimate_catch_up(partitions: &Partitions, totals: &Totals) -> Option<CatchUp> {
+    // Only partitions with a known lag count for the rates. Reading from the others would not reduce the lag.
+    let mut consumption = None;
+    let mut production = None;
+    for watched in partitions.values().filter(|watched| watched.lag.behind().is_some()) {
+        add_rate(&mut consumption, watched.consumption());
+        add_rate(&mut production, watched.production());
+    }
+
+    let tolerated_seconds =
+        partitions.values().map(|watched| watched.usual_wait_seconds()).fold(0.0, f64::max);
+    let mut estimate = totals
+        .lag
+        .and_then(|lag| CatchUp::estimate_with_tolerance(tolerated_seconds, lag, consumption, production));
+    for watched in partitions.values() {
+        estimate = watched.correct_estimate(estimate);
+    }
+
+    // Good news needs all partitions. The group may or may not read the records of a partition without a committed offset, and a
+    // partition whose lag is unknown may have any lag.
+    let is_good_news = matches!(estimate, Some(CatchUp::Even | CatchUp::KeepsUp));
+    if is_good_news && totals.unbegun + totals.unknown > 0 {
+        return None;
+    }
+    estimate
+}
+
+/// Returns the partition that is furthest beyond the end of its log or, if none is beyond, the one with the largest lag. Among equal
+/// partitions, the first one wins.
+fn worst_partition(partitions: &Partitions) -> Option<&TopicPartition> {
+    let mut worst = None;
+    for (partition, watched) in partitions {
+        // The first part of the rank says whether the position is beyond the end.
+        let rank = match watched.lag {
+            Lag::BeyondEnd(count) => (true, count),
+            Lag::Behind(count) if count > 0 => (false, count),
+            Lag::Behind(_) | Lag::Never | Lag::Unknown(_) => continue,
+        };
+        if worst.is_none_or(|(worst_rank, _)| rank > worst_rank) {
+            worst = Some((rank, partition));
+        }
+    }
+    worst.map(|(_, partition)| partition)
+}
+
+/// Adds a rate to a sum, if the rate is known. The sum stays `None` until one is.
+fn add_rate(sum: &mut Option<f64>, rate: Option<f64>) {
     if let Some(rate) = rate {
         *sum = Some(sum.unwrap_or(0.0) + rate);
     }

@@ -11,77 +11,103 @@ const PART: Duration = Duration::from_secs(15);
 /// An offset that moves at such intervals, in seconds, is measured from move to move.
 const RHYTHMS: std::ops::RangeInclusive<f32> = 7.5..=360.0;
 
-/// Measures the rate of one offset. It is the mean over the last two parts, of which the newer one is still growing: over 15 to 30
-/// seconds once the offset was measured for that long, or over the last two refreshes if these are further apart.
+/// Measures the rate of one offset. The rate is the mean over the last two parts, of which the newer one is still growing. That is over
+/// 15 to 30 seconds once the offset was measured for that long, or over the last two refreshes if these are further apart.
+///
+/// An offset that moves rarely but regularly is instead measured between its last three moves.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Meter {
+    /// The time and the offset of the last refresh.
     last: Option<(Duration, Offset)>,
     older: Part,
     newer: Part,
-    /// The seconds since the last move.
-    rest: Option<f32>,
-    /// The seconds and records between the last three moves, the newer first.
-    strides: [(f32, f32); 2],
+    /// `None` until the offset has moved once.
+    seconds_since_move: Option<f32>,
+    /// The two intervals between the last three moves, the newer first.
+    intervals: [Interval; 2],
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Part {
     elapsed: Duration,
     records: i64,
-    /// The refreshes at which the offset had moved.
+    /// The number of refreshes at which the offset had moved.
     moves: u32,
+}
+
+/// The time between two moves of the offset, and the length of the second move.
+#[derive(Clone, Copy, Debug, Default)]
+struct Interval {
+    seconds: f32,
+    records: f32,
 }
 
 impl Meter {
     /// Notes the offset at this time. If it moved back, it was reset or belongs to a new log, and the measurement begins again.
     pub(super) fn note(&mut self, at: Duration, offset: Offset) {
-        let Some((before, last)) = self.last.replace((at, offset)) else { return };
-        let records = offset.0.saturating_sub(last.0);
+        let Some((previous_at, previous_offset)) = self.last.replace((at, offset)) else { return };
+        let elapsed = at.saturating_sub(previous_at);
+        let records = offset.0.saturating_sub(previous_offset.0);
         if records < 0 {
             *self = Self { last: self.last, ..Self::default() };
             return;
         }
-        self.rest = self.rest.map(|rest| rest + at.saturating_sub(before).as_secs_f32());
-        if records > 0
-            && let Some(seconds) = self.rest.replace(0.0)
-        {
-            self.strides = if seconds <= *RHYTHMS.end() {
-                [(seconds, records as f32), self.strides[0]]
-            } else {
-                Default::default()
-            };
-        }
+
         if self.newer.elapsed >= PART {
             self.older = std::mem::take(&mut self.newer);
         }
-        self.newer.moves += u32::from(records > 0);
-        self.newer.elapsed += at.saturating_sub(before);
+        self.newer.elapsed += elapsed;
         self.newer.records = self.newer.records.saturating_add(records);
+
+        if let Some(seconds) = &mut self.seconds_since_move {
+            *seconds += elapsed.as_secs_f32();
+        }
+        if records > 0 {
+            self.note_move(records);
+        }
     }
 
-    /// The seconds between its moves, if they are rare and the next one is not overdue.
+    fn note_move(&mut self, records: i64) {
+        self.newer.moves += 1;
+        let Some(seconds) = self.seconds_since_move.replace(0.0) else { return };
+        if seconds <= *RHYTHMS.end() {
+            self.intervals = [Interval { seconds, records: records as f32 }, self.intervals[0]];
+        } else {
+            // So long a pause is no rhythm, and the intervals before it no longer count.
+            self.intervals = Default::default();
+        }
+    }
+
+    /// Returns the seconds between the moves of the offset, if they are rare and the next one is not overdue.
     pub(super) fn rhythm(&self) -> Option<f64> {
-        let seconds = self.strides[0].0.max(self.strides[1].0);
-        (RHYTHMS.contains(&seconds) && self.rest? <= 1.5 * seconds).then_some(seconds.into())
+        let seconds = self.intervals[0].seconds.max(self.intervals[1].seconds);
+        let is_overdue = self.seconds_since_move? > 1.5 * seconds;
+        if RHYTHMS.contains(&seconds) && !is_overdue { Some(seconds.into()) } else { None }
     }
 
+    /// Returns at how many refreshes of the last two parts the offset had moved.
     pub(super) fn moves(&self) -> u32 {
         self.older.moves + self.newer.moves
     }
 
-    /// The offset does not exist any more.
+    /// Discards the measurement, because the offset does not exist any more.
     pub(super) fn forget(&mut self) {
         *self = Self::default();
     }
 
-    /// The rate in records a second. `None` until there are two measurements.
+    /// Returns the rate in records a second, or `None` until there are two measurements.
     pub(super) fn rate(&self) -> Option<f64> {
-        if let (Some(_), [newer, older]) = (self.rhythm(), self.strides) {
-            return Some(f64::from(newer.1 + older.1) / f64::from(newer.0 + older.0));
+        if self.rhythm().is_some() {
+            let [newer, older] = self.intervals;
+            return Some(f64::from(newer.records + older.records) / f64::from(newer.seconds + older.seconds));
         }
+
         let elapsed = self.older.elapsed + self.newer.elapsed;
+        if elapsed.is_zero() {
+            return None;
+        }
         let records = self.older.records.saturating_add(self.newer.records);
-        (!elapsed.is_zero()).then(|| records as f64 / elapsed.as_secs_f64())
+        Some(records as f64 / elapsed.as_secs_f64())
     }
 }
 

@@ -20,7 +20,7 @@ pub use partition::WatchedPartition;
 /// Whether a refresh has returned every existing group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Coverage {
-    /// It has: a group that is missing was deleted.
+    /// All brokers answered, so a group that is missing was deleted.
     Whole,
     /// Some brokers did not answer: a missing group may be on one of them.
     Partial,
@@ -47,7 +47,7 @@ impl Watched {
         self.groups.insert(name, WatchedGroup { seen_in: self.polls, ..group });
     }
 
-    /// Ends a refresh.
+    /// Ends a refresh. If it has covered all groups, the groups that it did not note are forgotten.
     pub fn end_poll(&mut self, coverage: Coverage) {
         if coverage == Coverage::Whole {
             let poll = self.polls;

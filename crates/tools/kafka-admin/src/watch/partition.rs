@@ -33,14 +33,14 @@ pub struct WatchedPartition {
     pub member: Option<usize>,
     consumed: Meter,
     produced: Meter,
-    /// A refresh at which records waited, and the end of the log then. It stays until the group has passed that end.
+    /// The time of a refresh at which records waited, and the end of the log then. It stays until the group has reached that end.
     waiting_since: Option<(Duration, Offset)>,
     /// Whether records have been waiting for longer than commits explain; `None` if that is not known yet.
     is_late: Option<bool>,
 }
 
 impl WatchedPartition {
-    /// The partition at its first refresh.
+    /// Creates the state from the facts of the first refresh.
     pub(super) fn first(at: Duration, facts: &PartitionFacts) -> Self {
         let mut partition = Self {
             committed: None,
@@ -72,12 +72,13 @@ impl WatchedPartition {
         self.is_unbegun = facts.is_unbegun();
         self.member = facts.member;
         self.time_lag_ms = facts.time_lag_ms();
-        self.note_wait(at);
-        match (&facts.position, self.committed) {
-            (_, Some(offset)) => self.consumed.note(at, offset),
-            (Position::Never | Position::Negative, None) => self.consumed.forget(),
+        self.update_lateness(at);
+
+        match &facts.position {
+            Position::Committed(committed) => self.consumed.note(at, committed.offset),
+            Position::Never | Position::Negative => self.consumed.forget(),
             // The start offset of a share group moves in large steps, which do not show how fast it reads.
-            (Position::Committed(_) | Position::Share(_) | Position::Unknown(_), None) => {}
+            Position::Share(_) | Position::Unknown(_) => {}
         }
         match self.end {
             Some(offset) => self.produced.note(at, offset),
@@ -86,39 +87,60 @@ impl WatchedPartition {
         }
     }
 
-    /// How long a record waits for the commit of a group that keeps up.
+    /// Returns how long a record may wait for the commit of a group that keeps up. That is longer if the group commits rarely.
     #[must_use]
     pub fn usual_wait_seconds(&self) -> f64 {
         KEEPS_UP_SECONDS + 1.5 * self.consumed.rhythm().unwrap_or(0.0)
     }
 
-    fn note_wait(&mut self, at: Duration) {
-        let Some((committed, end)) = self.committed.zip(self.end) else {
+    /// Decides whether the next record has been waiting for longer than usual. The evidence is the record's age, if that is known, and
+    /// for how long we have seen the group stay behind an earlier end of the log.
+    fn update_lateness(&mut self, at: Duration) {
+        let (Some(committed), Some(end)) = (self.committed, self.end) else {
             self.is_late = Some(false);
             return;
         };
-        let earlier = self.waiting_since.filter(|(_, then)| committed < *then && *then <= end);
-        let has_passed = self.waiting_since.is_some() && earlier.is_none();
-        self.waiting_since = earlier.or((committed < end).then_some((at, end)));
-        let watched = earlier.map_or(0.0, |(since, _)| at.saturating_sub(since).as_secs_f64());
-        self.is_late = match self.time_lag_ms {
+
+        let mut waited_seconds = 0.0;
+        let mut has_wait_ended = false;
+        if let Some((since, end_then)) = self.waiting_since {
+            // The wait ends when the group reaches the end of that time, or when the log has become shorter.
+            if committed < end_then && end_then <= end {
+                waited_seconds = at.saturating_sub(since).as_secs_f64();
+            } else {
+                has_wait_ended = true;
+                self.waiting_since = None;
+            }
+        }
+        if self.waiting_since.is_none() && committed < end {
+            self.waiting_since = Some((at, end));
+        }
+
+        let usual_seconds = self.usual_wait_seconds();
+        if let Some(age_ms) = self.time_lag_ms {
+            // An age of 0 means that no record waits.
+            self.is_late = Some(age_ms != 0 && waited_seconds.max(age_ms as f64 / 1000.0) > usual_seconds);
+        } else if self.lag.behind().is_none_or(|lag| lag <= 1) {
             // A lag of 1 is often the marker of a transaction, which no consumer commits.
-            Some(0) => Some(false),
-            None if self.lag.behind().is_none_or(|lag| lag <= 1) => Some(false),
-            Some(ms) => Some(watched.max(ms as f64 / 1000.0) > self.usual_wait_seconds()),
-            None if watched > self.usual_wait_seconds() => Some(true),
-            None if has_passed => Some(false),
-            None => self.is_late,
-        };
+            self.is_late = Some(false);
+        } else if waited_seconds > usual_seconds {
+            self.is_late = Some(true);
+        } else if has_wait_ended {
+            self.is_late = Some(false);
+        }
+        // In the remaining case the wait is too short to tell, and the previous answer stays.
     }
 
-    /// What this partition alone says against the estimate for its group. Sums hide a partition that falls behind.
-    pub(super) fn correct(&self, of_group: Option<CatchUp>) -> Option<CatchUp> {
-        match (self.is_late, self.catch_up(), of_group) {
+    /// Corrects the estimate for the whole group by this partition, because sums hide a single partition that falls behind.
+    pub(super) fn correct_estimate(&self, group_estimate: Option<CatchUp>) -> Option<CatchUp> {
+        match (self.is_late, self.catch_up(), group_estimate) {
+            // If one partition never catches up, neither does the group.
             (Some(true), Some(CatchUp::Never), _) => Some(CatchUp::Never),
-            (Some(true), own, Some(CatchUp::KeepsUp)) => own,
+            // A group with a late partition does not keep up.
+            (Some(true), own_estimate, Some(CatchUp::KeepsUp)) => own_estimate,
+            // The partition seems to fall behind, but was not watched for long enough to be sure.
             (None, Some(CatchUp::Never), Some(CatchUp::KeepsUp)) => None,
-            _ => of_group,
+            _ => group_estimate,
         }
     }
 
@@ -129,7 +151,7 @@ impl WatchedPartition {
     }
 
     /// Notes a refresh in which nothing about the partition is known.
-    pub(super) fn hide(&mut self, reason: &Reason) {
+    pub(super) fn note_unknown(&mut self, reason: &Reason) {
         self.committed = None;
         self.end = None;
         self.lag = Lag::Unknown(reason.clone());
@@ -142,27 +164,32 @@ impl WatchedPartition {
         self.member = None;
     }
 
-    /// The rate of the committed offset, in records a second.
+    /// Returns the rate of the committed offset in records a second, or `None` while the offset is unknown.
     #[must_use]
     pub fn consumption(&self) -> Option<f64> {
-        self.committed.and_then(|_| self.consumed.rate())
+        if self.committed.is_some() { self.consumed.rate() } else { None }
     }
 
-    /// Whether that rate comes from several commits. A single one may be a reset.
+    /// Whether the rate of the committed offset comes from several commits. A single one may be a reset.
     #[must_use]
     pub fn keeps_moving(&self) -> bool {
         self.consumed.moves() > 1 || self.consumed.rhythm().is_some()
     }
 
-    /// The rate at which the log grows, in records a second.
+    /// Returns the rate at which the log grows in records a second, or `None` while its end is unknown.
     #[must_use]
     pub fn production(&self) -> Option<f64> {
-        self.end.and_then(|_| self.produced.rate())
+        if self.end.is_some() { self.produced.rate() } else { None }
     }
 
-    /// When the group will have read the partition to its end; `None` if unknown.
+    /// Estimates when the group will have read the partition to its end. Returns `None` if that is unknown.
     #[must_use]
     pub fn catch_up(&self) -> Option<CatchUp> {
-        CatchUp::within(self.usual_wait_seconds(), self.lag.behind()?, self.consumption(), self.production())
+        CatchUp::estimate_with_tolerance(
+            self.usual_wait_seconds(),
+            self.lag.behind()?,
+            self.consumption(),
+            self.production(),
+        )
     }
 }
