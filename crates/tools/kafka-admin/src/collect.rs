@@ -20,9 +20,9 @@ pub const GROUPS_AT_ONCE: usize = 500;
 /// The facts to collect about a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Detail {
-    /// Its offsets and lag, its state and members, and every partition of its topics, including those without a committed offset.
+    /// The group's offsets and lag, its state and members, and every partition of its topics, including those without a committed offset.
     Members,
-    /// Also the next record to read, which must be fetched, and its age at this time.
+    /// All of that, and also the next record to read, which must be fetched, with its age at this time.
     Times(Timestamp),
 }
 

@@ -255,7 +255,7 @@ impl GroupFacts {
         Totals::of(&self.partitions)
     }
 
-    /// Whether it is known to be a share group.
+    /// Whether the group is known to be a share group.
     #[must_use]
     pub fn is_share(&self) -> bool {
         self.known().is_some_and(|known| known.kind == GroupKind::Share)
@@ -290,7 +290,7 @@ impl GroupFacts {
         if is_absent { Some(Reason::no_such_group(&self.group)) } else { None }
     }
 
-    /// Its description, if it is known.
+    /// Returns the group's description, if it is known.
     #[must_use]
     pub fn known(&self) -> Option<&GroupDescription> {
         self.description.as_ref().and_then(|description| description.as_ref().ok())

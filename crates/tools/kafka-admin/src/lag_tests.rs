@@ -48,30 +48,33 @@ fn zero_never_committed_and_unknown_are_different() {
 
 #[test]
 fn a_commit_after_the_end_is_reported_and_not_clamped() {
-    let one = partition(committed(15), Ok((0, 10, 10)));
-    assert_eq!((one.lag(), one.standing()), (Lag::BeyondEnd(5), PositionStatus::BeyondEnd));
-    assert_eq!(one.stable_lag(), Some(Lag::BeyondEnd(5)));
-    let one = partition(committed(2), Ok((5, 10, 10)));
-    assert_eq!((one.lag(), one.standing()), (Lag::Behind(8), PositionStatus::BelowStart));
+    let facts = partition(committed(15), Ok((0, 10, 10)));
+    assert_eq!((facts.lag(), facts.standing()), (Lag::BeyondEnd(5), PositionStatus::BeyondEnd));
+    assert_eq!(facts.stable_lag(), Some(Lag::BeyondEnd(5)));
+    let facts = partition(committed(2), Ok((5, 10, 10)));
+    assert_eq!((facts.lag(), facts.standing()), (Lag::Behind(8), PositionStatus::BelowStart));
 }
 
 #[test]
 fn an_open_transaction_makes_the_two_lags_differ() {
-    let one = partition(committed(4), Ok((0, 6, 10)));
-    assert_eq!((one.lag(), one.stable_lag()), (Lag::Behind(6), Some(Lag::Behind(2))));
+    let facts = partition(committed(4), Ok((0, 6, 10)));
+    assert_eq!((facts.lag(), facts.stable_lag()), (Lag::Behind(6), Some(Lag::Behind(2))));
     // Readers of uncommitted records may be past the first offset of the transaction. That is not after the end.
-    let one = partition(committed(8), Ok((0, 6, 10)));
-    assert_eq!((one.lag(), one.stable_lag()), (Lag::Behind(2), Some(Lag::Behind(0))));
+    let facts = partition(committed(8), Ok((0, 6, 10)));
+    assert_eq!((facts.lag(), facts.stable_lag()), (Lag::Behind(2), Some(Lag::Behind(0))));
 }
 
 #[test]
 fn the_waiting_time_of_a_record_is_returned_only_if_it_is_known() {
-    let (mut one, even) =
+    let (mut facts, even) =
         (partition(committed(4), Ok((0, 10, 10))), partition(committed(10), Ok((0, 10, 10))));
-    assert_eq!((one.time_lag_ms(), even.time_lag_ms()), (None, Some(0)));
-    assert_eq!(crate::Totals::of([&one, &even]).time_lag_ms(), None, "the unknown one may be the oldest");
-    one.next_record = Some(crate::NextRecord { timestamp: Some(Timestamp(400)), age_ms: 600 });
-    assert_eq!((one.time_lag_ms(), crate::Totals::of([&one, &even]).time_lag_ms()), (Some(600), Some(600)));
+    assert_eq!((facts.time_lag_ms(), even.time_lag_ms()), (None, Some(0)));
+    assert_eq!(crate::Totals::of([&facts, &even]).time_lag_ms(), None, "the unknown one may be the oldest");
+    facts.next_record = Some(crate::NextRecord { timestamp: Some(Timestamp(400)), age_ms: 600 });
+    assert_eq!(
+        (facts.time_lag_ms(), crate::Totals::of([&facts, &even]).time_lag_ms()),
+        (Some(600), Some(600))
+    );
     assert_eq!(partition(committed(12), Ok((0, 10, 10))).time_lag_ms(), None);
 }
 
@@ -120,12 +123,15 @@ fn waiting_records_without_a_committed_offset_are_not_lag() {
 fn a_share_group_has_a_start_offset_and_the_lag_that_the_broker_counts() {
     let start = |offset, lag| Position::Share(Some(ShareStart { offset: Offset(offset), lag }));
     let log = Ok((5, 10, 10));
-    let one = partition(start(6, Some(3)), log.clone());
-    assert_eq!((one.lag(), one.standing(), one.stable_lag()), (Lag::Behind(3), PositionStatus::Inside, None));
-    assert_eq!(one.position.committed(), None, "the start offset is not a committed offset");
+    let facts = partition(start(6, Some(3)), log.clone());
+    assert_eq!(
+        (facts.lag(), facts.standing(), facts.stable_lag()),
+        (Lag::Behind(3), PositionStatus::Inside, None)
+    );
+    assert_eq!(facts.position.committed(), None, "the start offset is not a committed offset");
     assert!(matches!(partition(start(6, None), log.clone()).lag(), Lag::Unknown(_)));
     assert_eq!(partition(start(2, Some(5)), log.clone()).standing(), PositionStatus::BelowStart);
-    let one = partition(Position::Share(None), log);
-    assert_eq!((one.lag(), one.standing()), (Lag::Never, PositionStatus::NotBegun));
+    let facts = partition(Position::Share(None), log);
+    assert_eq!((facts.lag(), facts.standing()), (Lag::Never, PositionStatus::NotBegun));
     assert_eq!(partition(start(2, Some(5)), Err(gone())).standing(), PositionStatus::Gone);
 }

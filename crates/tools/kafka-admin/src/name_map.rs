@@ -15,7 +15,7 @@ const ANY: char = '*';
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NameMap {
     names: BTreeMap<String, String>,
-    /// In the order of the arguments. The first match wins, and exact names come before all patterns.
+    /// The patterns, in the order of the arguments. The first match wins, and exact names come before all patterns.
     patterns: Vec<Pattern>,
 }
 

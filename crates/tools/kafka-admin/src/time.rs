@@ -36,11 +36,11 @@ pub enum TimeError {
     Number {
         /// The text.
         text: String,
-        /// Its time if it is in milliseconds.
+        /// The time that the number means in milliseconds.
         in_ms: String,
-        /// The other way to read it.
+        /// The other way to read the number.
         reading: &'static str,
-        /// Its time in that case, in an accepted form.
+        /// The time by that other reading, in an accepted form.
         meant: String,
     },
 }

@@ -34,7 +34,7 @@ pub struct Facts {
     pub next_time: Option<Timestamp>,
     /// The records a second of the last hour, by their timestamps. The history is preferred, because producers choose timestamps.
     pub stamped_per_second: Option<f64>,
-    /// When its topic deletes records.
+    /// When the partition's topic deletes records.
     pub deletion: Option<Deletion>,
 }
 

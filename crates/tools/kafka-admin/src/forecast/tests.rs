@@ -57,7 +57,8 @@ impl Played {
     fn record(&mut self, members: Members) {
         let (time, indexes) = (self.now(), || (0..).map(PartitionIndex));
         let positions = indexes().zip(&self.partitions).filter(|_| members != Members::Never);
-        let positions = positions.map(|(index, one)| (Place::new("t", index), Position::at(Offset(one.0))));
+        let positions =
+            positions.map(|(index, offsets)| (Place::new("t", index), Position::at(Offset(offsets.0))));
         self.recorder.observe("g", members, &positions.collect::<BTreeMap<_, _>>(), time, &mut NoContext);
         for (index, (_, end)) in indexes().zip(&self.partitions) {
             self.recorder.note_log("t", index, LogEnds { start: Offset(0), end: Offset(*end) }, time);
@@ -74,12 +75,12 @@ impl Played {
     }
 
     fn forecast(&self, change: impl Fn(&mut Facts)) -> Forecast {
-        let one = |(index, (position, end)): (i32, &(i64, i64))| {
+        let to_facts = |(index, (position, end)): (i32, &(i64, i64))| {
             let mut facts = facts(index, *position, *end);
             change(&mut facts);
             facts
         };
-        let facts: Vec<Facts> = (0..).zip(&self.partitions).map(one).collect();
+        let facts: Vec<Facts> = (0..).zip(&self.partitions).map(to_facts).collect();
         forecast("g", &facts, &self.reader.clone().finish(), self.now())
     }
 }
@@ -128,8 +129,8 @@ fn a_group_that_never_had_a_backlog_is_at_least_as_fast_as_its_peak() {
 #[test]
 fn a_backlog_in_one_partition_is_read_at_the_pace_of_that_partition() {
     let played = Played::new(&[(0, 120_000), (0, 120_000)]).run(10, 100, 0);
-    let found = played.forecast(|one| {
-        one.start.offset = Some(Offset(120_000 * i64::from(one.start.partition.partition.0)));
+    let found = played.forecast(|facts| {
+        facts.start.offset = Some(Offset(120_000 * i64::from(facts.start.partition.partition.0)));
     });
     assert_eq!((found.records, found.reading_ms), (Some(120_000), Some(20 * MINUTE_MS)));
 }
@@ -139,9 +140,9 @@ fn what_is_not_known_stays_unknown() {
     let found = forecast("g", &[facts(0, 4, 10)], &History::default(), BEGIN);
     assert_eq!((found.records, pace(&found), found.production), (Some(6), None, None));
     assert_eq!((found.reading_ms, found.catch_up, found.partitions[0].loss), (None, None, Loss::default()));
-    let found = Played::new(&[(0, 120_000), (0, 120_000)]).run(10, 100, 0).forecast(|one| {
-        if one.start.partition.partition.0 == 1 {
-            one.start.log = Err(Reason::other("no answer"));
+    let found = Played::new(&[(0, 120_000), (0, 120_000)]).run(10, 100, 0).forecast(|facts| {
+        if facts.start.partition.partition.0 == 1 {
+            facts.start.log = Err(Reason::other("no answer"));
         }
     });
     assert_eq!((found.records, found.bytes, found.reading_ms, found.catch_up), (None, None, None, None));
@@ -154,9 +155,10 @@ fn retention_overtakes_a_group_that_is_slower_than_its_log() {
     let loss = |read: i64, deletion: Deletion| {
         let played = Played::new(&[(0, 360_000 - (10 - read) * 600)]).run(10, read, 10);
         let next_time = Some(played.now().plus_ms(-10 * HOUR_MS));
-        let loss =
-            played.forecast(|one| (one.deletion, one.next_time) = (Some(deletion), next_time)).partitions[0]
-                .loss;
+        let loss = played
+            .forecast(|facts| (facts.deletion, facts.next_time) = (Some(deletion), next_time))
+            .partitions[0]
+            .loss;
         (loss.if_stopped.unwrap(), loss.at_pace.unwrap())
     };
     let hours = |hours: i64| When::After(hours * HOUR_MS);
@@ -189,7 +191,10 @@ fn the_partitions_that_lose_records_first_come_first() {
     let mut overtaken = aged(2, 1);
     overtaken.start.log = Ok(Offset(7)..Offset(10));
     let found = forecast("g", &[aged(0, 2), aged(1, 20), overtaken], &History::default(), BEGIN);
-    let shown = found.partitions.iter().map(|one| (one.start.partition.partition.0, one.start.deleted()));
+    let shown = found
+        .partitions
+        .iter()
+        .map(|partition| (partition.start.partition.partition.0, partition.start.deleted()));
     assert_eq!((shown.collect::<Vec<_>>(), found.records), (vec![(2, 3), (1, 0), (0, 0)], Some(15)));
 }
 
@@ -210,7 +215,7 @@ fn a_group_that_is_gone_starts_where_its_history_ends() {
     let group =
         GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: Vec::new() };
     let starts = starts(&group, None, logs.into(), &history);
-    let shown: Vec<_> = starts.iter().map(|one| (one.origin, one.records())).collect();
+    let shown: Vec<_> = starts.iter().map(|start| (start.origin, start.records())).collect();
     assert_eq!(shown, [(Origin::Recorded, Some(140_000)), (Origin::Earliest, Some(199_995))]);
     let facts = [Facts { start: starts[0].clone(), ..facts(0, 0, 0) }];
     assert_eq!(forecast("g", &facts, &history, BEGIN.plus_ms(200 * HOUR_MS)).reading_ms, Some(1_400_000));

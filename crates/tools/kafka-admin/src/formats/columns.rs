@@ -8,9 +8,9 @@ use crate::words::counted;
 struct Kind {
     /// The name for error messages.
     name: &'static str,
-    /// Its headings in tables of Kafka's tools, of ours and of others. Only letters and digits are compared.
+    /// The headings of this kind in tables of Kafka's tools, of ours and of others. Only letters and digits are compared.
     headings: &'static [&'static str],
-    /// Other headings that contain one of these may mean the same.
+    /// An unknown heading that contains one of these words may also be of this kind.
     parts: &'static [&'static str],
 }
 

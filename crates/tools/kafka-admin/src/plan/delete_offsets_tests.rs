@@ -52,7 +52,7 @@ fn group(subscribed: &[Option<&str>]) -> GroupFacts {
 
 fn topics(group: &GroupFacts, choice: &Choice) -> Result<Vec<String>, Reason> {
     let plan = plan(group, choice, Deletion::ByPartition)?;
-    Ok(plan.forgets.iter().map(|(one, _)| one.topic.to_string()).collect())
+    Ok(plan.forgets.iter().map(|(partition, _)| partition.topic.to_string()).collect())
 }
 
 #[test]
@@ -80,9 +80,9 @@ fn a_group_that_is_created_again_keeps_its_other_offsets() {
     let mut group = group(&[]);
     let gone = Choice { gone: Some(Gone), ..Choice::default() };
     let made = plan(&group, &gone, Deletion::WithGroup).unwrap();
-    let kept: Vec<&str> = made.moves.iter().map(|one| &*one.partition.topic).collect();
+    let kept: Vec<&str> = made.moves.iter().map(|planned| &*planned.partition.topic).collect();
     assert_eq!((kept, made.forgets.len(), made.presence.clone()), (vec!["old", "read"], 1, Presence::Empty));
-    assert!(made.moves.iter().all(|one| !one.changes()), "{made:?}");
+    assert!(made.moves.iter().all(|planned| !planned.changes()), "{made:?}");
     // An offset of a deleted topic cannot be committed again.
     let named = Choice { named: vec!["old".parse().unwrap()], ..Choice::default() };
     assert!(

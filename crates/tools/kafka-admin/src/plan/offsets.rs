@@ -82,7 +82,7 @@ pub enum Shift {
 /// Where the leader epoch of an offset comes from if the source has none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EpochSource {
-    /// From the log at that offset.
+    /// The epoch is looked up in the log at that offset.
     #[default]
     Log,
     /// The offset gets no epoch, because it was committed without one.
@@ -208,10 +208,10 @@ pub enum Deletion {
 /// What happens to committed offsets that the plan does not change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Unchanged {
-    /// They are not written.
+    /// The offsets are not written.
     #[default]
     Skipped,
-    /// They are committed again, so that all offsets of the plan are kept for another retention time.
+    /// The offsets are committed again, so that all offsets of the plan are kept for another retention time.
     Renewed,
 }
 

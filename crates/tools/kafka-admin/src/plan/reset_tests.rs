@@ -32,7 +32,10 @@ fn facts() -> Facts {
 
 fn news(destination: &Destination) -> Vec<(Committed, Option<i64>)> {
     let plan = plan(&facts(), destination, Metadata::Cleared);
-    plan.moves.into_iter().map(|one| (one.new, one.clamped.map(|clamped| clamped.asked.0))).collect()
+    plan.moves
+        .into_iter()
+        .map(|planned| (planned.new, planned.clamped.map(|clamped| clamped.asked.0)))
+        .collect()
 }
 
 #[test]
@@ -97,7 +100,7 @@ fn a_missing_or_unstable_partition_is_left_out_and_does_not_affect_others() {
     facts.logs.insert(t(2), facts.logs[&t(1)].clone());
     facts.left_out.insert(t(2), Reason::other("unstable"));
     let plan = plan(&facts, &Destination::Start, Metadata::Cleared);
-    assert_eq!(plan.moves.iter().map(|one| one.partition.clone()).collect::<Vec<_>>(), [t(1)]);
+    assert_eq!(plan.moves.iter().map(|planned| planned.partition.clone()).collect::<Vec<_>>(), [t(1)]);
     let why: Vec<&str> = plan.left_out.iter().map(|left_out| left_out.why.message.as_str()).collect();
     assert_eq!(why, ["gone", "unstable"]);
 }

@@ -13,7 +13,7 @@ use crate::reason::Reason;
 /// The state of the partition at the last refresh, and its rates.
 #[derive(Clone, Debug)]
 pub struct WatchedPartition {
-    /// The committed offset or start offset, if there is one and it is known.
+    /// The committed offset, if there is one and it is known.
     pub committed: Option<Offset>,
     /// The end of the log, if it is known.
     pub end: Option<Offset>,
@@ -144,7 +144,7 @@ impl WatchedPartition {
         }
     }
 
-    /// Whether records have been waiting for more than ten seconds, and the committed offset does not move.
+    /// Whether records have been waiting for longer than usual, and the committed offset does not move.
     #[must_use]
     pub fn is_stuck(&self) -> bool {
         self.is_late == Some(true) && self.consumption() == Some(0.0)

@@ -126,20 +126,21 @@ fn a_reset_to_an_earlier_offset_is_not_a_measurement() {
 #[test]
 fn a_recreated_topic_is_measured_again() {
     let recreated = single(&[(0, 900, 1000), (2, 1000, 1000), (4, 1000, 5)]);
-    let one = &recreated.partitions[&at(0)];
-    assert_eq!((&one.lag, one.standing), (&Lag::BeyondEnd(995), PositionStatus::BeyondEnd));
-    assert_eq!((one.production(), one.catch_up(), recreated.figures.lag), (None, None, None));
+    let watched = &recreated.partitions[&at(0)];
+    assert_eq!((&watched.lag, watched.standing), (&Lag::BeyondEnd(995), PositionStatus::BeyondEnd));
+    assert_eq!((watched.production(), watched.catch_up(), recreated.figures.lag), (None, None, None));
     let after = single(&[(0, 900, 1000), (2, 1000, 1000), (4, 1000, 5), (6, 0, 25), (8, 10, 45)]);
-    let one = &after.partitions[&at(0)];
-    assert_eq!((one.consumption(), one.production()), (Some(5.0), Some(10.0)));
+    let watched = &after.partitions[&at(0)];
+    assert_eq!((watched.consumption(), watched.production()), (Some(5.0), Some(10.0)));
 }
 
 #[test]
 fn an_expired_offset_ends_its_measurement() {
     let look = |position| facts(vec![partition(0, position, log(1000))]);
     let looks = [committed(100), committed(200), Position::Never, committed(900)];
-    let group =
-        watched(looks.into_iter().enumerate().map(|(second, one)| (second as u64, look(one))).collect());
+    let group = watched(
+        looks.into_iter().enumerate().map(|(second, position)| (second as u64, look(position))).collect(),
+    );
     assert_eq!(group.figures.consumption, None, "nobody has read the records from 200 to 900");
 }
 
@@ -213,9 +214,9 @@ fn partitions_have_their_members() {
         topology: None,
         members: vec![member],
     };
-    let mut one = partition(0, committed(4), log(10));
-    one.member = Some(0);
-    let described = GroupFacts { description: Some(Ok(description)), ..facts(vec![one]) };
+    let mut assigned = partition(0, committed(4), log(10));
+    assigned.member = Some(0);
+    let described = GroupFacts { description: Some(Ok(description)), ..facts(vec![assigned]) };
     let group = watched(vec![(0, described)]);
     let host = group.member_of(&group.partitions[&at(0)]).map(|member| member.host.as_str());
     assert_eq!((group.state.as_deref(), host), (Some("Stable"), Some("/10.0.0.7")));
