@@ -25,12 +25,14 @@ pub struct Outcome {
     pub is_refused: bool,
 }
 
-/// Looks up what a plan lacks: leader epochs of its offsets, and the times of the records in between. Every plan passes
-/// through here, so it also removes the metadata that no change may write.
+/// Prepares a plan to be shown and written: settles the metadata of the new offsets, looks up their missing leader epochs, and looks up
+/// the times of the first and the last record that each move replays or skips.
 ///
 /// # Errors
 /// If the cluster does not answer. A lookup that fails for a single partition only leaves its value unset.
 pub fn complete(cluster: &mut Cluster, plan: &mut OffsetPlan) -> Result<(), ClientError> {
+    // `milepost-consumer` lists in its metadata the records after the offset that it has finished, and does not process them again. A
+    // change promises the user all records from the new offset on, so that list is removed. Every plan passes through here.
     for planned in &mut plan.moves {
         // A renewal commits an offset again exactly as it is.
         let is_renewal = plan.unchanged == Unchanged::Renewed
@@ -39,8 +41,11 @@ pub fn complete(cluster: &mut Cluster, plan: &mut OffsetPlan) -> Result<(), Clie
             planned.new.metadata = commit_metadata::writable(&planned.new.metadata).to_owned();
         }
     }
+
+    // A plan may ask to keep the finished records. Its moves forward then get a new list, of those from the new offset on.
     plan.carry_finished();
 
+    // Like a consumer, we commit each offset with the leader epoch of the record before it.
     let without_epoch = plan.without_epoch();
     if !without_epoch.is_empty() {
         let epochs = epochs::before(cluster, &without_epoch)?;

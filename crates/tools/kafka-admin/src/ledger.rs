@@ -209,6 +209,7 @@ impl Ledger {
         }
     }
 
+    /// Adds a commit to the statistics of its partition, and to the group's trace and series.
     fn apply_commit(
         &mut self,
         group: Arc<str>,
@@ -252,6 +253,7 @@ impl Ledger {
         }
     }
 
+    /// Takes the new state of a classic group: notes its members, counts a rebalance, and ends the group's series of commits.
     fn apply_classic_state(&mut self, group: Arc<str>, state: ClassicState, time: Timestamp) {
         let has_members = !state.members.is_empty();
         self.traces.note_members(&group, time, |members| *members = state.members.into_iter().collect());
@@ -268,6 +270,7 @@ impl Ledger {
         rounds.empty_since = if has_members { None } else { state.since };
     }
 
+    /// Forgets an offset after its tombstone. For a traced group it keeps the removal, from which [`Self::expired`] tells expiry from deletion.
     fn apply_removal(&mut self, group: Arc<str>, partition: TopicPartition, time: Timestamp) {
         let stats = self.positions.get_mut(&group).and_then(|offsets| offsets.remove(&partition));
         if stats.is_some() {

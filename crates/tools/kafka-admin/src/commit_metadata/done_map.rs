@@ -193,6 +193,7 @@ impl MapBuilder {
         Some(())
     }
 
+    /// Adds records that are done. The map lists at most [`RANGES_MAX`] ranges, and only counts further ones.
     fn add_done_range(&mut self, range: DoneRange) {
         if self.last_mark == Mark::Done {
             // The records continue the previous range. If that one is only counted, its length does not matter.

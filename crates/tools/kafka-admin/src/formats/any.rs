@@ -46,6 +46,7 @@ fn parse(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
     }
 }
 
+/// Detects the format of the input from its content, and reads it.
 fn read_any(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
     let head = input.fill_buf().map_err(|error| error.to_string())?;
     match head {

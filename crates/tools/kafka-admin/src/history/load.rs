@@ -117,6 +117,7 @@ fn read_extent(logs: &mut dyn Logs, cluster_id: &str, reader: &mut Reader) -> Re
     let tier = if logs.newest(Tier::Fine).is_some() { Tier::Fine } else { Tier::Coarse };
     let from = logs.newest(tier).map(|newest| newest.plus_ms(-INTERVAL_MS_MAX));
     logs.read(tier, from, &mut |_, chunk| {
+        // A stand-in chunk replaces a damaged part of the log. The caller's reader needs it, so that the user hears of the damage.
         if Damage::of_chunk(chunk).is_some() {
             reader.take(chunk)?;
         } else {

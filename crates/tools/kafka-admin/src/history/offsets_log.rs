@@ -161,6 +161,7 @@ impl ClusterContext<'_> {
         retention
     }
 
+    /// Asks the cluster for the retention of a group's offsets. If the group has none of its own, the broker's applies.
     fn fetch_retention(&mut self, group: &str) -> Option<Retention> {
         let answer = groups::retention(self.cluster, &[group]).ok()?.remove(group)?;
         match answer {

@@ -90,6 +90,7 @@ impl Past {
         &self.damage
     }
 
+    /// Visits the notes about `self.address` in one log, from the time `from` on, and adds any damage to `self.damage`.
     fn read(
         &mut self,
         tier: Tier,
@@ -97,6 +98,7 @@ impl Past {
         mut visit: impl FnMut(Note),
     ) -> Result<(), HistoryError> {
         self.logs.read(tier, from, &mut |_, chunk| {
+            // In place of a damaged part, the log delivers a stand-in chunk that describes the damage and has no notes.
             match Damage::of_chunk(chunk) {
                 Some(damage) => damage.add_to(&mut self.damage),
                 None => history::read(chunk, &self.address, &mut visit)?,

@@ -352,6 +352,7 @@ impl OffsetPlan {
         }
     }
 
+    /// Returns how many records a move of this plan replays and skips. For a share group, these are upper bounds.
     fn record_counts(&self, planned: &Move) -> RecordCounts {
         if let Some(progress) = self.progress(&planned.partition) {
             return progress.record_counts(planned);

@@ -131,7 +131,8 @@ fn consumed_by_time(
     consumed
 }
 
-/// Returns the shortest round length that divides the span into fewer than [`STEPS_MAX`] steps, or an odd length if none does.
+/// Returns the shortest round length that divides the span into fewer than [`STEPS_MAX`] steps. If no round length is long enough,
+/// returns the shortest length that is.
 fn step_length_ms(span_ms: i64) -> i64 {
     STEP_LENGTHS_SECONDS
         .into_iter()

@@ -29,8 +29,8 @@
 //! back, so [`Effects`] warns of them. If the consumers had gone on to 130, they would have read everything before 120. Going back to
 //! 120 would then only repeat records, so step 3 would drop the partition.
 //!
-//! An undo is itself a reset in the history, so a second undo chooses the first. If nobody is there to read the warning, the caller
-//! uses [`Effects::skipped_again`] to refuse an undo that would skip the same records again.
+//! An undo is itself a reset in the history, so a second undo takes the first undo back. If nobody is there to read the warning, the
+//! caller uses [`Effects::skipped_again`] to refuse an undo that would skip the same records again.
 
 use milepost_client::TopicPartition;
 use milepost_history::{Event, EventId, EventKind, History, Skip};

@@ -67,6 +67,7 @@ impl Meter {
         }
     }
 
+    /// Counts a move forward, and remembers the interval since the previous move, if there was one.
     fn note_move(&mut self, records: i64) {
         self.newer.moves += 1;
         let Some(seconds) = self.seconds_since_move.replace(0.0) else { return };

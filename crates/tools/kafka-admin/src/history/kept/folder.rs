@@ -254,14 +254,15 @@ impl Log {
             log.segments = list_segments(folder, tier)?;
         }
 
-        // If the last file has no whole chunk, the log ends in the file before it.
+        // If the last file has no whole chunk, it is set aside, and a second round finds the end in the file before it. There is no third.
         while let Some(last) = log.segments.last_mut() {
+            let has_successor = log.chunkless_file.is_some();
             let file_bytes = last.bytes;
             log.newest = last.find_end(tier)?;
 
             // The writer finishes a file before it begins the next. So if a file with a successor looks torn, it is really damaged.
             let looks_torn = last.bytes < file_bytes || log.newest.is_none();
-            if log.chunkless_file.is_some() && looks_torn {
+            if has_successor && looks_torn {
                 last.bytes = file_bytes;
                 log.newest = Some(last.close(tier)?);
             }

@@ -84,6 +84,7 @@ impl TopicLogs {
     fn newest_from(&mut self, tier: Tier, from: Offset) -> Result<Option<Timestamp>, HistoryError> {
         let mut newest = None;
         self.read_from(tier, from, &mut |header, chunk| {
+            // A stand-in chunk, which replaces a damaged part of the log, was never written and so does not count.
             if Damage::of_chunk(chunk).is_none() {
                 newest = Some(header.written);
             }

@@ -63,6 +63,7 @@ impl Following {
         }
     }
 
+    /// Sets a mark if one is due, fetches once, and tells the recorder if the reader has reached the mark.
     fn follow(
         &mut self,
         durable: &mut DurableRecorder,
