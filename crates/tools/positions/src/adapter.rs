@@ -2,27 +2,27 @@
 
 use crate::{Excerpt, Listing, Plan, Problem, Reader, Target, Window};
 
-/// How much a look may cost. No look changes anything.
+/// How much a look, which is one read of an address, may cost. No look changes anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effort {
-    /// It is repeated every few seconds, perhaps for thousands of readers. It has positions, standing, lag, and the facts of the rules
-    /// about losses.
+    /// The look is repeated every few seconds, perhaps for thousands of readers. It gets positions, their status, lag, and the facts
+    /// for the rules about losses.
     Routine,
-    /// A person waits for it once. It has all that rules and snapshots need.
+    /// A person waits for the look once. It gets all that rules and snapshots need.
     Thorough,
-    /// A move follows. It also does what it takes to learn whether a program reads.
+    /// A move follows. The look is thorough, and also does what it takes to learn whether a program reads.
     BeforeMove,
 }
 
 /// The access to what one address names. Each call blocks, and each request has a timeout.
 ///
-/// A move is: [`Adapter::read`], [`Adapter::plan`], [`Plan::check`], the question, another read, the snapshot, [`Adapter::keep`],
-/// [`Adapter::apply`], and a last read that decides whether it worked. The address then names exactly one reader.
+/// A move has these steps: [`Adapter::read`], [`Adapter::plan`], [`Plan::check`], the user's confirmation, another read, the snapshot,
+/// [`Adapter::keep`], [`Adapter::apply`], and a last read that decides whether the move worked. The address of a move names exactly one reader.
 ///
 /// Three rules hold for each move:
 /// - Keep the last copy of a record until the reader is known to have it ([`Plan::keeper_stays`]).
 /// - Prove that a reader can be created before deleting it.
-/// - Name everything that goes in the plan ([`crate::Step::deletes`]). Where that is unknown, the undo is not exact.
+/// - Name in the plan everything that the move deletes ([`crate::Step::deletes`]). If that is unknown, the undo is not exact.
 pub trait Adapter: Send {
     /// Reads the readers at or below the address. After an error, a later call connects again.
     ///
@@ -32,7 +32,7 @@ pub trait Adapter: Send {
 
     /// Looks the target up, and plans the move. It changes nothing.
     ///
-    /// The reader has only the lanes that the user chose. It is [`Reader::absent`] if a saved one no longer exists.
+    /// The reader has only the lanes that the user chose. It is [`Reader::absent`] if a restore finds that it no longer exists.
     ///
     /// # Errors
     /// If the system or this reader cannot move there.
@@ -40,17 +40,17 @@ pub trait Adapter: Send {
         Err(read_only())
     }
 
-    /// Reads the records around the positions of a reader. It changes none, and works while a program reads.
+    /// Reads the records around the positions of a reader. It changes no position, and works while a program reads.
     ///
     /// # Errors
-    /// If they cannot be read.
+    /// If the records cannot be read.
     fn peek(&mut self, _reader: &Reader, _window: Window) -> Result<Excerpt, Problem> {
         Err(Problem::invalid(
             "milepost reads records only in Kafka, NATS, Pulsar and PostgreSQL; `milepost group describe` shows the position",
         ))
     }
 
-    /// Plans the skip of the record at this place, by default the first open one. The plan has one step, and a [`Plan::skip`].
+    /// Plans the skip of the record at `offset`, or else of the first unacknowledged record. The plan has one step, and a [`Plan::skip`].
     ///
     /// # Errors
     /// If the system cannot skip that record by itself.
@@ -60,7 +60,7 @@ pub trait Adapter: Send {
         ))
     }
 
-    /// Plans the deletion of the reader's positions, after which it begins as a new one does.
+    /// Plans the deletion of the reader's positions, after which it begins like a new reader.
     ///
     /// # Errors
     /// If a reader of this system always has positions.
@@ -68,16 +68,16 @@ pub trait Adapter: Send {
         Err(Problem::invalid("milepost cannot delete these positions; use `milepost group reset`"))
     }
 
-    /// Plans to give the reader the positions of `source`, which is a reader of the same system. Its other lanes stay.
+    /// Plans to give the reader the positions of `source`, which is a reader of the same system. Lanes that `source` lacks stay as they are.
     ///
     /// # Errors
-    /// If the reader cannot use them.
+    /// If the reader cannot use these positions.
     fn plan_copy(&mut self, _reader: &Reader, _source: &Reader) -> Result<Plan, Problem> {
         Err(Problem::invalid("milepost cannot copy positions to this reader; use `milepost group reset`"))
     }
 
-    /// Creates a reader with this name beside the given one, so that the system keeps the data. It is called if the
-    /// plan has a [`Plan::keeper`].
+    /// Creates the keeper: a reader with this name beside the given reader, which makes the system keep the data for an undo.
+    /// It is called if the plan has a [`Plan::keeper`].
     ///
     /// # Errors
     /// If the keeper is not known to exist in all lanes.
@@ -85,7 +85,7 @@ pub trait Adapter: Send {
         Err(read_only())
     }
 
-    /// Writes the steps of a plan for this target. The reader is from the look just before. Between two lanes, it heeds a signal.
+    /// Writes the steps of a plan for this target. The reader is from the look just before. A signal stops the work between two lanes.
     ///
     /// # Errors
     /// At the first failure. Some lanes may have moved.
@@ -96,7 +96,7 @@ pub trait Adapter: Send {
     /// Deletes the keeper that the address names.
     ///
     /// # Errors
-    /// If it may still exist, or a reader is known to need it. [`crate::Cause::NotFound`] if it did not.
+    /// If the keeper may still exist, or a reader is known to need it. [`crate::Cause::NotFound`] if there was no such keeper.
     fn release(&mut self) -> Result<(), Problem> {
         Err(Problem::other("milepost makes no keepers in this system"))
     }

@@ -1,4 +1,4 @@
-//! `SCHEME://[USER@]HOST[:PORT][,HOST…][/PATH][?OPTION=VALUE&…]`
+//! The addresses of servers and readers: `SCHEME://[USER@]HOST[:PORT][,HOST…][/PATH][?OPTION=VALUE&…]`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,16 +8,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::Problem;
 
-/// The longest address.
+/// The greatest length of an address.
 const BYTES_MAX: usize = 8192;
-/// The options that choose other readers under the same path. All others only say how to reach or to check them.
+/// The options that change which readers a path names. All other options only say how to reach or to check the readers.
 const CHOOSING_OPTIONS: [&str; 5] = ["chroot", "domain", "host", "port", "source"];
-const IN_NAME: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-const IN_VALUE: &AsciiSet = &IN_NAME.remove(b'/').remove(b':').remove(b',');
+const ESCAPED_IN_NAME: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+const ESCAPED_IN_VALUE: &AsciiSet = &ESCAPED_IN_NAME.remove(b'/').remove(b':').remove(b',');
 
 /// A server, or something on it. A shorter path names more readers.
 ///
-/// It appears in output, snapshots and metrics, so it never holds a password. Errors repeat no part that could be one.
+/// An address appears in output, snapshots and metrics, so it never holds a password. Errors repeat no part that could be a password.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Address {
@@ -34,7 +34,7 @@ pub struct Address {
 }
 
 impl Address {
-    /// The scheme of a text that has one.
+    /// Returns the scheme in lower case, or `None` if the text has no `://`.
     #[must_use]
     pub fn scheme_of(text: &str) -> Option<String> {
         text.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase())
@@ -56,9 +56,14 @@ impl Address {
             Ok(text) => Ok(text.into_owned()),
             Err(_) => Err(invalid("its percent-encoding is not UTF-8; write a % as %25")),
         };
-        let (authority, rest) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-        let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
-        let (user, hosts) = authority.rsplit_once('@').map_or((None, authority), |(u, h)| (Some(u), h));
+
+        let authority_end = rest.find(['/', '?']).unwrap_or(rest.len());
+        let (authority, path_and_query) = rest.split_at(authority_end);
+        let (path, query) = path_and_query.split_once('?').unwrap_or((path_and_query, ""));
+        let (user, hosts) = match authority.rsplit_once('@') {
+            Some((user, hosts)) => (Some(user), hosts),
+            None => (None, authority),
+        };
         if user.is_some_and(|user| user.contains(':')) {
             return Err(invalid(
                 "it has a password, which would appear in output and snapshots; put it into a profile, or into the system's usual variable",
@@ -68,11 +73,13 @@ impl Address {
         if !hosts.is_empty() && !hosts.split(',').all(is_host) {
             return Err(invalid("expected HOST or HOST:PORT after ://, and no password"));
         }
+
         let mut options = BTreeMap::new();
         for option in query.split('&').filter(|option| !option.is_empty()) {
             let (name, value) =
                 option.split_once('=').ok_or_else(|| invalid("write each option as NAME=VALUE"))?;
             let value = decoded(value)?;
+            // The value can name another server, as in `postgres=USER:PASSWORD@HOST`.
             if value.rsplit_once('@').is_some_and(|(login, _)| login.contains(':')) {
                 return Err(invalid(
                     "an option has a password; use a profile, or the system's usual variable",
@@ -80,6 +87,7 @@ impl Address {
             }
             options.insert(decoded(name)?, value);
         }
+
         Ok(Self {
             scheme: scheme.to_ascii_lowercase(),
             user: user.filter(|user| !user.is_empty()).map(decoded).transpose()?,
@@ -120,14 +128,15 @@ impl Address {
         self.with_path(parents.iter().map(String::as_str).chain([name]))
     }
 
-    /// The hosts, each with a port.
+    /// Returns the hosts as `HOST:PORT`. A host without a port gets the default.
     #[must_use]
+    #[deprecated(note = "RENAME hosts_with_ports")]
     pub fn hosts_with(&self, default_port: u16) -> Vec<String> {
-        let whole = |host: &str| match split_port(host) {
+        let with_port = |host: &str| match split_port(host) {
             (_, Some(_)) => host.to_owned(),
             (name, None) => format!("{name}:{default_port}"),
         };
-        self.hosts.split(',').filter(|host| !host.is_empty()).map(whole).collect()
+        self.hosts.split(',').filter(|host| !host.is_empty()).map(with_port).collect()
     }
 
     /// The system and the hosts, without the way to log in: `pulsar://broker:8080`.
@@ -137,43 +146,55 @@ impl Address {
         format!("{system}://{}", self.hosts.to_ascii_lowercase())
     }
 
-    /// The server, and the part of it that the options choose.
+    /// Returns the server with the options that choose a part of it: `zookeeper://host;chroot=kafka`.
     fn scope(&self) -> String {
-        let chosen =
-            CHOOSING_OPTIONS.iter().filter_map(|name| Some((name, self.option(name)?.trim_matches('/'))));
-        let chosen = chosen.filter(|(_, value)| !value.is_empty());
-        chosen.fold(self.server(), |scope, (name, value)| format!("{scope};{name}={}", Self::encoded(value)))
+        let mut parts = vec![self.server()];
+        for name in CHOOSING_OPTIONS {
+            let value = self.option(name).unwrap_or_default().trim_matches('/');
+            if !value.is_empty() {
+                parts.push(format!("{name}={}", Self::encoded(value)));
+            }
+        }
+        parts.join(";")
     }
 
-    /// What it names, without the way to reach it: `pulsar://broker:8080/shop/`.
+    /// Returns a text that identifies what the address names, without the way to reach it: `pulsar://broker:8080/shop/`.
+    ///
+    /// Each name ends with a slash, so the key of an address is a prefix of exactly the keys at or below that address.
     #[must_use]
     pub fn key(&self) -> String {
-        self.path.iter().fold(self.scope() + "/", |key, name| key + &Self::encoded(name) + "/")
+        let mut key = self.scope() + "/";
+        for name in &self.path {
+            key.push_str(&Self::encoded(name));
+            key.push('/');
+        }
+        key
     }
 
-    /// Whether it names the same as `other`, or something below that. The way to reach it does not count.
+    /// Whether this address names the same thing as `other`, or something below `other`. The user and the transport do not count.
     #[must_use]
     pub fn is_within(&self, other: &Self) -> bool {
         self.path.starts_with(&other.path) && self.scope() == other.scope()
     }
 
-    /// Whether both name the same. The way to reach it does not count.
+    /// Whether both addresses name the same thing. The user and the transport do not count.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         self.path.len() == other.path.len() && self.is_within(other)
     }
 
-    /// A name as a part of the path of a URL.
+    /// Percent-encodes a name for the path of a URL.
     #[must_use]
     pub fn encoded(name: &str) -> String {
         match name {
-            // Servers and proxies would resolve these.
+            // Servers and proxies would resolve these names as a relative path.
             "." | ".." => name.replace('.', "%2E"),
-            _ => utf8_percent_encode(name, IN_NAME).to_string(),
+            _ => utf8_percent_encode(name, ESCAPED_IN_NAME).to_string(),
         }
     }
 }
 
+/// Splits `HOST[:PORT]`. The colons within the brackets of an IPv6 address do not begin a port.
 fn split_port(host: &str) -> (&str, Option<&str>) {
     match host.rsplit_once(':') {
         Some((name, port)) if !host.ends_with(']') => (name, Some(port)),
@@ -181,28 +202,32 @@ fn split_port(host: &str) -> (&str, Option<&str>) {
     }
 }
 
+/// Whether the text is a valid `HOST[:PORT]`.
 fn is_host(host: &str) -> bool {
     let (name, port) = split_port(host);
-    let is_name = match name.strip_prefix('[').and_then(|name| name.strip_suffix(']')) {
-        Some(inner) => inner.parse::<std::net::Ipv6Addr>().is_ok(),
-        None => !name.is_empty() && name.chars().all(|one| one.is_alphanumeric() || "-_.%".contains(one)),
+    let is_allowed = |character: char| character.is_alphanumeric() || "-_.%".contains(character);
+    let is_valid_name = match name.strip_prefix('[').and_then(|name| name.strip_suffix(']')) {
+        Some(ipv6) => ipv6.parse::<std::net::Ipv6Addr>().is_ok(),
+        None => !name.is_empty() && name.chars().all(is_allowed),
     };
-    is_name && port.is_none_or(|port| port.parse::<u16>().is_ok())
+    is_valid_name && port.is_none_or(|port| port.parse::<u16>().is_ok())
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}://", self.scheme)?;
         if let Some(user) = &self.user {
-            write!(f, "{}@", utf8_percent_encode(user, IN_NAME))?;
+            write!(f, "{}@", utf8_percent_encode(user, ESCAPED_IN_NAME))?;
         }
         f.write_str(&self.hosts)?;
         for name in &self.path {
-            write!(f, "/{}", utf8_percent_encode(name, IN_NAME))?;
+            write!(f, "/{}", utf8_percent_encode(name, ESCAPED_IN_NAME))?;
         }
         for (index, (name, value)) in self.options.iter().enumerate() {
-            let (name, value) = (utf8_percent_encode(name, IN_NAME), utf8_percent_encode(value, IN_VALUE));
-            write!(f, "{}{name}={value}", if index == 0 { '?' } else { '&' })?;
+            let separator = if index == 0 { '?' } else { '&' };
+            let name = utf8_percent_encode(name, ESCAPED_IN_NAME);
+            let value = utf8_percent_encode(value, ESCAPED_IN_VALUE);
+            write!(f, "{separator}{name}={value}")?;
         }
         Ok(())
     }
@@ -268,8 +293,9 @@ mod tests {
     #[test]
     fn an_option_that_chooses_readers_changes_what_is_named() {
         let at = |text| Address::parse(text).unwrap();
-        let (one, other) = (at("flink:///job?source=a"), at("flink:///job?source=b"));
-        assert!(!one.is_same(&other) && one.key() != other.key());
+        let first = at("flink:///job?source=a");
+        let second = at("flink:///job?source=b");
+        assert!(!first.is_same(&second) && first.key() != second.key());
         assert!(
             at("zookeeper://h/g?chroot=/kafka/").is_within(&at("zookeeper://h?chroot=kafka&bootstrap=b"))
         );

@@ -6,16 +6,19 @@ use crate::Address;
 
 const PREFIX: &str = "milepost_undo_";
 
-/// The name for the keeper of the reader with this index in a command. Each system accepts it.
+/// Returns the name for the keeper of the reader with this index in a command. Every system accepts such a name.
 #[must_use]
 pub fn name(now: Timestamp, index: usize) -> String {
     format!("{PREFIX}{}_{index}", now.0)
 }
 
-/// When the keeper at this address was made; `None` for any other address.
+/// Returns when the keeper at this address was made, or `None` if the address does not name a keeper.
 #[must_use]
+#[deprecated(note = "RENAME creation_time")]
 pub fn made(address: &Address) -> Option<Timestamp> {
     let (time, index) = address.name().strip_prefix(PREFIX)?.split_once('_')?;
-    index.parse::<usize>().ok()?;
+    if index.parse::<usize>().is_err() {
+        return None;
+    }
     time.parse().ok().map(Timestamp)
 }

@@ -31,16 +31,16 @@ impl Unit {
     }
 }
 
-/// How an amount relates to the true one.
+/// How an amount relates to the true amount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quality {
-    /// It is the true one.
+    /// The amount is the true amount.
     Exact,
-    /// The true one may be smaller.
+    /// The true amount may be smaller.
     AtMost,
-    /// The true one may be larger.
+    /// The true amount may be larger.
     AtLeast,
-    /// The true one may be smaller or larger. Only margins have this.
+    /// The true amount may be smaller or larger. Only margins have this quality.
     About,
 }
 
@@ -80,18 +80,24 @@ impl Measure {
         Self { amount, unit, quality: Quality::About }
     }
 
-    /// The amount in two lanes together: the longer time, or the sum. `None` for different units or opposite bounds.
+    /// Combines the amounts of two lanes: times give the longer time, and other units the sum.
+    /// Returns `None` for different units, and for two inexact amounts of different quality.
     #[must_use]
+    #[deprecated(note = "RENAME combined_with")]
     pub fn with(self, other: Self) -> Option<Self> {
+        if self.unit != other.unit {
+            return None;
+        }
         let quality = match (self.quality, other.quality) {
             (Quality::Exact, quality) | (quality, Quality::Exact) => quality,
-            (one, other) => (one == other).then_some(one)?,
+            (left, right) if left == right => left,
+            _ => return None,
         };
         let amount = match self.unit {
             Unit::Milliseconds => self.amount.max(other.amount),
             _ => self.amount.saturating_add(other.amount),
         };
-        (self.unit == other.unit).then_some(Self { amount, unit: self.unit, quality })
+        Some(Self { amount, unit: self.unit, quality })
     }
 }
 

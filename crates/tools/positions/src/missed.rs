@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 /// How far the deliveries of a reader have come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delivered {
-    /// The number of the last record that it was given.
+    /// The number of the last record that the reader was given.
     pub last: u64,
-    /// How many deliveries it has had, with repetitions.
+    /// How many deliveries the reader has had, including repeated ones.
     pub count: u64,
 }
 
@@ -22,25 +22,29 @@ pub struct Missed {
 }
 
 impl Missed {
-    /// Adds a look.
+    /// Adds the records that the reader has passed without a delivery since the previous look.
     pub fn note(&mut self, now: Delivered) {
         let Some(previous) = self.previous.replace(now) else { return };
 
-        // A move starts the count of deliveries again, and what it passes is no loss to retention.
+        // A move of the reader restarts its count of deliveries. The records that a move passes are not lost to retention.
         let Some(deliveries) = now.count.checked_sub(previous.count) else { return };
         let advance = now.last.saturating_sub(previous.last);
         self.passed = self.passed.saturating_add(advance.saturating_sub(deliveries));
     }
 
-    /// Counts from the last look on.
+    /// Forgets the records counted so far, and counts from the last look on.
     pub fn restart(&mut self) {
         self.passed = 0;
     }
 
-    /// A lower bound for all missed records, if the oldest record now has this number.
+    /// Returns a lower bound for all missed records. `start` is the number of the oldest record that the lane still has.
     #[must_use]
     pub fn total(&self, start: u64) -> u64 {
-        let gap = self.previous.map_or(0, |delivered| start.saturating_sub(delivered.last.saturating_add(1)));
+        let Some(delivered) = self.previous else { return self.passed };
+
+        // The records between the last delivery and the start are gone too, although the reader has not passed them yet.
+        let next = delivered.last.saturating_add(1);
+        let gap = start.saturating_sub(next);
         self.passed.saturating_add(gap)
     }
 }

@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Side {
-    /// It names the next record, as an offset of Kafka does.
+    /// The value names the next record, as an offset of Kafka does.
     Before,
-    /// It names the last record that is done.
+    /// The value names the last record that is done.
     After,
-    /// It names no record.
+    /// The value names no record.
     Between,
 }
 
@@ -22,12 +22,12 @@ pub enum Side {
 pub struct Place {
     /// The value in the system's own notation, such as `0/1BDE280`.
     pub text: String,
-    /// What it names.
+    /// Which record the text names.
     pub side: Side,
     /// Decimal numbers of any length that order the places of a lane; empty if the system has no order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     order: Vec<String>,
-    /// See [`Place::also`].
+    /// A second list of numbers for the same boundary, if the boundary lies between two segments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     alias: Vec<String>,
 }
@@ -39,9 +39,10 @@ impl Place {
         Self { text: text.into(), side, order: texts(order), alias: Vec::new() }
     }
 
-    /// Adds other numbers of the same boundary. The end of a segment is the start of the next one, but a look may know only one of
-    /// the two segments.
+    /// Adds a second list of numbers for the same boundary. The end of a segment is the start of the next segment, but a look may
+    /// know only one of the two segments.
     #[must_use]
+    #[deprecated(note = "RENAME with_alias")]
     pub fn also(self, order: impl IntoIterator<Item: ToString>) -> Self {
         let alias = texts(order);
         if alias == self.order { self } else { Self { alias, ..self } }
@@ -52,32 +53,37 @@ impl Place {
         Self { text: text.into(), side: Side::Between, order: Vec::new(), alias: Vec::new() }
     }
 
-    /// Its number, in a lane whose places are plain numbers. The difference of two is their distance.
+    /// Returns the number of the place, in a lane whose places are single numbers. The difference of two numbers is a distance.
     #[must_use]
     pub fn number(&self) -> Option<u64> {
         if let [only] = &self.order[..] { only.parse().ok() } else { None }
     }
 
-    /// Which of two places in a lane comes first, if that is known.
+    /// Returns which of two places in a lane comes first, or `None` if that is unknown.
     #[must_use]
     pub fn compare(&self, other: &Self) -> Option<Ordering> {
-        fn numbers(place: &Place) -> impl Iterator<Item = (usize, &str)> {
-            place
-                .order
-                .iter()
-                .map(|number| number.trim_start_matches('0'))
-                .map(|number| (number.len(), number))
-        }
+        // An opaque place has no order, but it equals a place with the same text.
         if self.order.is_empty() || other.order.is_empty() {
-            return (self.text == other.text).then_some(Ordering::Equal);
+            return if self.text == other.text { Some(Ordering::Equal) } else { None };
         }
-        let is_alias = |one: &Self, other: &Self| {
-            !one.alias.is_empty() && (one.alias == other.order || one.alias == other.alias)
-        };
-        if is_alias(self, other) || is_alias(other, self) {
+        if self.alias_matches(other) || other.alias_matches(self) {
             return Some(Ordering::Equal);
         }
-        Some(numbers(self).cmp(numbers(other)))
+        Some(self.sort_key().cmp(other.sort_key()))
+    }
+
+    /// Whether this place has an alias that is also the order or the alias of `other`.
+    fn alias_matches(&self, other: &Self) -> bool {
+        !self.alias.is_empty() && (self.alias == other.order || self.alias == other.alias)
+    }
+
+    /// Returns the numbers in a form that compares without parsing, because those of Kinesis fit no integer type.
+    /// Without leading zeros, the longer number is the larger, and numbers of equal length compare as texts.
+    fn sort_key(&self) -> impl Iterator<Item = (usize, &str)> {
+        self.order.iter().map(|number| {
+            let digits = number.trim_start_matches('0');
+            (digits.len(), digits)
+        })
     }
 }
 
@@ -87,7 +93,8 @@ fn texts(numbers: impl IntoIterator<Item: ToString>) -> Vec<String> {
 
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", if self.side == Side::After { "after " } else { "" }, self.text)
+        let prefix = if self.side == Side::After { "after " } else { "" };
+        write!(f, "{prefix}{}", self.text)
     }
 }
 
@@ -97,9 +104,9 @@ impl fmt::Display for Place {
 pub enum Start {
     /// At the oldest record.
     Earliest,
-    /// At the end, wherever that is when it starts.
+    /// At the end, wherever the end is when the reader starts.
     Latest,
-    /// Where its own configuration or another store says.
+    /// Where the reader's own configuration or another store says.
     Elsewhere,
 }
 
@@ -109,39 +116,41 @@ pub enum Start {
 pub enum Position {
     /// At this place.
     At(Place),
-    /// It has a policy, and the system's word for it, such as `TRIM_HORIZON`.
+    /// The reader has a policy instead of a place. The text is the system's word for the policy, such as `TRIM_HORIZON`.
     Policy(Start, String),
     /// The lane has ended, and the reader has read all of it.
     Finished,
-    /// It has no position.
+    /// The reader has no position.
     Never,
     /// The position is unknown, for this reason.
     Unknown(String),
 }
 
 impl Position {
-    /// The place, if it is one.
+    /// Returns the place, if the position is a place.
     #[must_use]
     pub fn place(&self) -> Option<&Place> {
         if let Self::At(place) = self { Some(place) } else { None }
     }
 
-    /// Which of two positions in a lane comes first, if that is known.
+    /// Returns which of two positions in a lane comes first, or `None` if that is unknown.
+    ///
+    /// The policy `Earliest` comes before every place, and `Finished` comes after every place.
     #[must_use]
     pub fn compare(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
-            (Self::At(one), Self::At(other)) => one.compare(other),
+            (Self::At(left), Self::At(right)) => left.compare(right),
             (Self::Unknown(_), _) | (_, Self::Unknown(_)) => None,
-            _ if self == other => Some(Ordering::Equal),
             (Self::Policy(Start::Earliest, _), Self::At(_) | Self::Finished)
             | (Self::At(_), Self::Finished) => Some(Ordering::Less),
             (Self::At(_) | Self::Finished, Self::Policy(Start::Earliest, _))
             | (Self::Finished, Self::At(_)) => Some(Ordering::Greater),
+            (left, right) if left == right => Some(Ordering::Equal),
             _ => None,
         }
     }
 
-    /// Whether both are known to be the same.
+    /// Whether both positions are known to be the same. An unknown position is not even the same as itself.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         self.compare(other) == Some(Ordering::Equal)

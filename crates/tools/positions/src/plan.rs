@@ -25,14 +25,14 @@ pub enum Target {
     Since(Timestamp),
     /// At the positions in the text of a file, in the system's own format.
     File(String),
-    /// Where it was.
+    /// At positions that a snapshot or a history has saved.
     Saved(Saved),
 }
 
 /// Why a plan must not be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obstacle {
-    /// What would remove it.
+    /// The kind, which tells what would remove the obstacle.
     pub kind: ObstacleKind,
     /// What is wrong, without a remedy.
     pub message: String,
@@ -47,9 +47,9 @@ pub enum ObstacleKind {
     BeyondEnd,
     /// A program reads.
     Active,
-    /// It needs [`Consent::recreate`].
+    /// The plan needs [`Consent::recreate`].
     Recreates,
-    /// It needs [`Consent::irreversible`].
+    /// The plan needs [`Consent::irreversible`].
     Irreversible,
 }
 
@@ -71,11 +71,11 @@ pub struct Step {
 /// What a reader will notice, with the amount if the system tells it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Nothing, and the lane is not written.
+    /// The reader notices nothing, and the lane is not written.
     Nothing,
-    /// It reads records again.
+    /// The reader reads records again.
     Replays(Option<Measure>),
-    /// It never reads some records.
+    /// The reader never reads some records.
     Skips(Option<Measure>),
     /// The position changes, in no known direction.
     Changes,
@@ -93,20 +93,46 @@ impl Step {
         };
         Self { lane: lane.to_owned(), from: from.clone(), to, effect, deletes: None }
     }
+
+    /// Returns the position of the step's lane in a look after the move, and whether the step has worked.
+    #[must_use]
+    pub fn read_back<'a>(&self, reader: &'a Reader) -> (&'a Position, bool) {
+        let position = position_in(reader, &self.lane);
+        let has_failed = reader.lane(&self.lane).is_some_and(|lane| self.has_failed_in(lane));
+        (position, !has_failed && position.is_same(&self.to))
+    }
+
+    /// Whether the lane shows a failure that its position alone would hide.
+    fn has_failed_in(&self, lane: &Lane) -> bool {
+        // A position that the system has given up still looks normal.
+        if matches!(lane.standing, PositionStatus::Invalid(_)) {
+            return true;
+        }
+
+        // A replay that keeps the position only brings back the records that were done out of order.
+        // Such a step has worked only if the lane has no holes left.
+        let replays_in_place = matches!(self.effect, Effect::Replays(_)) && self.from.is_same(&self.to);
+        let has_holes = match &lane.holes {
+            Holes::Impossible => false,
+            Holes::Open(count) => *count > 0,
+            Holes::Done(ranges) => !ranges.is_empty(),
+        };
+        replays_in_place && has_holes
+    }
 }
 
 /// Whether a move can be taken back, given its snapshot and its keeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Undo {
-    /// The reader then gets exactly the records that it would have got.
+    /// After the undo, the reader gets exactly the records that it would have got without the move.
     Exact,
-    /// The position comes back, but this does not: "3 acknowledged messages come again".
+    /// The position comes back, but something else does not. The text says what: "3 acknowledged messages come again".
     Partial(String),
-    /// It cannot, for this reason.
+    /// The move cannot be taken back, for this reason.
     Impossible(String),
 }
 
-/// A limit on the number of readers, which keepers count for.
+/// A limit on the number of readers. Keepers count towards the limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Room {
     /// What the limit belongs to, such as a server or a stream.
@@ -122,18 +148,18 @@ pub struct Room {
 pub struct Plan {
     /// A step for each lane.
     pub steps: Vec<Step>,
-    /// Whether it can be taken back.
+    /// Whether the move can be taken back.
     pub undo: Undo,
-    /// If the move needs a keeper: what that costs while it exists, such as "it holds all WAL from 0/1BDE088 on".
+    /// Set if the move needs a keeper. The text says what the keeper costs while it exists: "it holds all WAL from 0/1BDE088 on".
     pub keeper: Option<String>,
-    /// The limit that this keeper counts for, if it is known.
+    /// The limit that the keeper counts towards, if it is known.
     pub room: Option<Room>,
-    /// If the keeper of the restored positions may have the last copy of records: when it can go, and what it costs until then.
-    /// Otherwise the restore releases it.
+    /// Set if a restore must not release the keeper of the restored positions, because that keeper may have the last copy of records.
+    /// The text says when the keeper can go, and what it costs until then.
     pub keeper_stays: Option<String>,
-    /// If the reader must be deleted and created with another configuration: why, and what that changes.
+    /// Set if the reader must be deleted and created with another configuration. The text says why, and what changes.
     pub recreates: Option<String>,
-    /// Whether its undo must delete the reader and create it again, although the move itself need not.
+    /// Whether the undo must delete the reader and create it again, although the move itself need not.
     pub undo_recreates: bool,
     /// Whether a restore is known to bring all of the reader's records back, even if it stops short of the saved position.
     pub restores_all: bool,
@@ -179,21 +205,29 @@ impl Plan {
         }
     }
 
-    /// Refuses the plans of one command if their keepers do not fit together.
+    /// Refuses the plans of one command if their keepers together exceed a limit on the number of readers.
     ///
     /// # Errors
     /// The first limit that is too low.
     pub fn check_room<'a>(plans: impl IntoIterator<Item = &'a Self>) -> Result<(), Problem> {
-        let mut needed: BTreeMap<&str, (u64, &Room)> = BTreeMap::new();
-        for room in plans.into_iter().filter(|plan| plan.keeper.is_some()).flat_map(|plan| &plan.room) {
-            needed.entry(&room.scope).or_insert((0, room)).0 += 1;
+        let mut keepers_by_scope: BTreeMap<&str, (u64, &Room)> = BTreeMap::new();
+        for plan in plans {
+            if plan.keeper.is_some()
+                && let Some(room) = &plan.room
+            {
+                let (count, _) = keepers_by_scope.entry(&room.scope).or_insert((0, room));
+                *count += 1;
+            }
         }
-        match needed.into_values().find(|(count, room)| *count > room.free) {
-            None => Ok(()),
-            Some((count, Room { scope, setting, free })) => Err(Problem::other(format!(
-                "these moves need {count} keepers, but {setting} of {scope} leaves room for {free}"
-            ))),
+
+        for (count, Room { scope, setting, free }) in keepers_by_scope.into_values() {
+            if count > *free {
+                return Err(Problem::other(format!(
+                    "these moves need {count} keepers, but {setting} of {scope} leaves room for {free}"
+                )));
+            }
         }
+        Ok(())
     }
 
     /// The steps that write something.
@@ -201,13 +235,13 @@ impl Plan {
         self.steps.iter().filter(|step| step.effect != Effect::Nothing)
     }
 
-    /// Whether it writes nothing.
+    /// Whether the plan writes nothing.
     #[must_use]
     pub fn is_noop(&self) -> bool {
         self.changes().next().is_none()
     }
 
-    /// The plan if no snapshot is saved, and therefore no keeper is made.
+    /// Returns the plan for a move that saves no snapshot. Such a move has no undo, and therefore makes no keeper.
     #[must_use]
     pub fn without_snapshot(self) -> Self {
         Self { undo: Undo::Impossible("--no-snapshot saves nothing for it".to_owned()), keeper: None, ..self }
@@ -226,19 +260,25 @@ impl Plan {
         }
     }
 
-    /// A restore goes only as far as the system still has the data. This is the problem if the plan stops short of a saved position.
+    /// Returns a problem if a restore stops short of a saved position, because the system no longer has the data that far back.
     #[must_use]
     pub fn shortfall(&self, target: &Target) -> Option<Problem> {
         let Target::Saved(saved) = target else { return None };
-        self.steps.iter().find_map(|step| {
-            let wanted = &saved.lane(&step.lane)?.position;
-            (!self.restores_all && step.to.compare(wanted) == Some(Ordering::Greater)).then(|| {
-                Problem::other(format!(
+        if self.restores_all {
+            return None;
+        }
+
+        for step in &self.steps {
+            let Some(saved_lane) = saved.lane(&step.lane) else { continue };
+            let wanted = &saved_lane.position;
+            if step.to.compare(wanted) == Some(Ordering::Greater) {
+                return Some(Problem::other(format!(
                     "{} cannot go back to the saved position ({wanted}), only to {}; any records in between are gone",
                     step.lane, step.to
-                ))
-            })
-        })
+                )));
+            }
+        }
+        None
     }
 
     /// Refuses a plan that is wrong in any system, even if the system would accept it.
@@ -247,15 +287,20 @@ impl Plan {
     /// The first reason.
     pub fn check(&self, reader: &Reader, consent: Consent) -> Result<(), Obstacle> {
         let refuse = |kind, message| Err(Obstacle { kind, message });
+        if self.is_noop() {
+            return Ok(());
+        }
+
         for step in self.changes() {
-            let lane = reader.lane(&step.lane);
             if let Position::Unknown(why) = &step.from {
                 return refuse(
                     ObstacleKind::Unknown,
                     format!("the position in {} is unknown, so it cannot be saved: {why}", step.lane),
                 );
             }
-            if let Some((to, end)) = step.to.place().zip(lane.and_then(|lane| lane.end.get()))
+            if let Some(to) = step.to.place()
+                && let Some(lane) = reader.lane(&step.lane)
+                && let Some(end) = lane.end.get()
                 && to.compare(end) == Some(Ordering::Greater)
             {
                 return refuse(
@@ -267,84 +312,80 @@ impl Plan {
                 );
             }
         }
-        if self.is_noop() {
-            return Ok(());
-        }
-        match &reader.activity {
-            _ if self.skip_method() == Some(SkipMethod::CloseFirst) => {}
-            Activity::Active(who) => return refuse(ObstacleKind::Active, who.clone()),
-            Activity::Unknown(why) => {
-                return refuse(
-                    ObstacleKind::Unknown,
-                    format!("cannot tell whether a program reads it: {why}"),
-                );
+
+        // A request that closes the first open message names that message, so it is safe while a program reads.
+        let needs_idle_reader = self.skip_method() != Some(SkipMethod::CloseFirst);
+        if needs_idle_reader {
+            match &reader.activity {
+                Activity::Active(who) => return refuse(ObstacleKind::Active, who.clone()),
+                Activity::Unknown(why) => {
+                    return refuse(
+                        ObstacleKind::Unknown,
+                        format!("cannot tell whether a program reads it: {why}"),
+                    );
+                }
+                Activity::Idle | Activity::SeemsIdle | Activity::Absent => {}
             }
-            Activity::Idle | Activity::SeemsIdle | Activity::Absent => {}
         }
-        match (&self.recreates, &self.undo) {
-            (Some(why), _) if !consent.recreate => refuse(ObstacleKind::Recreates, why.clone()),
-            (_, Undo::Impossible(why)) if !consent.irreversible => {
-                refuse(ObstacleKind::Irreversible, format!("this move cannot be undone: {why}"))
-            }
-            _ => Ok(()),
+
+        if let Some(why) = &self.recreates
+            && !consent.recreate
+        {
+            return refuse(ObstacleKind::Recreates, why.clone());
         }
+        if let Undo::Impossible(why) = &self.undo
+            && !consent.irreversible
+        {
+            return refuse(ObstacleKind::Irreversible, format!("this move cannot be undone: {why}"));
+        }
+        Ok(())
     }
 
-    /// The positions that the plan writes, so that a restore can finish an interrupted move.
+    /// Returns the positions that the plan writes, so that a restore of them can finish an interrupted move.
     #[must_use]
     pub fn targets(&self, reader: &Reader) -> Saved {
-        let lane = |step: &Step| SavedLane {
+        let lanes = self.changes().map(|step| SavedLane {
             name: step.lane.clone(),
             source: reader.lane(&step.lane).and_then(|lane| lane.source.clone()),
             position: step.to.clone(),
             done: Vec::new(),
             native: serde_json::Value::Null,
-        };
-        Saved { lanes: self.changes().map(lane).collect(), is_partial: true, ..Saved::of(reader) }
+        });
+        Saved { lanes: lanes.collect(), is_partial: true, ..Saved::of(reader) }
     }
 
-    /// The first lane of the plan that is no longer where the plan found it.
+    /// Returns the first step whose lane has changed since the plan was made. `reader` is from a look just before the move.
     #[must_use]
     pub fn outdated_by(&self, reader: &Reader) -> Option<&Step> {
-        let has_other_holes = |lane: &Lane| matches!(self.skip_method(), Some(SkipMethod::CloseLater { open }) if lane.holes != Holes::Open(open));
-        self.changes().find(|step| {
-            !position_in(reader, &step.lane).is_same(&step.from)
-                || reader.lane(&step.lane).is_some_and(has_other_holes)
-        })
+        self.changes().find(|step| self.is_outdated(step, reader))
     }
 
-    /// How it skips a record, if it is such a plan.
+    fn is_outdated(&self, step: &Step, reader: &Reader) -> bool {
+        if !position_in(reader, &step.lane).is_same(&step.from) {
+            return true;
+        }
+
+        // The skip of a later message leaves the position alone, so such a plan also rests on the number of open messages.
+        let Some(SkipMethod::CloseLater { open }) = self.skip_method() else { return false };
+        reader.lane(&step.lane).is_some_and(|lane| lane.holes != Holes::Open(open))
+    }
+
+    /// Returns how the plan skips a record, or `None` if the plan is no skip.
     #[must_use]
     pub fn skip_method(&self) -> Option<SkipMethod> {
         self.skip.as_ref().map(|skip| skip.method)
     }
 
-    /// As [`Step::read_back`], also for a skip.
+    /// Returns the position of a step's lane in a look after the move, and whether the step has worked.
+    /// Unlike [`Step::read_back`], it also judges the skip of a record, which need not end at the step's target.
     #[must_use]
     pub fn read_back<'a>(&self, step: &Step, reader: &'a Reader) -> (&'a Position, bool) {
-        match self.skip_method().zip(reader.lane(&step.lane)) {
-            Some((method, lane)) => (&lane.position, method.has_worked(step, lane)),
-            None => step.read_back(reader),
+        if let Some(method) = self.skip_method()
+            && let Some(lane) = reader.lane(&step.lane)
+        {
+            return (&lane.position, method.has_worked(step, lane));
         }
-    }
-}
-
-impl Step {
-    /// The position of the step's lane in a later look, and whether the step has landed.
-    #[must_use]
-    pub fn read_back<'a>(&self, reader: &'a Reader) -> (&'a Position, bool) {
-        let found = position_in(reader, &self.lane);
-        // A step that keeps the position only brings back the ranges that were done.
-        let is_in_place = matches!(self.effect, Effect::Replays(_)) && self.from.is_same(&self.to);
-        let has_failed = |lane: &Lane| {
-            let has_holes = match &lane.holes {
-                Holes::Impossible => false,
-                Holes::Open(count) => *count > 0,
-                Holes::Done(ranges) => !ranges.is_empty(),
-            };
-            matches!(lane.standing, PositionStatus::Invalid(_)) || (is_in_place && has_holes)
-        };
-        (found, !reader.lane(&self.lane).is_some_and(has_failed) && found.is_same(&self.to))
+        step.read_back(reader)
     }
 }
 
@@ -355,22 +396,26 @@ impl Target {
     /// The first such lane.
     pub fn check(&self, reader: &Reader) -> Result<(), Problem> {
         let Self::Saved(saved) = self else { return Ok(()) };
-        for then in &saved.lanes {
-            let now = reader.lane(&then.name).and_then(|lane| lane.source.as_ref());
-            if let Some((old, new)) = then.source.as_ref().zip(now).filter(|(old, new)| old != new) {
+        for saved_lane in &saved.lanes {
+            let name = &saved_lane.name;
+            if let Some(old) = &saved_lane.source
+                && let Some(lane) = reader.lane(name)
+                && let Some(new) = &lane.source
+                && old != new
+            {
                 return Err(Problem::other(format!(
-                    "{} was replaced since the position was saved ({old} then, {new} now), so the position would mean other records; choose a new one",
-                    then.name
+                    "{name} was replaced since the position was saved ({old} then, {new} now), so the position would mean other records; choose a new one"
                 )));
             }
-            if let Position::Unknown(why) = &then.position {
-                return Err(Problem::other(format!("the saved position in {} is unknown: {why}", then.name)));
+            if let Position::Unknown(why) = &saved_lane.position {
+                return Err(Problem::other(format!("the saved position in {name} is unknown: {why}")));
             }
         }
         Ok(())
     }
 }
 
+/// Returns the reader's position in a lane, which is [`Position::Never`] if the reader lacks the lane.
 fn position_in<'a>(reader: &'a Reader, lane: &str) -> &'a Position {
     reader.lane(lane).map_or(&Position::Never, |lane| &lane.position)
 }

@@ -21,7 +21,7 @@ pub enum Cause {
     Other,
 }
 
-/// A problem. Its words name the wrong value, then say what to do. They never contain a secret.
+/// A problem. Its message names the wrong value, then says what to do. The message never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// Its kind.
@@ -56,7 +56,7 @@ impl Problem {
         Self { cause: Cause::Other, message: message.into() }
     }
 
-    /// Puts what the problem is about before its words.
+    /// Puts the subject of the problem before its message.
     #[must_use]
     pub fn about(self, subject: impl fmt::Display) -> Self {
         Self { message: format!("{subject}: {}", self.message), ..self }

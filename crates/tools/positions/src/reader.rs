@@ -17,18 +17,24 @@ pub struct Listing {
     pub readers: Vec<Reader>,
     /// Facts about the server, or about sources without readers.
     pub native: Native,
-    /// Why readers may be missing. A reader that is absent from a listing without such problems does not exist.
+    /// Why readers may be missing. If this list is empty, a reader that the listing lacks does not exist.
     pub missing: Vec<Problem>,
     /// Why other facts are missing, such as settings that need more rights.
     pub unseen: Vec<Problem>,
 }
 
 impl Listing {
-    /// A complete listing.
+    /// Creates a listing that lacks nothing.
     #[must_use]
     pub fn new(system: &'static str, address: &Address, readers: Vec<Reader>) -> Self {
-        let (missing, unseen) = (Vec::new(), Vec::new());
-        Self { system, address: address.clone(), readers, native: Native::default(), missing, unseen }
+        Self {
+            system,
+            address: address.clone(),
+            readers,
+            native: Native::default(),
+            missing: Vec::new(),
+            unseen: Vec::new(),
+        }
     }
 
     /// The reader with this address.
@@ -69,26 +75,35 @@ impl Reader {
         self.lanes.iter().find(|lane| lane.name == name)
     }
 
-    /// The lag over all lanes, in each unit that all of them have. A finished lane has none.
+    /// Returns the total lag of the lanes that are not finished, in each unit that all of these lanes have.
     #[must_use]
     pub fn lag(&self) -> Vec<Measure> {
-        let lanes = || self.lanes.iter().filter(|lane| lane.position != Position::Finished);
-        let total =
-            |first: &Measure| lanes().skip(1).try_fold(*first, |sum, lane| sum.with(lane.lag_in(sum.unit)?));
-        lanes().take(1).flat_map(|lane| &lane.lag).filter_map(total).collect()
+        let unfinished: Vec<&Lane> =
+            self.lanes.iter().filter(|lane| lane.position != Position::Finished).collect();
+        let Some((first, others)) = unfinished.split_first() else { return Vec::new() };
+        first.lag.iter().filter_map(|lag| add_lags(*lag, others)).collect()
     }
+}
+
+/// Adds the lags of the lanes to `total`. Returns `None` if a lane has no lag in that unit, or the bounds do not fit together.
+fn add_lags(mut total: Measure, lanes: &[&Lane]) -> Option<Measure> {
+    for lane in lanes {
+        let lag = lane.lag_in(total.unit)?;
+        total = total.with(lag)?;
+    }
+    Some(total)
 }
 
 /// Whether a program reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Activity {
-    /// One does. The words name it, and say how to stop it if that is not obvious: "process 4711 (pg_recvlogical) reads it".
+    /// A program reads. The text names the program, and says how to stop it if that is not obvious: "process 4711 (pg_recvlogical) reads it".
     Active(String),
-    /// The system says that none does.
+    /// The system says that no program reads.
     Idle,
-    /// The system cannot tell, but there is no sign of one.
+    /// The system cannot tell, but there is no sign of a program.
     SeemsIdle,
-    /// It is unknown, for this reason.
+    /// The activity is unknown, for this reason.
     Unknown(String),
     /// The reader does not exist.
     Absent,
@@ -126,9 +141,9 @@ pub struct Lane {
     pub end: Known<Place>,
     /// Whether the position is usable.
     pub standing: PositionStatus,
-    /// What waits, in each unit that the system tells; the most useful first. Empty if it is unknown.
+    /// The unread data, in each unit that the system tells, with the most useful unit first. Empty if the lag is unknown.
     pub lag: Vec<Measure>,
-    /// Whether the reader should take what waits.
+    /// Whether the reader is expected to work on its lag.
     pub due: Due,
     /// A number that rises each time the reader fails and tries again, if the system shows that.
     pub failure_count: Option<i64>,
@@ -136,7 +151,7 @@ pub struct Lane {
     pub offered_count: Option<i64>,
     /// The limits that would cost the reader something.
     pub margins: Vec<Margin>,
-    /// Whether a limit that this look has not measured may cost it records.
+    /// Whether the reader may lose records to a limit that this look has not measured.
     pub has_unknown_margin: bool,
     /// The bytes that the system keeps because of this position.
     pub kept_bytes: Option<u64>,
@@ -188,24 +203,25 @@ impl Lane {
 /// Whether a lag is work for its reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Due {
-    /// It is.
+    /// The reader should read the lag now.
     Now,
-    /// The lag may have nothing for this reader, and not every reader passes such data.
+    /// The lag may have nothing for this reader, and not every reader moves its position past such data.
     Perhaps,
-    /// The system holds it back on purpose, as in a pause or a delay.
+    /// The system holds the records back on purpose, as in a pause or a delay.
     Later,
 }
 
-/// What tells a reader from an earlier one of its name, and reading from skipping. Each place of the lane is the number of a record.
+/// The facts that tell a reader from an earlier reader of the same name, and reading from skipping.
+/// In a lane with a tally, each place is the number of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tally {
     /// When the reader was created, by the server's clock.
     pub created_ms: i64,
-    /// How many records it was given. `None` if it is not meant to get all that an earlier reader has left.
+    /// How many records the reader was given. `None` if it is not meant to get all that an earlier reader has left.
     pub deliveries: Option<u64>,
-    /// What selects its records.
+    /// The filter that selects the reader's records.
     pub filter: String,
-    /// Whether each number is a record for it.
+    /// Whether each number in the lane is a record for this reader.
     pub is_dense: bool,
 }
 
@@ -216,7 +232,7 @@ pub enum Known<T> {
     Is(T),
     /// The system has no such thing.
     NotInThisSystem,
-    /// It is unknown, for this reason.
+    /// The fact is unknown, for this reason.
     Unknown(String),
 }
 
@@ -230,7 +246,7 @@ impl<T> Known<T> {
 /// Records after the position that were delivered, and finished out of order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Holes {
-    /// The system keeps none.
+    /// The system does not track records after the position.
     Impossible,
     /// This many delivered messages are not acknowledged. The system does not tell which.
     Open(u64),
@@ -243,15 +259,15 @@ pub enum Holes {
 pub enum PositionStatus {
     /// The reader can go on there.
     Within,
-    /// Unread records were deleted. With [`crate::Quality::AtMost`], they may have been none that the reader wants.
+    /// Unread records were deleted. With [`crate::Quality::AtMost`], it is possible that none of them was meant for this reader.
     BelowStart(Option<Measure>),
-    /// It is after the newest record.
+    /// The position is after the newest record.
     BeyondEnd,
     /// The system has given the position up, for this reason.
     Invalid(String),
     /// The lane no longer exists.
     Gone,
-    /// It could not be compared with the data.
+    /// The position could not be compared with the data.
     Unchecked,
 }
 
@@ -314,22 +330,24 @@ impl Loss {
     }
 }
 
-/// Fields that only one system has, as a JSON object. Output and snapshots contain them, so they hold no login. They can hold users' free text, such as the metadata of a NATS consumer.
+/// Fields that only one system has, as a JSON object. Output and snapshots contain these fields, so they hold no login.
+/// They can hold users' free text, such as the metadata of a NATS consumer.
 ///
-/// It is kept as text, which takes a tenth of the memory of a tree.
+/// The object is kept as text, which takes a tenth of the memory of a tree.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Native(Option<Box<str>>);
 
 impl Native {
-    /// The fields of an adapter's own struct.
+    /// Stores the fields of an adapter's own struct.
     ///
     /// # Panics
     /// If the type has no form in JSON.
+    #[deprecated(note = "RENAME from_facts")]
     pub fn of(facts: &impl Serialize) -> Self {
         Self(Some(serde_json::to_string(facts).expect("facts are plain data").into()))
     }
 
-    /// The adapter's struct again. `None` if there are no fields, or those of another type.
+    /// Reads the adapter's struct back. Returns `None` if there are no fields, or they belong to another type.
     #[must_use]
     pub fn get<T: DeserializeOwned>(&self) -> Option<T> {
         serde_json::from_str(self.0.as_ref()?).ok()

@@ -26,13 +26,13 @@ pub struct Record {
 /// What a reader has done with a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// It is before the position, or known to be acknowledged.
+    /// The record is before the position, or known to be acknowledged.
     Read,
-    /// It is the first one that is not.
+    /// The record is the first that is not read.
     Next,
-    /// It was delivered, and the system does not tell whether it is acknowledged.
+    /// The record was delivered, and the system does not tell whether it is acknowledged.
     Delivered,
-    /// It comes later.
+    /// The record comes later.
     Ahead,
 }
 
@@ -52,52 +52,53 @@ impl Progress {
 /// How many records of each lane to read.
 #[derive(Clone, Copy, Debug)]
 pub struct Window {
-    /// Before the position.
+    /// The number of records before the position.
     pub before: u32,
-    /// From the position on.
+    /// The number of records from the position on.
     pub after: u32,
 }
 
 /// The records in a window.
 #[derive(Clone, Debug, Default)]
 pub struct Excerpt {
-    /// By lane, in the order in which the reader gets them.
+    /// The records, by lane, in the order in which the reader gets them.
     pub records: Vec<Record>,
     /// What else the user should know.
     pub notes: Vec<String>,
 }
 
-/// The part of a plan that passes over one record, and leaves finished ones finished.
+/// The part of a plan that passes over one record, and does not repeat the later records that are finished.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Skip {
-    /// Its place.
+    /// The place of the record.
     pub offset: String,
     /// The record, or all of its batch.
     pub records: Vec<Record>,
-    /// How it is done.
+    /// How the record is skipped.
     pub method: SkipMethod,
 }
 
 /// How a record is skipped, and what shows that it was.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SkipMethod {
-    /// The position moves to the planned one.
+    /// The position moves to the target of the step.
     Move,
     /// The first open message is closed, and the position moves at least past it. The request names the message, so a program may read meanwhile.
     CloseFirst,
     /// A later message is closed. The position stays, and one message less is open.
     CloseLater {
-        /// How many are open before.
+        /// How many messages are open before the skip.
         open: u64,
     },
 }
 
 impl SkipMethod {
+    /// Whether a lane, as read after the skip, shows that the record was skipped.
     pub(crate) fn has_worked(self, step: &Step, lane: &Lane) -> bool {
         match self {
             Self::Move => lane.position.is_same(&step.to),
             Self::CloseFirst => lane.position.compare(&step.to).is_some_and(std::cmp::Ordering::is_ge),
-            Self::CloseLater { open } => matches!(lane.holes, Holes::Open(now) if now < open),
+            Self::CloseLater { open } => matches!(lane.holes, Holes::Open(open_now) if open_now < open),
         }
     }
 }

@@ -17,10 +17,10 @@ pub struct Saved {
     /// Whether only some lanes were saved.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_partial: bool,
-    /// Whether the move for which it was saved is known to have left this reader alone.
+    /// Whether the move that saved these positions is known to have left this reader alone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unmoved: bool,
-    /// Whether a record was skipped next. That can leave the position where it is, so a restore must write it even then.
+    /// Whether these positions were saved for a skip. A skip can leave the position where it is, so a restore must write an equal position too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_before_skip: bool,
     /// The name of the keeper that was made at these positions. It may have been released.
@@ -36,12 +36,12 @@ pub struct Saved {
 pub struct SavedLane {
     /// The name of the lane.
     pub name: String,
-    /// What identified its data.
+    /// What identified the lane's data, such as the id of a topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
     /// The position.
     pub position: Position,
-    /// The ranges after it that were done.
+    /// The ranges after the position that were done.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub done: Vec<String>,
     /// The lane's own fields. A history has none.
@@ -50,20 +50,21 @@ pub struct SavedLane {
 }
 
 impl Saved {
-    /// All that a restore may need.
+    /// Saves all that a restore may need: the positions, the ranges that are done, and the system's own fields.
     #[must_use]
+    #[deprecated(note = "RENAME from_reader")]
     pub fn of(reader: &Reader) -> Self {
         let mut saved = Self { native: reader.native.json(), ..Self::positions_of(reader) };
-        for (saved, lane) in saved.lanes.iter_mut().zip(&reader.lanes) {
-            saved.native = lane.native.json();
+        for (saved_lane, lane) in saved.lanes.iter_mut().zip(&reader.lanes) {
+            saved_lane.native = lane.native.json();
             if let Holes::Done(ranges) = &lane.holes {
-                saved.done.clone_from(ranges);
+                saved_lane.done.clone_from(ranges);
             }
         }
         saved
     }
 
-    /// Only the positions and their sources.
+    /// Saves only the positions and their sources, as a history does.
     #[must_use]
     pub fn positions_of(reader: &Reader) -> Self {
         let lanes = reader.lanes.iter().map(|lane| SavedLane {
@@ -76,8 +77,9 @@ impl Saved {
         Self::of_lanes(&reader.address, lanes.collect())
     }
 
-    /// A reader of which only these lanes are known, which are all that it had.
+    /// Describes a reader that had exactly these lanes, and of which nothing else is known.
     #[must_use]
+    #[deprecated(note = "RENAME from_lanes")]
     pub fn of_lanes(address: &Address, lanes: Vec<SavedLane>) -> Self {
         Self {
             address: address.clone(),
@@ -106,28 +108,46 @@ pub struct Difference {
     pub old: Position,
     /// The newer position.
     pub new: Position,
-    /// Whether they belong to different data, and cannot be compared.
+    /// Whether the two positions belong to different data, and cannot be compared.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_other_source: bool,
 }
 
-/// Compares two states of a reader. A reader that does not exist has no lanes.
+/// Returns the lanes that differ between two states of a reader, ordered by name. A reader that does not exist has no lanes.
 #[must_use]
 pub fn differences(old: &[SavedLane], new: &[SavedLane]) -> Vec<Difference> {
-    let mut pairs: BTreeMap<&str, [Option<&SavedLane>; 2]> = BTreeMap::new();
-    for (side, lanes) in [old, new].into_iter().enumerate() {
-        lanes.iter().for_each(|lane| pairs.entry(&lane.name).or_default()[side] = Some(lane));
+    let mut pairs: BTreeMap<&str, LanePair<'_>> = BTreeMap::new();
+    for lane in old {
+        pairs.entry(&lane.name).or_default().old = Some(lane);
     }
-    let difference = |(name, pair): (&str, [Option<&SavedLane>; 2])| {
-        let [old_source, new_source] = pair.map(|lane| lane.and_then(|lane| lane.source.as_ref()));
-        let is_other_source = old_source.zip(new_source).is_some_and(|(old, new)| old != new);
-        let [old, new] = pair.map(|lane| lane.map_or(Position::Never, |lane| lane.position.clone()));
-        (is_other_source || !old.is_same(&new)).then(|| Difference {
-            lane: name.to_owned(),
-            old,
-            new,
-            is_other_source,
-        })
-    };
-    pairs.into_iter().filter_map(difference).collect()
+    for lane in new {
+        pairs.entry(&lane.name).or_default().new = Some(lane);
+    }
+    pairs.into_iter().filter_map(|(name, pair)| pair.difference(name)).collect()
+}
+
+/// The lanes of one name in an older and a newer state of a reader.
+#[derive(Default)]
+struct LanePair<'a> {
+    old: Option<&'a SavedLane>,
+    new: Option<&'a SavedLane>,
+}
+
+impl LanePair<'_> {
+    fn difference(&self, name: &str) -> Option<Difference> {
+        let old = self.old.map_or(Position::Never, |lane| lane.position.clone());
+        let new = self.new.map_or(Position::Never, |lane| lane.position.clone());
+        let is_other_source = self.is_other_source();
+        if !is_other_source && old.is_same(&new) {
+            return None;
+        }
+        Some(Difference { lane: name.to_owned(), old, new, is_other_source })
+    }
+
+    /// Whether both sources are known, and differ.
+    fn is_other_source(&self) -> bool {
+        let Some(SavedLane { source: Some(old), .. }) = self.old else { return false };
+        let Some(SavedLane { source: Some(new), .. }) = self.new else { return false };
+        old != new
+    }
 }

@@ -1,7 +1,7 @@
 //! The history of readers that a recorder polls.
 //!
-//! A [`Tracker`] compares each look with the one before, and gives [`Note`]s for the three logs of the crate `history`. A note needs no
-//! other one: a sample has all positions of its reader.
+//! A [`Tracker`] compares each look with the previous look, and gives [`Note`]s for the three logs of the crate `history`.
+//! Each note can be read alone: a sample has all positions of its reader.
 
 mod recreation;
 #[cfg(test)]
@@ -23,7 +23,7 @@ pub struct Note {
     pub time_ms: i64,
     /// The reader; for a gap or a heartbeat, the address that was polled.
     pub address: Address,
-    /// What it says.
+    /// The content of the note.
     pub what: What,
 }
 
@@ -39,16 +39,16 @@ pub enum What {
     Gap(i64),
     /// Positions changed in another way than forward.
     Change {
-        /// How.
+        /// The way in which the positions changed.
         kind: Change,
-        /// When the reader last had the positions before.
+        /// The time of the last look that showed the old positions.
         previous_ms: i64,
-        /// These positions, in all lanes.
+        /// The old positions, in all lanes.
         before: Vec<SavedLane>,
         /// The lanes that changed in this way.
         differences: Vec<Difference>,
     },
-    /// A rule found a loss. A later note with the same id has the last words about it.
+    /// A rule found a loss. If the loss grows, a later note with the same id has the final message.
     Loss(Loss),
 }
 
@@ -65,19 +65,21 @@ pub enum Change {
 }
 
 impl Note {
-    /// Whether a reader was created again. That is stored as a removal that has the new places, because release 0.1.2 refuses a history
-    /// with an unknown kind of change.
+    /// Whether the note says that a reader was created again. A recreation is stored as a removal that has the new places, because
+    /// release 0.1.2 refuses a history with an unknown kind of change.
     #[must_use]
     pub fn is_recreation(&self) -> bool {
-        matches!(&self.what, What::Change { kind: Change::Removal, differences, .. }
-            if differences.iter().any(|one| one.new.place().is_some()))
+        let What::Change { kind: Change::Removal, differences, .. } = &self.what else { return false };
+        differences.iter().any(|difference| difference.new.place().is_some())
     }
 
-    /// The name of its kind in tables and JSON.
+    /// The name of the note's kind in tables and JSON.
     #[must_use]
     pub fn kind(&self) -> &'static str {
+        if self.is_recreation() {
+            return "recreation";
+        }
         match self.what {
-            _ if self.is_recreation() => "recreation",
             What::Sample(_) => "progress",
             What::Heartbeat => "heartbeat",
             What::Gap(_) => "gap",
@@ -88,27 +90,29 @@ impl Note {
         }
     }
 
-    /// A short name, which is the same each time that a history is read.
+    /// Returns a short id, which is the same each time that a history is read.
     #[must_use]
     pub fn id(&self) -> String {
-        let detail = if let What::Loss(loss) = &self.what {
-            format!("{} {:?}", loss.rule, loss.lane)
-        } else {
-            String::new()
+        // One look can find several losses of a reader, which differ in their rule or lane.
+        let detail = match &self.what {
+            What::Loss(loss) => format!("{} {:?}", loss.rule, loss.lane),
+            _ => String::new(),
         };
         id_of(&format!("{} {} {} {detail}", self.address.key(), self.time_ms, self.kind()))
     }
 
-    /// Whether it concerns something at or below an address. A gap also concerns all below its own address.
+    /// Whether the note is about something at or below an address.
     #[must_use]
     pub fn concerns(&self, address: &Address) -> bool {
-        self.address.is_within(address)
-            || (matches!(self.what, What::Gap(_) | What::Heartbeat) && address.is_within(&self.address))
+        // Gaps and heartbeats have the address that was polled, and apply to every reader below that address.
+        let is_about_poll = matches!(self.what, What::Gap(_) | What::Heartbeat);
+        self.address.is_within(address) || (is_about_poll && address.is_within(&self.address))
     }
 }
 
-/// The id of an event that a text identifies.
+/// Returns the id of an event: a checksum of the text that identifies the event.
 #[must_use]
+#[deprecated(note = "RENAME event_id")]
 pub fn id_of(text: &str) -> String {
     format!("{:08x}", crc32c::crc32c(text.as_bytes()))
 }
@@ -123,17 +127,19 @@ pub fn seal<'a>(
     server: &str,
     notes: impl IntoIterator<Item = &'a Note>,
 ) -> Result<Vec<Chunk>, Problem> {
-    let encode = |note: &Note| {
-        let (name, json) = (note.address.key(), serde_json::to_vec(note).expect("a note is plain data"));
-        match name.len() + json.len() {
-            ..=NOTE_BYTES_MAX => Ok((name, json)),
-            _ => Err(Problem::other(format!(
+    let mut encoded = Vec::new();
+    for note in notes {
+        let key = note.address.key();
+        let json = serde_json::to_vec(note).expect("a note is plain data");
+        if key.len() + json.len() > NOTE_BYTES_MAX {
+            return Err(Problem::other(format!(
                 "{}: its positions have more than {NOTE_BYTES_MAX} bytes",
                 note.address
-            ))),
+            )));
         }
-    };
-    Ok(seal_notes(tier, written, server, notes.into_iter().map(encode).collect::<Result<Vec<_>, _>>()?))
+        encoded.push((key, json));
+    }
+    Ok(seal_notes(tier, written, server, encoded))
 }
 
 /// Visits the notes of a chunk that concern an address.
@@ -142,13 +148,16 @@ pub fn seal<'a>(
 /// If the chunk is damaged, or about another server.
 pub fn read(chunk: &[u8], address: &Address, mut visit: impl FnMut(Note)) -> Result<(), FormatError> {
     let key = address.key();
-    for_each_note(chunk, &address.server(), |name, json| {
-        if name.starts_with(&key) || key.starts_with(name) {
-            let note: Note =
-                serde_json::from_slice(json).map_err(|_| FormatError::Damaged("a note cannot be decoded"))?;
-            if note.concerns(address) {
-                visit(note);
-            }
+    for_each_note(chunk, &address.server(), |note_key, json| {
+        // Only a note at, below or above the address can concern it, so other notes are not decoded.
+        let is_related = note_key.starts_with(&key) || key.starts_with(note_key);
+        if !is_related {
+            return Ok(());
+        }
+        let note: Note =
+            serde_json::from_slice(json).map_err(|_| FormatError::Damaged("a note cannot be decoded"))?;
+        if note.concerns(address) {
+            visit(note);
         }
         Ok(())
     })

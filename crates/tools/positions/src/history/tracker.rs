@@ -1,4 +1,7 @@
 //! Decides what each look adds to a history.
+//!
+//! The history has three logs. The log of events gets every change that is not progress, every loss and every gap, at once.
+//! The fine and the coarse log get samples of the positions, at most one for each reader and interval.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -7,21 +10,22 @@ use milepost_history::Tier;
 use milepost_model::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::recreation::{Backlog, Former};
+use super::recreation::{Backlog, DeletedReader};
 use super::{Change, Note, What};
+use crate::rules::without_keepers;
 use crate::{
-    Address, Difference, Lane, Listing, Measure, Missed, Place, Position, PositionStatus, Reader, Saved,
-    SavedLane, differences, keeper,
+    Address, Difference, Listing, Measure, Missed, Place, Position, PositionStatus, Reader, Saved, SavedLane,
+    differences,
 };
 
 const HOUR_MS: i64 = 3_600_000;
-/// The logs of samples, and how often each gets a sample of a reader that has not moved. That is less than its `lookback_ms`.
-const SAMPLED: [(Tier, i64); 2] = [(Tier::Coarse, 24 * HOUR_MS), (Tier::Fine, HOUR_MS)];
+/// How often each log gets a sample of a reader that has not moved. Each interval is less than the `lookback_ms` of its log.
+const UNMOVED_INTERVALS: SampleIntervals = SampleIntervals { coarse_ms: 24 * HOUR_MS, fine_ms: HOUR_MS };
 /// How late a poll may be before the time counts as a gap.
 const LATE_MS: i64 = 30_000;
 /// Losses of a reader that are at most this far apart are added up.
 const LOSS_SERIES_MS: i64 = 300_000;
-/// How many deleted readers are remembered. Temporary ones have a new name each time.
+/// How many deleted readers are remembered. Temporary readers have a new name each time, so their number has no other bound.
 const DELETED_MAX: usize = 10_000;
 
 /// A critical finding of a rule about losses.
@@ -29,53 +33,105 @@ const DELETED_MAX: usize = 10_000;
 pub struct Loss {
     /// The id of the rule.
     pub rule: String,
-    /// The lane, if it is about one.
+    /// The lane, if the loss is about a single lane.
     pub lane: Option<String>,
     /// The evidence.
     #[serde(rename = "says")]
     pub message: String,
 }
 
+/// The time between two samples of a reader, in each log of samples.
+#[derive(Clone, Copy)]
+struct SampleIntervals {
+    coarse_ms: i64,
+    fine_ms: i64,
+}
+
+/// The last sample of a reader in one log.
+#[derive(Clone, Copy)]
+struct LastSample {
+    time_ms: i64,
+    /// Whether the reader has moved since the sample.
+    is_outdated: bool,
+}
+
+impl LastSample {
+    const NEVER: Self = Self { time_ms: i64::MIN, is_outdated: false };
+
+    fn is_due(self, now_ms: i64, moved_interval_ms: i64, unmoved_interval_ms: i64) -> bool {
+        let interval_ms = if self.is_outdated { moved_interval_ms } else { unmoved_interval_ms };
+        has_elapsed(interval_ms, now_ms.saturating_sub(self.time_ms))
+    }
+}
+
+/// Whether an interval is over. It is also over if the clock has been set back, which makes the elapsed time negative.
+const fn has_elapsed(interval_ms: i64, elapsed_ms: i64) -> bool {
+    elapsed_ms < 0 || elapsed_ms >= interval_ms
+}
+
 /// What the recorder knows about a reader.
-struct Tracked {
+struct TrackedReader {
     address: Address,
+    /// The positions at the last look that showed the reader, and the time of that look.
     lanes: Vec<SavedLane>,
     seen_ms: i64,
     backlog: Option<Backlog>,
-    /// What it has missed in its present series of losses, and the last look that showed one of them.
+    /// The records that the reader has missed in its present series of losses.
     missed: Missed,
+    /// The time of the last look that showed a loss of that series.
     lost_ms: Option<i64>,
-    /// For each log of samples: the time of the last one, and whether the reader has moved since.
-    sampled: [(i64, bool); 2],
+    coarse_sample: LastSample,
+    fine_sample: LastSample,
+}
+
+/// What identifies a loss from one look to the next.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct LossKey {
+    reader: String,
+    rule: String,
+    lane: Option<String>,
+}
+
+impl LossKey {
+    fn new(address: &Address, loss: &Loss) -> Self {
+        Self { reader: address.key(), rule: loss.rule.clone(), lane: loss.lane.clone() }
+    }
 }
 
 /// A loss that the last look still showed.
-struct Open {
+struct OngoingLoss {
+    /// The note, with the time of the first look that showed the loss, and the message of the latest look.
     note: Note,
+    /// Whether the history has the note with this message.
     is_stored: bool,
 }
 
 /// The state of a recorder for one address.
 pub struct Tracker {
     address: Address,
-    /// The shortest time between two samples, for each log of samples.
-    intervals_ms: [i64; 2],
+    /// How often each log gets a sample of a reader that moves.
+    intervals: SampleIntervals,
     poll_interval_ms: i64,
-    readers: BTreeMap<String, Tracked>,
-    deleted: BTreeMap<String, Former>,
-    losses: BTreeMap<(String, String, Option<String>), Open>,
-    /// The last complete look, and the last heartbeat.
+    /// The known readers and the deleted readers, each by the key of its address.
+    readers: BTreeMap<String, TrackedReader>,
+    deleted: BTreeMap<String, DeletedReader>,
+    losses: BTreeMap<LossKey, OngoingLoss>,
+    /// The time of the last complete look, which may be from an earlier run of the recorder.
     polled_ms: Option<i64>,
+    /// The time of the last heartbeat of this run.
     heartbeat_ms: Option<i64>,
 }
 
 impl Tracker {
-    /// A tracker that knows nothing yet. Coarse samples are 60 times as far apart as fine ones, and at most an hour.
+    /// Creates a tracker that knows nothing yet. Coarse samples are 60 times as far apart as fine samples, and at most an hour.
     #[must_use]
     pub fn new(address: &Address, sample_interval_ms: i64, poll_interval_ms: i64) -> Self {
         Self {
             address: address.clone(),
-            intervals_ms: [HOUR_MS.min(60 * sample_interval_ms), sample_interval_ms],
+            intervals: SampleIntervals {
+                coarse_ms: HOUR_MS.min(60 * sample_interval_ms),
+                fine_ms: sample_interval_ms,
+            },
             poll_interval_ms,
             readers: BTreeMap::new(),
             deleted: BTreeMap::new(),
@@ -85,31 +141,39 @@ impl Tracker {
         }
     }
 
-    /// Takes a stored note, so that a change while no recorder ran becomes an event. The order does not matter.
+    /// Learns from a stored note, so that a change while no recorder ran becomes an event. The notes may come in any order.
     pub fn restore(&mut self, note: Note) {
         match note.what {
             What::Sample(lanes) => {
                 let key = note.address.key();
-                if self.readers.get(&key).is_none_or(|known| known.seen_ms <= note.time_ms) {
-                    self.readers.insert(key, Tracked::new(note.address, lanes, note.time_ms));
+                let is_newest = self.readers.get(&key).is_none_or(|known| known.seen_ms <= note.time_ms);
+                if is_newest {
+                    self.readers.insert(key, TrackedReader::new(note.address, lanes, note.time_ms));
                 }
             }
-            What::Heartbeat => self.polled_ms = self.polled_ms.max(Some(note.time_ms)),
+            What::Heartbeat => {
+                if self.polled_ms.is_none_or(|polled_ms| polled_ms < note.time_ms) {
+                    self.polled_ms = Some(note.time_ms);
+                }
+            }
             What::Loss(ref loss) => {
-                self.losses.insert(key_of(&note.address, loss), Open { note, is_stored: true });
+                self.losses.insert(LossKey::new(&note.address, loss), OngoingLoss { note, is_stored: true });
             }
             What::Change { kind: Change::Removal, previous_ms, before, .. } => {
                 let key = note.address.key();
-                if self.deleted.get(&key).is_none_or(|known| known.seen_ms <= previous_ms) {
-                    self.deleted.insert(key, Former { lanes: before, seen_ms: previous_ms, backlog: None });
+                let is_newest = self.deleted.get(&key).is_none_or(|known| known.seen_ms <= previous_ms);
+                if is_newest {
+                    self.deleted
+                        .insert(key, DeletedReader { lanes: before, seen_ms: previous_ms, backlog: None });
                 }
             }
             What::Gap(_) | What::Change { .. } => {}
         }
     }
 
-    /// Compares a look with the last one. `losses` are those that the rules find in it. Events come first in the result, and must be
-    /// durable before the samples are written.
+    /// Compares a look with the previous look, and returns the notes to store. `losses` are what the rules find in the new look.
+    ///
+    /// Events come first in the result, and must be durable before the samples are written.
     pub fn observe(
         &mut self,
         listing: &Listing,
@@ -117,88 +181,141 @@ impl Tracker {
         now: Timestamp,
     ) -> Vec<(Tier, Note)> {
         let mut notes = Vec::new();
-        let is_complete = listing.missing.is_empty();
-        let mut before = std::mem::take(&mut self.readers);
-        for reader in listing.readers.iter().filter(|reader| keeper::made(&reader.address).is_none()) {
+
+        // Each listed reader moves back into `self.readers`, so `unlisted` ends with the readers that this look lacks.
+        let mut unlisted = std::mem::take(&mut self.readers);
+        for reader in without_keepers(listing) {
             let key = reader.address.key();
-            let mut tracked = before
+            let mut tracked = unlisted
                 .remove(&key)
-                .unwrap_or_else(|| Tracked::new(reader.address.clone(), Vec::new(), now.0));
+                .unwrap_or_else(|| TrackedReader::new(reader.address.clone(), Vec::new(), now.0));
             tracked.count_missed(reader, now.0);
-            let events = self.recreation(&mut tracked, reader, now.0);
-            tracked.take(Saved::positions_of(reader).lanes, events, now.0, self.intervals_ms, &mut notes);
+            let recreation = self.detect_recreation(&mut tracked, reader, now.0);
+            tracked.update(Saved::positions_of(reader).lanes, recreation, now.0, self.intervals, &mut notes);
             self.readers.insert(key, tracked);
         }
-        if is_complete {
-            for (key, mut tracked) in before.into_iter().filter(|(_, tracked)| !tracked.lanes.is_empty()) {
-                self.deleted.extend(tracked.former(now.0).map(|former| (key, former)));
-                tracked.take(Vec::new(), Vec::new(), now.0, [0; 2], &mut notes);
-            }
-            self.forget_oldest();
+
+        if listing.missing.is_empty() {
+            self.note_deletions(unlisted, now.0, &mut notes);
             self.note_poll(now.0, &mut notes);
         } else {
-            self.readers.append(&mut before);
+            // A reader that an incomplete listing lacks may still exist.
+            self.readers.append(&mut unlisted);
         }
+
         self.note_losses(listing, losses, now.0, &mut notes);
         notes.sort_by_key(|(tier, _)| *tier);
         notes
     }
 
-    /// The samples that are still due when the recorder stops.
+    /// Returns the notes that are still due when the recorder stops: grown losses, the positions of readers that have moved since
+    /// their last sample, and a heartbeat for the last complete look.
     #[must_use]
     pub fn finish(self) -> Vec<(Tier, Note)> {
-        let moved = self.readers.into_values().filter(|tracked| tracked.sampled[1].1);
-        let samples = moved.map(|one| Note {
-            time_ms: one.seen_ms,
-            address: one.address,
-            what: What::Sample(one.lanes),
-        });
-        let heartbeat =
-            self.polled_ms.map(|time_ms| Note { time_ms, address: self.address, what: What::Heartbeat });
-        let words =
-            self.losses.into_values().filter(|open| !open.is_stored).map(|open| (Tier::Events, open.note));
-        words.chain(samples.chain(heartbeat).map(|note| (Tier::Fine, note))).collect()
+        let mut notes = Vec::new();
+        note_grown_losses(self.losses, &mut notes);
+
+        for tracked in self.readers.into_values() {
+            if tracked.fine_sample.is_outdated {
+                let what = What::Sample(tracked.lanes);
+                notes.push((Tier::Fine, Note { time_ms: tracked.seen_ms, address: tracked.address, what }));
+            }
+        }
+
+        if let Some(time_ms) = self.polled_ms {
+            notes.push((Tier::Fine, Note { time_ms, address: self.address, what: What::Heartbeat }));
+        }
+        notes
     }
 
-    /// The events of a reader that has taken the name of another one.
-    fn recreation(&mut self, tracked: &mut Tracked, reader: &Reader, now_ms: i64) -> Vec<What> {
-        if reader.lanes.iter().all(|lane| lane.position.place().is_none()) {
-            self.deleted.extend(tracked.former(now_ms).map(|former| (reader.address.key(), former)));
+    /// Returns the events of a reader that has taken the name of a deleted reader, and remembers the reader's backlog for the next look.
+    fn detect_recreation(&mut self, tracked: &mut TrackedReader, reader: &Reader, now_ms: i64) -> Vec<What> {
+        // A reader without any place cannot be compared yet. Its last places are kept as if it were deleted, until it has a place again.
+        let has_place = reader.lanes.iter().any(|lane| lane.position.place().is_some());
+        if !has_place {
+            if let Some(deleted) = tracked.to_deleted(now_ms) {
+                self.deleted.insert(reader.address.key(), deleted);
+            }
             return Vec::new();
         }
+
         let has_moved =
-            tracked.lanes.iter().zip(&reader.lanes).any(|(then, now)| then.position != now.position);
-        let backlog = Backlog::of(reader, has_moved);
-        let deleted = self.deleted.remove(&reader.address.key()).filter(|_| !tracked.has_place());
-        let former = match (&tracked.backlog, &backlog) {
-            (Some(then), Some(now)) if then.is_of_older_reader(now) => tracked.former(now_ms),
-            _ => deleted,
+            tracked.lanes.iter().zip(&reader.lanes).any(|(old, new)| old.position != new.position);
+        let backlog = Backlog::from_reader(reader, has_moved);
+        let has_new_creation_time = match (&tracked.backlog, &backlog) {
+            (Some(old), Some(new)) => old.is_recreated_in(new),
+            _ => false,
+        };
+
+        let seen_deleted = self.deleted.remove(&reader.address.key());
+        let predecessor = if has_new_creation_time {
+            // The reader was deleted and created between two looks, so the last look showed its predecessor.
+            tracked.to_deleted(now_ms)
+        } else if tracked.has_place() {
+            // The reader had a place at the last look too, so a remembered deletion is out of date.
+            None
+        } else {
+            seen_deleted
         };
         tracked.backlog = backlog;
-        former.map(|former| former.events(reader)).unwrap_or_default()
-    }
 
-    fn forget_oldest(&mut self) {
-        if self.deleted.len() > DELETED_MAX {
-            let mut all = Vec::from_iter(std::mem::take(&mut self.deleted));
-            all.sort_by_key(|(_, former)| former.seen_ms);
-            self.deleted = all.into_iter().rev().take(DELETED_MAX).collect();
+        match predecessor {
+            Some(predecessor) => predecessor.recreation_events(reader),
+            None => Vec::new(),
         }
     }
 
+    /// Notes the removal of the readers that a complete listing lacks, and remembers them in case they are created again.
+    fn note_deletions(
+        &mut self,
+        unlisted: BTreeMap<String, TrackedReader>,
+        now_ms: i64,
+        notes: &mut Vec<(Tier, Note)>,
+    ) {
+        // A deleted reader is tracked no further, so its empty sample cannot wait for an interval.
+        let at_once = SampleIntervals { coarse_ms: 0, fine_ms: 0 };
+        for (key, mut tracked) in unlisted {
+            // The history already says that this reader has no positions.
+            if tracked.lanes.is_empty() {
+                continue;
+            }
+            if let Some(deleted) = tracked.to_deleted(now_ms) {
+                self.deleted.insert(key, deleted);
+            }
+            tracked.update(Vec::new(), Vec::new(), now_ms, at_once, notes);
+        }
+        self.forget_oldest_deleted();
+    }
+
+    fn forget_oldest_deleted(&mut self) {
+        if self.deleted.len() <= DELETED_MAX {
+            return;
+        }
+        let mut oldest_first = Vec::from_iter(std::mem::take(&mut self.deleted));
+        oldest_first.sort_by_key(|(_, deleted)| deleted.seen_ms);
+        self.deleted = oldest_first.into_iter().rev().take(DELETED_MAX).collect();
+    }
+
+    /// Notes a gap if the recorder has not watched since the previous complete look, and a heartbeat if one is due.
     fn note_poll(&mut self, now_ms: i64, notes: &mut Vec<(Tier, Note)>) {
         let note = |what| Note { time_ms: now_ms, address: self.address.clone(), what };
-        let is_late =
-            |last: &i64| self.heartbeat_ms.is_none() || now_ms - last > self.poll_interval_ms + LATE_MS;
-        notes.extend(self.polled_ms.filter(is_late).map(|last| (Tier::Events, note(What::Gap(last)))));
-        if self.heartbeat_ms.is_none_or(|last| !(0..self.intervals_ms[1]).contains(&(now_ms - last))) {
+
+        if let Some(polled_ms) = self.polled_ms {
+            // Before the first heartbeat of this run, the previous look is one of an earlier run.
+            let has_restarted = self.heartbeat_ms.is_none();
+            if has_restarted || now_ms - polled_ms > self.poll_interval_ms + LATE_MS {
+                notes.push((Tier::Events, note(What::Gap(polled_ms))));
+            }
+        }
+
+        if self.heartbeat_ms.is_none_or(|last_ms| has_elapsed(self.intervals.fine_ms, now_ms - last_ms)) {
             notes.push((Tier::Fine, note(What::Heartbeat)));
             self.heartbeat_ms = Some(now_ms);
         }
         self.polled_ms = Some(now_ms);
     }
 
-    /// A loss is stored when it appears, and again when it disappears if it has grown meanwhile.
+    /// Notes a loss when it appears, and again when it disappears if it has grown meanwhile.
     fn note_losses(
         &mut self,
         listing: &Listing,
@@ -206,44 +323,47 @@ impl Tracker {
         now_ms: i64,
         notes: &mut Vec<(Tier, Note)>,
     ) {
-        let mut before = std::mem::take(&mut self.losses);
+        // Each loss that is found again moves back into `self.losses`, so `vanished` ends with the losses that this look lacks.
+        let mut vanished = std::mem::take(&mut self.losses);
         for (address, mut loss) in found {
-            let key = key_of(&address, &loss);
-            if let (Some(tracked), Some(reader)) =
-                (self.readers.get_mut(&address.key()), listing.reader(&address))
+            let key = LossKey::new(&address, &loss);
+            if let Some(tracked) = self.readers.get_mut(&address.key())
+                && let Some(reader) = listing.reader(&address)
             {
                 tracked.add_total(&mut loss, reader, now_ms);
             }
 
             let what = What::Loss(loss);
-            let open = match before.remove(&key) {
-                Some(open) => Open {
-                    is_stored: open.is_stored && open.note.what == what,
-                    note: Note { what, ..open.note },
-                },
-                None => {
-                    let note = Note { time_ms: now_ms, address, what };
-                    notes.push((Tier::Events, note.clone()));
-                    Open { note, is_stored: true }
-                }
+            let ongoing = if let Some(known) = vanished.remove(&key) {
+                let is_stored = known.is_stored && known.note.what == what;
+                OngoingLoss { note: Note { what, ..known.note }, is_stored }
+            } else {
+                let note = Note { time_ms: now_ms, address, what };
+                notes.push((Tier::Events, note.clone()));
+                OngoingLoss { note, is_stored: true }
             };
-            self.losses.insert(key, open);
+            self.losses.insert(key, ongoing);
         }
+
         if listing.missing.is_empty() {
-            notes.extend(
-                before.into_values().filter(|open| !open.is_stored).map(|open| (Tier::Events, open.note)),
-            );
+            note_grown_losses(vanished, notes);
         } else {
-            self.losses.append(&mut before);
+            // A loss that an incomplete listing lacks may still go on.
+            self.losses.append(&mut vanished);
         }
     }
 }
 
-fn key_of(address: &Address, loss: &Loss) -> (String, String, Option<String>) {
-    (address.key(), loss.rule.clone(), loss.lane.clone())
+/// Notes the final message of each loss whose message has changed since it was stored.
+fn note_grown_losses(losses: BTreeMap<LossKey, OngoingLoss>, notes: &mut Vec<(Tier, Note)>) {
+    for loss in losses.into_values() {
+        if !loss.is_stored {
+            notes.push((Tier::Events, loss.note));
+        }
+    }
 }
 
-impl Tracked {
+impl TrackedReader {
     fn new(address: Address, lanes: Vec<SavedLane>, seen_ms: i64) -> Self {
         Self {
             address,
@@ -252,24 +372,28 @@ impl Tracked {
             backlog: None,
             missed: Missed::default(),
             lost_ms: None,
-            sampled: [(i64::MIN, false); 2],
+            coarse_sample: LastSample::NEVER,
+            fine_sample: LastSample::NEVER,
         }
     }
 
+    /// Counts the records that a reader with one lane has passed without a delivery since the previous look.
     fn count_missed(&mut self, reader: &Reader, now_ms: i64) {
-        let [Lane { delivered: Some(delivered), .. }] = &reader.lanes[..] else { return };
-        if self.lost_ms.is_none_or(|lost_ms| now_ms - lost_ms > LOSS_SERIES_MS) {
+        let [lane] = &reader.lanes[..] else { return };
+        let Some(delivered) = lane.delivered else { return };
+
+        let is_in_series = self.lost_ms.is_some_and(|lost_ms| now_ms - lost_ms <= LOSS_SERIES_MS);
+        if !is_in_series {
             self.missed.restart();
         }
-        self.missed.note(*delivered);
+        self.missed.note(delivered);
     }
 
-    /// Adds to the words of a loss how large it has become. They name only the gap of one look.
+    /// Adds the total of the present series of losses to the message of a loss. The rule's message names only the gap of one look.
     fn add_total(&mut self, loss: &mut Loss, reader: &Reader, now_ms: i64) {
-        let [Lane { standing: PositionStatus::BelowStart(Some(gap)), start, .. }] = &reader.lanes[..] else {
-            return;
-        };
-        let Some(start) = start.get().and_then(Place::number) else { return };
+        let [lane] = &reader.lanes[..] else { return };
+        let PositionStatus::BelowStart(Some(gap)) = &lane.standing else { return };
+        let Some(start) = lane.start.get().and_then(Place::number) else { return };
         self.lost_ms = Some(now_ms);
 
         let total = self.missed.total(start);
@@ -283,60 +407,104 @@ impl Tracked {
         self.lanes.iter().any(|lane| lane.position.place().is_some())
     }
 
-    fn former(&self, now_ms: i64) -> Option<Former> {
+    /// Returns the last look at this reader, for a comparison with a successor. `None` if the reader had no place.
+    fn to_deleted(&self, now_ms: i64) -> Option<DeletedReader> {
+        if !self.has_place() {
+            return None;
+        }
+
         // An old look does not tell where the reader was when it was deleted.
-        let backlog = self.backlog.clone().filter(|_| now_ms - self.seen_ms <= LATE_MS);
-        self.has_place().then(|| Former { lanes: self.lanes.clone(), seen_ms: self.seen_ms, backlog })
+        let is_recent = now_ms - self.seen_ms <= LATE_MS;
+        let backlog = if is_recent { self.backlog.clone() } else { None };
+        Some(DeletedReader { lanes: self.lanes.clone(), seen_ms: self.seen_ms, backlog })
     }
 
-    fn take(
+    /// Takes the positions of a new look, and notes the events and the samples that are due.
+    fn update(
         &mut self,
         mut lanes: Vec<SavedLane>,
         recreation: Vec<What>,
         now_ms: i64,
-        intervals_ms: [i64; 2],
+        intervals: SampleIntervals,
         notes: &mut Vec<(Tier, Note)>,
     ) {
-        // A position that cannot be read has not changed for all that is known.
-        for lane in lanes.iter_mut().filter(|lane| matches!(lane.position, Position::Unknown(_))) {
-            if let Some(known) = self.lanes.iter().find(|known| known.name == lane.name) {
+        let note = |what| Note { time_ms: now_ms, address: self.address.clone(), what };
+
+        // A position that cannot be read counts as unchanged.
+        for lane in &mut lanes {
+            if matches!(lane.position, Position::Unknown(_))
+                && let Some(known) = self.lanes.iter().find(|known| known.name == lane.name)
+            {
                 lane.clone_from(known);
             }
         }
-        let note = |what| Note { time_ms: now_ms, address: self.address.clone(), what };
-        let (found, notes_before) = (differences(&self.lanes, &lanes), notes.len());
-        for kind in [Change::Replacement, Change::Removal, Change::Rewind] {
-            let differences: Vec<Difference> =
-                found.iter().filter(|one| change_of(one) == Some(kind)).cloned().collect();
-            if !differences.is_empty() {
-                let (previous_ms, before) = (self.seen_ms, self.lanes.clone());
-                notes.push((Tier::Events, note(What::Change { kind, previous_ms, before, differences })));
-            }
+
+        let mut events = self.change_events(&lanes);
+        if events.is_empty() {
+            events = recreation;
+        } else {
+            // A change of the positions stands for the recreation too, but not for the loss that the recreation caused.
+            events.extend(recreation.into_iter().filter(|event| matches!(event, What::Loss(_))));
         }
-        // A replacement or rewind that was just noted stands for the recreation too, but not for its loss.
-        let has_change = notes.len() > notes_before;
-        let new_events = recreation.into_iter().filter(|what| !has_change || matches!(what, What::Loss(_)));
-        notes.extend(new_events.map(|what| (Tier::Events, note(what))));
-        // After a move back, the last sample must never be further on than the reader.
-        let has_event = notes.len() > notes_before;
-        for (index, (last_ms, has_moved)) in self.sampled.iter_mut().enumerate() {
-            *has_moved |= lanes != self.lanes;
-            let (tier, unmoved_ms) = SAMPLED[index];
-            let wait_ms = if *has_moved { intervals_ms[index] } else { unmoved_ms };
-            if has_event || !(0..wait_ms).contains(&now_ms.saturating_sub(*last_ms)) {
+        let has_event = !events.is_empty();
+        for event in events {
+            notes.push((Tier::Events, note(event)));
+        }
+
+        let has_moved = lanes != self.lanes;
+        for (tier, last, moved_ms, unmoved_ms) in [
+            (Tier::Coarse, &mut self.coarse_sample, intervals.coarse_ms, UNMOVED_INTERVALS.coarse_ms),
+            (Tier::Fine, &mut self.fine_sample, intervals.fine_ms, UNMOVED_INTERVALS.fine_ms),
+        ] {
+            if has_moved {
+                last.is_outdated = true;
+            }
+            // An event forces a sample, because after a move back the last sample must not be further on than the reader.
+            if has_event || last.is_due(now_ms, moved_ms, unmoved_ms) {
                 notes.push((tier, note(What::Sample(lanes.clone()))));
-                (*last_ms, *has_moved) = (now_ms, false);
+                *last = LastSample { time_ms: now_ms, is_outdated: false };
             }
         }
-        (self.lanes, self.seen_ms) = (lanes, now_ms);
+
+        self.lanes = lanes;
+        self.seen_ms = now_ms;
+    }
+
+    /// Returns one event for each kind of change, other than progress, between the known positions and the new positions.
+    fn change_events(&self, new_lanes: &[SavedLane]) -> Vec<What> {
+        let all_differences = differences(&self.lanes, new_lanes);
+        let mut events = Vec::new();
+        for kind in [Change::Replacement, Change::Removal, Change::Rewind] {
+            let differences: Vec<Difference> = all_differences
+                .iter()
+                .filter(|difference| classify(difference) == Some(kind))
+                .cloned()
+                .collect();
+            if !differences.is_empty() {
+                events.push(What::Change {
+                    kind,
+                    previous_ms: self.seen_ms,
+                    before: self.lanes.clone(),
+                    differences,
+                });
+            }
+        }
+        events
     }
 }
 
-fn change_of(difference: &Difference) -> Option<Change> {
-    match (&difference.old, &difference.new) {
-        _ if difference.is_other_source => Some(Change::Replacement),
-        // A reader may delete a lane that it has finished.
-        (Position::At(_), Position::Never) => Some(Change::Removal),
-        (old, new) => (new.compare(old) == Some(Ordering::Less)).then_some(Change::Rewind),
+/// Returns the kind of change in a lane, or `None` if the difference is not worth an event, as with progress.
+fn classify(difference: &Difference) -> Option<Change> {
+    let Difference { old, new, .. } = difference;
+    if difference.is_other_source {
+        return Some(Change::Replacement);
     }
+    // Only a place that disappears is a removal. A reader may delete a lane that it has finished.
+    if old.place().is_some() && *new == Position::Never {
+        return Some(Change::Removal);
+    }
+    if new.compare(old) == Some(Ordering::Less) {
+        return Some(Change::Rewind);
+    }
+    None
 }

@@ -1,6 +1,6 @@
-//! Rules about readers: listings in, findings out. [`shared`] has those that fit several systems, and each adapter has its own.
+//! Rules about readers: listings in, findings out. [`shared`] has the rules that fit several systems, and each adapter has its own.
 //!
-//! A rule reports nothing about unknown facts. A rule that means the same as one of `doctor`'s for Kafka has its id.
+//! A rule reports nothing about unknown facts. A rule that means the same as a rule of `doctor` for Kafka has the same id.
 
 pub mod shared;
 #[cfg(test)]
@@ -12,7 +12,7 @@ use milepost_model::Timestamp;
 
 use crate::{Address, Lane, Listing, Reader, keeper};
 
-/// All that one command has seen, for the rules that compare.
+/// All that one command has seen, for the rules that compare systems or looks.
 #[derive(Clone, Copy, Debug)]
 pub struct Survey<'a> {
     /// The time of the look.
@@ -24,21 +24,23 @@ pub struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    /// One look.
+    /// Creates a survey without an earlier look.
     #[must_use]
     pub const fn new(now: Timestamp, listings: &'a [Listing]) -> Self {
         Self { now, listings, earlier: None }
     }
 
-    /// The listings of one system.
+    /// Returns the listings of one system.
+    #[deprecated(note = "RENAME listings_in")]
     pub fn of(&self, system: &'a str) -> impl Iterator<Item = &'a Listing> + use<'a> {
         self.listings.iter().filter(move |listing| listing.system == system)
     }
 
-    /// A reader in the earlier look.
+    /// Returns the reader at this address as the earlier look saw it.
     #[must_use]
     pub fn earlier(&self, address: &Address) -> Option<&'a Reader> {
-        self.earlier?.1.iter().find_map(|listing| listing.reader(address))
+        let (_, listings) = self.earlier?;
+        listings.iter().find_map(|listing| listing.reader(address))
     }
 }
 
@@ -56,9 +58,9 @@ pub struct Rule {
 /// A finding without the constant parts of its rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hit {
-    /// What it is about.
+    /// The reader or the server that the finding is about.
     pub address: Address,
-    /// The lane, if it is about one.
+    /// The lane, if the finding is about a single lane.
     pub lane: Option<String>,
     /// The problem.
     pub alarm: Alarm,
@@ -101,7 +103,17 @@ impl Rule {
     /// Applies the rule to a listing. The group of a finding is an address, and its topic is a lane.
     #[must_use]
     pub fn find(&self, listing: &Listing, survey: &Survey<'_>) -> Vec<Finding> {
-        let finding = |hit: Hit| Finding {
+        let hits = (self.check)(listing, survey);
+        debug_assert!(
+            hits.iter().all(|hit| self.info.can_be(hit.alarm.severity)),
+            "{} has a severity that its explanation lacks",
+            self.info.id
+        );
+        hits.into_iter().map(|hit| self.to_finding(hit)).collect()
+    }
+
+    fn to_finding(self, hit: Hit) -> Finding {
+        Finding {
             rule: self.info.id,
             severity: hit.alarm.severity,
             subject: Subject { group: Some(hit.address.to_string()), topic: hit.lane, partition: None },
@@ -110,39 +122,34 @@ impl Rule {
             fix: hit.alarm.fix,
             read: None,
             extent: Extent::default(),
-        };
-        let hits = (self.check)(listing, survey);
-        debug_assert!(
-            hits.iter().all(|hit| self.info.can_be(hit.alarm.severity)),
-            "{} has a severity that its explanation lacks",
-            self.info.id
-        );
-        hits.into_iter().map(finding).collect()
+        }
     }
 }
 
-/// Applies a function to each reader that is not a keeper.
+/// Applies a check to each reader that is not a keeper.
 pub fn each_reader(listing: &Listing, check: impl Fn(&Reader) -> Option<Alarm>) -> Vec<Hit> {
-    let hit = |reader: &Reader| {
-        check(reader).map(|alarm| Hit { address: reader.address.clone(), lane: None, alarm })
-    };
-    without_keepers(listing).filter_map(hit).collect()
+    let mut hits = Vec::new();
+    for reader in without_keepers(listing) {
+        if let Some(alarm) = check(reader) {
+            hits.push(Hit { address: reader.address.clone(), lane: None, alarm });
+        }
+    }
+    hits
 }
 
-/// Applies a function to each lane of each reader that is not a keeper.
+/// Applies a check to each lane of each reader that is not a keeper.
 pub fn each_lane(listing: &Listing, check: impl Fn(&Reader, &Lane) -> Option<Alarm>) -> Vec<Hit> {
-    let lanes =
-        without_keepers(listing).flat_map(|reader| reader.lanes.iter().map(move |lane| (reader, lane)));
-    let hit = |(reader, lane): (&Reader, &Lane)| {
-        check(reader, lane).map(|alarm| Hit {
-            address: reader.address.clone(),
-            lane: Some(lane.name.clone()),
-            alarm,
-        })
-    };
-    lanes.filter_map(hit).collect()
+    let mut hits = Vec::new();
+    for reader in without_keepers(listing) {
+        for lane in &reader.lanes {
+            if let Some(alarm) = check(reader, lane) {
+                hits.push(Hit { address: reader.address.clone(), lane: Some(lane.name.clone()), alarm });
+            }
+        }
+    }
+    hits
 }
 
-fn without_keepers(listing: &Listing) -> impl Iterator<Item = &Reader> {
+pub(crate) fn without_keepers(listing: &Listing) -> impl Iterator<Item = &Reader> {
     listing.readers.iter().filter(|reader| keeper::made(&reader.address).is_none())
 }

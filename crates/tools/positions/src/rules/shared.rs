@@ -1,17 +1,20 @@
-//! The rules that need only the model. Each system lists those that apply to it.
+//! The rules that need only the model. Each system lists the rules that apply to it.
+
+use milepost_model::Timestamp;
 
 use super::{Alarm, Hit, Need, Rule, RuleInfo, Severity, Survey, each_lane, each_reader};
 use crate::{
-    Activity, Lane, Loss, Margin, Measure, Position, PositionStatus, Quality, Reader, Start, Unit, keeper,
+    Activity, Lane, Listing, Loss, Margin, Measure, Position, PositionStatus, Quality, Reader, Start, Unit,
+    keeper,
 };
 
-/// An unread reader is worth a notice from this size on, which is one segment of PostgreSQL's WAL.
+/// An idle reader is worth a notice if it keeps this many bytes, which is one segment of PostgreSQL's WAL.
 const KEPT_BYTES_NOTICE: u64 = 16 << 20;
 const KEPT_BYTES_WARNING: u64 = 1 << 30;
 /// A keeper counts as forgotten after an hour.
 const KEEPER_AGE_MS_MAX: u64 = 3_600_000;
 
-/// A finding of a rule with [`Rule::is_loss`] that only the history still has. It has no check, because no listing shows it.
+/// Reports a finding of a rule with [`Rule::is_loss`] that only the history still has. It has no check, because no listing shows the loss.
 pub const RECORDED_LOSS: RuleInfo = RuleInfo {
     id: "skipped-records",
     severity: Severity::Critical,
@@ -22,7 +25,7 @@ pub const RECORDED_LOSS: RuleInfo = RuleInfo {
     fix: "check what the reader has missed, and get those records from their origin",
 };
 
-/// A replacement in the history that may have been harmless. One that has skipped records is a [`RECORDED_LOSS`].
+/// Reports a replacement in the history that may have been harmless. A replacement that has skipped records is a [`RECORDED_LOSS`].
 pub const READER_REPLACED: RuleInfo = RuleInfo {
     id: "reader-replaced",
     severity: Severity::Notice,
@@ -33,7 +36,7 @@ pub const READER_REPLACED: RuleInfo = RuleInfo {
     fix: "check whether the application has the records after the old position",
 };
 
-/// [`PositionStatus::BelowStart`].
+/// Reports a lane with [`PositionStatus::BelowStart`].
 pub const BELOW_LOG_START: Rule = Rule {
     info: RuleInfo {
         id: "below-log-start",
@@ -45,24 +48,26 @@ pub const BELOW_LOG_START: Rule = Rule {
         fix: "get the lost records from their origin, and raise the retention",
     },
     is_loss: true,
-    check: |listing, _| each_lane(listing, below_start),
+    check: |listing, _| each_lane(listing, |_, lane| check_below_start(lane)),
 };
 
-fn below_start(_: &Reader, lane: &Lane) -> Option<Alarm> {
+fn check_below_start(lane: &Lane) -> Option<Alarm> {
     let PositionStatus::BelowStart(lost) = &lane.standing else { return None };
-    let (severity, verb) = match lost.map(|lost| lost.quality) {
-        Some(Quality::AtMost) => (Severity::Warning, "may have deleted"),
-        _ => (Severity::Critical, "deleted"),
-    };
+
+    // With only an upper bound, it is possible that none of the deleted records was meant for this reader.
+    let is_uncertain = lost.is_some_and(|lost| lost.quality == Quality::AtMost);
+    let severity = if is_uncertain { Severity::Warning } else { Severity::Critical };
+    let verb = if is_uncertain { "may have deleted" } else { "deleted" };
+
     let lost = lost.map_or_else(|| "records".to_owned(), |lost| lost.to_string());
     let start =
         lane.start.get().map_or_else(String::new, |start| format!(", but the data starts at {start}"));
     let message =
         format!("retention {verb} {lost} of {} unread: the position is {}{start}", lane.name, lane.position);
-    Some(Alarm::by_hand(severity, message, "get the lost records from their origin, and raise the retention"))
+    Some(Alarm::by_hand(severity, message, BELOW_LOG_START.info.fix))
 }
 
-/// [`PositionStatus::BeyondEnd`].
+/// Reports a lane with [`PositionStatus::BeyondEnd`].
 pub const BEYOND_LOG_END: Rule = Rule {
     info: RuleInfo {
         id: "beyond-log-end",
@@ -74,20 +79,19 @@ pub const BEYOND_LOG_END: Rule = Rule {
         fix: "move the reader back to the first record that it has not processed",
     },
     is_loss: true,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            let end = lane.end.get().filter(|_| lane.standing == PositionStatus::BeyondEnd)?;
-            let message = format!("the position in {} is {}, but the end is {end}", lane.name, lane.position);
-            Some(Alarm::by_hand(
-                Severity::Critical,
-                message,
-                "move the reader back to the first record that it has not processed",
-            ))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_beyond_end(lane)),
 };
 
-/// [`PositionStatus::Invalid`].
+fn check_beyond_end(lane: &Lane) -> Option<Alarm> {
+    if lane.standing != PositionStatus::BeyondEnd {
+        return None;
+    }
+    let end = lane.end.get()?;
+    let message = format!("the position in {} is {}, but the end is {end}", lane.name, lane.position);
+    Some(Alarm::by_hand(Severity::Critical, message, BEYOND_LOG_END.info.fix))
+}
+
+/// Reports a lane with [`PositionStatus::Invalid`].
 pub const POSITION_INVALID: Rule = Rule {
     info: RuleInfo {
         id: "position-invalid",
@@ -99,19 +103,15 @@ pub const POSITION_INVALID: Rule = Rule {
         fix: "create the reader again, and copy the whole data to its destination",
     },
     is_loss: true,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            let PositionStatus::Invalid(why) = &lane.standing else { return None };
-            Some(Alarm::by_hand(
-                Severity::Critical,
-                why,
-                "create the reader again, and copy the whole data to its destination",
-            ))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_invalid(lane)),
 };
 
-/// [`PositionStatus::Gone`].
+fn check_invalid(lane: &Lane) -> Option<Alarm> {
+    let PositionStatus::Invalid(why) = &lane.standing else { return None };
+    Some(Alarm::by_hand(Severity::Critical, why, POSITION_INVALID.info.fix))
+}
+
+/// Reports a lane with [`PositionStatus::Gone`].
 pub const TOPIC_GONE: Rule = Rule {
     info: RuleInfo {
         id: "topic-gone",
@@ -123,16 +123,19 @@ pub const TOPIC_GONE: Rule = Rule {
         fix: "check that the Kafka cluster is the right one; leave the topic out when you copy the positions",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            let message = || format!("there is a position for {}, which does not exist", lane.name);
-            let fix = "check that the Kafka cluster is the right one; leave the topic out when you copy the positions";
-            (lane.standing == PositionStatus::Gone).then(|| Alarm::by_hand(Severity::Warning, message(), fix))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_gone(lane)),
 };
 
-/// A small margin that loses records. One look cannot tell whether the reader is gaining, so `near-loss` gives the warning.
+fn check_gone(lane: &Lane) -> Option<Alarm> {
+    if lane.standing != PositionStatus::Gone {
+        return None;
+    }
+    let message = format!("there is a position for {}, which does not exist", lane.name);
+    Some(Alarm::by_hand(Severity::Warning, message, TOPIC_GONE.info.fix))
+}
+
+/// Reports a small margin to a limit that deletes records. It is only a notice, because one look cannot tell whether the reader is
+/// catching up. The rule `near-loss`, which watches the reader over time, gives the warning.
 pub const SHRINKING_MARGIN: Rule = Rule {
     info: RuleInfo {
         id: "shrinking-margin",
@@ -144,21 +147,20 @@ pub const SHRINKING_MARGIN: Rule = Rule {
         fix: "let the reader catch up, or raise the limit that the finding names",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            let is_lost = matches!(lane.standing, PositionStatus::BelowStart(_) | PositionStatus::Invalid(_));
-            let Margin { left, setting, .. } = small_margin(lane, Loss::Records).filter(|_| !is_lost)?;
-            let message = format!("{left} left until {setting} deletes unread records of {}", lane.name);
-            Some(Alarm::by_hand(
-                Severity::Notice,
-                message,
-                format!("let the reader catch up, or raise {setting}"),
-            ))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_shrinking_margin(lane)),
 };
 
-/// A small margin that loses the position.
+fn check_shrinking_margin(lane: &Lane) -> Option<Alarm> {
+    // The loss has happened already, and another rule reports it.
+    if matches!(lane.standing, PositionStatus::BelowStart(_) | PositionStatus::Invalid(_)) {
+        return None;
+    }
+    let Margin { left, setting, .. } = small_margin(lane, Loss::Records)?;
+    let message = format!("{left} left until {setting} deletes unread records of {}", lane.name);
+    Some(Alarm::by_hand(Severity::Notice, message, format!("let the reader catch up, or raise {setting}")))
+}
+
+/// Reports a small margin to a limit that deletes the position.
 pub const NEAR_EXPIRY: Rule = Rule {
     info: RuleInfo {
         id: "near-expiry",
@@ -170,20 +172,21 @@ pub const NEAR_EXPIRY: Rule = Rule {
         fix: "start the reader, or raise the limit that the finding names",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            let Margin { left, setting, .. } = small_margin(lane, Loss::Position)?;
-            let message = format!("{left} left until {setting} ends the position in {}", lane.name);
-            Some(Alarm::by_hand(Severity::Warning, message, format!("start the reader, or raise {setting}")))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_near_expiry(lane)),
 };
 
+fn check_near_expiry(lane: &Lane) -> Option<Alarm> {
+    let Margin { left, setting, .. } = small_margin(lane, Loss::Position)?;
+    let message = format!("{left} left until {setting} ends the position in {}", lane.name);
+    Some(Alarm::by_hand(Severity::Warning, message, format!("start the reader, or raise {setting}")))
+}
+
+/// Returns the lane's first margin that has this kind of loss, and of which at most a quarter is left.
 fn small_margin(lane: &Lane, loses: Loss) -> Option<&Margin> {
     lane.margins.iter().find(|margin| margin.loses == loses && margin.is_small())
 }
 
-/// A policy instead of a place.
+/// Reports a lane that has a policy instead of a place.
 pub const NEVER_COMMITTED: Rule = Rule {
     info: RuleInfo {
         id: "never-committed",
@@ -195,24 +198,20 @@ pub const NEVER_COMMITTED: Rule = Rule {
         fix: "let the reader store its position after the first records",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            let Position::Policy(start, word) = &lane.position else { return None };
-            let (severity, effect) = match start {
-                Start::Latest => (Severity::Warning, "skips all records that arrived since"),
-                Start::Earliest | Start::Elsewhere => (Severity::Notice, "reads the same records again"),
-            };
-            let message = format!("the position in {} is {word}, so a restart {effect}", lane.name);
-            Some(Alarm::by_hand(
-                severity,
-                message,
-                "let the reader store its position after the first records",
-            ))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_never_committed(lane)),
 };
 
-/// An active reader with lag, at the same position in two looks.
+fn check_never_committed(lane: &Lane) -> Option<Alarm> {
+    let Position::Policy(start, policy) = &lane.position else { return None };
+    let (severity, effect) = match start {
+        Start::Latest => (Severity::Warning, "skips all records that arrived since"),
+        Start::Earliest | Start::Elsewhere => (Severity::Notice, "reads the same records again"),
+    };
+    let message = format!("the position in {} is {policy}, so a restart {effect}", lane.name);
+    Some(Alarm::by_hand(severity, message, NEVER_COMMITTED.info.fix))
+}
+
+/// Reports an active reader with lag that has the same position in two looks.
 pub const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
     info: RuleInfo {
         id: "unmoved-between-looks",
@@ -227,20 +226,31 @@ pub const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
     check: |listing, survey| each_lane(listing, |reader, lane| unmoved(reader, lane, survey)),
 };
 
-/// The check of [`UNMOVED_BETWEEN_LOOKS`], for systems that know harmless causes.
+/// The check of [`UNMOVED_BETWEEN_LOOKS`] for one lane. A system that knows harmless causes calls it after it has ruled them out.
 #[must_use]
+#[deprecated(note = "RENAME check_unmoved")]
 pub fn unmoved(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
-    let (Activity::Active(_), Some((then, _))) = (&reader.activity, survey.earlier) else { return None };
-    let earlier =
-        survey.earlier(&reader.address)?.lane(&lane.name).filter(|then| then.position != Position::Never)?;
-    let lag = lane.lag.first().filter(|_| earlier.has_lag() && earlier.position.is_same(&lane.position))?;
+    if !matches!(reader.activity, Activity::Active(_)) {
+        return None;
+    }
+    let (then, _) = survey.earlier?;
+    let earlier = survey.earlier(&reader.address)?.lane(&lane.name)?;
+
+    // A reader can only be stuck if it had a position, and records were already waiting at the earlier look.
+    let had_work = earlier.position != Position::Never && earlier.has_lag();
+    if !had_work || !earlier.position.is_same(&lane.position) {
+        return None;
+    }
+
+    let lag = lane.lag.first()?;
     let span = Measure::exact(survey.now.0.abs_diff(then.0), Unit::Milliseconds);
     let message =
         format!("the position in {} stayed {} for {span}, with a lag of {lag}", lane.name, lane.position);
-    Some(Alarm::by_hand(Severity::Notice, message, "look at the log of the program that reads"))
+    Some(Alarm::by_hand(Severity::Notice, message, UNMOVED_BETWEEN_LOOKS.info.fix))
 }
 
-/// Only a notice: a reader may take a part of the lanes on purpose, or find a new one in a moment.
+/// Reports lanes with records in which the reader has no position. It is only a notice, because a reader may take a part of the lanes
+/// on purpose, or may find a new lane in a moment.
 pub const PARTLY_COMMITTED: Rule = Rule {
     info: RuleInfo {
         id: "partly-committed",
@@ -256,10 +266,11 @@ pub const PARTLY_COMMITTED: Rule = Rule {
 };
 
 /// The check of [`PARTLY_COMMITTED`] for some lanes of a reader.
+#[deprecated(note = "RENAME check_partly_committed")]
 pub fn unplaced<'a>(lanes: impl Iterator<Item = &'a Lane>) -> Option<Alarm> {
-    let mut lanes = lanes.filter(|lane| lane.position == Position::Never && lane.has_lag());
-    let first = lanes.next()?;
-    let others = match lanes.count() {
+    let mut without_position = lanes.filter(|lane| lane.position == Position::Never && lane.has_lag());
+    let first = without_position.next()?;
+    let others = match without_position.count() {
         0 => String::new(),
         count => format!(" and {count} more"),
     };
@@ -267,7 +278,7 @@ pub fn unplaced<'a>(lanes: impl Iterator<Item = &'a Lane>) -> Option<Alarm> {
     Some(Alarm::by_hand(Severity::Notice, message, PARTLY_COMMITTED.info.fix))
 }
 
-/// An unread reader that keeps data without a limit.
+/// Reports an idle reader that makes the system keep data without a limit.
 pub const HOLDS_STORAGE: Rule = Rule {
     info: RuleInfo {
         id: "holds-storage",
@@ -279,23 +290,25 @@ pub const HOLDS_STORAGE: Rule = Rule {
         fix: "start the reader, or delete it if nobody needs it",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |reader, lane| {
-            let is_unread = matches!(reader.activity, Activity::Idle | Activity::SeemsIdle);
-            let is_limited = lane.margins.iter().any(|margin| margin.loses == Loss::Records);
-            let kept = lane.kept_bytes.filter(|_| is_unread && !is_limited)?;
-            let severity = severity_of_kept(kept)?;
-            let message = format!(
-                "nothing reads it, and it holds {} of {}",
-                Measure::exact(kept, Unit::Bytes),
-                lane.name
-            );
-            Some(Alarm::by_hand(severity, message, "start its reader, or delete it if nobody needs it"))
-        })
-    },
+    check: |listing, _| each_lane(listing, check_holds_storage),
 };
 
-/// How bad it is that something holds these bytes which nobody reads.
+fn check_holds_storage(reader: &Reader, lane: &Lane) -> Option<Alarm> {
+    let is_idle = matches!(reader.activity, Activity::Idle | Activity::SeemsIdle);
+    // A limit that deletes unread records also frees the storage.
+    let is_limited = lane.margins.iter().any(|margin| margin.loses == Loss::Records);
+    if !is_idle || is_limited {
+        return None;
+    }
+
+    let kept_bytes = lane.kept_bytes?;
+    let severity = severity_of_kept(kept_bytes)?;
+    let kept = Measure::exact(kept_bytes, Unit::Bytes);
+    let message = format!("nothing reads it, and it holds {kept} of {}", lane.name);
+    Some(Alarm::by_hand(severity, message, "start its reader, or delete it if nobody needs it"))
+}
+
+/// Returns the severity of keeping this many bytes that nobody reads, or `None` if they are too few to report.
 #[must_use]
 pub const fn severity_of_kept(bytes: u64) -> Option<Severity> {
     match bytes {
@@ -305,7 +318,7 @@ pub const fn severity_of_kept(bytes: u64) -> Option<Severity> {
     }
 }
 
-/// Any keeper. It is a warning once the keeper is old, large, or near a limit.
+/// Reports every keeper. The finding is a warning once the keeper is old, large, or near a limit.
 pub const FORGOTTEN_KEEPER: Rule = Rule {
     info: RuleInfo {
         id: "forgotten-keeper",
@@ -317,35 +330,48 @@ pub const FORGOTTEN_KEEPER: Rule = Rule {
         fix: "release it with `milepost group delete` once neither an undo nor the reader needs its data",
     },
     is_loss: false,
-    check: |listing, survey| {
-        let hit = |reader: &Reader| {
-            let age_ms =
-                u64::try_from(survey.now.0.saturating_sub(keeper::made(&reader.address)?.0)).unwrap_or(0);
-            let kept = reader.lanes.iter().map(|lane| lane.kept_bytes).sum::<Option<u64>>();
-            let near = reader.lanes.iter().find_map(|lane| {
-                small_margin(lane, Loss::Records).or_else(|| small_margin(lane, Loss::Position))
-            });
-            let is_urgent = age_ms > KEEPER_AGE_MS_MAX || kept >= Some(KEPT_BYTES_WARNING) || near.is_some();
-            let severity = if is_urgent { Severity::Warning } else { Severity::Notice };
-            let kept = kept.map_or_else(String::new, |kept| {
-                format!(", and it holds {}", Measure::exact(kept, Unit::Bytes))
-            });
-            let near = near.map_or_else(String::new, |Margin { left, setting, .. }| {
-                format!("; {left} left until {setting} deletes what it holds")
-            });
-            let age = Measure::exact(age_ms, Unit::Milliseconds);
-            let message = format!("milepost made this keeper {age} ago{kept}{near}");
-            let alarm = Alarm::command(severity, message, "group delete", &[&reader.address.to_string()]);
-            Some(Hit { address: reader.address.clone(), lane: None, alarm })
-        };
-        listing.readers.iter().filter_map(hit).collect()
-    },
+    check: find_keepers,
 };
+
+fn find_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
+    let mut hits = Vec::new();
+    for reader in &listing.readers {
+        if let Some(created) = keeper::made(&reader.address) {
+            let alarm = keeper_alarm(reader, created, survey.now);
+            hits.push(Hit { address: reader.address.clone(), lane: None, alarm });
+        }
+    }
+    hits
+}
+
+fn keeper_alarm(keeper: &Reader, created: Timestamp, now: Timestamp) -> Alarm {
+    let age_ms = u64::try_from(now.0.saturating_sub(created.0)).unwrap_or(0);
+    // The size is unknown if the size of any lane is unknown.
+    let kept_bytes: Option<u64> = keeper.lanes.iter().map(|lane| lane.kept_bytes).sum();
+    let near_limit = keeper
+        .lanes
+        .iter()
+        .find_map(|lane| small_margin(lane, Loss::Records).or_else(|| small_margin(lane, Loss::Position)));
+
+    let is_large = kept_bytes.is_some_and(|bytes| bytes >= KEPT_BYTES_WARNING);
+    let is_urgent = age_ms > KEEPER_AGE_MS_MAX || is_large || near_limit.is_some();
+    let severity = if is_urgent { Severity::Warning } else { Severity::Notice };
+
+    let age = Measure::exact(age_ms, Unit::Milliseconds);
+    let size_clause = match kept_bytes {
+        Some(bytes) => format!(", and it holds {}", Measure::exact(bytes, Unit::Bytes)),
+        None => String::new(),
+    };
+    let limit_clause = match near_limit {
+        Some(Margin { left, setting, .. }) => format!("; {left} left until {setting} deletes what it holds"),
+        None => String::new(),
+    };
+    let message = format!("milepost made this keeper {age} ago{size_clause}{limit_clause}");
+    Alarm::command(severity, message, "group delete", &[&keeper.address.to_string()])
+}
 
 #[cfg(test)]
 mod tests {
-    use milepost_model::Timestamp;
-
     use super::*;
     use crate::rules::testing::{at, listing, reader};
 
@@ -370,7 +396,8 @@ mod tests {
         change(&mut changed);
         let (now, before) = ([listing(vec![changed])], [listing(vec![reader()])]);
         let survey = Survey { earlier: Some((NOW.plus_ms(-1000), &before)), ..Survey::new(NOW, &now) };
-        ALL.iter().flat_map(|rule| rule.find(&now[0], &survey)).map(|one| (one.rule, one.severity)).collect()
+        let findings = ALL.iter().flat_map(|rule| rule.find(&now[0], &survey));
+        findings.map(|finding| (finding.rule, finding.severity)).collect()
     }
 
     fn margin(loses: Loss, left: u64) -> Vec<Margin> {
