@@ -1,251 +1,231 @@
 //! The requests to Pulsar's admin interface.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use milepost_model::Timestamp;
 use milepost_positions::{Address, Cause, Problem};
 use serde_json::json;
 
 use super::answers::{
-    Analysis, BacklogQuota, Configuration, MessageId, Partitions, Policies, Quota, positive,
+    Analysis, BacklogQuota, Configuration, MessageId, Partitions, Policies, Quota, non_negative, positive,
 };
 use super::entry::Entry;
 use super::ledgers::Boundary;
-use super::readers::{Facts, Partition};
+use super::readers::{Partition, ReaderFacts};
+use super::topic_name::{TopicName, split_partition};
 use crate::rest::Rest;
 
 /// The most partitions in one look.
 pub(super) const PARTITIONS_MAX: usize = 100_000;
 
-/// A persistent topic. A partition is a topic too.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct TopicName {
-    pub(super) tenant: String,
-    pub(super) namespace: String,
-    pub(super) name: String,
-}
-
-impl TopicName {
-    /// The topic that an address names, or that of its subscription.
-    pub(super) fn of(address: &Address) -> Option<Self> {
-        let [tenant, namespace, name, ..] = &address.path[..] else { return None };
-        Some(Self { tenant: tenant.clone(), namespace: namespace.clone(), name: name.clone() })
-    }
-
-    /// Another topic in the same namespace, such as a partition.
-    pub(super) fn sibling(&self, name: &str) -> Self {
-        Self { name: name.to_owned(), ..self.clone() }
-    }
-
-    /// The topic that has the policies of a partition.
-    fn whole(&self) -> Self {
-        self.sibling(split_partition(&self.name).map_or(&self.name, |(whole, _)| whole))
-    }
-
-    pub(super) fn parts(&self) -> [&str; 3] {
-        [&self.tenant, &self.namespace, &self.name]
-    }
-
-    fn path(&self) -> String {
-        format!("/admin/v2/persistent/{}", self.parts().map(Address::encoded).join("/"))
-    }
-
-    /// Pulsar decodes the name of a subscription twice.
-    fn subscription_path(&self, name: &str) -> String {
-        format!("{}/subscription/{}", self.path(), Address::encoded(name).replace('%', "%25"))
-    }
-}
-
-impl fmt::Display for TopicName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.parts().join("/"))
-    }
-}
-
-/// The topic and the index in the name of a partition.
-fn split_partition(name: &str) -> Option<(&str, usize)> {
-    let (topic, index) = name.rsplit_once("-partition-")?;
-    Some((topic, index.parse().ok()?))
-}
-
-/// Topics with the names of their partitions. A topic without partitions is its own.
-pub(super) type Topics = Vec<(TopicName, Vec<String>)>;
+/// Topics with the names of their partitions. A topic that is not partitioned counts as its own only partition.
+pub(super) type TopicNames = Vec<(TopicName, Vec<String>)>;
 
 pub(super) struct Admin(pub(super) Rest);
 
 impl Admin {
     pub(super) fn tenants(&self) -> Result<Vec<String>, Problem> {
-        self.0.get("/admin/v2/tenants").map_err(|problem| suggest(problem, "/TENANT/NAMESPACE"))
+        self.0
+            .get("/admin/v2/tenants")
+            .map_err(|problem| suggest_longer_address(problem, "/TENANT/NAMESPACE"))
     }
 
+    /// Lists the namespaces of a tenant, without the prefix `TENANT/` that Pulsar gives them.
     pub(super) fn namespaces(&self, tenant: &str) -> Result<Vec<String>, Problem> {
         let path = format!("/admin/v2/namespaces/{}", Address::encoded(tenant));
-        let names: Vec<String> = self.0.get(&path).map_err(|problem| suggest(problem, "/NAMESPACE"))?;
-        Ok(names.iter().filter_map(|name| Some(name.split_once('/')?.1.to_owned())).collect())
+        let names: Vec<String> =
+            self.0.get(&path).map_err(|problem| suggest_longer_address(problem, "/NAMESPACE"))?;
+        Ok(names.iter().filter_map(|name| name.split_once('/')).map(|(_, name)| name.to_owned()).collect())
     }
 
-    pub(super) fn topics(&self, tenant: &str, namespace: &str) -> Result<Topics, Problem> {
+    /// Lists the persistent topics of a namespace, each with its partitions in the order of their indexes.
+    pub(super) fn topics(&self, tenant: &str, namespace: &str) -> Result<TopicNames, Problem> {
         let path =
             format!("/admin/v2/persistent/{}/{}", Address::encoded(tenant), Address::encoded(namespace));
         let prefix = format!("persistent://{tenant}/{namespace}/");
-        let names = |path: &str| -> Result<Vec<String>, Problem> {
-            let names: Vec<String> = self.0.get(path).map_err(|problem| suggest(problem, "/TOPIC"))?;
+        let list_names = |path: &str| -> Result<Vec<String>, Problem> {
+            let names: Vec<String> =
+                self.0.get(path).map_err(|problem| suggest_longer_address(problem, "/TOPIC"))?;
             Ok(names.iter().filter_map(|name| name.strip_prefix(&prefix)).map(str::to_owned).collect())
         };
-        let partitioned = names(&format!("{path}/partitioned"))?;
-        let mut topics: BTreeMap<String, Vec<String>> =
-            partitioned.into_iter().map(|name| (name, Vec::new())).collect();
-        for name in names(&path)? {
-            let topic =
-                split_partition(&name).map(|(topic, _)| topic).filter(|topic| topics.contains_key(*topic));
-            topics.entry(topic.unwrap_or(&name).to_owned()).or_default().push(name);
+
+        let mut partitions_by_topic: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for name in list_names(&format!("{path}/partitioned"))? {
+            partitions_by_topic.insert(name, Vec::new());
         }
-        let topic = |(name, mut partitions): (String, Vec<String>)| {
+
+        // The plain list has partitions and other topics alike. A name that only looks like a partition is a topic of its own.
+        for name in list_names(&path)? {
+            let topic = match split_partition(&name) {
+                Some((topic, _)) if partitions_by_topic.contains_key(topic) => topic,
+                _ => &name,
+            };
+            partitions_by_topic.entry(topic.to_owned()).or_default().push(name);
+        }
+
+        let mut topics = Vec::new();
+        for (name, mut partitions) in partitions_by_topic {
             partitions.sort_by_key(|name| split_partition(name).map(|(_, index)| index));
-            (TopicName { tenant: tenant.to_owned(), namespace: namespace.to_owned(), name }, partitions)
-        };
-        Ok(topics.into_iter().map(topic).collect())
-    }
-
-    pub(super) fn partitions(&self, topic: &TopicName) -> Result<Vec<String>, Problem> {
-        match self.0.get::<Partitions>(&format!("{}/partitions", topic.path()))?.partitions {
-            0 => Ok(vec![topic.name.clone()]),
-            count @ ..=PARTITIONS_MAX => {
-                Ok((0..count).map(|index| format!("{}-partition-{index}", topic.name)).collect())
-            }
-            _ => Err(Problem::other(format!("{topic} has more than {PARTITIONS_MAX} partitions"))),
+            let topic = TopicName { tenant: tenant.to_owned(), namespace: namespace.to_owned(), name };
+            topics.push((topic, partitions));
         }
+        Ok(topics)
     }
 
-    /// `None` if it does not exist. `is_timed` makes the broker read the oldest entry of each backlog.
-    pub(super) fn partition(&self, topic: &TopicName, is_timed: bool) -> Result<Option<Partition>, Problem> {
+    /// Returns the names of a topic's partitions, or the topic's own name if it is not partitioned.
+    pub(super) fn partitions(&self, topic: &TopicName) -> Result<Vec<String>, Problem> {
+        let Partitions { partitions: count } = self.0.get(&format!("{}/partitions", topic.path()))?;
+        if count == 0 {
+            return Ok(vec![topic.name.clone()]);
+        }
+        if count > PARTITIONS_MAX {
+            return Err(Problem::other(format!("{topic} has more than {PARTITIONS_MAX} partitions")));
+        }
+        Ok((0..count).map(|index| format!("{}-partition-{index}", topic.name)).collect())
+    }
+
+    /// Reads a partition, or returns `None` if it does not exist.
+    /// `with_ages` also asks for the age of each backlog, for which the broker must read the backlog's oldest entry.
+    pub(super) fn partition(&self, topic: &TopicName, with_ages: bool) -> Result<Option<Partition>, Problem> {
         let path = topic.path();
         let query = format!(
-            "getPreciseBacklog=true&subscriptionBacklogSize=true&getEarliestTimeInBacklog={is_timed}"
+            "getPreciseBacklog=true&subscriptionBacklogSize=true&getEarliestTimeInBacklog={with_ages}"
         );
-        let stats = match found(self.0.get(&format!("{path}/stats?{query}"))) {
-            // An entry that cannot be read is a reason to look at the positions.
-            Err(problem) if is_timed && problem.cause == Cause::Other => {
+        let stats = match none_if_not_found(self.0.get(&format!("{path}/stats?{query}"))) {
+            Ok(Some(stats)) => stats,
+            Ok(None) => return Ok(None),
+            // The request fails if the broker cannot read an oldest entry. The positions matter even more then, so ask without the ages.
+            Err(problem) if with_ages && problem.cause == Cause::Other => {
                 let partition = self.partition(topic, false)?;
                 return Ok(partition.map(|partition| Partition { unseen: Some(problem), ..partition }));
             }
-            stats => stats?,
+            Err(problem) => return Err(problem),
         };
-        let Some(stats) = stats else { return Ok(None) };
-        let internal = found(self.0.get(&format!("{path}/internalStats")))?;
-        internal.map(|internal| Partition::new(stats, internal, is_timed)).transpose()
+
+        let Some(internal) = none_if_not_found(self.0.get(&format!("{path}/internalStats")))? else {
+            return Ok(None);
+        };
+        Partition::new(stats, internal, with_ages).map(Some)
     }
 
-    /// They need the rights of a tenant's administrator.
+    /// Reads the policies that apply to a topic. That needs the rights of a tenant's administrator.
     pub(super) fn policies(&self, topic: &TopicName) -> Result<Policies, Problem> {
-        let topic = topic.whole();
+        let topic = topic.without_partition();
         let applied = |policy: &str| format!("{}/{policy}?applied=true", topic.path());
+
         let retention = self.0.get(&applied("retention"))?;
         let ttl: Option<i64> = self.0.get(&applied("messageTTL"))?;
         let expiration: Option<i64> = match self.0.get(&applied("subscriptionExpirationTime")) {
-            // Older versions have it only for a namespace.
+            // Older versions of Pulsar have this policy only for a namespace.
             Err(problem) if matches!(problem.cause, Cause::NotFound | Cause::Other) => {
-                let [tenant, namespace, _] = topic.parts().map(Address::encoded);
-                self.0
-                    .get(&format!("/admin/v2/namespaces/{tenant}/{namespace}/subscriptionExpirationTime"))?
+                self.0.get(&format!("{}/subscriptionExpirationTime", topic.namespace_path()))?
             }
             minutes => minutes?,
         };
         let quotas: BTreeMap<String, BacklogQuota> = self.0.get(&applied("backlogQuotaMap"))?;
-        let quota = |kind: &str, limit: fn(&BacklogQuota) -> i64| {
-            let quota = quotas.get(kind)?;
-            Some(Quota { limit: positive(limit(quota))?, policy: quota.policy.clone() })
+
+        let with_limit = |quota: &BacklogQuota, limit: i64| {
+            Some(Quota { limit: positive(limit)?, policy: quota.policy.clone() })
         };
         Ok(Policies {
             retention,
             message_ttl_seconds: ttl.and_then(positive),
             subscription_expiration_minutes: expiration.and_then(positive),
-            quota_bytes: quota("destination_storage", |quota| quota.limit_size),
-            quota_seconds: quota("message_age", |quota| quota.limit_time),
+            quota_bytes: quotas
+                .get("destination_storage")
+                .and_then(|quota| with_limit(quota, quota.limit_size)),
+            quota_seconds: quotas.get("message_age").and_then(|quota| with_limit(quota, quota.limit_time)),
         })
     }
 
-    /// `maxSubscriptionsPerTopic` of the topic or its namespace. The broker's default is not among the policies.
+    /// Reads `maxSubscriptionsPerTopic` of the topic, or else of its namespace. The broker's default is not among the policies.
     pub(super) fn subscriptions_max(&self, topic: &TopicName) -> Result<Option<u64>, Problem> {
-        let [tenant, namespace, _] = topic.parts().map(Address::encoded);
-        for owner in [topic.whole().path(), format!("/admin/v2/namespaces/{tenant}/{namespace}")] {
+        for owner in [topic.without_partition().path(), topic.namespace_path()] {
             match self.0.get::<Option<i64>>(&format!("{owner}/maxSubscriptionsPerTopic")) {
-                Ok(Some(most)) => return Ok(positive(most)),
+                Ok(Some(limit)) => return Ok(positive(limit)),
                 Err(problem) if problem.cause == Cause::Unreachable => return Err(problem),
-                // If a limit stays unseen, Pulsar refuses the keeper, and nothing moves.
+                // It is safe to miss a limit: at the limit, Pulsar refuses the keeper, and nothing moves.
                 Ok(None) | Err(_) => {}
             }
         }
         Ok(None)
     }
 
-    /// How many acknowledged ranges the broker stores for a cursor. It needs a superuser.
+    /// Reads how many acknowledged ranges the broker stores for a cursor. That needs a superuser.
     pub(super) fn ranges_max(&self) -> Result<u64, Problem> {
         let Configuration { ranges_max } = self.0.get("/admin/v2/brokers/configuration/runtime")?;
         let number = ranges_max.parse().map_err(|_| Problem::other("it is not a number"))?;
-        Ok(positive(number).unwrap_or(0))
+        Ok(non_negative(number))
     }
 
-    /// The broker reads the backlog to count its messages. `None` if it gave up.
-    pub(super) fn messages(&self, topic: &TopicName, subscription: &str) -> Result<Option<u64>, Problem> {
+    /// Has the broker read a backlog to count its messages. Returns `None` if the broker gave up.
+    pub(super) fn count_messages(
+        &self,
+        topic: &TopicName,
+        subscription: &str,
+    ) -> Result<Option<u64>, Problem> {
         let path = format!("{}/analyzeBacklog", topic.subscription_path(subscription));
         let Analysis { messages, aborted } = self.0.ask("POST", &path)?;
-        Ok((!aborted).then_some(messages))
+        Ok(if aborted { None } else { Some(messages) })
     }
 
-    /// Before the first entry of this time or later.
-    pub(super) fn since(&self, topic: &TopicName, time: Timestamp) -> Result<Boundary, Problem> {
+    /// Returns the boundary before the first entry of this time or later.
+    pub(super) fn first_entry_since(&self, topic: &TopicName, time: Timestamp) -> Result<Boundary, Problem> {
         let id: MessageId = self.0.get(&format!("{}/messageid/{}", topic.path(), time.0.max(0)))?;
-        Ok(Boundary { ledger: id.ledger_id, next: positive(id.entry_id).unwrap_or(0) })
+        Ok(Boundary { ledger: id.ledger_id, next: non_negative(id.entry_id) })
     }
 
-    /// The entry after a boundary.
+    /// Reads the entry after a boundary.
     pub(super) fn entry(&self, topic: &TopicName, at: Boundary) -> Result<Entry, Problem> {
         self.0.get_raw(&format!("{}/ledger/{}/entry/{}", topic.path(), at.ledger, at.next)).map(Entry)
     }
 
-    /// Acknowledges the first open entry, whichever that is by now.
+    /// Acknowledges the first open entry, whichever entry that is when the request arrives.
     pub(super) fn skip_one(&self, topic: &TopicName, subscription: &str) -> Result<(), Problem> {
         self.0.change("POST", &format!("{}/skip/1", topic.subscription_path(subscription)), None)
     }
 
+    /// Moves a cursor to a boundary.
     pub(super) fn reset(&self, topic: &TopicName, subscription: &str, to: Boundary) -> Result<(), Problem> {
         let path = format!("{}/resetcursor", topic.subscription_path(subscription));
         self.0.change("POST", &path, Some(&json!({ "ledgerId": to.ledger, "entryId": to.next })))
     }
 
+    /// Creates a subscription at a boundary, with the replication and the properties in `facts`.
     pub(super) fn create(
         &self,
         topic: &TopicName,
         subscription: &str,
         at: Boundary,
-        like: &Facts,
+        facts: &ReaderFacts,
     ) -> Result<(), Problem> {
-        let path = format!("{}?replicated={}", topic.subscription_path(subscription), like.is_replicated);
+        let path = format!("{}?replicated={}", topic.subscription_path(subscription), facts.is_replicated);
         let mut body = json!({ "ledgerId": at.ledger, "entryId": at.next });
-        if let Some(properties) = like.properties.as_ref().filter(|properties| !properties.is_empty()) {
+        if let Some(properties) = &facts.properties
+            && !properties.is_empty()
+        {
             body["properties"] = json!(properties);
         }
         self.0.change("PUT", &path, Some(&body))
     }
 
-    /// Returns whether it existed. Pulsar refuses while it has consumers.
+    /// Deletes a subscription, and returns whether it existed. Pulsar refuses while the subscription has consumers.
     pub(super) fn delete(&self, topic: &TopicName, subscription: &str) -> Result<bool, Problem> {
-        Ok(found(self.0.change("DELETE", &topic.subscription_path(subscription), None))?.is_some())
+        let result = self.0.change("DELETE", &topic.subscription_path(subscription), None);
+        Ok(none_if_not_found(result)?.is_some())
     }
 }
 
-/// `None` for what does not exist.
-pub(super) fn found<T>(result: Result<T, Problem>) -> Result<Option<T>, Problem> {
+/// Turns the problem that something does not exist into `None`.
+pub(super) fn none_if_not_found<T>(result: Result<T, Problem>) -> Result<Option<T>, Problem> {
     match result {
         Err(problem) if problem.cause == Cause::NotFound => Ok(None),
         other => other.map(Some),
     }
 }
 
-/// A longer address needs fewer rights.
-fn suggest(problem: Problem, path: &str) -> Problem {
+/// Adds to a refusal the advice to extend the address by `path`, because a longer address needs fewer rights.
+fn suggest_longer_address(problem: Problem, path: &str) -> Problem {
     match problem.cause {
         Cause::Denied => Problem::denied(format!("{problem}, or add {path} to the address")),
         _ => problem,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use milepost_positions::{Measure, Unit};
 use serde::{Deserialize, Serialize};
 
 /// `stats` of a partition.
@@ -15,7 +16,8 @@ pub(super) struct Stats {
     pub(super) topic_creation_time_stamp: i64,
 }
 
-/// Times are in milliseconds, and not positive if the broker knows none. Times and counters begin again when it loads the topic.
+/// The statistics of a subscription. Times are in milliseconds, and are not positive if the broker knows none.
+/// Times and counters begin again when the broker loads the topic.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Subscription {
@@ -26,7 +28,7 @@ pub(super) struct Subscription {
     #[serde(rename = "subscriptionProperties")]
     pub(super) properties: Option<BTreeMap<String, String>>,
     pub(super) consumers: Vec<Consumer>,
-    /// In entries, despite its name.
+    /// The backlog in entries, despite the field's name.
     pub(super) msg_backlog: i64,
     pub(super) backlog_size: i64,
     pub(super) msg_delayed: i64,
@@ -54,7 +56,7 @@ pub(super) struct Consumer {
 pub(super) struct InternalStats {
     pub(super) last_confirmed_entry: String,
     pub(super) ledgers: Vec<Ledger>,
-    /// The names are encoded as in a form.
+    /// The cursors by the names of their subscriptions, which are encoded as in an HTML form.
     pub(super) cursors: BTreeMap<String, Cursor>,
 }
 
@@ -80,6 +82,20 @@ pub(super) struct Policies {
     pub(super) subscription_expiration_minutes: Option<u64>,
     pub(super) quota_bytes: Option<Quota>,
     pub(super) quota_seconds: Option<Quota>,
+}
+
+impl Policies {
+    /// Returns the quotas that are set, each with its limit: first the quota for size, then the quota for age.
+    pub(super) fn quotas(&self) -> Vec<(&Quota, Measure)> {
+        let mut quotas = Vec::new();
+        if let Some(quota) = &self.quota_bytes {
+            quotas.push((quota, Measure::exact(quota.limit, Unit::Bytes)));
+        }
+        if let Some(quota) = &self.quota_seconds {
+            quotas.push((quota, Measure::exact(quota.limit.saturating_mul(1000), Unit::Milliseconds)));
+        }
+        quotas
+    }
 }
 
 /// How much Pulsar keeps of what no subscription needs. -1 is no limit.
@@ -124,7 +140,7 @@ pub(super) struct BacklogQuota {
     pub(super) policy: String,
 }
 
-/// `analyzeBacklog`.
+/// The answer to `analyzeBacklog`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Analysis {
     pub(super) messages: u64,
@@ -150,7 +166,12 @@ pub(super) struct Configuration {
     pub(super) ranges_max: String,
 }
 
-/// A number that Pulsar has set: it writes 0 or -1 for none.
+/// Returns a number if Pulsar has set it. Pulsar writes 0 or -1 for a value that is not set.
 pub(super) fn positive(number: i64) -> Option<u64> {
     u64::try_from(number).ok().filter(|number| *number > 0)
+}
+
+/// Returns a count, with 0 in place of Pulsar's -1 for "none".
+pub(super) fn non_negative(number: i64) -> u64 {
+    u64::try_from(number).unwrap_or(0)
 }

@@ -10,15 +10,15 @@ use milepost_positions::{Progress, Record};
 
 use super::ledgers::Boundary;
 
-/// The fields of `SingleMessageMetadata`.
+/// The numbers of the fields of `SingleMessageMetadata`.
 const PROPERTY: u64 = 1;
 const KEY: u64 = 2;
 const PAYLOAD_SIZE: u64 = 3;
 const NULL_VALUE: u64 = 9;
-/// Clients put 1,000 messages into a batch by default. A larger one than this stays whole.
+/// A batch with more messages than this is not split. Clients put 1,000 messages into a batch by default.
 const BATCH_MESSAGES_MAX: u64 = 100_000;
-/// The headers without which a payload cannot be decoded.
-const DECODING: [&str; 4] =
+/// The prefixes of the headers without which a payload cannot be decoded.
+const DECODING_HEADERS: [&str; 4] =
     ["x-pulsar-base64-schema", "x-pulsar-base64-encryption", "x-pulsar-encryption", "x-pulsar-chunk-id"];
 
 pub(super) struct Entry(pub(super) Response);
@@ -28,28 +28,26 @@ impl Entry {
         self.0.header(header)?.parse().ok()
     }
 
-    /// The number of its messages, if it is a batch.
+    /// Returns the headers whose names begin with one of these prefixes.
+    fn headers_with(&self, prefixes: &[&str]) -> Vec<(String, String)> {
+        let has_prefix = |name: &str| prefixes.iter().any(|prefix| name.starts_with(prefix));
+        self.0.headers.iter().filter(|(name, _)| has_prefix(name)).cloned().collect()
+    }
+
+    /// Returns the number of messages, if the entry is a batch.
     pub(super) fn batch_size(&self) -> Option<u64> {
         self.number("x-pulsar-num-batch-message")
     }
 
-    /// Whether it is a part of a larger message.
+    /// Whether the entry is only a part of a larger message.
     pub(super) fn is_chunk(&self) -> bool {
-        self.number("x-pulsar-num-chunks-from-msg") > Some(1)
+        self.number("x-pulsar-num-chunks-from-msg").is_some_and(|chunks| chunks > 1)
     }
 
-    /// Its messages. A batch that cannot be split, such as an encrypted one, is one record with all of Pulsar's headers.
+    /// Returns the messages of the entry. A batch that cannot be split, such as an encrypted batch, is one record.
     pub(super) fn records(&self, lane: &str, at: Boundary, progress: Progress) -> Vec<Record> {
-        let header = |name| self.0.header(name);
-        let headers = |prefixes: &[&str]| -> Vec<_> {
-            self.0
-                .headers
-                .iter()
-                .filter(|(name, _)| prefixes.iter().any(|prefix| name.starts_with(prefix)))
-                .cloned()
-                .collect()
-        };
-        let time = header("x-pulsar-publish-time").and_then(|time| time.parse::<jiff::Timestamp>().ok());
+        let time =
+            self.0.header("x-pulsar-publish-time").and_then(|time| time.parse::<jiff::Timestamp>().ok());
         let mut record = Record {
             lane: lane.to_owned(),
             offset: at.to_string(),
@@ -57,49 +55,77 @@ impl Entry {
             time: time.map(|time| Timestamp(time.as_millisecond())),
             key: None,
             value: None,
-            headers: headers(&DECODING),
+            headers: self.headers_with(&DECODING_HEADERS),
         };
-        if let Some(records) = self.batch_size().and_then(|count| split(&self.0.body, count, &record)) {
+        if let Some(count) = self.batch_size()
+            && let Some(records) = split_batch(&self.0.body, count, &record)
+        {
             return records;
         }
-        match serde_json::from_str::<BTreeMap<String, String>>(header("x-pulsar-property").unwrap_or("{}")) {
-            Ok(properties) if self.batch_size().is_none() => {
-                // Older versions send a header for each property.
-                record.headers.extend(properties.into_iter().chain(headers(&["x-pulsar-property-"])));
-            }
-            _ => record.headers = headers(&["x-pulsar-"]),
+
+        let properties_json = self.0.header("x-pulsar-property").unwrap_or("{}");
+        if self.batch_size().is_none()
+            && let Ok(properties) = serde_json::from_str::<BTreeMap<String, String>>(properties_json)
+        {
+            record.headers.extend(properties);
+            // Older versions of Pulsar send a header for each property.
+            record.headers.extend(self.headers_with(&["x-pulsar-property-"]));
+        } else {
+            // The batch or the properties could not be decoded, so the record keeps all that Pulsar says about the entry.
+            record.headers = self.headers_with(&["x-pulsar-"]);
         }
-        record.key = header("x-pulsar-partition-key").map(str::to_owned);
-        record.value = (header("x-pulsar-null-value") != Some("true")).then(|| self.0.body.clone());
+
+        record.key = self.0.header("x-pulsar-partition-key").map(str::to_owned);
+        let is_null = self.0.header("x-pulsar-null-value") == Some("true");
+        if !is_null {
+            record.value = Some(self.0.body.clone());
+        }
         vec![record]
     }
 }
 
-/// `None` unless the bytes are exactly this many messages.
-fn split(mut rest: &[u8], count: u64, empty: &Record) -> Option<Vec<Record>> {
-    let mut records = Vec::new();
-    for _ in 0..Some(count).filter(|count| (1..=BATCH_MESSAGES_MAX).contains(count))? {
-        let size = u32::from_be_bytes(take(&mut rest, 4)?.try_into().ok()?);
-        let mut metadata = take(&mut rest, size.into())?;
-        let (mut record, mut size, mut is_null) = (empty.clone(), None, false);
-        while !metadata.is_empty() {
-            match field(&mut metadata)? {
-                (PROPERTY, Value::Bytes(mut pair)) => {
-                    record.headers.push((field(&mut pair)?.1.text()?, field(&mut pair)?.1.text()?));
-                }
-                (KEY, key) => record.key = Some(key.text()?),
-                (PAYLOAD_SIZE, Value::Number(bytes)) => size = Some(bytes),
-                (NULL_VALUE, Value::Number(flag)) => is_null = flag != 0,
-                _ => {}
-            }
-        }
-        record.value = Some(take(&mut rest, size?)?.to_vec()).filter(|_| !is_null);
-        records.push(record);
+/// Splits the payload of a batch. Returns `None` unless the bytes are exactly `count` messages.
+/// `template` has what all messages of the batch share.
+fn split_batch(mut rest: &[u8], count: u64, template: &Record) -> Option<Vec<Record>> {
+    if count == 0 || count > BATCH_MESSAGES_MAX {
+        return None;
     }
-    rest.is_empty().then_some(records)
+
+    let mut records = Vec::new();
+    for _ in 0..count {
+        records.push(read_message(&mut rest, template)?);
+    }
+    if rest.is_empty() { Some(records) } else { None }
 }
 
-/// The metadata has only these two wire types.
+/// Reads the next message of a batch.
+fn read_message(rest: &mut &[u8], template: &Record) -> Option<Record> {
+    let metadata_size = u32::from_be_bytes(read_bytes(rest, 4)?.try_into().ok()?);
+    let mut metadata = read_bytes(rest, metadata_size.into())?;
+
+    let mut record = template.clone();
+    let mut payload_size = None;
+    let mut is_null = false;
+    while !metadata.is_empty() {
+        match read_field(&mut metadata)? {
+            (PROPERTY, Value::Bytes(mut pair)) => {
+                let (_, name) = read_field(&mut pair)?;
+                let (_, value) = read_field(&mut pair)?;
+                record.headers.push((name.text()?, value.text()?));
+            }
+            (KEY, key) => record.key = Some(key.text()?),
+            (PAYLOAD_SIZE, Value::Number(size)) => payload_size = Some(size),
+            (NULL_VALUE, Value::Number(flag)) => is_null = flag != 0,
+            _ => {}
+        }
+    }
+
+    let payload = read_bytes(rest, payload_size?)?;
+    record.value = if is_null { None } else { Some(payload.to_vec()) };
+    Some(record)
+}
+
+/// The value of a field in Protocol Buffers. The metadata has only these two wire types.
 enum Value<'a> {
     Number(u64),
     Bytes(&'a [u8]),
@@ -112,21 +138,34 @@ impl Value<'_> {
     }
 }
 
-fn field<'a>(rest: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
-    let (tag, number) = (varint(rest)?, varint(rest)?);
-    match tag & 7 {
-        0 => Some((tag >> 3, Value::Number(number))),
-        2 => Some((tag >> 3, Value::Bytes(take(rest, number)?))),
-        _ => None,
-    }
+/// Reads a field of Protocol Buffers, and returns its number and its value.
+fn read_field<'a>(rest: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
+    const VARINT: u64 = 0;
+    const LENGTH_DELIMITED: u64 = 2;
+
+    let tag = read_varint(rest)?;
+    let field_number = tag >> 3;
+    let wire_type = tag & 7;
+
+    let value = match wire_type {
+        VARINT => Value::Number(read_varint(rest)?),
+        LENGTH_DELIMITED => {
+            let size = read_varint(rest)?;
+            Value::Bytes(read_bytes(rest, size)?)
+        }
+        _ => return None,
+    };
+    Some((field_number, value))
 }
 
-fn varint(rest: &mut &[u8]) -> Option<u64> {
+/// Reads a number of up to ten bytes. Each byte has seven bits, the lowest first, and a high bit that says whether a byte follows.
+fn read_varint(rest: &mut &[u8]) -> Option<u64> {
     let last = rest.iter().take(10).position(|byte| *byte < 0x80)?;
-    Some(rest.split_off(..=last)?.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)))
+    let bytes = rest.split_off(..=last)?;
+    Some(bytes.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)))
 }
 
-fn take<'a>(rest: &mut &'a [u8], size: u64) -> Option<&'a [u8]> {
+fn read_bytes<'a>(rest: &mut &'a [u8], size: u64) -> Option<&'a [u8]> {
     rest.split_off(..usize::try_from(size).ok()?)
 }
 

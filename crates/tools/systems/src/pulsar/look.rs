@@ -1,4 +1,4 @@
-//! One look: which requests it makes, and what it reports when some of them fail.
+//! One look at the subscriptions below an address: which requests it makes, and what it reports when some of them fail.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 
 use milepost_positions::{Cause, Effort, Listing, Native, Problem};
 
-use super::admin::{Admin, PARTITIONS_MAX, TopicName, Topics, found};
-use super::answers::{Policies, positive};
-use super::readers::{self, Partition, Topic, Unkept};
+use super::admin::{Admin, PARTITIONS_MAX, TopicNames, none_if_not_found};
+use super::answers::{Policies, non_negative};
+use super::readers::{self, ListingFacts, Topic};
+use super::topic_name::TopicName;
 use super::{Pulsar, SYSTEM};
 
 const REQUESTS_AT_ONCE: usize = 4;
-/// After this many requests without an answer, a round makes no more, because each can take the whole timeout.
+/// After this many requests without an answer, a round of requests makes no more, because each can take the whole timeout.
 const UNANSWERED_MAX: usize = 8;
 /// How long routine looks use the same policies.
 const POLICIES_AGE_MAX: Duration = Duration::from_secs(60);
@@ -21,81 +22,109 @@ const POLICIES_AGE_MAX: Duration = Duration::from_secs(60);
 const COUNTED_ENTRIES_MAX: u64 = 10_000;
 const COUNTED_BYTES_MAX: u64 = 32 << 20;
 
-/// What changes rarely.
-pub(super) struct Remembered {
-    since: Instant,
+/// The answers about settings, which change rarely. Failures are kept too, so that a missing right is not tried at each look.
+pub(super) struct SettingsCache {
+    created: Instant,
     policies: BTreeMap<TopicName, Result<Policies, Problem>>,
     ranges_max: Option<Result<u64, Problem>>,
 }
 
-impl Default for Remembered {
+impl Default for SettingsCache {
     fn default() -> Self {
-        Self { since: Instant::now(), policies: BTreeMap::new(), ranges_max: None }
+        Self { created: Instant::now(), policies: BTreeMap::new(), ranges_max: None }
+    }
+}
+
+impl SettingsCache {
+    /// Whether the broker has answered the request for a topic's policies, even with a refusal.
+    fn has_answer_for(&self, topic: &TopicName) -> bool {
+        match self.policies.get(topic) {
+            Some(Ok(_)) => true,
+            Some(Err(problem)) => problem.cause != Cause::Unreachable,
+            None => false,
+        }
     }
 }
 
 impl Pulsar {
+    /// Reads the subscriptions at or below the address.
     pub(super) fn look(&mut self, effort: Effort) -> Result<Listing, Problem> {
         let mut listing = Listing::new(SYSTEM.name, &self.address, Vec::new());
-        let names = self.names(&mut listing.missing)?;
-        let mut topics = self.topics(names, effort)?;
-        let wanted = self.address.part(3).map(str::to_owned);
-        if let (Some(name), [topic], Effort::Thorough) = (&wanted, &mut topics[..], effort) {
+        let names = self.list_topics(&mut listing.missing)?;
+        let mut topics = self.read_topics(names, effort)?;
+        let named_subscription = self.address.part(3).map(str::to_owned);
+
+        if effort == Effort::Thorough
+            && let Some(name) = &named_subscription
+            && let [topic] = &mut topics[..]
+        {
             count_messages(&self.admin, topic, name);
         }
-        let mut ranges_max = None;
-        if topics.iter().flat_map(Topic::seen).any(|(_, partition)| partition.has_holes()) {
-            match self.remembered.ranges_max.get_or_insert_with(|| self.admin.ranges_max()) {
-                Ok(limit) => ranges_max = Some(*limit),
-                Err(problem) => listing.unseen.push(problem.clone().about("the broker's limit for holes")),
-            }
-        }
-        let without_policies = topics.iter().filter_map(|topic| topic.policies.as_ref().err());
-        listing.unseen.extend(summary(without_policies).map(|one| one.about("retention, TTL and quotas")));
-        let untold =
-            topics.iter().flat_map(Topic::seen).filter_map(|(_, partition)| partition.unseen.as_ref());
-        listing.unseen.extend(summary(untold).map(|one| one.about("the age or the messages of a backlog")));
-        let unread =
-            topics.iter().flat_map(|topic| &topic.partitions).filter_map(|(_, one)| one.as_ref().err());
-        listing.missing.extend(summary(unread));
+        let ranges_max = self.ranges_max_if_needed(&topics, &mut listing.unseen);
+        report_problems(&topics, &mut listing);
+
         let now = self.context.now();
         for topic in &topics {
-            let names = topic.subscriptions().into_iter();
-            let names = names.filter(|name| wanted.as_deref().is_none_or(|wanted| wanted == *name));
-            listing
-                .readers
-                .extend(names.map(|name| readers::reader(&self.address, topic, name, ranges_max, now)));
-        }
-        match (wanted, &topics[..]) {
-            (Some(name), [topic]) if listing.readers.is_empty() => {
-                let absent = || Problem::not_found(format!("{} has no subscription {name:?}", topic.name));
-                return Err(listing.missing.pop().unwrap_or_else(absent));
+            for name in topic.subscriptions() {
+                if named_subscription.as_deref().is_none_or(|named| named == name) {
+                    listing.readers.push(readers::build_reader(&self.address, topic, name, ranges_max, now));
+                }
             }
-            (Some(_), _) => {}
-            (None, _) => listing.native = Native::of(&Unkept::of(&topics)),
+        }
+
+        let Some(name) = named_subscription else {
+            listing.native = Native::of(&ListingFacts::from_topics(&topics));
+            return Ok(listing);
+        };
+        if listing.readers.is_empty()
+            && let [topic] = &topics[..]
+        {
+            // The subscription may be in a partition that could not be read, and is then not known to be absent.
+            let absent = || Problem::not_found(format!("{} has no subscription {name:?}", topic.name));
+            return Err(listing.missing.pop().unwrap_or_else(absent));
         }
         Ok(listing)
     }
 
-    /// The topics at or below the address.
-    fn names(&self, missing: &mut Vec<Problem>) -> Result<Topics, Problem> {
-        if let Some(topic) = TopicName::of(&self.address) {
+    /// Returns the broker's limit for acknowledged ranges, if a cursor has such ranges. A failure to read the limit goes to `unseen`.
+    fn ranges_max_if_needed(&mut self, topics: &[Topic], unseen: &mut Vec<Problem>) -> Option<u64> {
+        let has_holes =
+            topics.iter().flat_map(Topic::readable_partitions).any(|(_, partition)| partition.has_holes());
+        if !has_holes {
+            return None;
+        }
+
+        match self.cache.ranges_max.get_or_insert_with(|| self.admin.ranges_max()) {
+            Ok(limit) => Some(*limit),
+            Err(problem) => {
+                unseen.push(problem.clone().about("the broker's limit for holes"));
+                None
+            }
+        }
+    }
+
+    /// Lists the topics at or below the address. If only some tenants or namespaces cannot be listed, the problem goes to `missing`.
+    fn list_topics(&self, missing: &mut Vec<Problem>) -> Result<TopicNames, Problem> {
+        if let Some(topic) = TopicName::from_address(&self.address) {
             let partitions = self.admin.partitions(&topic)?;
             return Ok(vec![(topic, partitions)]);
         }
-        let within = |tenant: &String| -> Result<Vec<(String, String)>, Problem> {
+
+        let list_namespaces = |tenant: &String| -> Result<Vec<(String, String)>, Problem> {
             Ok(self.admin.namespaces(tenant)?.into_iter().map(|name| (tenant.clone(), name)).collect())
         };
-        let topics_of = |(tenant, namespace): &(String, String)| self.admin.topics(tenant, namespace);
+        let list_topics = |(tenant, namespace): &(String, String)| self.admin.topics(tenant, namespace);
         let mut topics = match &self.address.path[..] {
             [tenant, namespace] => self.admin.topics(tenant, namespace)?,
-            [tenant] => gather(&within(tenant)?, topics_of, missing),
+            [tenant] => list_all(&list_namespaces(tenant)?, list_topics, missing),
             _ => {
-                let namespaces = gather(&self.admin.tenants()?, within, missing);
-                gather(&namespaces, topics_of, missing)
+                let namespaces = list_all(&self.admin.tenants()?, list_namespaces, missing);
+                list_all(&namespaces, list_topics, missing)
             }
         };
-        if topics.iter().map(|(_, partitions)| partitions.len()).sum::<usize>() > PARTITIONS_MAX {
+
+        let partition_count: usize = topics.iter().map(|(_, partitions)| partitions.len()).sum();
+        if partition_count > PARTITIONS_MAX {
             return Err(Problem::other(format!(
                 "the address names more than {PARTITIONS_MAX} partitions; name a namespace or a topic"
             )));
@@ -104,114 +133,169 @@ impl Pulsar {
         Ok(topics)
     }
 
-    /// Reads these topics. It fails only if no partition could be read.
-    pub(super) fn topics(&mut self, names: Topics, effort: Effort) -> Result<Vec<Topic>, Problem> {
-        if effort > Effort::Routine || self.remembered.since.elapsed() > POLICIES_AGE_MAX {
-            self.remembered = Remembered::default();
-        }
-        let is_known = |name: &&TopicName| {
-            let known = self.remembered.policies.get(*name);
-            known.is_some_and(|known| !known.as_ref().is_err_and(|one| one.cause == Cause::Unreachable))
-        };
-        let unknown: Vec<&TopicName> =
-            names.iter().map(|(name, _)| name).filter(|name| !is_known(name)).collect();
-        let read = each(&unknown, |name| self.admin.policies(name));
-        self.remembered.policies.extend(unknown.into_iter().cloned().zip(read));
-        let policies = &self.remembered.policies;
-        let all: Vec<(&TopicName, &String)> =
+    /// Reads the policies and the partitions of these topics. It fails only if no partition could be read.
+    pub(super) fn read_topics(&mut self, names: TopicNames, effort: Effort) -> Result<Vec<Topic>, Problem> {
+        self.refresh_policies(&names, effort);
+        let policies = &self.cache.policies;
+
+        let requests: Vec<(&TopicName, &String)> =
             names.iter().flat_map(|(topic, lanes)| lanes.iter().map(move |lane| (topic, lane))).collect();
-        let read = each(&all, |(topic, lane)| {
-            let has_time_limit =
-                |one: &Policies| one.message_ttl_seconds.is_some() || one.quota_seconds.is_some();
-            let is_timed = effort == Effort::Thorough || policies[*topic].as_ref().is_ok_and(has_time_limit);
-            self.admin.partition(&topic.sibling(lane), is_timed)
+        let results = ask_in_parallel(&requests, |(topic, lane)| {
+            // The age of a backlog costs the broker a read. Repeated looks need it only for the margin to a limit of time.
+            let has_time_limit = policies[*topic].as_ref().is_ok_and(|policies| {
+                policies.message_ttl_seconds.is_some() || policies.quota_seconds.is_some()
+            });
+            let with_ages = effort == Effort::Thorough || has_time_limit;
+            self.admin.partition(&topic.sibling(lane), with_ages)
         });
-        if let Some(Err(problem)) = read.first().filter(|_| read.iter().all(Result::is_err)) {
+        if results.iter().all(Result::is_err)
+            && let Some(Err(problem)) = results.first()
+        {
             return Err(problem.clone());
         }
-        let mut read = read.into_iter();
-        let topic = |(name, lanes): (TopicName, Vec<String>)| {
-            let partitions = lanes.into_iter().zip(read.by_ref());
-            let partitions = partitions.filter_map(|(lane, one)| Some((lane, one.transpose()?))).collect();
-            Topic { policies: policies[&name].clone(), name, partitions }
-        };
-        Ok(names.into_iter().map(topic).collect())
+
+        // The results are in the order of the requests, so each topic takes as many results as it has partitions.
+        let mut results = results.into_iter();
+        let mut topics = Vec::new();
+        for (name, lanes) in names {
+            let mut partitions = Vec::new();
+            for (lane, result) in lanes.into_iter().zip(results.by_ref()) {
+                match result {
+                    Ok(Some(partition)) => partitions.push((lane, Ok(partition))),
+                    // The partition does not exist, so it is no lane.
+                    Ok(None) => {}
+                    Err(problem) => partitions.push((lane, Err(problem))),
+                }
+            }
+            topics.push(Topic { policies: policies[&name].clone(), name, partitions });
+        }
+        Ok(topics)
+    }
+
+    /// Makes sure that the cache has a result for the policies of each topic. Only a routine look reuses earlier answers.
+    fn refresh_policies(&mut self, names: &TopicNames, effort: Effort) {
+        if effort > Effort::Routine || self.cache.created.elapsed() > POLICIES_AGE_MAX {
+            self.cache = SettingsCache::default();
+        }
+
+        let unknown: Vec<&TopicName> =
+            names.iter().map(|(name, _)| name).filter(|name| !self.cache.has_answer_for(name)).collect();
+        let results = ask_in_parallel(&unknown, |name| self.admin.policies(name));
+        self.cache.policies.extend(unknown.into_iter().cloned().zip(results));
     }
 }
 
-/// Joins lists. One that is gone by now is empty.
-fn gather<I: Sync, T: Send>(
-    items: &[I],
-    list: impl Fn(&I) -> Result<Vec<T>, Problem> + Sync,
-    missing: &mut Vec<Problem>,
-) -> Vec<T> {
-    let lists = each(items, |item| found(list(item)));
-    missing.extend(summary(lists.iter().filter_map(|list| list.as_ref().err())));
-    lists.into_iter().flatten().flatten().flatten().collect()
+/// Adds to a listing what could not be read about its topics, with one problem for each kind of fact.
+fn report_problems(topics: &[Topic], listing: &mut Listing) {
+    let policy_problems = topics.iter().filter_map(|topic| topic.policies.as_ref().err());
+    if let Some(problem) = summarize(policy_problems) {
+        listing.unseen.push(problem.about("retention, TTL and quotas"));
+    }
+
+    let backlog_problems = topics
+        .iter()
+        .flat_map(Topic::readable_partitions)
+        .filter_map(|(_, partition)| partition.unseen.as_ref());
+    if let Some(problem) = summarize(backlog_problems) {
+        listing.unseen.push(problem.about("the age or the messages of a backlog"));
+    }
+
+    if let Some(problem) = summarize(topics.iter().flat_map(Topic::partition_problems)) {
+        listing.missing.push(problem);
+    }
 }
 
-/// The results for all items, in their order.
-fn each<I: Sync, T: Send>(
+/// Lists the children of each parent, such as the topics of each namespace, and joins the lists.
+/// A parent that was deleted meanwhile has no children. Other failures go to `missing`.
+fn list_all<Parent: Sync, Child: Send>(
+    parents: &[Parent],
+    list_children: impl Fn(&Parent) -> Result<Vec<Child>, Problem> + Sync,
+    missing: &mut Vec<Problem>,
+) -> Vec<Child> {
+    let mut children = Vec::new();
+    let mut problems = Vec::new();
+    for result in ask_in_parallel(parents, |parent| none_if_not_found(list_children(parent))) {
+        match result {
+            Ok(list) => children.extend(list.unwrap_or_default()),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    missing.extend(summarize(problems.iter()));
+    children
+}
+
+/// Calls `ask` for each item on a few threads, and returns the results in the order of the items.
+/// Once [`UNANSWERED_MAX`] requests have had no answer, the remaining items fail without a request.
+fn ask_in_parallel<I: Sync, T: Send>(
     items: &[I],
     ask: impl Fn(&I) -> Result<T, Problem> + Sync,
 ) -> Vec<Result<T, Problem>> {
-    let (unanswered, gave_up) = (AtomicUsize::new(0), OnceLock::<Problem>::new());
-    let one = |item: &I| {
-        if let Some(problem) = gave_up.get() {
+    let unanswered = AtomicUsize::new(0);
+    let reason_to_give_up = OnceLock::<Problem>::new();
+    let ask_unless_given_up = |item: &I| {
+        if let Some(problem) = reason_to_give_up.get() {
             return Err(problem.clone().about("not asked, because other requests had no answer"));
         }
-        ask(item).inspect_err(|problem| {
-            if problem.cause == Cause::Unreachable
-                && unanswered.fetch_add(1, Ordering::Relaxed) + 1 >= UNANSWERED_MAX
-            {
-                gave_up.get_or_init(|| problem.clone());
+
+        let result = ask(item);
+        if let Err(problem) = &result
+            && problem.cause == Cause::Unreachable
+        {
+            let count = unanswered.fetch_add(1, Ordering::Relaxed) + 1;
+            if count >= UNANSWERED_MAX {
+                reason_to_give_up.get_or_init(|| problem.clone());
             }
-        })
+        }
+        result
     };
+
+    let items_per_thread = items.len().div_ceil(REQUESTS_AT_ONCE).max(1);
     std::thread::scope(|scope| {
-        let shares = items.chunks(items.len().div_ceil(REQUESTS_AT_ONCE).max(1));
-        let threads: Vec<_> =
-            shares.map(|share| scope.spawn(|| Vec::from_iter(share.iter().map(&one)))).collect();
+        let threads: Vec<_> = items
+            .chunks(items_per_thread)
+            .map(|share| scope.spawn(|| Vec::from_iter(share.iter().map(&ask_unless_given_up))))
+            .collect();
         threads.into_iter().flat_map(|thread| thread.join().expect("a request does not panic")).collect()
     })
 }
 
-/// An entry can be a batch, so only reading a backlog tells its messages.
+/// Has the broker count the messages of a subscription's backlog in each partition, unless the backlog is large.
+/// An entry can be a batch, so the broker must read the whole backlog for that.
 fn count_messages(admin: &Admin, topic: &mut Topic, subscription: &str) {
-    let backlog = |partition: &Partition| {
-        let stats = partition.subscriptions.get(subscription)?;
-        Some([stats.msg_backlog, stats.backlog_size].map(|number| positive(number).unwrap_or(0)))
-    };
-    let total = |index: usize| {
-        topic
-            .seen()
-            .filter_map(|(_, one)| backlog(one))
-            .fold(0, |sum: u64, one| sum.saturating_add(one[index]))
-    };
-    if total(0) > COUNTED_ENTRIES_MAX || total(1) > COUNTED_BYTES_MAX {
+    let mut total_entries: u64 = 0;
+    let mut total_bytes: u64 = 0;
+    for stats in topic.subscription_stats(subscription) {
+        total_entries = total_entries.saturating_add(non_negative(stats.msg_backlog));
+        total_bytes = total_bytes.saturating_add(non_negative(stats.backlog_size));
+    }
+    if total_entries > COUNTED_ENTRIES_MAX || total_bytes > COUNTED_BYTES_MAX {
         return;
     }
+
     for (lane, partition) in &mut topic.partitions {
         let Ok(partition) = partition else { continue };
-        match backlog(partition) {
-            None => {}
-            Some([0, _]) => partition.messages = Some(0),
-            Some(_) => match admin.messages(&topic.name.sibling(lane), subscription) {
-                Ok(messages) => partition.messages = messages,
-                Err(problem) => {
-                    partition.unseen = Some(problem);
-                    return;
-                }
-            },
+        let Some(stats) = partition.subscriptions.get(subscription) else { continue };
+        if stats.msg_backlog <= 0 {
+            partition.messages = Some(0);
+            continue;
+        }
+
+        match admin.count_messages(&topic.name.sibling(lane), subscription) {
+            Ok(messages) => partition.messages = messages,
+            Err(problem) => {
+                partition.unseen = Some(problem);
+                return;
+            }
         }
     }
 }
 
-/// The first problem, and how many follow. A missing right would otherwise be reported for each topic.
-fn summary<'a>(mut problems: impl Iterator<Item = &'a Problem>) -> Option<Problem> {
+/// Returns the first problem, with the number of further problems. A missing right would otherwise be reported for each topic.
+fn summarize<'a>(mut problems: impl Iterator<Item = &'a Problem>) -> Option<Problem> {
     let first = problems.next()?;
-    Some(match problems.count() {
-        0 => first.clone(),
-        more => Problem { cause: first.cause, message: format!("{first} (and {more} more)") },
-    })
+    let more = problems.count();
+    if more == 0 {
+        return Some(first.clone());
+    }
+    Some(Problem { cause: first.cause, message: format!("{first} (and {more} more)") })
 }

@@ -13,6 +13,7 @@ mod rules;
 mod skip;
 #[cfg(test)]
 mod tests;
+mod topic_name;
 
 use std::collections::BTreeMap;
 
@@ -21,14 +22,15 @@ use milepost_positions::{
 };
 use serde::Deserialize as _;
 
-use self::admin::{Admin, TopicName};
+use self::admin::Admin;
 use self::ledgers::Boundary;
-use self::look::Remembered;
-use self::readers::{Facts, Topic};
+use self::look::SettingsCache;
+use self::readers::{ReaderFacts, Topic};
+use self::topic_name::TopicName;
 use crate::rest::{self, Rest};
 use crate::{Context, Moves, Opened, System};
 
-/// The last two schemes are those of the binary protocol. They are here so that their error can say what to use.
+/// The last two schemes belong to the binary protocol. They are listed so that their error can say what to use instead.
 pub(crate) const SYSTEM: System = System {
     name: "pulsar",
     schemes: &["pulsar+http", "pulsar+https", "pulsar", "pulsar+ssl"],
@@ -58,7 +60,7 @@ fn open(address: &Address, context: &Context) -> Opened {
         admin: Admin(Rest::new(address, context, port, "PULSAR")?),
         address: address.clone(),
         context: context.clone(),
-        remembered: Remembered::default(),
+        cache: SettingsCache::default(),
     }))
 }
 
@@ -66,51 +68,66 @@ struct Pulsar {
     admin: Admin,
     address: Address,
     context: Context,
-    remembered: Remembered,
+    cache: SettingsCache,
 }
 
-fn topic_of(address: &Address) -> Result<TopicName, Problem> {
-    let topic = TopicName::of(address).filter(|_| SYSTEM.names_one(address));
-    topic.ok_or_else(|| Problem::invalid(format!("name a subscription: {}", SYSTEM.form(&address.scheme))))
-}
-
-fn boundary(position: &Position) -> Option<Boundary> {
-    Boundary::of(position.place()?)
+/// Returns the topic of the subscription that an address names.
+fn subscribed_topic(address: &Address) -> Result<TopicName, Problem> {
+    if SYSTEM.names_one(address)
+        && let Some(topic) = TopicName::from_address(address)
+    {
+        return Ok(topic);
+    }
+    Err(Problem::invalid(format!("name a subscription: {}", SYSTEM.form(&address.scheme))))
 }
 
 impl Pulsar {
-    /// The topic of a reader, as it is now.
-    fn topic(&mut self, reader: &Reader) -> Result<Topic, Problem> {
-        let name = topic_of(&reader.address)?;
+    /// Reads the present state of a reader's topic.
+    fn read_topic(&mut self, reader: &Reader) -> Result<Topic, Problem> {
+        let name = subscribed_topic(&reader.address)?;
         let partitions = self.admin.partitions(&name)?;
-        Ok(self.topics(vec![(name, partitions)], Effort::Routine)?.remove(0))
+        let mut topics = self.read_topics(vec![(name, partitions)], Effort::Routine)?;
+        Ok(topics.remove(0))
     }
 
-    /// Applies the limit of subscriptions to the keeper of a plan.
-    fn fitted(&self, mut plan: Plan, topic: &Topic) -> Result<Plan, Problem> {
+    /// Checks whether the topic's limit of subscriptions leaves room for the keeper of a plan, and adjusts the plan.
+    fn apply_subscription_limit(&self, mut plan: Plan, topic: &Topic) -> Result<Plan, Problem> {
         if plan.keeper.is_some()
-            && let Some(most) = self.admin.subscriptions_max(&topic.name)?
+            && let Some(limit) = self.admin.subscriptions_max(&topic.name)?
         {
-            keepers::fit(&mut plan, topic, most);
+            keepers::apply_subscription_limit(&mut plan, topic, limit);
         }
         Ok(plan)
     }
 
-    fn heed_signal(&self, lane: &str) -> Result<(), Problem> {
+    /// Fails if the user has interrupted the command. `next_lane` is the lane that would be written next.
+    fn check_not_interrupted(&self, next_lane: &str) -> Result<(), Problem> {
         if self.context.stop.is_set() {
-            return Err(Problem::other(format!("interrupted before {lane}")));
+            return Err(Problem::other(format!("interrupted before {next_lane}")));
         }
         Ok(())
     }
 
-    /// Deletes a subscription in these partitions, and returns whether one had it.
-    fn delete<'a>(
+    /// Creates a keeper in one partition.
+    fn create_keeper(&self, partition: &TopicName, name: &str, at: Boundary) -> Result<(), Problem> {
+        self.check_not_interrupted(&partition.name)?;
+        self.admin.create(partition, name, at, &ReaderFacts::default())
+    }
+
+    /// Deletes a subscription in these partitions, and returns whether any partition had it.
+    fn delete_subscription<'a>(
         &self,
         topic: &TopicName,
-        mut lanes: impl Iterator<Item = &'a String>,
+        lanes: impl Iterator<Item = &'a String>,
         name: &str,
     ) -> Result<bool, Problem> {
-        lanes.try_fold(false, |existed, lane| Ok(self.admin.delete(&topic.sibling(lane), name)? || existed))
+        let mut existed = false;
+        for lane in lanes {
+            if self.admin.delete(&topic.sibling(lane), name)? {
+                existed = true;
+            }
+        }
+        Ok(existed)
     }
 }
 
@@ -120,38 +137,45 @@ impl Adapter for Pulsar {
     }
 
     fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
-        let topic = self.topic(reader)?;
-        let mut since = BTreeMap::new();
+        let topic = self.read_topic(reader)?;
+
+        let mut first_since = BTreeMap::new();
         if let Target::Since(time) = target {
-            // Pulsar cannot search a partition without entries.
-            let filled = topic.seen().filter(|(_, partition)| partition.ledgers.entries() > 0);
-            for (lane, _) in filled.filter(|(lane, _)| reader.lane(lane).is_some()) {
-                since.insert(lane.to_owned(), self.admin.since(&topic.name.sibling(lane), *time)?);
+            for (lane, partition) in topic.readable_partitions() {
+                // Pulsar cannot search a partition without entries.
+                if partition.ledgers.entry_count() > 0 && reader.lane(lane).is_some() {
+                    let first = self.admin.first_entry_since(&topic.name.sibling(lane), *time)?;
+                    first_since.insert(lane.to_owned(), first);
+                }
             }
         }
-        self.fitted(plan::plan(reader, target, &topic, &since)?, &topic)
+
+        let plan = plan::plan(reader, target, &topic, &first_since)?;
+        self.apply_subscription_limit(plan, &topic)
     }
 
     fn peek(&mut self, reader: &Reader, window: Window) -> Result<Excerpt, Problem> {
-        let topic = self.topic(reader)?;
+        let topic = self.read_topic(reader)?;
         peek::peek(&self.admin, reader, &topic, window)
     }
 
     fn plan_skip(&mut self, reader: &Reader, offset: Option<&str>) -> Result<Plan, Problem> {
-        let topic = self.topic(reader)?;
-        self.fitted(skip::plan(&self.admin, reader, &topic, offset)?, &topic)
+        let topic = self.read_topic(reader)?;
+        let plan = skip::plan(&self.admin, reader, &topic, offset)?;
+        self.apply_subscription_limit(plan, &topic)
     }
 
     fn keep(&mut self, reader: &Reader, _: &Plan, name: &str) -> Result<(), Problem> {
-        let topic = topic_of(&reader.address)?;
+        let topic = subscribed_topic(&reader.address)?;
         for (index, lane) in reader.lanes.iter().enumerate() {
-            let Some(at) = boundary(&lane.position) else { continue };
-            let create = |()| self.admin.create(&topic.sibling(&lane.name), name, at, &Facts::default());
-            if let Err(mut problem) = self.heed_signal(&lane.name).and_then(create) {
-                // A part of a keeper would only hold storage. A request without an answer may have worked.
-                let made = reader.lanes[..=index].iter().map(|lane| &lane.name);
-                if let Err(left) = self.delete(&topic, made, name) {
-                    problem.message += &format!("; the keeper {name} may exist in some partitions: {left}");
+            let Some(at) = Boundary::from_position(&lane.position) else { continue };
+            if let Err(mut problem) = self.create_keeper(&topic.sibling(&lane.name), name, at) {
+                // A keeper in only some partitions would just hold storage, so it is deleted again.
+                // That includes the partition that failed, because a request without an answer may have worked.
+                let tried = reader.lanes[..=index].iter().map(|lane| &lane.name);
+                if let Err(failure) = self.delete_subscription(&topic, tried, name) {
+                    problem.message +=
+                        &format!("; the keeper {name} may exist in some partitions: {failure}");
                 }
                 return Err(problem);
             }
@@ -160,39 +184,54 @@ impl Adapter for Pulsar {
     }
 
     fn apply(&mut self, reader: &Reader, target: &Target, plan: &Plan) -> Result<(), Problem> {
-        let (topic, name) = (topic_of(&reader.address)?, reader.address.name());
+        let topic = subscribed_topic(&reader.address)?;
+        let name = reader.address.name();
+
         if plan.skip.is_some() {
-            // The request names no entry, so nothing may have moved while the keeper was made.
-            skip::check_unchanged(plan, self.look(Effort::Routine)?.reader(&reader.address))?;
-            return plan.changes().try_for_each(|step| self.admin.skip_one(&topic.sibling(&step.lane), name));
+            // The request for a skip names no entry, so nothing may have moved while the keeper was made.
+            let listing = self.look(Effort::Routine)?;
+            skip::check_unchanged(plan, listing.reader(&reader.address))?;
+            for step in plan.changes() {
+                self.admin.skip_one(&topic.sibling(&step.lane), name)?;
+            }
+            return Ok(());
         }
-        let saved = match target {
-            Target::Saved(saved) => Facts::deserialize(&saved.native).ok(),
+
+        // A new cursor gets the properties and the replication of the subscription. For a deleted subscription, the snapshot has them.
+        let saved_facts = match target {
+            Target::Saved(saved) => ReaderFacts::deserialize(&saved.native).ok(),
             _ => None,
         };
-        let facts: Facts = reader.native.get().or(saved).unwrap_or_default();
+        let facts: ReaderFacts = reader.native.get().or(saved_facts).unwrap_or_default();
+
         for step in plan.changes() {
-            self.heed_signal(&step.lane)?;
-            let to = boundary(&step.to)
+            self.check_not_interrupted(&step.lane)?;
+            let to = Boundary::from_position(&step.to)
                 .ok_or_else(|| Problem::other(format!("the plan has no place for {}", step.lane)))?;
-            match step.from {
-                Position::Never => self.admin.create(&topic.sibling(&step.lane), name, to, &facts)?,
-                _ => self.admin.reset(&topic.sibling(&step.lane), name, to)?,
+            let partition = topic.sibling(&step.lane);
+            if step.from == Position::Never {
+                self.admin.create(&partition, name, to, &facts)?;
+            } else {
+                self.admin.reset(&partition, name, to)?;
             }
         }
         Ok(())
     }
 
     fn release(&mut self) -> Result<(), Problem> {
-        let (topic, name) = (topic_of(&self.address)?, self.address.name());
+        let topic = subscribed_topic(&self.address)?;
+        let name = self.address.name();
         if keeper::made(&self.address).is_none() {
             return Err(Problem::invalid(format!(
                 "{name:?} is not a keeper; use `pulsar-admin topics unsubscribe`"
             )));
         }
-        match self.delete(&topic, self.admin.partitions(&topic)?.iter(), name)? {
-            true => Ok(()),
-            false => Err(Problem::not_found(format!("{topic} has no subscription {name:?}"))),
+
+        let partitions = self.admin.partitions(&topic)?;
+        let existed = self.delete_subscription(&topic, partitions.iter(), name)?;
+        if !existed {
+            return Err(Problem::not_found(format!("{topic} has no subscription {name:?}")));
         }
+        Ok(())
     }
 }

@@ -1,49 +1,51 @@
-//! Reads entries by their places. Pulsar's own peek leaves out the acknowledged ones, and creates a missing subscription.
+//! Reads entries by their places. Pulsar's own peek leaves out the acknowledged entries, and creates a missing subscription.
 
 use milepost_positions::{Excerpt, Holes, Lane, Position, Problem, Progress, Reader, Window};
 
-use super::admin::{Admin, found};
-use super::ledgers::Ledgers;
+use super::admin::{Admin, none_if_not_found};
+use super::ledgers::{Boundary, Ledgers};
 use super::readers::Topic;
-use super::{boundary, plan};
 
-/// A subscription in one partition. Its numbers are indexes of the ledgers.
+/// What a subscription has left to read in one partition. It counts in the indexes of [`Ledgers`].
 pub(super) struct Backlog<'a> {
     pub(super) lane: &'a Lane,
     pub(super) ledgers: &'a Ledgers,
     /// The acknowledged ranges after the position.
-    pub(super) done: &'a [String],
-    /// The first entry that is not acknowledged, or the end.
-    pub(super) first: u64,
+    pub(super) acknowledged: &'a [String],
+    /// The index of the first entry that is not acknowledged, or of the end.
+    pub(super) first_open: u64,
 }
 
 impl<'a> Backlog<'a> {
-    /// Those of the lanes with a cursor.
-    pub(super) fn all(reader: &'a Reader, topic: &'a Topic) -> Result<Vec<Self>, Problem> {
-        let mut all = Vec::new();
+    /// Returns the backlog of each lane in which the reader has a cursor. It fails if any position is unknown.
+    pub(super) fn in_all_lanes(reader: &'a Reader, topic: &'a Topic) -> Result<Vec<Self>, Problem> {
+        let mut backlogs = Vec::new();
         for lane in &reader.lanes {
             if let Position::Unknown(why) = &lane.position {
                 return Err(Problem::other(format!("the position in {} is unknown: {why}", lane.name)));
             }
-            if let (Some(at), Holes::Done(done)) = (boundary(&lane.position), &lane.holes) {
-                let ledgers = plan::ledgers(topic, &lane.name)?;
-                all.push(Self { lane, ledgers, done, first: ledgers.first_open(done, ledgers.index(at)) });
-            }
+            let Some(cursor) = Boundary::from_position(&lane.position) else { continue };
+            let Holes::Done(acknowledged) = &lane.holes else { continue };
+
+            let ledgers = topic.ledgers(&lane.name)?;
+            let first_open = ledgers.first_open(acknowledged, ledgers.index(cursor));
+            backlogs.push(Self { lane, ledgers, acknowledged, first_open });
         }
-        Ok(all)
+        Ok(backlogs)
     }
 
+    /// Returns what the subscription has done with the entry at an index.
     pub(super) fn progress(&self, index: u64) -> Progress {
-        if index == self.first {
-            Progress::Next
-        } else if index < self.first || self.ledgers.first_open(self.done, index) > index {
-            Progress::Read
-        } else {
-            Progress::Ahead
+        if index == self.first_open {
+            return Progress::Next;
         }
+        let is_acknowledged =
+            index < self.first_open || self.ledgers.first_open(self.acknowledged, index) > index;
+        if is_acknowledged { Progress::Read } else { Progress::Ahead }
     }
 }
 
+/// Reads the entries around the first open entry of each lane.
 pub(super) fn peek(
     admin: &Admin,
     reader: &Reader,
@@ -51,12 +53,14 @@ pub(super) fn peek(
     window: Window,
 ) -> Result<Excerpt, Problem> {
     let mut excerpt = Excerpt::default();
-    for backlog in Backlog::all(reader, topic)? {
-        let (name, first) = (&backlog.lane.name, backlog.first);
-        let end = first.saturating_add(window.after.into()).min(backlog.ledgers.entries());
-        for index in first.saturating_sub(window.before.into())..end {
+    for backlog in Backlog::in_all_lanes(reader, topic)? {
+        let name = &backlog.lane.name;
+        let start = backlog.first_open.saturating_sub(window.before.into());
+        let end = backlog.first_open.saturating_add(window.after.into()).min(backlog.ledgers.entry_count());
+
+        for index in start..end {
             let at = backlog.ledgers.boundary(index);
-            match found(admin.entry(&topic.name.sibling(name), at))? {
+            match none_if_not_found(admin.entry(&topic.name.sibling(name), at))? {
                 Some(entry) => excerpt.records.extend(entry.records(name, at, backlog.progress(index))),
                 None => excerpt.notes.push(format!("{name} no longer has the entry {at}")),
             }

@@ -1,159 +1,175 @@
-//! A target and the ledgers of a topic, as a plan.
+//! Plans the move of a subscription from a target and the ledgers of its topic.
 //!
-//! Pulsar accepts any place and goes to the next entry that exists, so each target is looked up here first.
+//! Pulsar accepts any place and silently goes to the next entry that exists, so each target is looked up here first.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use milepost_positions::{
-    Activity, Effect, Holes, Lane, Measure, Plan, Position, Problem, Reader, Saved, SavedLane, Step, Target,
-    Undo, Unit,
+    Activity, Effect, Holes, Lane, Measure, Plan, Position, Problem, Reader, SavedLane, Step, Target, Undo,
+    Unit,
 };
 use serde::Deserialize as _;
 
 use super::keepers;
 use super::ledgers::{Boundary, Ledgers};
-use super::readers::{Facts, LaneFacts, Topic};
+use super::readers::{LaneFacts, ReaderFacts, Topic};
 
-/// `since` has the first entry of each lane at the time of a [`Target::Since`].
+/// Plans a move. For a [`Target::Since`], `first_since` has the first entry of that time or later in each lane that has entries.
 pub(super) fn plan(
     reader: &Reader,
     target: &Target,
     topic: &Topic,
-    since: &BTreeMap<String, Boundary>,
+    first_since: &BTreeMap<String, Boundary>,
 ) -> Result<Plan, Problem> {
-    let lanes = lanes(reader, target, topic)?;
-    let keeps_all = topic.policies.as_ref().is_ok_and(|policies| policies.retention.keeps_all());
+    let lanes = lanes_to_move(reader, target, topic)?;
     let mut plan = Plan::new(Vec::new(), Undo::Exact);
-    let (mut forgotten, mut at_oldest) = (0, Vec::new());
+    let mut forgotten_acknowledgements = 0;
+    let mut lanes_without_older_entry = Vec::new();
+
     for lane in &lanes {
-        let mut one = Move { lane, ledgers: ledgers(topic, &lane.name)?, notes: &mut plan.notes };
+        let ledgers = topic.ledgers(&lane.name)?;
+        let mut planner = LanePlanner { lane, ledgers, notes: &mut plan.notes };
+        let end = planner.end_index();
         let mut step = match target {
-            Target::Earliest => one.step(0),
-            Target::Latest => one.step(one.end()),
+            Target::Earliest => planner.step_to(0),
+            Target::Latest => planner.step_to(end),
             Target::Since(_) => {
-                let first = since.get(&lane.name).map_or(one.end(), |first| one.ledgers.index(*first));
+                let first = first_since.get(&lane.name).map_or(end, |first| ledgers.index(*first));
                 if first == 0 {
-                    at_oldest.push(lane.name.as_str());
+                    lanes_without_older_entry.push(lane.name.as_str());
                 }
-                one.step(first.min(one.end()))
+                planner.step_to(first.min(end))
             }
-            Target::Shift(count) => one.shifted(*count)?,
-            Target::Place(text) => one.typed(text, lanes.len(), topic)?,
-            Target::Saved(saved) => one.restored(saved.lane(&lane.name))?,
+            Target::Shift(count) => planner.step_by(*count)?,
+            Target::Place(text) => planner.step_to_typed_place(text, lanes.len(), topic)?,
+            Target::Saved(saved) => planner.step_to_saved(saved.lane(&lane.name))?,
             Target::File(_) => {
                 return Err(Problem::invalid("Pulsar has no file of positions; restore a snapshot instead"));
             }
         };
+
         if step.effect != Effect::Nothing {
-            forgotten += one.done(0, u64::MAX);
+            forgotten_acknowledgements += planner.acknowledged_between(0, u64::MAX);
         }
-        step.deletes = step.deletes.filter(|_| !keeps_all);
+        if topic.retains_all() {
+            step.deletes = None;
+        }
         plan.steps.push(step);
     }
-    if forgotten > 0 {
+
+    if forgotten_acknowledgements > 0 {
         plan.limit_undo(format!(
             "a reset forgets acknowledgements after the position: {}",
-            come_again(forgotten)
+            come_again(forgotten_acknowledgements)
         ));
     }
-    keepers::add(&mut plan, topic);
+    keepers::add_keeper_and_undo_limits(&mut plan, topic);
     add_notes(&mut plan, reader, target, topic);
-    if !at_oldest.is_empty() {
-        let more = if at_oldest.len() > 1 {
-            format!(" and {} more partitions", at_oldest.len() - 1)
-        } else {
-            String::new()
-        };
+
+    if let [first, others @ ..] = &lanes_without_older_entry[..] {
+        let more =
+            if others.is_empty() { String::new() } else { format!(" and {} more partitions", others.len()) };
         plan.notes.push(format!(
-            "no entry in {}{more} is older than that time, so the subscription goes to the oldest one; Pulsar may have deleted entries of that time or later",
-            at_oldest[0]
+            "no entry in {first}{more} is older than that time, so the subscription goes to the oldest one; Pulsar may have deleted entries of that time or later"
         ));
     }
     Ok(plan)
 }
 
-/// What the TTL, replication and the creation of cursors add to a move.
+/// Adds to a plan what the TTL, replication and the creation of cursors mean for the move and its undo.
 pub(super) fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic: &Topic) {
-    let ttl = topic.policies.as_ref().ok().and_then(|policies| policies.message_ttl_seconds);
-    if let Some(seconds) = ttl.filter(|_| plan.changes().any(|step| !matches!(step.effect, Effect::Skips(_))))
+    // The TTL can take away again the entries that a move brings back.
+    let may_bring_entries_back = plan.changes().any(|step| !matches!(step.effect, Effect::Skips(_)));
+    if may_bring_entries_back
+        && let Ok(policies) = &topic.policies
+        && let Some(seconds) = policies.message_ttl_seconds
     {
         plan.notes.push(format!(
             "messageTTL soon skips all entries that are older than {seconds} s, also after this move"
         ));
     }
-    if reader.native.get::<Facts>().is_some_and(|facts| facts.is_replicated) {
+
+    if reader.native.get::<ReaderFacts>().is_some_and(|facts| facts.is_replicated) {
         plan.limit_undo(
             "the subscription is replicated, and the undo moves it only in this cluster".to_owned(),
         );
     }
+
     if plan.changes().any(|step| step.from == Position::Never) {
         plan.limit_undo(
             "a cursor that milepost creates stays; `pulsar-admin topics unsubscribe` deletes it".to_owned(),
         );
     }
+
     if let (Activity::Absent, Target::Saved(saved)) = (&reader.activity, target) {
-        let properties = match Facts::deserialize(&saved.native).ok().and_then(|facts| facts.properties) {
-            Some(_) => "with its saved properties",
-            None => "without properties, because none were saved",
+        let has_properties =
+            ReaderFacts::deserialize(&saved.native).is_ok_and(|facts| facts.properties.is_some());
+        let properties = if has_properties {
+            "with its saved properties"
+        } else {
+            "without properties, because none were saved"
         };
         plan.notes.push(format!("the subscription does not exist; milepost creates it {properties}"));
     }
 }
 
-/// The reader's lanes, or the saved ones of a subscription that was deleted.
-fn lanes(reader: &Reader, target: &Target, topic: &Topic) -> Result<Vec<Lane>, Problem> {
-    let (Activity::Absent, Target::Saved(Saved { lanes, .. })) = (&reader.activity, target) else {
+/// Returns the reader's lanes. For the restore of a deleted subscription, it returns the saved lanes, without positions.
+fn lanes_to_move(reader: &Reader, target: &Target, topic: &Topic) -> Result<Vec<Lane>, Problem> {
+    let (Activity::Absent, Target::Saved(saved)) = (&reader.activity, target) else {
         return Ok(reader.lanes.clone());
     };
-    let lane = |saved: &SavedLane| {
-        let partition = topic.seen().find(|(name, _)| *name == saved.name);
-        Lane {
-            source: partition.and_then(|(_, one)| one.source.clone()),
-            ..Lane::new(&saved.name, Position::Never)
-        }
-    };
-    let created = Reader { lanes: lanes.iter().map(lane).collect(), ..reader.clone() };
-    target.check(&created).map(|()| created.lanes)
-}
 
-pub(super) fn ledgers<'a>(topic: &'a Topic, lane: &str) -> Result<&'a Ledgers, Problem> {
-    match topic.partitions.iter().find(|(name, _)| name == lane) {
-        Some((_, partition)) => partition.as_ref().map(|one| &one.ledgers).map_err(Problem::clone),
-        None => Err(Problem::other(format!("{} no longer has the partition {lane}", topic.name))),
+    let mut lanes = Vec::new();
+    for saved_lane in &saved.lanes {
+        let partition = topic.readable_partitions().find(|(name, _)| *name == saved_lane.name);
+        let source = partition.and_then(|(_, partition)| partition.source.clone());
+        lanes.push(Lane { source, ..Lane::new(&saved_lane.name, Position::Never) });
     }
+
+    // An absent reader has no lanes, so only now can the check tell whether the topic was replaced since the snapshot.
+    let to_create = Reader { lanes, ..reader.clone() };
+    target.check(&to_create)?;
+    Ok(to_create.lanes)
 }
 
 const fn entries(count: u64) -> Measure {
     Measure::exact(count, Unit::Entries)
 }
 
+/// Returns words such as "3 entries come again".
 pub(super) fn come_again(count: u64) -> String {
-    format!("{} {} again", entries(count), if count == 1 { "comes" } else { "come" })
+    let verb = if count == 1 { "comes" } else { "come" };
+    format!("{} {verb} again", entries(count))
 }
 
-/// The move of one lane. Its numbers are indexes of [`Ledgers`].
-struct Move<'a> {
+/// Plans the step of one lane. It counts in the indexes of [`Ledgers`]: the number of existing entries before a place.
+struct LanePlanner<'a> {
     lane: &'a Lane,
     ledgers: &'a Ledgers,
+    /// The notes of the whole plan.
     notes: &'a mut Vec<String>,
 }
 
-impl Move<'_> {
-    fn from(&self) -> Option<u64> {
-        Some(self.ledgers.index(Boundary::of(self.lane.position.place()?)?))
+impl LanePlanner<'_> {
+    /// Returns the index of the cursor, or `None` if the lane has no place.
+    fn position_index(&self) -> Option<u64> {
+        let cursor = Boundary::from_position(&self.lane.position)?;
+        Some(self.ledgers.index(cursor))
     }
 
-    /// The end at the reader's look. Entries that came since are not skipped.
-    fn end(&self) -> u64 {
-        let end = self.lane.end.get().and_then(Boundary::of);
-        end.map_or(self.ledgers.entries(), |end| self.ledgers.index(end))
+    /// Returns the index of the end that the user saw, so that a move does not skip the entries that came since.
+    fn end_index(&self) -> u64 {
+        match self.lane.end.get().and_then(Boundary::from_place) {
+            Some(end) => self.ledgers.index(end),
+            None => self.ledgers.entry_count(),
+        }
     }
 
-    /// The acknowledged entries after the position, between two indexes.
-    fn done(&self, from: u64, to: u64) -> u64 {
+    /// Returns how many entries between two indexes are acknowledged, although they are after the position.
+    fn acknowledged_between(&self, from: u64, to: u64) -> u64 {
         match &self.lane.holes {
-            Holes::Done(ranges) => self.ledgers.count(ranges, from, to),
+            Holes::Done(ranges) => self.ledgers.count_acknowledged(ranges, from, to),
             Holes::Impossible | Holes::Open(_) => 0,
         }
     }
@@ -162,109 +178,146 @@ impl Move<'_> {
         Step::new(&self.lane.name, &self.lane.position, self.lane.position.clone(), None)
     }
 
-    /// A reset forgets what is acknowledged after the position, so all entries from `to` on come.
-    fn step(&mut self, to: u64) -> Step {
+    /// Plans a reset to an index, and counts the entries that it skips or repeats.
+    fn step_to(&mut self, to: u64) -> Step {
         let Lane { name, position, .. } = self.lane;
         let step = Step::new(name, position, Position::At(self.ledgers.place(to)), None);
-        let Some(from) = self.from() else { return step };
-        let again = self.done(to, u64::MAX);
+        let Some(from) = self.position_index() else { return step };
+
+        // A reset forgets all acknowledgements after the position, so every entry from the target on is delivered.
+        let acknowledged_after_target = self.acknowledged_between(to, u64::MAX);
         if to > from {
-            if again > 0 {
-                self.notes
-                    .push(format!("{name} has acknowledgements after the target: {}", come_again(again)));
+            if acknowledged_after_target > 0 {
+                let repeated = come_again(acknowledged_after_target);
+                self.notes.push(format!("{name} has acknowledgements after the target: {repeated}"));
             }
-            let skipped = entries((to - from).saturating_sub(self.done(from, to)));
-            return Step { effect: Effect::Skips(Some(skipped)), deletes: Some(entries(to - from)), ..step };
+            let passed = to - from;
+            let skipped = passed.saturating_sub(self.acknowledged_between(from, to));
+            return Step {
+                effect: Effect::Skips(Some(entries(skipped))),
+                deletes: Some(entries(passed)),
+                ..step
+            };
         }
-        match from - to + again {
-            0 => self.stay(),
-            count => Step { effect: Effect::Replays(Some(entries(count))), ..step },
+
+        let repeated = from - to + acknowledged_after_target;
+        if repeated == 0 {
+            return self.stay();
         }
+        Step { effect: Effect::Replays(Some(entries(repeated))), ..step }
     }
 
-    fn shifted(&mut self, count: i64) -> Result<Step, Problem> {
+    /// Plans a move by a number of entries, which stops at the start and at the end.
+    fn step_by(&mut self, count: i64) -> Result<Step, Problem> {
         let name = &self.lane.name;
-        let from = self.from().ok_or_else(|| {
+        let from = self.position_index().ok_or_else(|| {
             Problem::other(format!(
                 "the subscription has no position in {name} to count from; use earliest or latest"
             ))
         })?;
-        let to = from.saturating_add_signed(count).min(self.end().max(from));
-        if to.abs_diff(from) < count.unsigned_abs() {
+
+        let furthest = self.end_index().max(from);
+        let to = from.saturating_add_signed(count).min(furthest);
+        let distance = to.abs_diff(from);
+        if distance < count.unsigned_abs() {
             let side = if count < 0 { "before" } else { "after" };
-            self.notes.push(format!("{name} has only {} {side} the position", entries(to.abs_diff(from))));
+            self.notes.push(format!("{name} has only {} {side} the position", entries(distance)));
         }
-        Ok(self.step(to))
+        Ok(self.step_to(to))
     }
 
-    fn typed(&mut self, text: &str, lanes: usize, topic: &Topic) -> Result<Step, Problem> {
+    /// Plans a move to the `LEDGER:ENTRY` that the user typed. `lane_count` is the number of lanes in the whole move.
+    fn step_to_typed_place(&mut self, text: &str, lane_count: usize, topic: &Topic) -> Result<Step, Problem> {
         let Lane { name, position, .. } = self.lane;
-        let asked = Boundary::before(text).ok_or_else(|| {
+        let wanted = Boundary::before(text).ok_or_else(|| {
             Problem::invalid(format!(
                 "invalid target {text:?}: expected LEDGER:ENTRY of the next entry, such as 3:1"
             ))
         })?;
-        let owner = topic.seen().find(|(_, partition)| partition.ledgers.has(asked)).map(|(owner, _)| owner);
-        if lanes > 1 || owner.is_some_and(|owner| owner != name) {
+
+        // No two partitions share a ledger, so the place belongs to at most one partition.
+        let owner = topic
+            .readable_partitions()
+            .find(|(_, partition)| partition.ledgers.contains(wanted))
+            .map(|(owner, _)| owner);
+        if lane_count > 1 || owner.is_some_and(|owner| owner != name) {
             let lane = owner.unwrap_or("PARTITION");
             return Err(Problem::invalid(format!("{text} is a place in one partition; use --lane {lane}")));
         }
-        let (first, end) = (self.ledgers.boundary(0), self.ledgers.boundary(u64::MAX));
-        match owner {
-            Some(_) => Ok(self.step(self.ledgers.index(asked))),
-            // The shared check refuses it.
-            None if asked > end => Ok(Step::new(name, position, Position::At(asked.place()), None)),
-            None if asked < first => Err(Problem::other(format!(
-                "{text} is before the oldest entry of {name} ({first}), where Pulsar would go instead; use earliest"
-            ))),
-            None => Err(Problem::other(format!(
-                "{name} has no entry {text}; the next one is {}",
-                self.ledgers.boundary(self.ledgers.index(asked))
-            ))),
+        if owner.is_some() {
+            return Ok(self.step_to(self.ledgers.index(wanted)));
         }
+
+        // The place does not exist. Beyond the end, `Plan::check` refuses the step with the words that all systems share.
+        let end = self.ledgers.boundary(u64::MAX);
+        if wanted > end {
+            return Ok(Step::new(name, position, Position::At(wanted.place()), None));
+        }
+        let oldest = self.ledgers.boundary(0);
+        if wanted < oldest {
+            return Err(Problem::other(format!(
+                "{text} is before the oldest entry of {name} ({oldest}), where Pulsar would go instead; use earliest"
+            )));
+        }
+        let next = self.ledgers.boundary(self.ledgers.index(wanted));
+        Err(Problem::other(format!("{name} has no entry {text}; the next one is {next}")))
     }
 
-    fn restored(&mut self, saved: Option<&SavedLane>) -> Result<Step, Problem> {
+    /// Plans the move back to a saved position.
+    fn step_to_saved(&mut self, saved: Option<&SavedLane>) -> Result<Step, Problem> {
         let Lane { name, position, holes, .. } = self.lane;
-        let Some((saved, place)) = saved.and_then(|saved| Some((saved, saved.position.place()?))) else {
+        let Some(saved @ SavedLane { position: Position::At(place), .. }) = saved else {
             if *position != Position::Never {
                 self.notes.push(format!("{name} has no saved position, and stays where it is"));
             }
             return Ok(self.stay());
         };
-        let is_there = position.is_same(&saved.position);
-        if is_there && matches!(holes, Holes::Done(ranges) if *ranges == saved.done) {
+
+        let is_at_saved_place = position.is_same(&saved.position);
+        let has_saved_holes = matches!(holes, Holes::Done(ranges) if *ranges == saved.done);
+        if is_at_saved_place && has_saved_holes {
             return Ok(self.stay());
         }
-        let asked = Boundary::of(place)
+
+        let wanted = Boundary::from_place(place)
             .ok_or_else(|| Problem::invalid(format!("the saved position {place} is not one of Pulsar")))?;
-        let (first, to) = (self.ledgers.boundary(0), self.ledgers.index(asked));
-        let exists = is_there
-            || self.ledgers.has(asked)
-            || self.ledgers.place(to).compare(place).is_some_and(Ordering::is_eq);
-        if !exists && asked > first {
-            return Err(Problem::other(format!(
-                "the saved position ({place}) is not in the ledgers of {name}; choose a new one"
-            )));
-        }
+        let to = self.ledgers.index(wanted);
+
+        // A place between two ledgers has two names, and it still exists if either of them does.
+        let exists = is_at_saved_place
+            || self.ledgers.contains(wanted)
+            || self.ledgers.place(to).compare(place) == Some(Ordering::Equal);
         if !exists {
-            // A position at the end of a deleted ledger has lost nothing, but the ledgers that are left do not tell.
+            let oldest = self.ledgers.boundary(0);
+            if wanted > oldest {
+                return Err(Problem::other(format!(
+                    "the saved position ({place}) is not in the ledgers of {name}; choose a new one"
+                )));
+            }
+
+            // Pulsar has deleted the ledger of the saved place. A place at the end of that ledger has lost nothing, but the remaining
+            // ledgers cannot show that. Only a saved backlog shows that entries are gone.
             let had_backlog =
                 LaneFacts::deserialize(&saved.native).is_ok_and(|facts| facts.backlog_entries > 0);
             let gone = if had_backlog { "the entries" } else { "any entries" };
-            let words = format!(
-                "Pulsar has deleted {gone} of {name} between the saved position ({place}) and {first}"
+            let message = format!(
+                "Pulsar has deleted {gone} of {name} between the saved position ({place}) and {oldest}"
             );
+            // A known loss is refused only if the cursor exists. A deleted subscription is created at the oldest entry, with a note.
             if had_backlog && *position != Position::Never {
-                return Err(Problem::other(format!("{words}; use earliest to go on with what is left")));
+                return Err(Problem::other(format!("{message}; use earliest to go on with what is left")));
             }
-            self.notes.push(format!("{words}, so the subscription goes on there"));
+            self.notes.push(format!("{message}, so the subscription goes on there"));
         }
-        let step = self.step(to);
-        let again = self.ledgers.count(&saved.done, to, u64::MAX);
-        if again > 0 {
-            self.notes
-                .push(format!("the saved acknowledgements of {name} cannot be set: {}", come_again(again)));
+
+        let step = self.step_to(to);
+        // The admin interface cannot set acknowledged ranges.
+        let repeated = self.ledgers.count_acknowledged(&saved.done, to, u64::MAX);
+        if repeated > 0 {
+            self.notes.push(format!(
+                "the saved acknowledgements of {name} cannot be set: {}",
+                come_again(repeated)
+            ));
         }
         Ok(step)
     }

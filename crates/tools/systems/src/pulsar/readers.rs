@@ -1,4 +1,4 @@
-//! Answers about the partitions of a topic, as readers.
+//! Turns Pulsar's answers about the partitions of a topic into readers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +10,9 @@ use milepost_positions::{
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 
-use super::admin::TopicName;
-use super::answers::{Consumer, InternalStats, Policies, Quota, Stats, Subscription, positive};
+use super::answers::{Consumer, InternalStats, Policies, Stats, Subscription, non_negative, positive};
 use super::ledgers::{self, Boundary, Ledgers};
+use super::topic_name::TopicName;
 
 /// Pulsar's own subscription, which remembers how far it has compacted.
 const COMPACTION: &str = "__compaction";
@@ -21,34 +21,74 @@ const COMPACTION: &str = "__compaction";
 pub(super) struct Topic {
     pub(super) name: TopicName,
     pub(super) policies: Result<Policies, Problem>,
-    /// With their names, in order.
+    /// The name of each partition, in order, with its state or the reason why it could not be read.
     pub(super) partitions: Vec<(String, Result<Partition, Problem>)>,
 }
 
 impl Topic {
-    /// The partitions that could be read.
-    pub(super) fn seen(&self) -> impl Iterator<Item = (&str, &Partition)> {
-        self.partitions.iter().filter_map(|(name, one)| Some((name.as_str(), one.as_ref().ok()?)))
+    /// Returns the partitions that could be read, with their names.
+    pub(super) fn readable_partitions(&self) -> impl Iterator<Item = (&str, &Partition)> {
+        self.partitions.iter().filter_map(|(name, partition)| Some((name.as_str(), partition.as_ref().ok()?)))
     }
 
+    /// Returns why the other partitions could not be read.
+    pub(super) fn partition_problems(&self) -> impl Iterator<Item = &Problem> {
+        self.partitions.iter().filter_map(|(_, partition)| partition.as_ref().err())
+    }
+
+    /// Returns the names of the subscriptions that exist in any readable partition.
     pub(super) fn subscriptions(&self) -> BTreeSet<&str> {
-        self.seen().flat_map(|(_, one)| one.subscriptions.keys()).map(String::as_str).collect()
+        self.readable_partitions()
+            .flat_map(|(_, partition)| partition.subscriptions.keys())
+            .map(String::as_str)
+            .collect()
+    }
+
+    /// Returns the statistics of a subscription from each readable partition that has it.
+    pub(super) fn subscription_stats(&self, name: &str) -> Vec<&Subscription> {
+        self.readable_partitions().filter_map(|(_, partition)| partition.subscriptions.get(name)).collect()
+    }
+
+    /// Returns the ledgers of a partition. It fails if the partition is gone, or could not be read.
+    pub(super) fn ledgers(&self, lane: &str) -> Result<&Ledgers, Problem> {
+        match self.partitions.iter().find(|(name, _)| name == lane) {
+            Some((_, Ok(partition))) => Ok(&partition.ledgers),
+            Some((_, Err(problem))) => Err(problem.clone()),
+            None => Err(Problem::other(format!("{} no longer has the partition {lane}", self.name))),
+        }
+    }
+
+    /// Whether the retention is known to be unlimited, so that Pulsar deletes nothing that a move skips.
+    pub(super) fn retains_all(&self) -> bool {
+        self.policies.as_ref().is_ok_and(|policies| policies.retention.keeps_all())
+    }
+
+    /// Whether the topic is known to get messages that no retention, subscription or compaction keeps.
+    fn drops_its_messages(&self) -> bool {
+        let has_no_retention =
+            self.policies.as_ref().is_ok_and(|policies| policies.retention.keeps_nothing());
+        let has_no_cursors = self.partitions.iter().all(|(_, partition)| {
+            partition.as_ref().is_ok_and(|partition| partition.cursors.is_empty() && !partition.is_compacted)
+        });
+        let gets_messages = self.readable_partitions().any(|(_, partition)| partition.is_written);
+        has_no_retention && has_no_cursors && gets_messages
     }
 }
 
 /// A partition at one look.
 pub(super) struct Partition {
     pub(super) ledgers: Ledgers,
-    /// The durable ones of applications.
+    /// The durable subscriptions of applications. Each has a cursor of the same name.
     pub(super) subscriptions: BTreeMap<String, Subscription>,
     pub(super) cursors: BTreeMap<String, Cursor>,
+    /// What tells this partition from an earlier partition of the same name.
     pub(super) source: Option<String>,
-    /// Whether it has got a message since the broker loaded it.
+    /// Whether the partition has got a message since the broker loaded it.
     pub(super) is_written: bool,
-    /// Whether it has Pulsar's own subscription, which keeps each message until it is compacted.
+    /// Whether the partition has Pulsar's own subscription, which keeps each message until it is compacted.
     pub(super) is_compacted: bool,
     /// Whether the subscriptions tell the age of their backlog.
-    pub(super) is_timed: bool,
+    pub(super) has_ages: bool,
     /// The messages in the backlog of the one subscription that the address names, if they were counted.
     pub(super) messages: Option<u64>,
     /// Why the age or the messages are missing.
@@ -57,66 +97,74 @@ pub(super) struct Partition {
 
 pub(super) struct Cursor {
     position: Boundary,
-    done: Vec<String>,
+    /// The acknowledged ranges after the position.
+    acknowledged: Vec<String>,
 }
 
 impl Partition {
-    pub(super) fn new(mut stats: Stats, internal: InternalStats, is_timed: bool) -> Result<Self, Problem> {
-        let strange =
+    /// Joins Pulsar's two answers about a partition. `has_ages` says whether `stats` was asked for the ages of the backlogs.
+    pub(super) fn new(stats: Stats, internal: InternalStats, has_ages: bool) -> Result<Self, Problem> {
+        let unknown_notation =
             |field: &str| Problem::other(format!("internalStats has {field} in an unknown notation"));
-        let end =
-            Boundary::after(&internal.last_confirmed_entry).ok_or_else(|| strange("lastConfirmedEntry"))?;
-        let is_compacted = stats.subscriptions.contains_key(COMPACTION);
-        stats.subscriptions.retain(|name, one| one.is_durable != Some(false) && name != COMPACTION);
+        let end = Boundary::after(&internal.last_confirmed_entry)
+            .ok_or_else(|| unknown_notation("lastConfirmedEntry"))?;
+        let listed_ledgers =
+            internal.ledgers.iter().map(|ledger| (ledger.ledger_id, ledger.entries)).collect();
+
+        let mut subscriptions = stats.subscriptions;
+        let is_compacted = subscriptions.contains_key(COMPACTION);
+        subscriptions
+            .retain(|name, subscription| subscription.is_durable != Some(false) && name != COMPACTION);
+
         let mut cursors = BTreeMap::new();
-        for (name, cursor) in internal.cursors {
-            let name = percent_decode_str(&name.replace('+', " ")).decode_utf8_lossy().into_owned();
-            if stats.subscriptions.contains_key(&name) {
-                let position = Boundary::after(&cursor.mark_delete_position)
-                    .ok_or_else(|| strange("markDeletePosition"))?;
-                let done = ledgers::ranges(&cursor.individually_deleted_messages)
-                    .ok_or_else(|| strange("individuallyDeletedMessages"))?;
-                cursors.insert(name, Cursor { position, done });
+        for (encoded_name, cursor) in internal.cursors {
+            let name = percent_decode_str(&encoded_name.replace('+', " ")).decode_utf8_lossy().into_owned();
+            if !subscriptions.contains_key(&name) {
+                continue;
             }
+            let position = Boundary::after(&cursor.mark_delete_position)
+                .ok_or_else(|| unknown_notation("markDeletePosition"))?;
+            let acknowledged = ledgers::split_ranges(&cursor.individually_deleted_messages)
+                .ok_or_else(|| unknown_notation("individuallyDeletedMessages"))?;
+            cursors.insert(name, Cursor { position, acknowledged });
         }
-        // It was deleted between the two answers.
-        stats.subscriptions.retain(|name, _| cursors.contains_key(name));
+        // A subscription without a cursor was deleted between the two answers.
+        subscriptions.retain(|name, _| cursors.contains_key(name));
+
         Ok(Self {
-            ledgers: Ledgers::new(
-                internal.ledgers.iter().map(|one| (one.ledger_id, one.entries)).collect(),
-                end,
-            ),
-            subscriptions: stats.subscriptions,
+            ledgers: Ledgers::new(listed_ledgers, end),
+            subscriptions,
             cursors,
             source: positive(stats.topic_creation_time_stamp).map(|time| format!("created at {time}")),
             is_written: stats.msg_in_counter > 0,
             is_compacted,
-            is_timed,
+            has_ages,
             messages: None,
             unseen: None,
         })
     }
 
+    /// Whether any cursor has acknowledged entries after its position.
     pub(super) fn has_holes(&self) -> bool {
-        self.cursors.values().any(|cursor| !cursor.done.is_empty())
+        self.cursors.values().any(|cursor| !cursor.acknowledged.is_empty())
     }
 }
 
-/// The own fields of a reader.
+/// Pulsar's own fields of a reader.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Facts {
+pub(super) struct ReaderFacts {
     #[serde(rename = "type")]
     pub(super) kind: Option<String>,
     pub(super) is_replicated: bool,
-    /// `None` in the snapshots of version 0.1.2.
+    /// The properties of the subscription. `None` in the snapshots of version 0.1.2.
     pub(super) properties: Option<BTreeMap<String, String>>,
-    /// `None` if they could not be read.
+    /// The policies of the topic, if they could be read.
     pub(super) policies: Option<Policies>,
-    /// `managedLedgerMaxUnackedRangesToPersist`, if there are holes and it could be read.
+    /// `managedLedgerMaxUnackedRangesToPersist`, if there are holes and the setting could be read.
     pub(super) ranges_max: Option<u64>,
 }
 
-/// The own fields of a lane.
+/// Pulsar's own fields of a lane.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct LaneFacts {
     pub(super) mark_delete_position: String,
@@ -124,38 +172,30 @@ pub(super) struct LaneFacts {
     pub(super) unacked_messages: u64,
     #[serde(default)]
     pub(super) delayed_entries: u64,
-    /// Since the broker loaded the partition.
+    /// The entries that the TTL has acknowledged since the broker loaded the partition.
     pub(super) expired_entries: u64,
     /// Whether Pulsar has stopped delivering, because too many messages are not acknowledged.
     pub(super) is_blocked: bool,
-    /// How long consumers have acknowledged later entries, but not the first one.
+    /// How long consumers have acknowledged later entries, but not the first entry.
     pub(super) stuck_ms: Option<u64>,
 }
 
-/// The own fields of a listing.
+/// Pulsar's own fields of a listing.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Unkept {
+pub(super) struct ListingFacts {
     /// The paths of the topics that got messages, and have no subscription, compaction or retention.
     pub(super) unkept_topics: Vec<[String; 3]>,
 }
 
-impl Unkept {
-    pub(super) fn of(topics: &[Topic]) -> Self {
-        let is_unkept = |topic: &&Topic| {
-            topic.policies.as_ref().is_ok_and(|policies| policies.retention.keeps_nothing())
-                && topic
-                    .partitions
-                    .iter()
-                    .all(|(_, one)| one.as_ref().is_ok_and(|one| one.cursors.is_empty() && !one.is_compacted))
-                && topic.seen().any(|(_, partition)| partition.is_written)
-        };
-        let path = |topic: &Topic| topic.name.parts().map(str::to_owned);
-        Self { unkept_topics: topics.iter().filter(is_unkept).map(path).collect() }
+impl ListingFacts {
+    pub(super) fn from_topics(topics: &[Topic]) -> Self {
+        let unkept = topics.iter().filter(|topic| topic.drops_its_messages());
+        Self { unkept_topics: unkept.map(|topic| topic.name.parts().map(str::to_owned)).collect() }
     }
 }
 
-/// The subscription `name`, with a lane for each partition.
-pub(super) fn reader(
+/// Returns the subscription `name` as a reader, with a lane for each partition.
+pub(super) fn build_reader(
     address: &Address,
     topic: &Topic,
     name: &str,
@@ -164,40 +204,50 @@ pub(super) fn reader(
 ) -> Reader {
     let address = address.with_path(topic.name.parts().into_iter().chain([name]));
     let policies = topic.policies.as_ref().ok();
-    let mut lanes: Vec<Lane> = (topic.partitions.iter())
-        .map(|(lane_name, partition)| match partition {
-            Ok(partition) => lane(lane_name, partition, name, policies, now),
+
+    let mut lanes = Vec::new();
+    for (lane_name, partition) in &topic.partitions {
+        lanes.push(match partition {
+            Ok(partition) => build_lane(lane_name, partition, name, policies, now),
             Err(problem) => Lane::new(lane_name, Position::Unknown(problem.message.clone())),
-        })
-        .collect();
+        });
+    }
+    // A keeper exists only in the lanes of its move.
     if keeper::made(&address).is_some() {
-        // It exists only in the lanes of its move.
         lanes.retain(|lane| lane.position != Position::Never);
     }
-    let stats: Vec<&Subscription> = topic.seen().filter_map(|(_, one)| one.subscriptions.get(name)).collect();
-    let unknown = topic.partitions.iter().find_map(|(_, partition)| partition.as_ref().err());
-    let activity = match (stats.iter().find_map(|one| one.consumers.first()), unknown) {
-        (Some(consumer), _) => Activity::Active(who(consumer)),
-        (None, Some(problem)) => Activity::Unknown(problem.message.clone()),
-        (None, None) => Activity::Idle,
+
+    let all_stats = topic.subscription_stats(name);
+    let activity = if let Some(consumer) = all_stats.iter().find_map(|stats| stats.consumers.first()) {
+        Activity::Active(describe_consumer(consumer))
+    } else if let Some(problem) = topic.partition_problems().next() {
+        // The partition that could not be read may have a consumer.
+        Activity::Unknown(problem.message.clone())
+    } else {
+        Activity::Idle
     };
-    let facts = Facts {
-        kind: stats.iter().find_map(|one| one.kind.clone().filter(|kind| kind != "None")),
-        is_replicated: stats.iter().any(|one| one.is_replicated),
-        properties: Some(stats.iter().flat_map(|one| one.properties.clone()).flatten().collect()),
+
+    let facts = ReaderFacts {
+        kind: all_stats.iter().filter_map(|stats| stats.kind.clone()).find(|kind| kind != "None"),
+        is_replicated: all_stats.iter().any(|stats| stats.is_replicated),
+        properties: Some(all_stats.iter().filter_map(|stats| stats.properties.clone()).flatten().collect()),
         policies: policies.cloned(),
         ranges_max,
     };
     Reader { address, activity, lanes, native: Native::of(&facts) }
 }
 
-fn who(consumer: &Consumer) -> String {
-    let from = consumer.address.as_deref().map(|address| format!(" at {}", address.trim_start_matches('/')));
+fn describe_consumer(consumer: &Consumer) -> String {
     let name = consumer.consumer_name.as_deref().unwrap_or_default();
-    format!("the consumer {name:?}{} reads it", from.unwrap_or_default())
+    let location = match &consumer.address {
+        Some(address) => format!(" at {}", address.trim_start_matches('/')),
+        None => String::new(),
+    };
+    format!("the consumer {name:?}{location} reads it")
 }
 
-fn lane(
+/// Returns a subscription's lane for one partition. If the subscription does not exist there, the lane has no position.
+fn build_lane(
     name: &str,
     partition: &Partition,
     subscription: &str,
@@ -208,39 +258,29 @@ fn lane(
     let without_cursor = Lane {
         source: partition.source.clone(),
         start: Known::Is(ledgers.place(0)),
-        end: Known::Is(ledgers.place(ledgers.entries())),
+        end: Known::Is(ledgers.place(ledgers.entry_count())),
         holes: Holes::Done(Vec::new()),
         ..Lane::new(name, Position::Never)
     };
-    let Some((cursor, stats)) =
-        partition.cursors.get(subscription).zip(partition.subscriptions.get(subscription))
-    else {
-        return without_cursor;
-    };
-    let count = |number| positive(number).unwrap_or(0);
-    let backlog = count(stats.msg_backlog);
-    let age_ms = match backlog {
-        0 => partition.is_timed.then_some(0),
-        _ => elapsed_ms(stats.earliest_msg_publish_time_in_backlog, now),
-    };
+    let Some(cursor) = partition.cursors.get(subscription) else { return without_cursor };
+    let Some(stats) = partition.subscriptions.get(subscription) else { return without_cursor };
+
     let facts = LaneFacts {
         mark_delete_position: cursor.position.place().text,
-        backlog_entries: backlog,
-        unacked_messages: count(stats.unacked_messages),
-        delayed_entries: count(stats.msg_delayed),
-        expired_entries: count(stats.total_msg_expired),
+        backlog_entries: non_negative(stats.msg_backlog),
+        unacked_messages: non_negative(stats.unacked_messages),
+        delayed_entries: non_negative(stats.msg_delayed),
+        expired_entries: non_negative(stats.total_msg_expired),
         is_blocked: stats.blocked_subscription_on_unacked_msgs
             || stats.consumers.iter().any(|consumer| consumer.blocked_consumer_on_unacked_msgs),
-        stuck_ms: stuck_ms(stats).filter(|_| !cursor.done.is_empty()),
+        stuck_ms: stuck_ms(cursor, stats),
     };
-    let lag =
-        [(Some(backlog), Unit::Entries), (partition.messages, Unit::Messages), (age_ms, Unit::Milliseconds)];
     Lane {
-        position: Position::At(ledgers.cursor(cursor.position)),
-        holes: Holes::Done(cursor.done.clone()),
-        // Pulsar deletes nothing after a cursor. It moves the cursor first.
+        position: Position::At(ledgers.cursor_place(cursor.position)),
+        holes: Holes::Done(cursor.acknowledged.clone()),
+        // Pulsar deletes nothing after a cursor. To drop entries, it moves the cursor first.
         standing: PositionStatus::Within,
-        lag: lag.into_iter().filter_map(|(amount, unit)| Some(Measure::exact(amount?, unit))).collect(),
+        lag: lag(partition, stats, now),
         due: if facts.delayed_entries > 0 { Due::Later } else { Due::Now },
         margins: policies.map(|policies| margins(stats, policies, now)).unwrap_or_default(),
         has_unknown_margin: stats.msg_backlog > 0 && policies.is_none(),
@@ -250,42 +290,110 @@ fn lane(
     }
 }
 
+/// Returns the backlog in entries, and also in messages and in time if this look has asked for them.
+fn lag(partition: &Partition, stats: &Subscription, now: Timestamp) -> Vec<Measure> {
+    let entries = non_negative(stats.msg_backlog);
+    let mut lag = vec![Measure::exact(entries, Unit::Entries)];
+
+    if let Some(messages) = partition.messages {
+        lag.push(Measure::exact(messages, Unit::Messages));
+    }
+
+    if entries > 0 {
+        if let Some(age_ms) = elapsed_ms(stats.earliest_msg_publish_time_in_backlog, now) {
+            lag.push(Measure::exact(age_ms, Unit::Milliseconds));
+        }
+    } else if partition.has_ages {
+        // An empty backlog has no oldest entry, and its lag in time is 0.
+        lag.push(Measure::exact(0, Unit::Milliseconds));
+    }
+    lag
+}
+
+/// Returns the time since one of Pulsar's timestamps, or `None` if Pulsar has not set that timestamp.
 fn elapsed_ms(time: i64, now: Timestamp) -> Option<u64> {
-    positive(time).map(|_| positive(now.0.saturating_sub(time)).unwrap_or(0))
+    if time <= 0 {
+        return None;
+    }
+    Some(non_negative(now.0.saturating_sub(time)))
 }
 
-/// An entry is overdue only since it is the first one, and since a consumer is there. A delayed message is not due yet.
-fn stuck_ms(stats: &Subscription) -> Option<u64> {
-    let connected = |consumer: &Consumer| consumer.connected_since.as_ref()?.parse::<jiff::Timestamp>().ok();
-    let connected = stats.consumers.iter().filter_map(connected).min()?.as_millisecond();
-    let published = Some(stats.earliest_msg_publish_time_in_backlog).filter(|time| *time > 0)?;
-    let since = published.max(connected).max(stats.last_mark_delete_advanced_timestamp);
-    positive(stats.last_acked_timestamp.saturating_sub(since)).filter(|_| stats.msg_delayed == 0)
+/// Returns how long consumers have acknowledged later entries while the first entry stayed open. `None` if they have not, or it is unknown.
+fn stuck_ms(cursor: &Cursor, stats: &Subscription) -> Option<u64> {
+    if cursor.acknowledged.is_empty() {
+        return None;
+    }
+    // The first entry may be a delayed message, which is not due yet.
+    if stats.msg_delayed != 0 {
+        return None;
+    }
+    let published = stats.earliest_msg_publish_time_in_backlog;
+    if published <= 0 {
+        return None;
+    }
+
+    let connection_times = stats
+        .consumers
+        .iter()
+        .filter_map(|consumer| consumer.connected_since.as_ref()?.parse::<jiff::Timestamp>().ok());
+    let first_connected = connection_times.min()?.as_millisecond();
+
+    // An entry is overdue only once it is published, a consumer is connected, and the position has reached it.
+    let due_since = published.max(first_connected).max(stats.last_mark_delete_advanced_timestamp);
+    positive(stats.last_acked_timestamp.saturating_sub(due_since))
 }
 
+/// Returns the distances to the policies that would cost the subscription entries or its position.
 fn margins(stats: &Subscription, policies: &Policies, now: Timestamp) -> Vec<Margin> {
-    let records = |setting, unit, limit: Option<u64>, used: Option<u64>| {
-        let (limit, used) = limit.zip(used).filter(|_| stats.msg_backlog > 0)?;
+    // Only a subscription with a backlog can lose entries.
+    let mut margins = if stats.msg_backlog > 0 { backlog_margins(stats, policies, now) } else { Vec::new() };
+    margins.extend(expiry_margin(stats, policies, now));
+    margins
+}
+
+/// Returns the distances to the TTL, and to the quotas that drop entries.
+fn backlog_margins(stats: &Subscription, policies: &Policies, now: Timestamp) -> Vec<Margin> {
+    let margin = |setting, limit: u64, used: u64, unit| {
         let left = Measure::exact(limit.saturating_sub(used), unit);
-        Some(Margin { loses: Loss::Records, left, limit, setting })
+        Margin { loses: Loss::Records, left, limit, setting }
     };
-    let age_ms = elapsed_ms(stats.earliest_msg_publish_time_in_backlog, now);
-    let in_ms = |seconds: Option<u64>| seconds.map(|seconds| seconds.saturating_mul(1000));
-    let evicting =
-        |quota: &Option<Quota>| quota.as_ref().filter(|quota| quota.evicts()).map(|quota| quota.limit);
-    // Pulsar does not tell when the last consumer left. It was not before its last request.
-    let expiry = || {
-        let limit = policies.subscription_expiration_minutes?.saturating_mul(60_000);
-        let last = stats.last_consumed_flow_timestamp.max(stats.last_mark_delete_advanced_timestamp);
-        let left = Measure::at_least(limit.saturating_sub(elapsed_ms(last, now)?), Unit::Milliseconds);
-        let margin = Margin { loses: Loss::Position, left, limit, setting: "subscriptionExpirationTime" };
-        (stats.consumers.is_empty() && !stats.is_replicated).then_some(margin)
-    };
-    let margins = [
-        records("messageTTL", Unit::Milliseconds, in_ms(policies.message_ttl_seconds), age_ms),
-        records("backlogQuota", Unit::Milliseconds, in_ms(evicting(&policies.quota_seconds)), age_ms),
-        records("backlogQuota", Unit::Bytes, evicting(&policies.quota_bytes), positive(stats.backlog_size)),
-        expiry(),
-    ];
-    margins.into_iter().flatten().collect()
+
+    let mut margins = Vec::new();
+    if let Some(age_ms) = elapsed_ms(stats.earliest_msg_publish_time_in_backlog, now) {
+        if let Some(seconds) = policies.message_ttl_seconds {
+            margins.push(margin("messageTTL", seconds.saturating_mul(1000), age_ms, Unit::Milliseconds));
+        }
+        if let Some(quota) = &policies.quota_seconds
+            && quota.evicts()
+        {
+            margins.push(margin(
+                "backlogQuota",
+                quota.limit.saturating_mul(1000),
+                age_ms,
+                Unit::Milliseconds,
+            ));
+        }
+    }
+    if let Some(bytes) = positive(stats.backlog_size)
+        && let Some(quota) = &policies.quota_bytes
+        && quota.evicts()
+    {
+        margins.push(margin("backlogQuota", quota.limit, bytes, Unit::Bytes));
+    }
+    margins
+}
+
+/// Returns the time until Pulsar deletes the subscription for being idle.
+fn expiry_margin(stats: &Subscription, policies: &Policies, now: Timestamp) -> Option<Margin> {
+    // A subscription that has a consumer, or is replicated, does not expire.
+    if !stats.consumers.is_empty() || stats.is_replicated {
+        return None;
+    }
+    let limit = policies.subscription_expiration_minutes?.saturating_mul(60_000);
+
+    // Pulsar does not tell when the last consumer left. The consumer did not leave before its last request, so the margin is a lower bound.
+    let last_request = stats.last_consumed_flow_timestamp.max(stats.last_mark_delete_advanced_timestamp);
+    let idle_ms = elapsed_ms(last_request, now)?;
+    let left = Measure::at_least(limit.saturating_sub(idle_ms), Unit::Milliseconds);
+    Some(Margin { loses: Loss::Position, left, limit, setting: "subscriptionExpirationTime" })
 }

@@ -1,10 +1,12 @@
 //! The rules for subscriptions.
 
-use milepost_positions::rules::{Alarm, Fix, Hit, Rule, RuleInfo, Severity, each_lane, each_reader, shared};
+use milepost_positions::rules::{
+    Alarm, Fix, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
+};
 use milepost_positions::{Activity, Holes, Lane, Listing, Loss, Measure, Position, Reader, Unit};
 
-use super::answers::{Policies, Quota};
-use super::readers::{Facts, LaneFacts, Unkept};
+use super::answers::Policies;
+use super::readers::{LaneFacts, ListingFacts, ReaderFacts};
 
 /// The default of `managedLedgerMaxUnackedRangesToPersist`.
 const RANGES_MAX_DEFAULT: u64 = 10_000;
@@ -24,7 +26,7 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 fn policies(reader: &Reader) -> Option<Policies> {
-    reader.native.get::<Facts>()?.policies
+    reader.native.get::<ReaderFacts>()?.policies
 }
 
 /// Whether the last quarter before a limit has begun.
@@ -32,16 +34,23 @@ const fn is_near(used: u64, limit: u64) -> bool {
     used >= limit - limit / 4
 }
 
-/// The position cannot pass a delayed message before it is due.
 const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
     check: |listing, survey| {
-        each_lane(listing, |reader, lane| {
-            let alarm = shared::unmoved(reader, lane, survey)?;
-            (lane.native.get::<LaneFacts>()?.delayed_entries == 0).then_some(alarm)
-        })
+        each_lane(listing, |reader, lane| check_unmoved_without_delay(reader, lane, survey))
     },
     ..shared::UNMOVED_BETWEEN_LOOKS
 };
+
+fn check_unmoved_without_delay(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+    let alarm = shared::unmoved(reader, lane, survey)?;
+
+    // The position cannot pass a delayed message before that message is due.
+    let facts: LaneFacts = lane.native.get()?;
+    if facts.delayed_entries > 0 {
+        return None;
+    }
+    Some(alarm)
+}
 
 const RECORDS_EXPIRED: Rule = Rule {
     info: RuleInfo {
@@ -54,16 +63,20 @@ const RECORDS_EXPIRED: Rule = Rule {
         fix: "raise `messageTTL`; then move the subscription back if retention still has the entries, or get them from their origin",
     },
     is_loss: true,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            let expired = lane.native.get::<LaneFacts>().filter(|facts| facts.expired_entries > 0)?;
-            let expired = Measure::exact(expired.expired_entries, Unit::Entries);
-            let message = format!("{expired} of {} expired without an acknowledgement", lane.name);
-            let fix = "raise messageTTL; then move the subscription back if retention still has them, or get them from their origin";
-            Some(Alarm::by_hand(Severity::Critical, message, fix))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_expired(lane)),
 };
+
+fn check_expired(lane: &Lane) -> Option<Alarm> {
+    let facts: LaneFacts = lane.native.get()?;
+    if facts.expired_entries == 0 {
+        return None;
+    }
+
+    let expired = Measure::exact(facts.expired_entries, Unit::Entries);
+    let message = format!("{expired} of {} expired without an acknowledgement", lane.name);
+    let fix = "raise messageTTL; then move the subscription back if retention still has them, or get them from their origin";
+    Some(Alarm::by_hand(Severity::Critical, message, fix))
+}
 
 const NOBODY_KEEPS_RECORDS: Rule = Rule {
     info: RuleInfo {
@@ -77,30 +90,40 @@ const NOBODY_KEEPS_RECORDS: Rule = Rule {
     },
     is_loss: false,
     check: |listing, _| {
-        let mut hits = each_lane(listing, |reader, lane| {
-            (lane.position == Position::Never).then(|| {
-                let message = format!("the subscription does not exist in the partition {}", lane.name);
-                let operands = [&reader.address.to_string(), "earliest"];
-                let mut alarm = Alarm::command(Severity::Warning, message, "group reset", &operands);
-                if let Fix::Milepost(command) = &mut alarm.fix {
-                    command.flags.push(("--lane", Some(lane.name.clone())));
-                }
-                alarm
-            })
-        });
-        let unkept = listing.native.get::<Unkept>().map(|facts| facts.unkept_topics).unwrap_or_default();
-        hits.extend(unkept.into_iter().map(|path| Hit {
-            address: listing.address.with_path(path),
-            lane: None,
-            alarm: Alarm::by_hand(
-                Severity::Warning,
-                "the topic gets messages, but has no subscription and no retention",
-                "create the subscription before producers start, or set a retention",
-            ),
-        }));
+        let mut hits = each_lane(listing, check_missing_cursor);
+        hits.extend(find_unkept_topics(listing));
         hits
     },
 };
+
+/// Reports a partition in which the subscription does not exist.
+fn check_missing_cursor(reader: &Reader, lane: &Lane) -> Option<Alarm> {
+    if lane.position != Position::Never {
+        return None;
+    }
+
+    let message = format!("the subscription does not exist in the partition {}", lane.name);
+    let operands = [&reader.address.to_string(), "earliest"];
+    let mut alarm = Alarm::command(Severity::Warning, message, "group reset", &operands);
+    if let Fix::Milepost(command) = &mut alarm.fix {
+        command.flags.push(("--lane", Some(lane.name.clone())));
+    }
+    Some(alarm)
+}
+
+fn find_unkept_topics(listing: &Listing) -> Vec<Hit> {
+    let Some(facts) = listing.native.get::<ListingFacts>() else { return Vec::new() };
+    let hits = facts.unkept_topics.into_iter().map(|path| Hit {
+        address: listing.address.with_path(path),
+        lane: None,
+        alarm: Alarm::by_hand(
+            Severity::Warning,
+            "the topic gets messages, but has no subscription and no retention",
+            "create the subscription before producers start, or set a retention",
+        ),
+    });
+    hits.collect()
+}
 
 const TOO_MANY_HOLES: Rule = Rule {
     info: RuleInfo {
@@ -113,21 +136,31 @@ const TOO_MANY_HOLES: Rule = Rule {
         fix: "acknowledge the open messages, or send them to a retry or dead-letter topic",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |reader, lane| {
-            let Holes::Done(ranges) = &lane.holes else { return None };
-            let count = Some(ranges.len() as u64).filter(|count| *count > 0)?;
-            let known = reader.native.get::<Facts>()?.ranges_max;
-            let (limit, verb) = known.map_or((RANGES_MAX_DEFAULT, "is by default"), |limit| (limit, "is"));
-            let message = format!(
-                "{} has {count} acknowledged ranges after the position, and managedLedgerMaxUnackedRangesToPersist {verb} {limit}",
-                lane.name
-            );
-            let fix = "acknowledge the open messages, or send them to a retry or dead-letter topic";
-            is_near(count, limit).then(|| Alarm::by_hand(Severity::Warning, message, fix))
-        })
-    },
+    check: |listing, _| each_lane(listing, check_too_many_holes),
 };
+
+fn check_too_many_holes(reader: &Reader, lane: &Lane) -> Option<Alarm> {
+    let Holes::Done(ranges) = &lane.holes else { return None };
+    if ranges.is_empty() {
+        return None;
+    }
+
+    // Only a superuser may read the broker's limit.
+    let (limit, verb) = match reader.native.get::<ReaderFacts>()?.ranges_max {
+        Some(limit) => (limit, "is"),
+        None => (RANGES_MAX_DEFAULT, "is by default"),
+    };
+    let count = ranges.len() as u64;
+    if !is_near(count, limit) {
+        return None;
+    }
+
+    let message = format!(
+        "{} has {count} acknowledged ranges after the position, and managedLedgerMaxUnackedRangesToPersist {verb} {limit}",
+        lane.name
+    );
+    Some(Alarm::by_hand(Severity::Warning, message, TOO_MANY_HOLES.info.fix))
+}
 
 const STUCK_HOLE: Rule = Rule {
     info: RuleInfo {
@@ -140,25 +173,27 @@ const STUCK_HOLE: Rule = Rule {
         fix: "look for the message after the position in the consumer's log, and give the consumer a dead-letter policy",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            let facts: LaneFacts = lane.native.get()?;
-            let message = if facts.is_blocked {
-                let open = Measure::exact(facts.unacked_messages, Unit::Messages);
-                format!("Pulsar has stopped delivering from {}, with {open} not acknowledged", lane.name)
-            } else {
-                let span =
-                    Measure::exact(facts.stuck_ms.filter(|ms| *ms > STUCK_MS_MAX)?, Unit::Milliseconds);
-                format!(
-                    "the position in {} stayed {} for {span}, while later entries were acknowledged",
-                    lane.name, lane.position
-                )
-            };
-            let fix = "look for the message after the position in the consumer's log, and give the consumer a dead-letter policy";
-            Some(Alarm::by_hand(Severity::Warning, message, fix))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_stuck_hole(lane)),
 };
+
+fn check_stuck_hole(lane: &Lane) -> Option<Alarm> {
+    let facts: LaneFacts = lane.native.get()?;
+    let message = if facts.is_blocked {
+        let open = Measure::exact(facts.unacked_messages, Unit::Messages);
+        format!("Pulsar has stopped delivering from {}, with {open} not acknowledged", lane.name)
+    } else if let Some(stuck_ms) = facts.stuck_ms
+        && stuck_ms > STUCK_MS_MAX
+    {
+        let span = Measure::exact(stuck_ms, Unit::Milliseconds);
+        format!(
+            "the position in {} stayed {} for {span}, while later entries were acknowledged",
+            lane.name, lane.position
+        )
+    } else {
+        return None;
+    };
+    Some(Alarm::by_hand(Severity::Warning, message, STUCK_HOLE.info.fix))
+}
 
 const BACKLOG_QUOTA: Rule = Rule {
     info: RuleInfo {
@@ -175,50 +210,62 @@ const BACKLOG_QUOTA: Rule = Rule {
     },
     is_loss: false,
     check: |listing, _| {
-        let mut hits = each_reader(listing, |reader| {
-            let Policies { quota_bytes, quota_seconds, .. } = policies(reader)?;
-            let message = "the backlog quota has the policy consumer_backlog_eviction";
-            let fix = "choose producer_request_hold, unless messages may be lost";
-            let evicts = quota_bytes.iter().chain(&quota_seconds).any(Quota::evicts);
-            evicts.then(|| Alarm::by_hand(Severity::Notice, message, fix))
-        });
-        hits.extend(stopping_producers(listing));
+        let mut hits = each_reader(listing, check_evicting_quota);
+        hits.extend(find_backlogs_that_stop_producers(listing));
         hits
     },
 };
 
-/// A keeper counts too.
-fn stopping_producers(listing: &Listing) -> impl Iterator<Item = Hit> {
-    let alarm = |lane: &Lane, policies: &Policies| {
-        let age_ms = lane.lag_in(Unit::Milliseconds).map(|age| age.amount);
-        let quotas = [
-            (&policies.quota_bytes, 1, lane.kept_bytes, Unit::Bytes),
-            (&policies.quota_seconds, 1000, age_ms, Unit::Milliseconds),
-        ];
-        quotas.into_iter().find_map(|(quota, factor, used, unit)| {
-            let Quota { limit, policy } = quota.as_ref().filter(|quota| !quota.evicts())?;
-            let limit = limit.saturating_mul(factor);
-            let used = used.filter(|used| is_near(*used, limit))?;
-            let severity = if used >= limit { Severity::Critical } else { Severity::Warning };
-            let [used, limit] = [used, limit].map(|amount| Measure::exact(amount, unit));
-            let message = format!(
-                "the backlog in {} is {used}, and {policy} stops the producers at {limit}",
-                lane.name
-            );
-            Some(Alarm::by_hand(severity, message, "let the consumer catch up, or raise the quota"))
-        })
-    };
-    listing.readers.iter().filter_map(|reader| Some((reader, policies(reader)?))).flat_map(
-        move |(reader, policies)| {
-            reader.lanes.iter().filter_map(move |lane| {
-                let alarm = alarm(lane, &policies)?;
-                Some(Hit { address: reader.address.clone(), lane: Some(lane.name.clone()), alarm })
-            })
-        },
-    )
+fn check_evicting_quota(reader: &Reader) -> Option<Alarm> {
+    let evicts = policies(reader)?.quotas().iter().any(|(quota, _)| quota.evicts());
+    if !evicts {
+        return None;
+    }
+    let message = "the backlog quota has the policy consumer_backlog_eviction";
+    Some(Alarm::by_hand(
+        Severity::Notice,
+        message,
+        "choose producer_request_hold, unless messages may be lost",
+    ))
 }
 
-/// After a broker has loaded the topic, it does not tell since when a subscription is idle.
+/// Checks keepers too, unlike [`each_lane`], because the backlog of a keeper also stops the producers.
+fn find_backlogs_that_stop_producers(listing: &Listing) -> Vec<Hit> {
+    let mut hits = Vec::new();
+    for reader in &listing.readers {
+        let Some(policies) = policies(reader) else { continue };
+        for lane in &reader.lanes {
+            if let Some(alarm) = check_stopping_quotas(lane, &policies) {
+                hits.push(Hit { address: reader.address.clone(), lane: Some(lane.name.clone()), alarm });
+            }
+        }
+    }
+    hits
+}
+
+/// Reports the first quota that stops producers, and that the lane's backlog is near or has reached.
+fn check_stopping_quotas(lane: &Lane, policies: &Policies) -> Option<Alarm> {
+    for (quota, limit) in policies.quotas() {
+        let used = match limit.unit {
+            Unit::Bytes => lane.kept_bytes,
+            unit => lane.lag_in(unit).map(|lag| lag.amount),
+        };
+        let Some(used) = used else { continue };
+        if quota.evicts() || !is_near(used, limit.amount) {
+            continue;
+        }
+
+        let severity = if used >= limit.amount { Severity::Critical } else { Severity::Warning };
+        let backlog = Measure::exact(used, limit.unit);
+        let message = format!(
+            "the backlog in {} is {backlog}, and {} stops the producers at {limit}",
+            lane.name, quota.policy
+        );
+        return Some(Alarm::by_hand(severity, message, "let the consumer catch up, or raise the quota"));
+    }
+    None
+}
+
 const NEAR_EXPIRY: Rule = Rule {
     info: RuleInfo {
         exceptions: &[(Severity::Notice, "if Pulsar does not tell how long the subscription has been idle")],
@@ -226,15 +273,31 @@ const NEAR_EXPIRY: Rule = Rule {
     },
     check: |listing, survey| {
         let mut hits = (shared::NEAR_EXPIRY.check)(listing, survey);
-        hits.extend(each_reader(listing, |reader| {
-            let facts = reader.native.get::<Facts>().filter(|facts| !facts.is_replicated)?;
-            let minutes = facts.policies?.subscription_expiration_minutes?;
-            let is_told = reader.lanes.iter().flat_map(|lane| &lane.margins).any(|one| one.loses == Loss::Position);
-            let message = format!("it is idle since an unknown time, and subscriptionExpirationTime deletes it after {minutes} min");
-            let fix = "start the consumer, or raise subscriptionExpirationTime";
-            (reader.activity == Activity::Idle && !is_told).then(|| Alarm::by_hand(Severity::Notice, message, fix))
-        }));
+        hits.extend(each_reader(listing, check_unknown_idle_time));
         hits
     },
     ..shared::NEAR_EXPIRY
 };
+
+/// Reports an idle subscription that will expire at an unknown time.
+/// After a broker has loaded the topic, it does not tell since when a subscription is idle.
+fn check_unknown_idle_time(reader: &Reader) -> Option<Alarm> {
+    let facts: ReaderFacts = reader.native.get()?;
+    // A replicated subscription does not expire.
+    if facts.is_replicated || reader.activity != Activity::Idle {
+        return None;
+    }
+    let minutes = facts.policies?.subscription_expiration_minutes?;
+
+    // With a margin, the idle time is known, and the shared rule judges it.
+    let has_margin =
+        reader.lanes.iter().flat_map(|lane| &lane.margins).any(|margin| margin.loses == Loss::Position);
+    if has_margin {
+        return None;
+    }
+
+    let message = format!(
+        "it is idle since an unknown time, and subscriptionExpirationTime deletes it after {minutes} min"
+    );
+    Some(Alarm::by_hand(Severity::Notice, message, "start the consumer, or raise subscriptionExpirationTime"))
+}

@@ -117,9 +117,9 @@ impl Server {
 
     fn changes(&self) -> Vec<String> {
         let requests = self.mock.requests().into_iter();
-        let changes =
-            requests.filter(|one| !one.line.starts_with("GET") && !one.line.ends_with("analyzeBacklog"));
-        changes.map(|one| format!("{} {}", one.line.replace(NAMESPACE, ""), one.body)).collect()
+        let changes = requests
+            .filter(|request| !request.line.starts_with("GET") && !request.line.ends_with("analyzeBacklog"));
+        changes.map(|request| format!("{} {}", request.line.replace(NAMESPACE, ""), request.body)).collect()
     }
 
     fn findings(&self) -> Vec<(&'static str, Severity)> {
