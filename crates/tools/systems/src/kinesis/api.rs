@@ -18,8 +18,8 @@ use crate::retry::{Attempt, Retries};
 const ANSWER_BYTES_MAX: u64 = 16 << 20;
 /// All readers of a shard share five reads a second. This process takes at most two.
 pub(super) const READ_INTERVAL: Duration = Duration::from_millis(500);
-/// A shard gives 2 MiB a second, and refuses reads until a large one is paid off. An answer is a third larger than its data, which
-/// leaves a margin.
+/// A shard gives 2 MiB a second, and after a large read it refuses reads until it has regained that capacity.
+/// The rate is applied to whole answers, which are a third larger than their data. That leaves a margin.
 const ANSWER_BYTES_PER_SECOND: f64 = (2 << 20) as f64;
 const CALLS_AT_ONCE: usize = 16;
 /// How much of a server's explanation an error repeats.
@@ -55,9 +55,10 @@ impl<'a> Call<'a> {
     }
 }
 
-/// A problem, with AWS's name for it if it has one.
+/// A problem, with AWS's name for it.
 #[derive(Clone, Debug)]
 pub(super) struct Failure {
+    /// A name such as `InvalidArgumentException`. It is empty if AWS has not named the problem.
     pub(super) kind: String,
     pub(super) problem: Problem,
 }
@@ -79,48 +80,58 @@ pub(super) trait Service: Send + Sync {
     fn send(&self, call: Call<'_>, request: &Value) -> Result<Vec<u8>, Failure>;
 }
 
+/// Sends a request, and parses its answer.
 pub(super) fn ask<T: DeserializeOwned>(
     service: &dyn Service,
     call: Call<'_>,
     request: &Value,
 ) -> Result<T, Failure> {
-    // The parser's message could quote a record.
-    serde_json::from_slice(&service.send(call, request)?).map_err(|_| {
-        Problem::other(format!(
-            "the answer to {} is not the expected JSON; check the endpoint",
-            call.action()
-        ))
-        .into()
+    let body = service.send(call, request)?;
+
+    // The parser's message is left out, because it could quote a record.
+    serde_json::from_slice(&body).map_err(|_| {
+        let action = call.action();
+        Problem::other(format!("the answer to {action} is not the expected JSON; check the endpoint")).into()
     })
 }
 
-/// Does some work for each item, several at once. Once the service is unreachable, the rest fails without waiting for it.
-pub(super) fn for_each<T: Sync, R: Send>(
+/// Does some work for each item on several threads, and returns the results in the order of the items.
+/// Once the service is unreachable, the remaining items fail without waiting for it.
+pub(super) fn in_parallel<T: Sync, R: Send>(
     items: &[T],
     work: impl Fn(&T) -> Result<R, Problem> + Sync,
 ) -> Vec<Result<R, Problem>> {
     let unreachable = OnceLock::<Problem>::new();
-    let one = |item| match unreachable.get() {
-        Some(problem) => Err(problem.clone()),
-        None => work(item).inspect_err(|problem| {
-            if problem.cause == Cause::Unreachable {
-                unreachable.get_or_init(|| problem.clone());
-            }
-        }),
+    let work_while_reachable = |item| {
+        if let Some(problem) = unreachable.get() {
+            return Err(problem.clone());
+        }
+
+        let result = work(item);
+        if let Err(problem) = &result
+            && problem.cause == Cause::Unreachable
+        {
+            unreachable.get_or_init(|| problem.clone());
+        }
+        result
     };
+
+    let items_per_thread = items.len().div_ceil(CALLS_AT_ONCE).max(1);
     std::thread::scope(|scope| {
-        let parts = items.chunks(items.len().div_ceil(CALLS_AT_ONCE).max(1));
-        let threads: Vec<_> =
-            parts.map(|part| scope.spawn(|| part.iter().map(&one).collect::<Vec<_>>())).collect();
+        let threads: Vec<_> = items
+            .chunks(items_per_thread)
+            .map(|share| scope.spawn(|| Vec::from_iter(share.iter().map(&work_while_reachable))))
+            .collect();
         threads.into_iter().flat_map(|thread| thread.join().expect("the work does not panic")).collect()
     })
 }
 
+/// The real services, over HTTP.
 pub(super) struct Aws {
     client: Client,
     region: String,
-    kinesis: String,
-    dynamo_db: String,
+    kinesis_url: String,
+    dynamo_db_url: String,
     keys: Renewed<Keys>,
     timeout: Duration,
     retries: Retries,
@@ -130,16 +141,17 @@ impl Aws {
     pub(super) fn new(address: &Address, context: &Context) -> Result<Self, Problem> {
         let region = address.hosts.to_ascii_lowercase();
         let is_region =
-            region.contains('-') && region.bytes().all(|one| one.is_ascii_alphanumeric() || one == b'-');
+            region.contains('-') && region.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
         if !is_region {
             return Err(Problem::invalid(format!(
                 "{region:?} is not a region; write kcl://eu-west-1/TABLE?stream=NAME, and name another server with &endpoint=URL"
             )));
         }
         let tls = context.tls(address, [Some("AWS_CA_BUNDLE"), None, None])?;
-        let value = |name| context.value(address, name, None);
-        let own = match (value("access-key-id"), value("secret-access-key")) {
-            (Some(id), Some(secret)) => Some(Keys::new(id, secret, value("session-token"))),
+
+        let setting = |name| context.value(address, name, None);
+        let configured_keys = match (setting("access-key-id"), setting("secret-access-key")) {
+            (Some(id), Some(secret)) => Some(Keys::new(id, secret, setting("session-token"))),
             (None, None) => None,
             _ => {
                 return Err(Problem::invalid(
@@ -148,133 +160,165 @@ impl Aws {
             }
         };
         let search = Search {
-            profile: value("profile").map(str::to_owned),
+            profile: setting("profile").map(str::to_owned),
             region: Some(region.clone()),
             tls: tls.clone(),
         };
+
         Ok(Self {
             client: Client::new(tls, context.timeout, ANSWER_BYTES_MAX),
-            kinesis: endpoint(address, context, "kinesis")?,
-            dynamo_db: endpoint(address, context, "dynamodb")?,
+            kinesis_url: endpoint(address, context, "kinesis")?,
+            dynamo_db_url: endpoint(address, context, "dynamodb")?,
             region,
             keys: Renewed::new(move |timeout| {
-                let value = own.clone().map_or_else(|| search.keys(timeout), Ok)?;
-                Ok(Lease { lasts: value.lasts(), value })
+                let keys = match &configured_keys {
+                    Some(keys) => keys.clone(),
+                    None => search.keys(timeout)?,
+                };
+                Ok(Lease { lasts: keys.lasts(), value: keys })
             }),
             timeout: context.timeout,
             retries: Retries::new(context),
         })
     }
 
+    /// Signs and sends one attempt. The outer error means that nothing could be sent; the inner result is that of the HTTP request.
     fn send_once(&self, call: Call<'_>, body: &[u8]) -> Result<Result<Response, HttpError>, Problem> {
-        let (service, url, version, prefix) = match call {
-            Call::DynamoDb(_) => ("dynamodb", &self.dynamo_db, "1.0", "DynamoDB_20120810"),
-            Call::Kinesis(_) | Call::Read(_) => ("kinesis", &self.kinesis, "1.1", "Kinesis_20131202"),
+        let (service, url, json_version, target_prefix) = match call {
+            Call::DynamoDb(_) => ("dynamodb", &self.dynamo_db_url, "1.0", "DynamoDB_20120810"),
+            Call::Kinesis(_) | Call::Read(_) => ("kinesis", &self.kinesis_url, "1.1", "Kinesis_20131202"),
         };
         let keys = self.keys.get(self.timeout).map_err(Problem::denied)?;
-        let shard = if let Call::Read(shard) = call { Some(format!("{url} {shard}")) } else { None };
-        if let Some(shard) = &shard {
-            self.retries.wait(take_turn(shard));
+
+        // The application shares the capacity of a shard with milepost, so reads are paced.
+        let paced_shard = if let Call::Read(shard) = call { Some(format!("{url} {shard}")) } else { None };
+        if let Some(shard) = &paced_shard {
+            self.retries.wait(reserve_read(shard));
         }
-        let (content, target) =
-            (format!("application/x-amz-json-{version}"), format!("{prefix}.{}", call.action()));
-        let mut headers = vec![("content-type", content.as_str()), ("x-amz-target", target.as_str())];
+
+        let content_type = format!("application/x-amz-json-{json_version}");
+        let target = format!("{target_prefix}.{}", call.action());
+        let mut headers = vec![("content-type", content_type.as_str()), ("x-amz-target", target.as_str())];
         let scope = Scope { service, region: &self.region, time: SystemTime::now() };
         let signature = keys.sign_post(scope, url, &headers, body).map_err(Problem::invalid)?;
         headers.extend(signature.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+
         let answer = self.client.send("POST", url, &headers, Some(body));
-        if let (Some(shard), Ok(response)) = (shard, &answer) {
-            pay_for(shard, response.body.len());
+        if let (Some(shard), Ok(response)) = (paced_shard, &answer) {
+            delay_next_read(shard, response.body.len());
         }
         Ok(answer)
+    }
+
+    /// Makes one attempt, and says whether another attempt may help.
+    fn attempt(&self, call: Call<'_>, body: &[u8]) -> Attempt<Result<Vec<u8>, Failure>> {
+        let response = match self.send_once(call, body) {
+            Ok(Ok(response)) => response,
+            Ok(Err(error)) => {
+                let problem = Problem::unreachable(error.to_string());
+                return Attempt::again_if(error.is_cut_off(), Err(problem.into()));
+            }
+            Err(problem) => return Attempt::Done(Err(problem.into())),
+        };
+        if response.status == 200 {
+            return Attempt::Done(Ok(response.body));
+        }
+
+        let failure = parse_failure(call.action(), &response);
+        // The keys may have expired or been replaced, so the next request looks for keys again.
+        if WRONG_KEYS.contains(&failure.kind.as_str()) {
+            self.keys.forget();
+        }
+        let is_transient =
+            THROTTLED.contains(&failure.kind.as_str()) || TRANSIENT_STATUSES.contains(&response.status);
+        Attempt::again_if(is_transient, Err(failure))
     }
 }
 
 impl Service for Aws {
-    /// A repeated change does no harm, because each has a condition that only holds once.
+    /// Repeats writes like reads. That does no harm, because each write has a condition that holds only once.
     fn send(&self, call: Call<'_>, request: &Value) -> Result<Vec<u8>, Failure> {
         let body = request.to_string();
-        self.retries.run(|| match self.send_once(call, body.as_bytes()) {
-            Ok(Ok(response)) if response.status == 200 => Attempt::Done(Ok(response.body)),
-            Ok(Ok(response)) => {
-                let failure = failure(call.action(), &response);
-                if WRONG_KEYS.contains(&failure.kind.as_str()) {
-                    self.keys.forget();
-                }
-                let is_transient = THROTTLED.contains(&failure.kind.as_str())
-                    || TRANSIENT_STATUSES.contains(&response.status);
-                Attempt::again_if(is_transient, Err(failure))
-            }
-            Ok(Err(error)) => {
-                Attempt::again_if(error.is_cut_off(), Err(Problem::unreachable(error.to_string()).into()))
-            }
-            Err(problem) => Attempt::Done(Err(problem.into())),
-        })
+        self.retries.run(|| self.attempt(call, body.as_bytes()))
     }
 }
 
-/// The time until the shard may be read.
-fn take_turn(shard: &str) -> Duration {
+/// Reserves the next time at which a shard may be read, and returns how long the caller must wait for it.
+fn reserve_read(shard: &str) -> Duration {
     let now = Instant::now();
     let mut next_reads = NEXT_READS.lock().unwrap_or_else(PoisonError::into_inner);
     next_reads.retain(|_, next| *next > now);
+
     let next = next_reads.entry(shard.to_owned()).or_insert(now);
-    std::mem::replace(next, *next + READ_INTERVAL) - now
+    let reserved = *next;
+    *next = reserved + READ_INTERVAL;
+    reserved - now
 }
 
 /// Puts the next read off until the shard has regained the capacity that an answer took.
-fn pay_for(shard: String, answer_bytes: usize) {
-    let paid = Instant::now() + Duration::from_secs_f64(answer_bytes as f64 / ANSWER_BYTES_PER_SECOND);
+fn delay_next_read(shard: String, answer_bytes: usize) {
+    let regained = Instant::now() + Duration::from_secs_f64(answer_bytes as f64 / ANSWER_BYTES_PER_SECOND);
     let mut next_reads = NEXT_READS.lock().unwrap_or_else(PoisonError::into_inner);
-    let next = next_reads.entry(shard).or_insert(paid);
-    *next = paid.max(*next);
+    let next = next_reads.entry(shard).or_insert(regained);
+    *next = regained.max(*next);
 }
 
+/// Returns the URL of a service: the option `endpoint`, or else what the variables and files of AWS choose for the region.
 pub(super) fn endpoint(address: &Address, context: &Context, service: &str) -> Result<String, Problem> {
-    let variable = |name: &str| context.variable(name).map(str::to_owned);
-    let url = match context.value(address, "endpoint", None) {
-        Some(url) => url.to_owned(),
-        None => Endpoints::read(context.value(address, "profile", None), &variable)
-            .map_err(|why| {
+    let url = if let Some(url) = context.value(address, "endpoint", None) {
+        url.to_owned()
+    } else {
+        let variable = |name: &str| context.variable(name).map(str::to_owned);
+        let endpoints =
+            Endpoints::read(context.value(address, "profile", None), &variable).map_err(|why| {
                 Problem::invalid(format!(
                     "cannot find the endpoint of {service}: {why}; correct the file, or add &endpoint=URL"
                 ))
-            })?
-            .url(service, &address.hosts.to_ascii_lowercase()),
+            })?;
+        endpoints.url(service, &address.hosts.to_ascii_lowercase())
     };
-    match url.split_once("://") {
-        Some(("http" | "https", rest)) if !rest.is_empty() && !rest.contains(['@', '?', '#', ' ']) => {
-            Ok(if rest.contains('/') { url.clone() } else { format!("{url}/") })
-        }
-        _ => Err(Problem::invalid(format!(
+
+    let (scheme, rest) = url.split_once("://").unwrap_or_default();
+    let is_valid =
+        matches!(scheme, "http" | "https") && !rest.is_empty() && !rest.contains(['@', '?', '#', ' ']);
+    if !is_valid {
+        return Err(Problem::invalid(format!(
             "the endpoint of {service} is invalid; expected http://HOST:PORT or https://HOST, without a login"
-        ))),
+        )));
     }
+    let has_path = rest.contains('/');
+    Ok(if has_path { url } else { format!("{url}/") })
 }
 
-pub(super) fn failure(action: &str, response: &Response) -> Failure {
+/// Turns an error response of AWS into a failure, with advice where there is any.
+pub(super) fn parse_failure(action: &str, response: &Response) -> Failure {
     let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    // The type may have a namespace, as in `com.amazonaws#ThrottlingException`.
     let kind = answer["__type"].as_str().and_then(|kind| kind.rsplit('#').next()).unwrap_or_default();
-    // Further lines can repeat the request with its session token.
+    // Only the first line is kept, because further lines can repeat the request with its session token.
     let reason =
         ["message", "Message"].iter().find_map(|field| answer[field].as_str()?.trim().lines().next());
-    let said = match (kind, reason) {
+
+    let explanation = match (kind, reason) {
         ("", _) => format!("the status {}", response.status),
         (kind, None) => kind.to_owned(),
         (kind, Some(reason)) => format!("{kind}: {}", reason.trim_end_matches('.')),
     };
-    let words = format!("{action} got {}", said.chars().take(REASON_CHARS_MAX).collect::<String>());
-    let problem = if kind.contains("AccessDenied")
-        || WRONG_KEYS.contains(&kind)
-        || matches!(response.status, 401 | 403)
-    {
-        Problem::denied(format!("{words}; check the keys and their rights"))
+    let explanation: String = explanation.chars().take(REASON_CHARS_MAX).collect();
+    let message = format!("{action} got {explanation}");
+
+    let is_denied =
+        kind.contains("AccessDenied") || WRONG_KEYS.contains(&kind) || matches!(response.status, 401 | 403);
+    let problem = if is_denied {
+        Problem::denied(format!("{message}; check the keys and their rights"))
     } else if THROTTLED.contains(&kind) {
-        Problem::other(format!("{words}; try again with a longer --timeout, or when there is more capacity"))
+        Problem::other(format!(
+            "{message}; try again with a longer --timeout, or when there is more capacity"
+        ))
     } else if kind == "ResourceNotFoundException" {
-        Problem::not_found(words)
+        Problem::not_found(message)
     } else {
-        Problem::other(words)
+        Problem::other(message)
     };
     Failure { kind: kind.to_owned(), problem }
 }

@@ -1,4 +1,4 @@
-//! Leases, shards and probes as lanes.
+//! Joins leases, shards and probes into lanes, and judges whether each checkpoint is still within the data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,89 +21,108 @@ const EXPIRING_MS: u64 = 10 * 60_000;
 /// The streams of a look, by their names or ARNs.
 pub(super) type Streams = BTreeMap<String, Result<Arc<Stream>, Problem>>;
 
-/// The fields of a lane.
+/// KCL's own fields of a lane.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Facts {
+pub(super) struct LaneFacts {
     pub(super) lease_owner: Option<String>,
     pub(super) lease_counter: Option<i64>,
     pub(super) pending_checkpoint: Option<String>,
-    /// The lanes that KCL finishes before this one.
+    /// The lanes that KCL finishes before this lane.
     pub(super) parents: Vec<String>,
     pub(super) is_closed: bool,
     pub(super) next_sequence_number: Option<String>,
-    /// The record of the checkpoint has expired, and nothing tells whether later ones have too.
+    /// Whether the record of the checkpoint has expired, without any sign of whether later records have too.
     pub(super) is_checkpoint_expired: bool,
 }
 
-/// What is known about one lane.
+/// All that a look has learned about one shard of an application.
 #[derive(Clone, Debug)]
-pub(super) struct Track {
-    /// The key of its lease.
+pub(super) struct LaneState {
+    /// The key of the shard's lease.
     pub(super) name: String,
     pub(super) shard_id: String,
-    /// `None` while the shard waits for its parents, or if KCL has missed it.
+    /// The lease. `None` while the shard waits for its parents, or if KCL has missed the shard.
     pub(super) lease: Option<Lease>,
     /// The name or the ARN of the stream, if the key or the address has it.
     pub(super) stream_name: Option<String>,
+    /// The stream, if it could be read.
     pub(super) stream: Option<Arc<Stream>>,
-    /// The key names a stream that does not exist.
-    is_orphan: bool,
+    /// Whether the key names a stream that does not exist.
+    is_stream_gone: bool,
+    /// What follows the checkpoint, if the shard could be read.
     pub(super) probe: Option<Probe>,
 }
 
-/// A track for each lease, without its stream yet. `stream` is that of the address.
-pub(super) fn tracks(leases: Vec<Lease>, region: &str, stream: Option<&str>) -> Vec<Track> {
-    let track = |lease: Lease| {
-        let (stream_name, shard_id) = match stream::of_key(&lease.key, region) {
-            Some((arn, shard)) => (Some(arn), shard.to_owned()),
-            None => (stream.map(str::to_owned), lease.key.clone()),
+/// Returns a lane for each lease, still without its stream. `address_stream` is for the leases whose keys name no stream.
+pub(super) fn from_leases(leases: Vec<Lease>, region: &str, address_stream: Option<&str>) -> Vec<LaneState> {
+    let mut lanes = Vec::new();
+    for lease in leases {
+        let (stream_name, shard_id) = match stream::split_multi_stream_key(&lease.key, region) {
+            Some((arn, shard_id)) => (Some(arn), shard_id.to_owned()),
+            None => (address_stream.map(str::to_owned), lease.key.clone()),
         };
-        let name = lease.key.clone();
-        Track { name, shard_id, lease: Some(lease), stream_name, stream: None, is_orphan: false, probe: None }
-    };
-    leases.into_iter().map(track).collect()
+        lanes.push(LaneState {
+            name: lease.key.clone(),
+            shard_id,
+            lease: Some(lease),
+            stream_name,
+            stream: None,
+            is_stream_gone: false,
+            probe: None,
+        });
+    }
+    lanes
 }
 
-/// Gives the tracks their streams, and adds the unfinished shards that have no lease.
-pub(super) fn complete(tracks: &mut Vec<Track>, streams: &Streams) {
-    for track in tracks.iter_mut() {
-        match track.stream_name.as_ref().and_then(|name| streams.get(name)) {
-            Some(Ok(stream)) => track.stream = Some(Arc::clone(stream)),
+/// Gives each lane its stream, if that could be read.
+pub(super) fn attach_streams(lanes: &mut [LaneState], streams: &Streams) {
+    for lane in lanes {
+        match lane.stream_name.as_ref().and_then(|name| streams.get(name)) {
+            Some(Ok(stream)) => lane.stream = Some(Arc::clone(stream)),
             Some(Err(problem)) => {
-                track.is_orphan = problem.cause == Cause::NotFound && !track.prefix().is_empty();
+                // A missing stream that only the address names may be a typing error, and says nothing about the lease.
+                let is_named_by_key = !lane.key_prefix().is_empty();
+                lane.is_stream_gone = problem.cause == Cause::NotFound && is_named_by_key;
             }
             None => {}
         }
     }
-    let mut by_stream: BTreeMap<&str, Vec<&Track>> = BTreeMap::new();
-    tracks.iter().for_each(|track| by_stream.entry(track.prefix()).or_default().push(track));
-    let waiting: Vec<Track> = by_stream.values().flat_map(|leased| waiting(leased)).collect();
-    tracks.extend(waiting);
-    tracks.sort_by(|one, other| one.name.cmp(&other.name));
 }
 
-fn waiting(leased: &[&Track]) -> Vec<Track> {
-    let Some((model, stream)) = leased.first().and_then(|first| Some((*first, first.stream.as_ref()?)))
-    else {
-        return Vec::new();
-    };
-    let reached: BTreeSet<&str> = leased.iter().map(|track| track.shard_id.as_str()).collect();
-    // KCL deletes the leases of finished shards.
-    let finished = stream.ancestors(reached.iter().copied());
-    let unread =
-        stream.shards.keys().filter(|id| !reached.contains(id.as_str()) && !finished.contains(id.as_str()));
-    let track = |id: &String| Track {
-        name: format!("{}{id}", model.prefix()),
-        shard_id: id.clone(),
-        lease: None,
-        ..model.clone()
-    };
-    unread.map(track).collect()
+/// Adds a lane for each unfinished shard that has no lease, and sorts all lanes by name.
+pub(super) fn add_shards_without_lease(lanes: &mut Vec<LaneState>) {
+    let mut by_stream: BTreeMap<&str, Vec<&LaneState>> = BTreeMap::new();
+    for lane in lanes.iter() {
+        by_stream.entry(lane.key_prefix()).or_default().push(lane);
+    }
+
+    let added: Vec<LaneState> = by_stream.values().flat_map(|leased| shards_without_lease(leased)).collect();
+    lanes.extend(added);
+    lanes.sort_by(|left, right| left.name.cmp(&right.name));
 }
 
-impl Track {
-    /// What the keys of its stream begin with.
-    pub(super) fn prefix(&self) -> &str {
+/// Takes the lanes of one stream that have leases, and returns lanes for the other shards that KCL has yet to read.
+fn shards_without_lease(leased: &[&LaneState]) -> Vec<LaneState> {
+    let Some(&sibling) = leased.first() else { return Vec::new() };
+    let Some(stream) = &sibling.stream else { return Vec::new() };
+
+    let leased_ids: BTreeSet<&str> = leased.iter().map(|lane| lane.shard_id.as_str()).collect();
+    // KCL deletes the leases of finished shards, so an ancestor of a leased shard needs no lease.
+    let ancestor_ids = stream.ancestors(leased_ids.iter().copied());
+
+    let mut lanes = Vec::new();
+    for id in stream.shards.keys() {
+        if !leased_ids.contains(id.as_str()) && !ancestor_ids.contains(id.as_str()) {
+            let name = format!("{}{id}", sibling.key_prefix());
+            lanes.push(LaneState { name, shard_id: id.clone(), lease: None, ..sibling.clone() });
+        }
+    }
+    lanes
+}
+
+impl LaneState {
+    /// Returns what the keys of this stream's leases have before the shard's id. It is empty for an application with one stream.
+    pub(super) fn key_prefix(&self) -> &str {
         self.name.strip_suffix(&self.shard_id).unwrap_or_default()
     }
 
@@ -115,6 +134,7 @@ impl Track {
         self.stream.as_ref()?.shards.get(&self.shard_id)
     }
 
+    /// Returns what tells the stream from an earlier stream of the same name.
     pub(super) fn source(&self) -> Option<String> {
         self.stream.as_ref().map(|stream| format!("{}@{}", stream.arn, stream.created.0))
     }
@@ -128,76 +148,110 @@ impl Track {
             )
     }
 
-    pub(super) fn standing(&self, now: Timestamp) -> PositionStatus {
-        let stream = match &self.stream {
-            _ if *self.position() == Position::Finished => return PositionStatus::Within,
-            Some(stream) => stream,
-            None if self.is_orphan => return PositionStatus::Gone,
-            None => return PositionStatus::Unchecked,
+    /// Judges whether KCL can go on at the checkpoint without a loss.
+    ///
+    /// Kinesis does not report which records have expired, so a loss is reported only on evidence.
+    pub(super) fn status(&self, now: Timestamp) -> PositionStatus {
+        // A finished shard has nothing left to lose.
+        if *self.position() == Position::Finished {
+            return PositionStatus::Within;
+        }
+        let Some(stream) = &self.stream else {
+            return if self.is_stream_gone { PositionStatus::Gone } else { PositionStatus::Unchecked };
         };
         if self.shard().is_none() {
-            // Ids only grow, so a stream that has a higher one has had this one.
-            let has_expired = stream.shards.keys().next_back().is_some_and(|last| *last > self.shard_id);
+            // The ids of shards only grow. A stream with a higher id once had this shard, which then expired before KCL finished it.
+            let has_expired =
+                stream.shards.keys().next_back().is_some_and(|highest| *highest > self.shard_id);
             return if has_expired { PositionStatus::BelowStart(None) } else { PositionStatus::Gone };
         }
+
         let Some(probe) = &self.probe else { return PositionStatus::Unchecked };
-        match (&probe.next, probe.had_checkpoint) {
-            (Next::Refused(words), _) => PositionStatus::Invalid(words.clone()),
-            _ if self.position().place().is_none() => PositionStatus::Within,
-            _ if probe.has_lost => PositionStatus::BelowStart(None),
-            (_, Some(true)) => PositionStatus::Within,
-            (_, Some(false)) if age_ms(stream.created, now) < RETENTION_MS_MIN => PositionStatus::Invalid(
-                "the shard has no such record, and the stream is too young to have deleted one".to_owned(),
-            ),
-            (Next::Message(_, arrival), _) if age_ms(*arrival, now) + EXPIRING_MS >= stream.retention_ms => {
-                PositionStatus::BelowStart(None)
-            }
-            _ => PositionStatus::Unchecked,
+        if let Next::Refused(reason) = &probe.next {
+            return PositionStatus::Invalid(reason.clone());
         }
+        // Without a place, KCL starts at the oldest record, whichever that is.
+        if self.position().place().is_none() {
+            return PositionStatus::Within;
+        }
+        if probe.has_lost {
+            return PositionStatus::BelowStart(None);
+        }
+
+        match probe.had_checkpoint {
+            // Records expire in order, so all records after an existing record exist too.
+            Some(true) => return PositionStatus::Within,
+            Some(false) if age_ms(stream.created, now) < RETENTION_MS_MIN => {
+                return PositionStatus::Invalid(
+                    "the shard has no such record, and the stream is too young to have deleted one"
+                        .to_owned(),
+                );
+            }
+            Some(false) | None => {}
+        }
+
+        // The record of the checkpoint is gone, which is normal in a quiet shard.
+        // But if the next record is about to expire too, retention has caught up with the application.
+        if let Next::Message(_, arrival) = &probe.next
+            && age_ms(*arrival, now) + EXPIRING_MS >= stream.retention_ms
+        {
+            return PositionStatus::BelowStart(None);
+        }
+        PositionStatus::Unchecked
     }
 
-    pub(super) fn lane(&self, now: Timestamp) -> Lane {
+    /// Returns the lane in the shared model. Its lag is the age of the first unread message.
+    pub(super) fn to_lane(&self, now: Timestamp) -> Lane {
         let mut lane = Lane {
             source: self.source(),
-            standing: self.standing(now),
+            standing: self.status(now),
             ..Lane::new(&self.name, self.position().clone())
         };
-        let parents = self.shard().into_iter().flat_map(|shard| &shard.parents);
-        let mut facts = Facts {
-            lease_owner: self.lease.as_ref().and_then(|lease| lease.owner.clone()),
-            lease_counter: self.lease.as_ref().map(|lease| lease.counter),
-            pending_checkpoint: self.lease.as_ref().and_then(|lease| lease.pending.clone()),
-            parents: parents.map(|parent| format!("{}{parent}", self.prefix())).collect(),
-            is_closed: self.shard().is_some_and(|shard| shard.is_closed),
-            ..Facts::default()
-        };
-        let is_invalid = matches!(lane.standing, PositionStatus::Invalid(_));
-        if let Some((probe, stream)) = self.probe.as_ref().zip(self.stream.as_ref()).filter(|_| !is_invalid) {
+
+        let mut facts = LaneFacts::default();
+        if let Some(lease) = &self.lease {
+            facts.lease_owner.clone_from(&lease.owner);
+            facts.lease_counter = Some(lease.counter);
+            facts.pending_checkpoint.clone_from(&lease.pending);
+        }
+        if let Some(shard) = self.shard() {
+            facts.parents = shard.parents.iter().map(|id| format!("{}{id}", self.key_prefix())).collect();
+            facts.is_closed = shard.is_closed;
+        }
+
+        // What follows a checkpoint from another stream is no lag.
+        if !matches!(lane.standing, PositionStatus::Invalid(_))
+            && let Some(probe) = &self.probe
+            && let Some(stream) = &self.stream
+        {
             facts.is_checkpoint_expired =
                 lane.standing == PositionStatus::Unchecked && probe.had_checkpoint == Some(false);
-            let time = |ms| Measure::exact(ms, Unit::Milliseconds);
             match &probe.next {
                 Next::Message(boundary, arrival) => {
-                    // A lag of 0 means that nothing waits, also if this machine's clock is behind.
-                    let (age, limit) = (age_ms(*arrival, now).max(1), stream.retention_ms);
-                    let left = time(limit.saturating_sub(age));
-                    lane.lag = vec![time(age)];
+                    // A lag of 0 means that nothing waits, so the age is at least 1, even if this machine's clock is behind.
+                    let age = age_ms(*arrival, now).max(1);
+                    let limit = stream.retention_ms;
+                    let left = Measure::exact(limit.saturating_sub(age), Unit::Milliseconds);
+                    lane.lag = vec![Measure::exact(age, Unit::Milliseconds)];
                     lane.margins =
                         vec![Margin { loses: Loss::Records, left, limit, setting: "RetentionPeriodHours" }];
                     facts.next_sequence_number = Some(boundary.sequence.clone());
                 }
-                Next::Nothing => lane.lag = vec![time(0)],
-                Next::NotReached(ms) => {
-                    lane.lag = vec![Measure::at_most(*ms, Unit::Milliseconds)];
+                Next::Nothing => lane.lag = vec![Measure::exact(0, Unit::Milliseconds)],
+                Next::NotReached(behind_ms) => {
+                    lane.lag = vec![Measure::at_most(*behind_ms, Unit::Milliseconds)];
                     lane.has_unknown_margin = true;
                 }
                 Next::Refused(_) => {}
             }
         }
-        Lane { native: Native::of(&facts), ..lane }
+
+        lane.native = Native::of(&facts);
+        lane
     }
 }
 
+/// Returns the time since `then`, or 0 if `then` is in the future.
 fn age_ms(then: Timestamp, now: Timestamp) -> u64 {
     u64::try_from(now.0.saturating_sub(then.0)).unwrap_or(0)
 }

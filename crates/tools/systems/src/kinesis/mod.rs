@@ -25,10 +25,11 @@ use milepost_positions::{
 };
 use serde::{Deserialize, Serialize};
 
-use self::activity::Counters;
-use self::api::{Aws, Service, for_each};
+use self::activity::LeaseCounters;
+use self::api::{Aws, Service, in_parallel};
 use self::checkpoint::Boundary;
-use self::lanes::{Streams, Track};
+use self::lanes::{LaneState, Streams};
+use self::probe::Probe;
 use self::stream::{Cursor, Stream};
 use self::table::Lease;
 use crate::{Context, Moves, System};
@@ -56,29 +57,29 @@ pub(crate) const SYSTEM: System = System {
     open: |address, context| Ok(Box::new(Kcl::new(address, context, Arc::new(Aws::new(address, context)?))?)),
 };
 
-/// A look costs the application capacity of its table and its shards, so a routine one is reused for this long.
+/// A look costs the application capacity of its table and its shards, so a routine look is reused for this long.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
-/// The reads of one shard in a routine look, and in another one. Only a time without records needs more than one.
+/// The most reads of one shard in a routine look, and in any other look. Only a time without records needs more than one read.
 const ROUTINE_READS_MAX: u32 = 2;
 const THOROUGH_READS_MAX: u32 = 20;
-/// KCL's default for `failoverTimeMillis`, and the longest that a move waits.
+/// KCL's default for `failoverTimeMillis`, and the largest value of the option `failover`. A move may wait for that long.
 const FAILOVER_SECONDS: u64 = 10;
 const FAILOVER_SECONDS_MAX: u64 = 3600;
 /// The time between two scans while a move watches the counters.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The fields of a reader.
+/// KCL's own fields of a reader.
 #[derive(Serialize, Deserialize)]
 struct TableFacts {
-    /// Whether it has deletion protection or point-in-time recovery. A routine look does not ask.
+    /// Whether the table has deletion protection or point-in-time recovery. Only a thorough look asks.
     is_protected: Option<bool>,
 }
 
-/// What the last look has left about a table.
+/// What the last look has learned about a table. The next look compares with it, and a move plans from it.
 #[derive(Default)]
-struct Memory {
-    counters: Option<Counters>,
-    tracks: Vec<Track>,
+struct TableState {
+    counters: Option<LeaseCounters>,
+    lanes: Vec<LaneState>,
 }
 
 struct Kcl {
@@ -86,10 +87,20 @@ struct Kcl {
     context: Context,
     service: Arc<dyn Service>,
     failover: Duration,
-    /// Whether each table of the region is one of KCL.
+    /// For each table of the region, whether it is a table of leases.
     has_leases: BTreeMap<String, bool>,
-    tables: BTreeMap<String, Memory>,
-    last: Option<(Instant, Listing)>,
+    tables: BTreeMap<String, TableState>,
+    /// The time and the result of the last look, for reuse.
+    last_look: Option<(Instant, Listing)>,
+}
+
+fn parse_failover_seconds(text: &str) -> Result<u64, Problem> {
+    match text.parse() {
+        Ok(seconds @ 1..=FAILOVER_SECONDS_MAX) => Ok(seconds),
+        _ => Err(Problem::invalid(format!(
+            "invalid failover {text:?}: expected seconds, from 1 to {FAILOVER_SECONDS_MAX}"
+        ))),
+    }
 }
 
 impl Kcl {
@@ -99,200 +110,248 @@ impl Kcl {
                 "a stream belongs to one table; write kcl://REGION/TABLE?stream=NAME",
             ));
         }
-        let seconds = context.value(address, "failover", None).map_or(Ok(FAILOVER_SECONDS), |text| {
-            text.parse().ok().filter(|seconds| (1..=FAILOVER_SECONDS_MAX).contains(seconds)).ok_or_else(
-                || {
-                    Problem::invalid(format!(
-                        "invalid failover {text:?}: expected seconds, from 1 to {FAILOVER_SECONDS_MAX}"
-                    ))
-                },
-            )
-        })?;
+        let failover_seconds = match context.value(address, "failover", None) {
+            Some(text) => parse_failover_seconds(text)?,
+            None => FAILOVER_SECONDS,
+        };
         Ok(Self {
             address: address.clone(),
             context: context.clone(),
             service,
-            failover: Duration::from_secs(seconds),
+            failover: Duration::from_secs(failover_seconds),
             has_leases: BTreeMap::new(),
             tables: BTreeMap::new(),
-            last: None,
+            last_look: None,
         })
     }
 
-    /// No call lists applications, so it looks for tables with the key of a lease.
-    fn find_tables(&mut self, listing: &mut Listing) -> Result<Vec<String>, Problem> {
-        let (service, known) = (&*self.service, std::mem::take(&mut self.has_leases));
-        let names = table::names(service)?;
-        let found = for_each(&names, |name| {
-            known.get(name).map_or_else(|| table::has_leases(service, name), |has| Ok(*has))
+    /// Returns the names of the region's tables of leases. No call of AWS lists applications, so it checks the key of each new table.
+    fn find_lease_tables(&mut self, missing: &mut Vec<Problem>) -> Result<Vec<String>, Problem> {
+        let service = &*self.service;
+        let known = std::mem::take(&mut self.has_leases);
+        let names = table::list_names(service)?;
+        let results = in_parallel(&names, |name| match known.get(name) {
+            Some(has_leases) => Ok(*has_leases),
+            None => table::has_leases(service, name),
         });
-        for (name, found) in names.into_iter().zip(found) {
-            match found {
-                Ok(has_leases) => _ = self.has_leases.insert(name, has_leases),
+
+        for (name, result) in names.into_iter().zip(results) {
+            match result {
+                Ok(has_leases) => {
+                    self.has_leases.insert(name, has_leases);
+                }
+                // The table was deleted after it was listed.
                 Err(problem) if problem.cause == Cause::NotFound => {}
-                Err(problem) => listing.missing.push(problem.about(name)),
+                Err(problem) => missing.push(problem.about(name)),
             }
         }
-        Ok(self
-            .has_leases
-            .iter()
-            .filter(|(_, has_leases)| **has_leases)
-            .map(|(name, _)| name.clone())
-            .collect())
+
+        let lease_tables = self.has_leases.iter().filter(|(_, has_leases)| **has_leases);
+        Ok(lease_tables.map(|(name, _)| name.clone()).collect())
     }
 
-    /// Before a move, it scans until a counter moves or the failover time has passed.
+    /// Reads the leases of a table, and judges whether workers run.
+    /// A move must know that, so before a move it scans until a counter moves or the failover time has passed.
     fn scan(
         &self,
         name: &str,
-        memory: &mut Memory,
+        state: &mut TableState,
         effort: Effort,
     ) -> Result<(Vec<Lease>, Activity), Problem> {
         loop {
             let begun = Instant::now();
-            let leases = table::leases(&*self.service, name)?;
+            let leases = table::read_leases(&*self.service, name)?;
             let activity =
-                Counters::judge(&mut memory.counters, &leases, [begun, Instant::now()], self.failover);
-            if effort != Effort::BeforeMove
-                || !matches!(activity, Activity::Unknown(_))
-                || self.context.stop.is_set()
-            {
+                activity::judge(&mut state.counters, &leases, begun..Instant::now(), self.failover);
+
+            let must_wait = effort == Effort::BeforeMove && matches!(activity, Activity::Unknown(_));
+            if !must_wait || self.context.stop.is_set() {
                 return Ok((leases, activity));
             }
             std::thread::sleep(SCAN_INTERVAL);
         }
     }
 
-    /// Reads one table. `unseen` gets the reasons for what stays unknown.
-    fn reader(
+    /// Reads one table with its streams and shards. `unseen` gets the reasons for the facts that stay unknown.
+    fn read_table(
         &self,
         name: &str,
-        memory: &mut Memory,
+        state: &mut TableState,
         effort: Effort,
         streams: &mut Streams,
         unseen: &mut Vec<Problem>,
     ) -> Result<Reader, Problem> {
-        let service = &*self.service;
-        let (leases, activity) = self.scan(name, memory, effort)?;
-        let mut tracks =
-            lanes::tracks(leases, &self.address.hosts.to_ascii_lowercase(), self.address.option("stream"));
-        for track in &tracks {
-            let Some(stream) = track.stream_name.as_ref().filter(|stream| !streams.contains_key(*stream))
-            else {
-                continue;
-            };
-            let read = Stream::read(service, stream).map(Arc::new);
-            unseen.extend(
-                read.as_ref().err().map(|problem| problem.clone().about(format!("the stream {stream}"))),
-            );
-            streams.insert(stream.clone(), read);
-        }
-        if !self.address.path.is_empty() && tracks.iter().any(|track| track.stream_name.is_none()) {
+        let (leases, activity) = self.scan(name, state, effort)?;
+        let region = self.address.hosts.to_ascii_lowercase();
+        let mut lanes = lanes::from_leases(leases, &region, self.address.option("stream"));
+
+        self.read_new_streams(&lanes, streams, unseen);
+        // The address of a whole region cannot have a stream, so the advice is only for the address of a table.
+        if !self.address.path.is_empty() && lanes.iter().any(|lane| lane.stream_name.is_none()) {
             unseen.push(Problem::other(format!(
                 "the table {name} does not name its stream; add ?stream=NAME to the address to see lag and losses"
             )));
         }
-        lanes::complete(&mut tracks, streams);
-        unseen.extend(self.probe(&mut tracks, &memory.tracks, effort));
-        let is_protected = (effort == Effort::Thorough).then(|| table::is_protected(service, name));
-        let is_protected =
-            is_protected.and_then(|asked| asked.map_err(|problem| unseen.push(problem.about(name))).ok());
+        lanes::attach_streams(&mut lanes, streams);
+        lanes::add_shards_without_lease(&mut lanes);
+        if let Some(problem) = self.probe_lanes(&mut lanes, &state.lanes, effort) {
+            unseen.push(problem);
+        }
+
+        let mut facts = TableFacts { is_protected: None };
+        if effort == Effort::Thorough {
+            match table::is_protected(&*self.service, name) {
+                Ok(is_protected) => facts.is_protected = Some(is_protected),
+                Err(problem) => unseen.push(problem.about(name)),
+            }
+        }
+
         let now = self.context.now();
-        let lanes = tracks.iter().map(|track| track.lane(now)).collect();
-        memory.tracks = tracks;
         let mut reader = Reader {
             address: self.address.with_path([name]),
             activity,
-            lanes,
-            native: Native::of(&TableFacts { is_protected }),
+            lanes: lanes.iter().map(|lane| lane.to_lane(now)).collect(),
+            native: Native::of(&facts),
         };
+        state.lanes = lanes;
 
-        let is_due: Vec<bool> = reader.lanes.iter().map(|lane| rules::is_due(&reader, lane)).collect();
-        for (lane, is_due) in reader.lanes.iter_mut().zip(is_due) {
+        // Whether a lane is due depends on the lanes of its parents, so it can only be set once all lanes exist.
+        let are_due: Vec<bool> = reader.lanes.iter().map(|lane| rules::is_due(&reader, lane)).collect();
+        for (lane, is_due) in reader.lanes.iter_mut().zip(are_due) {
             lane.due = if is_due { Due::Now } else { Due::Later };
         }
         Ok(reader)
     }
 
-    /// Returns the first reason why a shard could not be read.
-    fn probe(&self, tracks: &mut [Track], earlier: &[Track], effort: Effort) -> Option<Problem> {
+    /// Reads the streams of these lanes that this look has not read yet.
+    fn read_new_streams(&self, lanes: &[LaneState], streams: &mut Streams, unseen: &mut Vec<Problem>) {
+        for lane in lanes {
+            let Some(name) = &lane.stream_name else { continue };
+            if streams.contains_key(name) {
+                continue;
+            }
+
+            let stream = Stream::read(&*self.service, name).map(Arc::new);
+            if let Err(problem) = &stream {
+                unseen.push(problem.clone().about(format!("the stream {name}")));
+            }
+            streams.insert(name.clone(), stream);
+        }
+    }
+
+    /// Looks for the first unread message of each lane. Returns the first reason why a shard could not be read.
+    fn probe_lanes(&self, lanes: &mut [LaneState], earlier: &[LaneState], effort: Effort) -> Option<Problem> {
         let reads_max = if effort == Effort::Routine { ROUTINE_READS_MAX } else { THOROUGH_READS_MAX };
-        let earlier: BTreeMap<&str, &Track> =
-            earlier.iter().map(|track| (track.name.as_str(), track)).collect();
-        let probes = for_each(tracks, |track| {
-            let Some(stream) = track.stream_name.as_ref().filter(|_| track.can_be_probed()) else {
-                return Ok(None);
-            };
-            let same = earlier.get(track.name.as_str());
-            let same =
-                same.filter(|then| then.position() == track.position() && then.source() == track.source());
-            let mut cursor = Cursor::new(&*self.service, stream, &track.shard_id, reads_max);
-            let checkpoint = Boundary::of(track.position());
-            probe::probe(&mut cursor, checkpoint.as_ref(), same.and_then(|then| then.probe.as_ref()))
-                .map(Some)
+        let earlier: BTreeMap<&str, &LaneState> =
+            earlier.iter().map(|lane| (lane.name.as_str(), lane)).collect();
+        let results = in_parallel(lanes, |lane| {
+            self.probe_lane(lane, earlier.get(lane.name.as_str()).copied(), reads_max)
         });
-        let mut first = None;
-        for (track, probe) in tracks.iter_mut().zip(probes) {
-            match probe {
-                Ok(probe) => track.probe = probe,
+
+        let mut first_problem = None;
+        for (lane, result) in lanes.iter_mut().zip(results) {
+            match result {
+                Ok(probe) => lane.probe = probe,
                 Err(problem) => {
-                    first = first.or_else(|| Some(problem.about(format!("the lag of {}", track.name))));
+                    first_problem.get_or_insert_with(|| problem.about(format!("the lag of {}", lane.name)));
                 }
             }
         }
-        first
+        first_problem
     }
 
-    fn tracks(&self, reader: &Reader) -> &[Track] {
-        self.tables.get(reader.address.name()).map_or(&[], |memory| &memory.tracks)
+    /// Probes one lane, or returns `None` if it cannot be probed. `earlier` is the same lane at the last look.
+    fn probe_lane(
+        &self,
+        lane: &LaneState,
+        earlier: Option<&LaneState>,
+        reads_max: u32,
+    ) -> Result<Option<Probe>, Problem> {
+        let Some(stream) = &lane.stream_name else { return Ok(None) };
+        if !lane.can_be_probed() {
+            return Ok(None);
+        }
+
+        // The last probe still applies only if neither the checkpoint nor the stream has changed.
+        let earlier_probe = earlier
+            .filter(|earlier| earlier.position() == lane.position() && earlier.source() == lane.source())
+            .and_then(|earlier| earlier.probe.as_ref());
+        let mut cursor = Cursor::new(&*self.service, stream, &lane.shard_id, reads_max);
+        let checkpoint = Boundary::from_position(lane.position());
+        probe::probe(&mut cursor, checkpoint.as_ref(), earlier_probe).map(Some)
+    }
+
+    /// Returns all lanes of the reader's table, as the last look saw them.
+    fn last_lanes(&self, reader: &Reader) -> &[LaneState] {
+        self.tables.get(reader.address.name()).map_or(&[], |state| &state.lanes)
     }
 }
 
 impl Adapter for Kcl {
     fn read(&mut self, effort: Effort) -> Result<Listing, Problem> {
-        if let Some((time, listing)) = &self.last
+        if let Some((time, listing)) = &self.last_look
             && effort == Effort::Routine
             && time.elapsed() < LOOK_INTERVAL
         {
             return Ok(listing.clone());
         }
+
         let mut listing = Listing::new(SYSTEM.name, &self.address, Vec::new());
-        let is_search = self.address.path.is_empty();
-        let names = if is_search { self.find_tables(&mut listing)? } else { self.address.path.clone() };
-        let (mut earlier, mut streams) = (std::mem::take(&mut self.tables), Streams::new());
+        let is_whole_region = self.address.path.is_empty();
+        let names = if is_whole_region {
+            self.find_lease_tables(&mut listing.missing)?
+        } else {
+            self.address.path.clone()
+        };
+
+        let mut earlier_tables = std::mem::take(&mut self.tables);
+        let mut streams = Streams::new();
         for name in names {
-            let mut memory = earlier.remove(&name).unwrap_or_default();
-            let read = self.reader(&name, &mut memory, effort, &mut streams, &mut listing.unseen);
-            self.tables.insert(name.clone(), memory);
-            match read {
+            let mut state = earlier_tables.remove(&name).unwrap_or_default();
+            let result = self.read_table(&name, &mut state, effort, &mut streams, &mut listing.unseen);
+            self.tables.insert(name.clone(), state);
+
+            match result {
                 Ok(reader) => listing.readers.push(reader),
-                Err(problem) if !is_search || problem.cause == Cause::Unreachable => return Err(problem),
+                // In a whole region, one table may fail without the others, unless the service itself is unreachable.
+                Err(problem) if !is_whole_region || problem.cause == Cause::Unreachable => {
+                    return Err(problem);
+                }
+                // The table was deleted after it was listed.
                 Err(problem) if problem.cause == Cause::NotFound => {}
                 Err(problem) => listing.missing.push(problem.about(name)),
             }
         }
-        self.last = Some((Instant::now(), listing.clone()));
+
+        self.last_look = Some((Instant::now(), listing.clone()));
         Ok(listing)
     }
 
     fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
-        let (service, context) = (&*self.service, &self.context);
-        plan::Planner { service, context, tracks: self.tracks(reader), now: context.now() }
-            .plan(reader, target)
+        let planner = plan::Planner {
+            service: &*self.service,
+            context: &self.context,
+            lanes: self.last_lanes(reader),
+            now: self.context.now(),
+        };
+        planner.plan(reader, target)
     }
 
     fn apply(&mut self, reader: &Reader, _: &Target, plan: &Plan) -> Result<(), Problem> {
-        self.last = None;
-        let leases = self.tracks(reader).iter().filter_map(|track| track.lease.as_ref());
+        // The next look must see the new checkpoints.
+        self.last_look = None;
+
+        let leases = self.last_lanes(reader).iter().filter_map(|lane| lane.lease.as_ref());
         let leases: BTreeMap<&str, &Lease> = leases.map(|lease| (lease.key.as_str(), lease)).collect();
         for step in plan.changes() {
             if self.context.stop.is_set() {
                 return Err(Problem::other(format!("interrupted before {}", step.lane)));
             }
-            let lease = leases.get(step.lane.as_str()).ok_or_else(|| Problem::other("its lease is gone"));
-            let written =
-                lease.and_then(|lease| table::write(&*self.service, reader.address.name(), lease, &step.to));
-            written.map_err(|problem| problem.about(&step.lane))?;
+            let Some(lease) = leases.get(step.lane.as_str()) else {
+                return Err(Problem::other("its lease is gone").about(&step.lane));
+            };
+            table::write_checkpoint(&*self.service, reader.address.name(), lease, &step.to)
+                .map_err(|problem| problem.about(&step.lane))?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Plans moves. None crosses a reshard: KCL reads a child only after its parents, and then deletes their leases.
+//! Plans moves. No move crosses a reshard: KCL reads a child shard only after its parents, and then deletes the parents' leases.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,41 +8,50 @@ use milepost_positions::{
     Undo, Unit,
 };
 
-use super::api::{Service, for_each};
+use super::api::{Service, in_parallel};
 use super::checkpoint::{self, Boundary};
-use super::lanes::Track;
+use super::lanes::LaneState;
 use super::probe::{Next, probe};
-use super::search::Search;
+use super::search::{Search, Shift};
 use super::stream::Cursor;
 use crate::Context;
 
-/// The reads with records of one shard for one plan. They take a minute, or longer if the records are large.
+/// The most reads with records in one shard for one plan. They take a minute, or longer if the records are large.
 const READS_MAX: u32 = 120;
 const CREATE_LEASES: &str =
     "let the application start once so that it creates its leases, stop it, and restore again";
 
-/// Where a lane goes.
-struct Goal {
-    to: Position,
+/// Where a move takes one lane.
+struct Destination {
+    position: Position,
+    /// How far the position is from the present checkpoint, if that is known.
     distance: Option<Measure>,
     note: Option<String>,
 }
 
-impl Goal {
-    const fn new(to: Position) -> Self {
-        Self { to, distance: None, note: None }
+impl Destination {
+    const fn new(position: Position) -> Self {
+        Self { position, distance: None, note: None }
     }
+}
+
+/// A shard from before a reshard that still has its records, but that KCL will not read again. Its lease may be deleted.
+struct FinishedShard<'a> {
+    id: &'a str,
+    /// A lane that descends from the shard, and therefore knows its stream.
+    descendant: &'a LaneState,
 }
 
 pub(super) struct Planner<'a> {
     pub(super) service: &'a dyn Service,
     pub(super) context: &'a Context,
-    /// All lanes of the table, also those that the user has not chosen.
-    pub(super) tracks: &'a [Track],
+    /// All lanes of the table, including the lanes that the user has not chosen.
+    pub(super) lanes: &'a [LaneState],
     pub(super) now: Timestamp,
 }
 
 impl<'a> Planner<'a> {
+    /// Plans the move of the reader's lanes, which are the lanes that the user has chosen.
     pub(super) fn plan(&self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
         if reader.activity == Activity::Absent {
             return Err(Problem::other(format!(
@@ -50,251 +59,361 @@ impl<'a> Planner<'a> {
                 reader.address.name()
             )));
         }
-        let names: BTreeSet<&str> = reader.lanes.iter().map(|lane| lane.name.as_str()).collect();
-        let chosen: Vec<&Track> =
-            self.tracks.iter().filter(|track| names.contains(track.name.as_str())).collect();
+
+        let chosen: BTreeSet<&str> = reader.lanes.iter().map(|lane| lane.name.as_str()).collect();
         let mut plan = Plan::new(Vec::new(), Undo::Exact);
         let mut moving = Vec::new();
-        for track in chosen.iter().copied().filter(|track| *track.position() != Position::Finished) {
-            match self.reason_to_stay(track, target)? {
-                Some(why) => plan.notes.push(format!("{} stays as it is: {why}", track.name)),
-                None => moving.push(track),
+        for lane in self.lanes {
+            if !chosen.contains(lane.name.as_str()) || *lane.position() == Position::Finished {
+                continue;
+            }
+            match self.reason_to_stay(lane, target)? {
+                Some(why) => plan.notes.push(format!("{} stays as it is: {why}", lane.name)),
+                None => moving.push(lane),
             }
         }
-        match target {
-            Target::Saved(saved) => self.check_saved(saved)?,
-            Target::Place(text) if Boundary::before(text).is_none() => return Err(invalid_place(text)),
-            Target::File(_) => return Err(Problem::invalid("KCL has no files of positions; use snapshot:NAME")),
-            _ if moving.is_empty() => {
-                return Err(Problem::other(
-                    "there is no lease to move: a lane must have one, its shard must exist, and it must not be finished",
-                ));
-            }
-            Target::Place(_) if moving.len() > 1 => {
-                return Err(Problem::invalid("a sequence number belongs to one shard; choose that with --lane"));
-            }
-            Target::Since(time) => self.check_time(&moving, *time)?,
-            Target::Earliest => plan.notes.extend(self.finished_before(&moving).keys().next_back().map(|name| {
-                format!("the records of {name} and of other finished shards from before a reshard do not come again")
-            })),
-            Target::Place(_) | Target::Latest | Target::Shift(_) => {}
+
+        self.check_target(target, &moving)?;
+        if *target == Target::Earliest
+            && let Some((name, _)) = self.finished_ancestors(&moving).last_key_value()
+        {
+            plan.notes.push(format!(
+                "the records of {name} and of other finished shards from before a reshard do not come again"
+            ));
         }
-        let goals =
-            for_each(&moving, |track| self.goal(track, target).map_err(|problem| problem.about(&track.name)));
-        for (track, goal) in moving.into_iter().zip(goals) {
-            self.add(&mut plan, track, goal?);
+
+        let destinations = in_parallel(&moving, |lane| {
+            self.find_destination(lane, target).map_err(|problem| problem.about(&lane.name))
+        });
+        for (lane, destination) in moving.into_iter().zip(destinations) {
+            self.add_step(&mut plan, lane, destination?);
         }
         Ok(plan)
     }
 
-    fn reason_to_stay(&self, track: &Track, target: &Target) -> Result<Option<&'static str>, Problem> {
-        let saved = if let Target::Saved(saved) = target { Some(saved.lane(&track.name)) } else { None };
-        Ok(match (&track.lease, &track.stream_name, &track.stream) {
-            (None, ..) => {
-                Some("it has no lease yet; KCL creates one when it runs and has finished the shard's parents")
-            }
-            (_, None, _) => {
-                return Err(Problem::invalid("a move needs the stream; add ?stream=NAME to the address"));
-            }
-            _ if saved.is_some_and(|then| then.is_none_or(|then| then.position == Position::Never)) => {
-                Some("it had no lease when the positions were saved")
-            }
-            (_, Some(name), None) if track.standing(self.now) != PositionStatus::Gone => {
-                return Err(Problem::other(format!(
-                    "the stream {name} cannot be read; group describe shows why"
-                )));
-            }
-            _ if track.shard().is_none() => Some("its shard does not exist"),
-            _ => None,
-        })
+    /// Returns why a lane is left out of the move, or `None` if it moves. It fails if the lane's stream is unknown.
+    fn reason_to_stay(&self, lane: &LaneState, target: &Target) -> Result<Option<&'static str>, Problem> {
+        if lane.lease.is_none() {
+            return Ok(Some(
+                "it has no lease yet; KCL creates one when it runs and has finished the shard's parents",
+            ));
+        }
+        let Some(stream_name) = &lane.stream_name else {
+            return Err(Problem::invalid("a move needs the stream; add ?stream=NAME to the address"));
+        };
+        if let Target::Saved(saved) = target
+            && saved.lane(&lane.name).is_none_or(|saved_lane| saved_lane.position == Position::Never)
+        {
+            return Ok(Some("it had no lease when the positions were saved"));
+        }
+
+        // A lease of a stream that is known not to exist only stays. Any other failure to read the stream ends the plan.
+        if lane.stream.is_none() && lane.status(self.now) != PositionStatus::Gone {
+            return Err(Problem::other(format!(
+                "the stream {stream_name} cannot be read; group describe shows why"
+            )));
+        }
+        if lane.shard().is_none() {
+            return Ok(Some("its shard does not exist"));
+        }
+        Ok(None)
     }
 
-    fn add(&self, plan: &mut Plan, track: &Track, goal: Goal) {
-        let mut step = Step::new(&track.name, track.position(), goal.to, goal.distance);
+    /// Refuses a target that is invalid, or that the moving lanes cannot reach.
+    fn check_target(&self, target: &Target, moving: &[&'a LaneState]) -> Result<(), Problem> {
+        match target {
+            Target::Saved(saved) => return self.check_saved(saved),
+            Target::Place(text) if Boundary::before(text).is_none() => return Err(invalid_place(text)),
+            Target::File(_) => {
+                return Err(Problem::invalid("KCL has no files of positions; use snapshot:NAME"));
+            }
+            _ => {}
+        }
+
+        if moving.is_empty() {
+            return Err(Problem::other(
+                "there is no lease to move: a lane must have one, its shard must exist, and it must not be finished",
+            ));
+        }
+        if matches!(target, Target::Place(_)) && moving.len() > 1 {
+            return Err(Problem::invalid("a sequence number belongs to one shard; choose that with --lane"));
+        }
+        if let Target::Since(time) = target {
+            self.check_time(moving, *time)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the step of one lane to the plan, with its notes and its limits for the undo.
+    fn add_step(&self, plan: &mut Plan, lane: &LaneState, destination: Destination) {
+        let mut step = Step::new(&lane.name, lane.position(), destination.position, destination.distance);
         if step.effect != Effect::Nothing {
-            if matches!(track.standing(self.now), PositionStatus::Invalid(_)) {
+            // The sequence numbers of two streams have no order, so the move has no direction.
+            if self.has_foreign_checkpoint(lane) {
                 step.effect = Effect::Changes;
                 plan.notes.push(format!(
                     "the checkpoint of {} is from another stream; check that the address names the right one",
-                    track.name
+                    lane.name
                 ));
             }
-            if track.lease.as_ref().is_some_and(|lease| lease.pending.is_some()) {
+
+            // The write of a checkpoint clears the pending checkpoint, and the undo does not write that again.
+            if lane.lease.as_ref().is_some_and(|lease| lease.pending.is_some()) {
                 plan.undo =
-                    Undo::Partial(format!("the pending checkpoint of {} does not come back", track.name));
-            } else if track.shard().is_some_and(|shard| shard.is_closed) {
+                    Undo::Partial(format!("the pending checkpoint of {} does not come back", lane.name));
+            } else if lane.shard().is_some_and(|shard| shard.is_closed) {
                 plan.undo = Undo::Partial(format!(
                     "a reshard has closed {}, so it cannot go back once KCL finishes it",
-                    track.name
+                    lane.name
                 ));
             }
         }
-        plan.notes.extend(goal.note.map(|note| format!("{}: {note}", track.name)));
+
+        if let Some(note) = destination.note {
+            plan.notes.push(format!("{}: {note}", lane.name));
+        }
         plan.steps.push(step);
     }
 
     /// Refuses saved positions of leases that are finished or missing now.
     fn check_saved(&self, saved: &Saved) -> Result<(), Problem> {
-        let now: BTreeMap<&str, &Position> =
-            self.tracks.iter().map(|track| (track.name.as_str(), track.position())).collect();
-        let finished = self.finished_before(&Vec::from_iter(self.tracks));
-        for then in
-            saved.lanes.iter().filter(|then| !matches!(then.position, Position::Finished | Position::Never))
-        {
-            let (name, position) = (&then.name, now.get(then.name.as_str()).copied());
-            if position == Some(&Position::Finished) || finished.contains_key(name) {
+        let positions: BTreeMap<&str, &Position> =
+            self.lanes.iter().map(|lane| (lane.name.as_str(), lane.position())).collect();
+        let finished_ancestors = self.finished_ancestors(&Vec::from_iter(self.lanes));
+
+        for saved_lane in &saved.lanes {
+            if matches!(saved_lane.position, Position::Finished | Position::Never) {
+                continue;
+            }
+
+            let name = &saved_lane.name;
+            let position = positions.get(name.as_str()).copied().unwrap_or(&Position::Never);
+            if *position == Position::Finished || finished_ancestors.contains_key(name) {
                 return Err(Problem::other(format!(
                     "KCL has finished {name} since, and a move cannot go back across a reshard; use earliest for the start of its children"
                 )));
             }
-            if position.is_none_or(|position| *position == Position::Never) {
+            if *position == Position::Never {
                 return Err(Problem::other(format!("{name} has no lease; {CREATE_LEASES}")));
             }
         }
         Ok(())
     }
 
-    /// Refuses a time since which a finished shard has records, because they would not come again.
-    fn check_time(&self, moving: &[&'a Track], time: Timestamp) -> Result<(), Problem> {
-        let finished = Vec::from_iter(self.finished_before(moving).into_iter().filter(|_| time < self.now));
-        let checked = for_each(&finished, |(name, (child, shard))| {
-            match self.search(child, shard).record_since(time)? {
-                Some(_) => Err(Problem::other(format!(
+    /// Refuses a time since which a finished shard has records, because these records would not come again.
+    fn check_time(&self, moving: &[&'a LaneState], time: Timestamp) -> Result<(), Problem> {
+        // No record can have arrived since a time in the future.
+        if time >= self.now {
+            return Ok(());
+        }
+
+        let finished = Vec::from_iter(self.finished_ancestors(moving));
+        let results = in_parallel(&finished, |(name, shard)| {
+            let mut search = self.new_search(shard.descendant, shard.id);
+            if search.record_since(time)?.is_some() {
+                return Err(Problem::other(format!(
                     "{name} has records since that time, but KCL has finished it, and a move cannot go back across a reshard; use a \
-                 later time, or earliest for the start of its children"
-                ))),
-                None => Ok(()),
+                     later time, or earliest for the start of its children"
+                )));
             }
+            Ok(())
         });
-        checked.into_iter().collect()
+        results.into_iter().collect()
     }
 
-    /// The ancestors of these lanes that exist and that KCL will not read, by name: a lane of their stream, and their id.
-    fn finished_before(&self, lanes: &[&'a Track]) -> BTreeMap<String, (&'a Track, &'a str)> {
+    /// Returns the ancestors of these lanes that still exist and that KCL has finished, by the names of their leases.
+    fn finished_ancestors(&self, lanes: &[&'a LaneState]) -> BTreeMap<String, FinishedShard<'a>> {
         let mut finished = BTreeMap::new();
-        for (track, stream) in lanes.iter().filter_map(|track| Some((*track, track.stream.as_ref()?))) {
-            let ancestors = stream.ancestors([track.shard_id.as_str()]).into_iter();
-            let existing = ancestors.filter(|id| stream.shards.contains_key(*id));
-            finished.extend(existing.map(|id| (format!("{}{id}", track.prefix()), (track, id))));
+        for &descendant in lanes {
+            let Some(stream) = &descendant.stream else { continue };
+            for id in stream.ancestors([descendant.shard_id.as_str()]) {
+                if stream.shards.contains_key(id) {
+                    finished
+                        .insert(format!("{}{id}", descendant.key_prefix()), FinishedShard { id, descendant });
+                }
+            }
         }
-        for track in self.tracks.iter().filter(|track| *track.position() != Position::Finished) {
-            finished.remove(&track.name);
+
+        // An ancestor is finished unless it is a lane that says otherwise, because KCL deletes the leases of finished shards.
+        for lane in self.lanes {
+            if *lane.position() != Position::Finished {
+                finished.remove(&lane.name);
+            }
         }
         finished
     }
 
-    fn search(&self, track: &'a Track, shard: &'a str) -> Search<'a> {
-        let stream = track.stream_name.as_deref().unwrap_or_default();
-        Search::new(Cursor::new(self.service, stream, shard, READS_MAX), &self.context.stop)
+    /// Starts a search in a shard of the lane's stream.
+    fn new_search(&self, lane: &'a LaneState, shard_id: &'a str) -> Search<'a> {
+        let stream = lane.stream_name.as_deref().unwrap_or_default();
+        Search::new(Cursor::new(self.service, stream, shard_id, READS_MAX), &self.context.stop)
     }
 
-    fn goal(&self, track: &'a Track, target: &Target) -> Result<Goal, Problem> {
-        let mut search = self.search(track, &track.shard_id);
+    /// Looks the target up in the shard of one lane.
+    fn find_destination(&self, lane: &'a LaneState, target: &Target) -> Result<Destination, Problem> {
+        let mut search = self.new_search(lane, &lane.shard_id);
         match target {
-            Target::Earliest => Ok(Goal::new(checkpoint::trim_horizon())),
-            Target::Since(time) if *time < self.now => match search.record_since(*time)? {
-                Some(record) => Ok(self.before(track, &record.after(0), record.arrival)),
-                None => self.end(track, &mut search),
-            },
-            Target::Latest | Target::Since(_) => self.end(track, &mut search),
+            Target::Earliest => Ok(Destination::new(checkpoint::trim_horizon())),
+            Target::Latest => self.destination_at_end(lane, &mut search),
+            Target::Since(time) => {
+                // Kinesis refuses a time in its future, and no record can have arrived since then.
+                if *time < self.now
+                    && let Some(record) = search.record_since(*time)?
+                {
+                    return Ok(self.destination_before(lane, &record.start(), record.arrival));
+                }
+                self.destination_at_end(lane, &mut search)
+            }
             Target::Place(text) => {
                 let boundary = Boundary::before(text).ok_or_else(|| invalid_place(text))?;
-                let arrival = arrival_of(&boundary, text, &mut search)?;
-                Ok(self.before(track, &boundary, arrival))
+                let arrival = find_typed_message(&boundary, text, &mut search)?;
+                Ok(self.destination_before(lane, &boundary, arrival))
             }
-            Target::Shift(count) => self.shifted(track, *count, &mut search),
-            Target::Saved(saved) => match saved.lane(&track.name).map(|then| &then.position) {
+            Target::Shift(count) => self.shifted_destination(lane, *count, &mut search),
+            Target::Saved(saved) => {
+                let position =
+                    saved.lane(&lane.name).map_or(lane.position(), |saved_lane| &saved_lane.position);
                 // KCL must finish a shard itself, because it then creates the leases of the children.
-                Some(Position::Finished) => self.end(track, &mut search),
-                then => self.restored(track, then.unwrap_or(track.position()), &mut search),
-            },
+                if *position == Position::Finished {
+                    return self.destination_at_end(lane, &mut search);
+                }
+                self.saved_destination(lane, position, &mut search)
+            }
             Target::File(_) => unreachable!("the plan has refused it"),
         }
     }
 
-    /// The checkpoint, if the shard can be read from there.
-    fn usable(&self, track: &Track) -> Option<Boundary> {
-        Boundary::of(track.position())
-            .filter(|_| !matches!(track.standing(self.now), PositionStatus::Invalid(_)))
+    /// Whether the lane's checkpoint is known to be from another stream.
+    fn has_foreign_checkpoint(&self, lane: &LaneState) -> bool {
+        matches!(lane.status(self.now), PositionStatus::Invalid(_))
     }
 
-    /// The time between the arrival of the first unread message and another arrival.
-    fn distance(&self, track: &Track, arrival: Timestamp) -> Option<Measure> {
-        let from = match track.probe.as_ref()?.next {
-            Next::Message(_, from) => from,
+    /// Returns the lane's checkpoint, if it is a place from which the shard can be read.
+    fn usable_checkpoint(&self, lane: &LaneState) -> Option<Boundary> {
+        if self.has_foreign_checkpoint(lane) {
+            return None;
+        }
+        Boundary::from_position(lane.position())
+    }
+
+    /// Returns the time between the arrival of the lane's first unread message and another arrival. `None` if that is unknown, or 0.
+    fn distance_in_time(&self, lane: &LaneState, arrival: Timestamp) -> Option<Measure> {
+        let from = match lane.probe.as_ref()?.next {
+            Next::Message(_, first_unread) => first_unread,
             Next::Nothing => self.now,
             Next::NotReached(_) | Next::Refused(_) => return None,
         };
-        Some(Measure::exact(from.0.abs_diff(arrival.0), Unit::Milliseconds))
-            .filter(|distance| distance.amount > 0)
+        let distance_ms = from.0.abs_diff(arrival.0);
+        if distance_ms == 0 {
+            return None;
+        }
+        Some(Measure::exact(distance_ms, Unit::Milliseconds))
     }
 
-    /// "After one record" and "before the next" are the same boundary, which only the probe knows.
-    fn before(&self, track: &Track, boundary: &Boundary, arrival: Timestamp) -> Goal {
-        let is_next = matches!(track.probe.as_ref().map(|probe| &probe.next), Some(Next::Message(next, _)) if next == boundary);
-        if is_next && track.position().place().is_some() && track.standing(self.now) == PositionStatus::Within
+    /// Returns the destination at the boundary before a message that arrived at `arrival`.
+    fn destination_before(&self, lane: &LaneState, boundary: &Boundary, arrival: Timestamp) -> Destination {
+        // "After one record" and "before the next record" are the same boundary with different numbers, which only the probe knows.
+        // If the wanted message is the next one anyway, a sound checkpoint stays as it is.
+        if let Some(probe) = &lane.probe
+            && let Next::Message(next, _) = &probe.next
+            && next == boundary
+            && lane.position().place().is_some()
+            && lane.status(self.now) == PositionStatus::Within
         {
-            return Goal::new(track.position().clone());
+            return Destination::new(lane.position().clone());
         }
-        Goal { distance: self.distance(track, arrival), ..Goal::new(boundary.position()) }
+        Destination {
+            distance: self.distance_in_time(lane, arrival),
+            ..Destination::new(boundary.position())
+        }
     }
 
-    /// `LATEST` would also skip all that arrives until the application starts.
-    fn end(&self, track: &Track, search: &mut Search<'_>) -> Result<Goal, Problem> {
-        let from = self.usable(track);
-        Ok(match (search.end(from.as_ref(), self.now)?, from) {
-            (Some((end, arrival)), _) => {
-                Goal { distance: self.distance(track, arrival), ..Goal::new(end.position()) }
-            }
-            (None, Some(from)) => Goal::new(from.position()),
-            (None, None) => Goal::new(checkpoint::trim_horizon()),
-        })
-    }
-
-    fn shifted(&self, track: &Track, count: i64, search: &mut Search<'_>) -> Result<Goal, Problem> {
-        let (from, wanted) = (self.usable(track), count.unsigned_abs());
-        if from.is_none() && !matches!(track.position(), Position::Policy(Start::Earliest, _)) {
-            return Err(Problem::other(format!("cannot count from {}; use a time", track.position())));
+    /// Returns the destination after the newest record.
+    /// It is never the policy `LATEST`, which would also skip all that arrives until the application starts.
+    fn destination_at_end(&self, lane: &LaneState, search: &mut Search<'_>) -> Result<Destination, Problem> {
+        let checkpoint = self.usable_checkpoint(lane);
+        if let Some((end, arrival)) = search.end(checkpoint.as_ref(), self.now)? {
+            let distance = self.distance_in_time(lane, arrival);
+            return Ok(Destination { distance, ..Destination::new(end.position()) });
         }
-        let reached = match (&from, &track.stream) {
-            _ if count >= 0 => search.ahead(from.as_ref(), wanted)?,
-            (Some(from), Some(stream)) => search.behind(from, wanted, stream.retention_ms)?,
-            _ => None,
+
+        // No record follows the checkpoint, so the checkpoint is the end. The end of an empty shard is its start.
+        let position = match checkpoint {
+            Some(checkpoint) => checkpoint.position(),
+            None => checkpoint::trim_horizon(),
         };
-        let (to, counted) =
-            reached.map_or((track.position().clone(), 0), |(to, counted)| (to.position(), counted));
-        let side = if count >= 0 { "after" } else { "before" };
-        let note = (counted < wanted)
-            .then(|| format!("the shard has only {counted} of {wanted} messages {side} the position"));
-        Ok(Goal { to, distance: Some(Measure::exact(counted, Unit::Messages)), note })
+        Ok(Destination::new(position))
     }
 
-    fn restored(&self, track: &Track, then: &Position, search: &mut Search<'_>) -> Result<Goal, Problem> {
-        let mut goal = Goal::new(then.clone());
-        if then.is_same(track.position()) {
-            return Ok(goal);
+    /// Returns the destination `count` messages after the checkpoint, or before it if `count` is negative.
+    fn shifted_destination(
+        &self,
+        lane: &LaneState,
+        count: i64,
+        search: &mut Search<'_>,
+    ) -> Result<Destination, Problem> {
+        let checkpoint = self.usable_checkpoint(lane);
+        let is_at_start = matches!(lane.position(), Position::Policy(Start::Earliest, _));
+        if checkpoint.is_none() && !is_at_start {
+            return Err(Problem::other(format!("cannot count from {}; use a time", lane.position())));
         }
-        checkpoint::fields(then)
-            .ok_or_else(|| Problem::invalid(format!("{then} is not a checkpoint of KCL")))?;
-        let Some(boundary) = Boundary::of(then) else {
-            goal.note = Some(format!("{then} is a policy, which KCL applies anew when it starts"));
-            return Ok(goal);
+
+        let wanted = count.unsigned_abs();
+        let shift = if count >= 0 {
+            search.count_forward(checkpoint.as_ref(), wanted)?
+        } else if let (Some(checkpoint), Some(stream)) = (&checkpoint, &lane.stream) {
+            search.count_back(checkpoint, wanted, stream.retention_ms)?
+        } else {
+            // No message is before the start of the shard.
+            Shift::default()
         };
-        let found = probe(&mut search.cursor, Some(&boundary), None)?;
-        match found.next {
-            Next::Refused(words) => {
-                return Err(Problem::other(format!("Kinesis refuses the saved position: {words}")));
+
+        let counted = shift.messages;
+        let position = shift.boundary.map_or_else(|| lane.position().clone(), |boundary| boundary.position());
+        let mut destination = Destination::new(position);
+        destination.distance = Some(Measure::exact(counted, Unit::Messages));
+        if counted < wanted {
+            let side = if count >= 0 { "after" } else { "before" };
+            destination.note =
+                Some(format!("the shard has only {counted} of {wanted} messages {side} the position"));
+        }
+        Ok(destination)
+    }
+
+    /// Returns the destination at a saved position, with a note if KCL may not go on exactly where it would have.
+    fn saved_destination(
+        &self,
+        lane: &LaneState,
+        saved: &Position,
+        search: &mut Search<'_>,
+    ) -> Result<Destination, Problem> {
+        let mut destination = Destination::new(saved.clone());
+        if saved.is_same(lane.position()) {
+            return Ok(destination);
+        }
+        if checkpoint::to_fields(saved).is_none() {
+            return Err(Problem::invalid(format!("{saved} is not a checkpoint of KCL")));
+        }
+        let Some(boundary) = Boundary::from_position(saved) else {
+            destination.note = Some(format!("{saved} is a policy, which KCL applies anew when it starts"));
+            return Ok(destination);
+        };
+
+        let after_saved = probe(&mut search.cursor, Some(&boundary), None)?;
+        match after_saved.next {
+            Next::Refused(reason) => {
+                return Err(Problem::other(format!("Kinesis refuses the saved position: {reason}")));
             }
-            Next::Message(_, arrival) => goal.distance = self.distance(track, arrival),
+            Next::Message(_, arrival) => destination.distance = self.distance_in_time(lane, arrival),
             Next::Nothing | Next::NotReached(_) => {}
         }
-        if found.had_checkpoint != Some(true) {
-            goal.note = Some(
+        if after_saved.had_checkpoint != Some(true) {
+            destination.note = Some(
                 "the saved record is gone; KCL goes on at the oldest one, and any between them are lost"
                     .to_owned(),
             );
         }
-        Ok(goal)
+        Ok(destination)
     }
 }
 
@@ -304,16 +423,29 @@ fn invalid_place(text: &str) -> Problem {
     ))
 }
 
-/// Refuses a typed place without a message. An open shard has no end that shared code could compare it with.
-fn arrival_of(boundary: &Boundary, text: &str, search: &mut Search<'_>) -> Result<Timestamp, Problem> {
-    Err(Problem::other(match search.record_at(Some(boundary))? {
-        Some(record) if record.sequence != boundary.sequence => {
-            format!("there is no record {text}; the next one is {}", record.sequence)
-        }
-        Some(record) if boundary.done < record.messages => return Ok(record.arrival),
-        Some(record) => {
-            format!("there is no message {text}; the last one of its record is {}", record.messages - 1)
-        }
-        None => format!("the target ({text}) is beyond the end, or has expired; use latest"),
-    }))
+/// Returns the arrival of the message after a boundary that the user typed as `text`, and refuses a message that does not exist.
+/// Shared code cannot refuse such a target, because an open shard has no end to compare it with.
+fn find_typed_message(
+    boundary: &Boundary,
+    text: &str,
+    search: &mut Search<'_>,
+) -> Result<Timestamp, Problem> {
+    let Some(record) = search.record_at(boundary)? else {
+        return Err(Problem::other(format!(
+            "the target ({text}) is beyond the end, or has expired; use latest"
+        )));
+    };
+    if record.sequence != boundary.sequence {
+        return Err(Problem::other(format!(
+            "there is no record {text}; the next one is {}",
+            record.sequence
+        )));
+    }
+    if boundary.done >= record.messages {
+        let last = record.messages - 1;
+        return Err(Problem::other(format!(
+            "there is no message {text}; the last one of its record is {last}"
+        )));
+    }
+    Ok(record.arrival)
 }

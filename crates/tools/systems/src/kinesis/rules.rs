@@ -1,10 +1,10 @@
 //! The rules for KCL.
 
-use milepost_positions::rules::{Alarm, Rule, RuleInfo, Severity, each_lane, each_reader, shared};
-use milepost_positions::{Lane, Measure, Position, PositionStatus, Reader};
+use milepost_positions::rules::{Alarm, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared};
+use milepost_positions::{Lane, Position, PositionStatus, Reader};
 
 use super::TableFacts;
-use super::lanes::Facts;
+use super::lanes::LaneFacts;
 
 /// A running application finishes a closed shard within seconds.
 const CHILD_LAG_MS_MAX: u64 = 60_000;
@@ -23,6 +23,7 @@ pub(super) const RULES: &[Rule] = &[
     STORE_UNPROTECTED,
 ];
 
+/// A shard that waits for its parents has no lease yet, which is normal. So only the lanes that are due count.
 const PARTLY_COMMITTED: Rule = Rule {
     check: |listing, _| {
         each_reader(listing, |reader| {
@@ -39,18 +40,29 @@ const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
         ..shared::UNMOVED_BETWEEN_LOOKS.info
     },
     is_loss: false,
-    check: |listing, survey| {
-        each_lane(listing, |reader, lane| {
-            let alarm = shared::unmoved(reader, lane, survey).filter(|_| is_due(reader, lane))?;
-            Some(Alarm { severity: Severity::Notice, ..alarm })
-        })
-    },
+    check: |listing, survey| each_lane(listing, |reader, lane| check_unmoved_while_due(reader, lane, survey)),
 };
+
+fn check_unmoved_while_due(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+    let alarm = shared::unmoved(reader, lane, survey)?;
+    if !is_due(reader, lane) {
+        return None;
+    }
+    Some(Alarm { severity: Severity::Notice, ..alarm })
+}
 
 /// Whether a record waits in a shard that no parent holds back.
 pub(super) fn is_due(reader: &Reader, lane: &Lane) -> bool {
-    let is_done = |parent: &String| reader.lane(parent).is_none_or(|one| one.position == Position::Finished);
-    waits_longer(lane, 0) && lane.native.get::<Facts>().is_some_and(|facts| facts.parents.iter().all(is_done))
+    if !has_record_older_than(lane, 0) {
+        return false;
+    }
+    let Some(facts) = lane.native.get::<LaneFacts>() else { return false };
+
+    // A parent without a lane is finished too, because KCL deletes the leases of finished shards.
+    facts
+        .parents
+        .iter()
+        .all(|name| reader.lane(name).is_none_or(|parent| parent.position == Position::Finished))
 }
 
 const SOURCE_REPLACED: Rule = Rule {
@@ -64,26 +76,24 @@ const SOURCE_REPLACED: Rule = Rule {
         fix: "check the stream in the address; if it is the right one, reset the application to `earliest`, or delete a lease that has no shard",
     },
     is_loss: true,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            let (message, fix) = match &lane.standing {
-                PositionStatus::Invalid(why) => (
-                    format!(
-                        "the checkpoint of {} ({}) is not from this stream: {why}",
-                        lane.name, lane.position
-                    ),
-                    "check the stream in the address; if it is the right one, reset the application to earliest",
-                ),
-                PositionStatus::Gone => (
-                    format!("there is a lease for {}, but no such shard", lane.name),
-                    "check the stream in the address; if it is the right one, delete the row of this lease",
-                ),
-                _ => return None,
-            };
-            Some(Alarm::by_hand(Severity::Critical, message, fix))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_source_replaced(lane)),
 };
+
+fn check_source_replaced(lane: &Lane) -> Option<Alarm> {
+    match &lane.standing {
+        PositionStatus::Invalid(why) => Some(Alarm::by_hand(
+            Severity::Critical,
+            format!("the checkpoint of {} ({}) is not from this stream: {why}", lane.name, lane.position),
+            "check the stream in the address; if it is the right one, reset the application to earliest",
+        )),
+        PositionStatus::Gone => Some(Alarm::by_hand(
+            Severity::Critical,
+            format!("there is a lease for {}, but no such shard", lane.name),
+            "check the stream in the address; if it is the right one, delete the row of this lease",
+        )),
+        _ => None,
+    }
+}
 
 const CHECKPOINT_EXPIRED: Rule = Rule {
     info: RuleInfo {
@@ -96,21 +106,20 @@ const CHECKPOINT_EXPIRED: Rule = Rule {
         fix: "check whether producers wrote while the application did not read",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            lane.native.get::<Facts>().filter(|facts| facts.is_checkpoint_expired)?;
-            let message =
-                format!("the record at the checkpoint of {} ({}) has expired", lane.name, lane.position);
-            let severity =
-                if waits_longer(lane, EXPIRED_LAG_MS_MAX) { Severity::Warning } else { Severity::Notice };
-            Some(Alarm::by_hand(
-                severity,
-                message,
-                "check whether producers wrote while the application did not read",
-            ))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_checkpoint_expired(lane)),
 };
+
+fn check_checkpoint_expired(lane: &Lane) -> Option<Alarm> {
+    let facts: LaneFacts = lane.native.get()?;
+    if !facts.is_checkpoint_expired {
+        return None;
+    }
+
+    let severity =
+        if has_record_older_than(lane, EXPIRED_LAG_MS_MAX) { Severity::Warning } else { Severity::Notice };
+    let message = format!("the record at the checkpoint of {} ({}) has expired", lane.name, lane.position);
+    Some(Alarm::by_hand(severity, message, CHECKPOINT_EXPIRED.info.fix))
+}
 
 const PARENT_UNFINISHED: Rule = Rule {
     info: RuleInfo {
@@ -123,19 +132,28 @@ const PARENT_UNFINISHED: Rule = Rule {
         fix: "run the application, and let it call `checkpoint()` in `shardEnded()`",
     },
     is_loss: false,
-    check: |listing, _| each_lane(listing, parent_unfinished),
+    check: |listing, _| each_lane(listing, check_parent_unfinished),
 };
 
-fn parent_unfinished(reader: &Reader, lane: &Lane) -> Option<Alarm> {
-    let is_read =
-        lane.lag.first()?.amount == 0 && !matches!(lane.position, Position::Finished | Position::Never);
-    lane.native.get::<Facts>().filter(|facts| is_read && facts.is_closed)?;
-    let is_child =
-        |other: &&Lane| other.native.get::<Facts>().is_some_and(|facts| facts.parents.contains(&lane.name));
-    let child = reader.lanes.iter().filter(|other| waits_longer(other, CHILD_LAG_MS_MAX)).find(is_child)?;
+/// Reports a closed shard that is read to its end but not finished, and therefore holds up a child.
+fn check_parent_unfinished(reader: &Reader, parent: &Lane) -> Option<Alarm> {
+    let is_read_to_end = parent.lag.first().is_some_and(|lag| lag.amount == 0);
+    if !is_read_to_end || matches!(parent.position, Position::Finished | Position::Never) {
+        return None;
+    }
+    let facts: LaneFacts = parent.native.get()?;
+    if !facts.is_closed {
+        return None;
+    }
+
+    let is_child = |lane: &Lane| {
+        lane.native.get::<LaneFacts>().is_some_and(|facts| facts.parents.contains(&parent.name))
+    };
+    let child =
+        reader.lanes.iter().find(|lane| has_record_older_than(lane, CHILD_LAG_MS_MAX) && is_child(lane))?;
     let message = format!(
         "{} is closed and read to its end, but not finished, and the records of {} have waited for {}",
-        lane.name,
+        parent.name,
         child.name,
         child.lag.first()?
     );
@@ -146,9 +164,11 @@ fn parent_unfinished(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     ))
 }
 
-/// Only a record that was seen has a margin.
-fn waits_longer(lane: &Lane, limit_ms: u64) -> bool {
-    !lane.margins.is_empty() && lane.lag.iter().any(|Measure { amount, .. }| *amount > limit_ms)
+/// Whether an unread record was seen that has waited longer than `age_ms`.
+fn has_record_older_than(lane: &Lane, age_ms: u64) -> bool {
+    // A lag alone may be only an upper bound. A lane has a margin only if an unread record was really seen.
+    let has_unread_record = !lane.margins.is_empty();
+    has_unread_record && lane.lag.iter().any(|lag| lag.amount > age_ms)
 }
 
 const STORE_UNPROTECTED: Rule = Rule {
@@ -162,15 +182,19 @@ const STORE_UNPROTECTED: Rule = Rule {
         fix: "run `aws dynamodb update-table --table-name TABLE --deletion-protection-enabled`",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_reader(listing, |reader| {
-            reader.native.get::<TableFacts>().filter(|facts| facts.is_protected == Some(false))?;
-            let table = reader.address.name();
-            Some(Alarm::by_hand(
-                Severity::Notice,
-                format!("the table {table} has neither deletion protection nor point-in-time recovery"),
-                format!("aws dynamodb update-table --table-name {table} --deletion-protection-enabled"),
-            ))
-        })
-    },
+    check: |listing, _| each_reader(listing, check_unprotected),
 };
+
+fn check_unprotected(reader: &Reader) -> Option<Alarm> {
+    let is_protected = reader.native.get::<TableFacts>()?.is_protected?;
+    if is_protected {
+        return None;
+    }
+
+    let table = reader.address.name();
+    Some(Alarm::by_hand(
+        Severity::Notice,
+        format!("the table {table} has neither deletion protection nor point-in-time recovery"),
+        format!("aws dynamodb update-table --table-name {table} --deletion-protection-enabled"),
+    ))
+}

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::api::{Call, Service, ask};
 use super::checkpoint;
 
-/// A page has 100 names, or a megabyte of rows.
+/// The most pages of one answer. A page has 100 names, or a megabyte of rows.
 const PAGES_MAX: usize = 100;
 
 /// The row of a shard.
@@ -21,8 +21,8 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    /// `None` for the rows in which KCL keeps other things.
-    fn of(row: &Value) -> Option<Self> {
+    /// Parses a row. Returns `None` for the rows in which KCL keeps other things, such as its leader and the metrics of workers.
+    fn from_row(row: &Value) -> Option<Self> {
         let text = |field: &str| row[field]["S"].as_str();
         let number = |field: &str| row[field]["N"].as_str()?.parse::<i64>().ok();
         if text("entityType").is_some_and(|kind| kind != "LEASE") {
@@ -31,7 +31,7 @@ impl Lease {
         Some(Self {
             key: text("leaseKey")?.to_owned(),
             counter: number("leaseCounter")?,
-            position: checkpoint::position(
+            position: checkpoint::to_position(
                 text("checkpoint").unwrap_or_default(),
                 number("checkpointSubSequenceNumber").unwrap_or(0),
             ),
@@ -41,36 +41,46 @@ impl Lease {
     }
 }
 
-/// Hands each page to `take`. `keys` name the field with the next page in an answer, and in a request.
-fn pages(
+/// The fields with which DynamoDB continues a long answer: the value of the answer's field goes into the next request's field.
+#[derive(Clone, Copy)]
+struct Paging {
+    answer_field: &'static str,
+    request_field: &'static str,
+}
+
+/// Repeats a request until the last page, and hands each page to `visit`.
+fn for_each_page(
     service: &dyn Service,
     action: &str,
     mut request: Value,
-    keys: [&str; 2],
-    mut take: impl FnMut(&Value) -> Result<(), Problem>,
+    paging: Paging,
+    mut visit: impl FnMut(&Value) -> Result<(), Problem>,
 ) -> Result<(), Problem> {
     for _ in 0..PAGES_MAX {
         let page: Value = ask(service, Call::DynamoDb(action), &request)?;
-        take(&page)?;
-        if page[keys[0]].is_null() {
+        visit(&page)?;
+
+        let continuation = &page[paging.answer_field];
+        if continuation.is_null() {
             return Ok(());
         }
-        request[keys[1]] = page[keys[0]].clone();
+        request[paging.request_field] = continuation.clone();
     }
     Err(Problem::other(format!("the answer to {action} has more than {PAGES_MAX} pages")))
 }
 
-fn list<'a>(page: &'a Value, field: &str) -> Result<&'a Vec<Value>, Problem> {
+fn array_field<'a>(page: &'a Value, field: &str) -> Result<&'a Vec<Value>, Problem> {
     page[field]
         .as_array()
         .ok_or_else(|| Problem::other(format!("the answer has no {field}; check the endpoint")))
 }
 
-/// The names of all tables in the region.
-pub(super) fn names(service: &dyn Service) -> Result<Vec<String>, Problem> {
+/// Returns the names of all tables in the region.
+pub(super) fn list_names(service: &dyn Service) -> Result<Vec<String>, Problem> {
     let mut names = Vec::new();
-    pages(service, "ListTables", json!({}), ["LastEvaluatedTableName", "ExclusiveStartTableName"], |page| {
-        names.extend(list(page, "TableNames")?.iter().filter_map(Value::as_str).map(str::to_owned));
+    let paging = Paging { answer_field: "LastEvaluatedTableName", request_field: "ExclusiveStartTableName" };
+    for_each_page(service, "ListTables", json!({}), paging, |page| {
+        names.extend(array_field(page, "TableNames")?.iter().filter_map(Value::as_str).map(str::to_owned));
         Ok(())
     })?;
     Ok(names)
@@ -80,46 +90,62 @@ fn describe(service: &dyn Service, action: &str, table: &str) -> Result<Value, P
     Ok(ask(service, Call::DynamoDb(action), &json!({"TableName": table}))?)
 }
 
+/// Whether a table has the key that KCL gives its tables of leases.
 pub(super) fn has_leases(service: &dyn Service, table: &str) -> Result<bool, Problem> {
-    let keys = json!([{"AttributeName": "leaseKey", "KeyType": "HASH"}]);
-    Ok(describe(service, "DescribeTable", table)?["Table"]["KeySchema"] == keys)
+    let lease_schema = json!([{"AttributeName": "leaseKey", "KeyType": "HASH"}]);
+    let description = describe(service, "DescribeTable", table)?;
+    Ok(description["Table"]["KeySchema"] == lease_schema)
 }
 
 /// Whether the table cannot be deleted, or can be recovered.
 pub(super) fn is_protected(service: &dyn Service, table: &str) -> Result<bool, Problem> {
-    if describe(service, "DescribeTable", table)?["Table"]["DeletionProtectionEnabled"] == true {
+    let description = describe(service, "DescribeTable", table)?;
+    if description["Table"]["DeletionProtectionEnabled"] == true {
         return Ok(true);
     }
-    let backups = &describe(service, "DescribeContinuousBackups", table)?["ContinuousBackupsDescription"];
-    Ok(backups["PointInTimeRecoveryDescription"]["PointInTimeRecoveryStatus"] == "ENABLED")
+
+    let backups = describe(service, "DescribeContinuousBackups", table)?;
+    let recovery = &backups["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"];
+    Ok(recovery["PointInTimeRecoveryStatus"] == "ENABLED")
 }
 
-pub(super) fn leases(service: &dyn Service, table: &str) -> Result<Vec<Lease>, Problem> {
+/// Scans a table for its leases.
+pub(super) fn read_leases(service: &dyn Service, table: &str) -> Result<Vec<Lease>, Problem> {
     let mut leases = Vec::new();
     let request = json!({"TableName": table, "ConsistentRead": true});
-    pages(service, "Scan", request, ["LastEvaluatedKey", "ExclusiveStartKey"], |page| {
-        let rows = list(page, "Items")?;
+    let paging = Paging { answer_field: "LastEvaluatedKey", request_field: "ExclusiveStartKey" };
+    let scanned = for_each_page(service, "Scan", request, paging, |page| {
+        let rows = array_field(page, "Items")?;
         if rows.iter().any(|row| row["leaseKey"].is_null()) {
             return Err(Problem::invalid(format!(
                 "the rows of {table} have no leaseKey; name the table of a KCL application, which usually has its name"
             )));
         }
-        leases.extend(rows.iter().filter_map(Lease::of));
+        leases.extend(rows.iter().filter_map(Lease::from_row));
         Ok(())
-    })
-    .map_err(|problem| match problem.cause {
-        Cause::NotFound => Problem::not_found(format!("there is no table {table}; check its name and the region")),
-        _ => problem,
-    })?;
-    Ok(leases)
+    });
+
+    match scanned {
+        Ok(()) => Ok(leases),
+        Err(problem) if problem.cause == Cause::NotFound => {
+            Err(Problem::not_found(format!("there is no table {table}; check its name and the region")))
+        }
+        Err(problem) => Err(problem),
+    }
 }
 
-/// Sets the checkpoint, unless the lease has changed since it was read.
+/// Sets the checkpoint of a lease, unless the lease has changed since it was read.
 ///
-/// A worker would take a higher counter for its own retry and read on. Without the owner, it gives the lease up.
-pub(super) fn write(service: &dyn Service, table: &str, lease: &Lease, to: &Position) -> Result<(), Problem> {
-    let (checkpoint, sub_sequence) =
-        checkpoint::fields(to).ok_or_else(|| Problem::invalid(format!("{to} is not a checkpoint of KCL")))?;
+/// The write also removes the owner. A running worker would take the higher counter alone for its own retry, and read on.
+/// A worker that is no longer the owner gives the lease up.
+pub(super) fn write_checkpoint(
+    service: &dyn Service,
+    table: &str,
+    lease: &Lease,
+    to: &Position,
+) -> Result<(), Problem> {
+    let (checkpoint, sub_sequence) = checkpoint::to_fields(to)
+        .ok_or_else(|| Problem::invalid(format!("{to} is not a checkpoint of KCL")))?;
     let request = json!({
         "TableName": table,
         "Key": {"leaseKey": {"S": lease.key}},
@@ -136,24 +162,21 @@ pub(super) fn write(service: &dyn Service, table: &str, lease: &Lease, to: &Posi
             ":zero": {"N": "0"},
         },
     });
-    match service.send(Call::DynamoDb("UpdateItem"), &request) {
-        Ok(_) => Ok(()),
-        Err(failure) if failure.kind == "ConditionalCheckFailedException" => {
-            // An attempt whose answer was lost may have made the change.
-            let written = Lease {
-                key: lease.key.clone(),
-                position: checkpoint::position(&checkpoint, sub_sequence),
-                counter: lease.counter.saturating_add(1),
-                owner: None,
-                pending: None,
-            };
-            match leases(service, table)?.contains(&written) {
-                true => Ok(()),
-                false => Err(Problem::other(
-                    "its lease has changed since it was read; stop the application, and try again",
-                )),
-            }
-        }
-        Err(failure) => Err(failure.problem),
+    let Err(failure) = service.send(Call::DynamoDb("UpdateItem"), &request) else { return Ok(()) };
+    if failure.kind != "ConditionalCheckFailedException" {
+        return Err(failure.problem);
     }
+
+    // The counter has moved. That may be the work of an earlier attempt of this request, whose answer was lost.
+    let written = Lease {
+        key: lease.key.clone(),
+        position: checkpoint::to_position(&checkpoint, sub_sequence),
+        counter: lease.counter.saturating_add(1),
+        owner: None,
+        pending: None,
+    };
+    if read_leases(service, table)?.contains(&written) {
+        return Ok(());
+    }
+    Err(Problem::other("its lease has changed since it was read; stop the application, and try again"))
 }

@@ -9,7 +9,7 @@ use milepost_http::Response;
 use serde_json::{Value, json};
 
 use crate::Context;
-use crate::kinesis::api::{Call, Failure, Service, failure};
+use crate::kinesis::api::{Call, Failure, Service, parse_failure};
 
 pub(super) const HOUR: i64 = 3_600_000;
 const PREFIX: &str = "4968000000000000000000000000000000000000000000000";
@@ -98,7 +98,7 @@ impl Service for Fake {
         answer.map(|answer| answer.to_string().into_bytes()).map_err(|kind| {
             let body =
                 json!({"__type": format!("com.amazonaws#{kind}"), "message": "No."}).to_string().into_bytes();
-            failure(call.action(), &Response { status: 400, headers: Vec::new(), body })
+            parse_failure(call.action(), &Response { status: 400, headers: Vec::new(), body })
         })
     }
 }
@@ -162,9 +162,9 @@ impl State {
     fn list(&self, request: &Value) -> Value {
         assert!(request["NextToken"].is_null() || request["StreamName"].is_null());
         let skipped = request["NextToken"].as_str().map_or(0, |token| token.parse().unwrap());
-        let listed = self.shards.iter().skip(skipped).take(PAGE).map(|(number, one)| {
-            let range = json!({"EndingSequenceNumber": one.is_closed.then(|| sequence(9_999_999))});
-            json!({"ShardId": shard(*number), "ParentShardId": one.parent.map(shard), "SequenceNumberRange": range})
+        let listed = self.shards.iter().skip(skipped).take(PAGE).map(|(number, stored)| {
+            let range = json!({"EndingSequenceNumber": stored.is_closed.then(|| sequence(9_999_999))});
+            json!({"ShardId": shard(*number), "ParentShardId": stored.parent.map(shard), "SequenceNumberRange": range})
         });
         let token = (skipped + PAGE < self.shards.len()).then(|| (skipped + PAGE).to_string());
         json!({"Shards": Vec::from_iter(listed), "NextToken": token})
@@ -172,7 +172,7 @@ impl State {
 
     fn iterator(&self, request: &Value) -> Result<Value, &'static str> {
         let number: usize = request["ShardId"].as_str().unwrap()["shardId-".len()..].parse().unwrap();
-        let one = &self.shards[&number];
+        let stored = &self.shards[&number];
         let index = match (request["StartingSequenceNumber"].as_str(), request["Timestamp"].as_f64()) {
             (Some(text), _) => {
                 text.strip_prefix(PREFIX).ok_or("InvalidArgumentException")?.parse::<usize>().unwrap() - 1
@@ -181,37 +181,38 @@ impl State {
                 return Err("InvalidArgumentException");
             }
             (_, Some(time)) => {
-                one.records.partition_point(|(arrival, _)| *arrival < (time * 1000.0).round() as i64)
+                stored.records.partition_point(|(arrival, _)| *arrival < (time * 1000.0).round() as i64)
             }
             _ => 0,
         };
-        let time = match (request["Timestamp"].as_f64(), one.records.get(index)) {
+        let time = match (request["Timestamp"].as_f64(), stored.records.get(index)) {
             (Some(time), _) => (time * 1000.0).round() as i64,
             (_, Some((arrival, _))) if request["StartingSequenceNumber"].is_string() => *arrival,
             _ => self.created,
         };
-        Ok(json!({"ShardIterator": json!([number, index, one.quiet_reads, time]).to_string()}))
+        Ok(json!({"ShardIterator": json!([number, index, stored.quiet_reads, time]).to_string()}))
     }
 
     fn records(&self, request: &Value) -> Value {
         let (number, index, quiet, time): (usize, usize, usize, i64) =
             serde_json::from_str(request["ShardIterator"].as_str().unwrap()).unwrap();
-        let one = &self.shards[&number];
-        let index = index.max(one.expired);
+        let stored = &self.shards[&number];
+        let index = index.max(stored.expired);
         let record = |(index, (arrival, messages)): (usize, &(i64, usize))| {
             let aggregated = [&[0xf3, 0x89, 0x9a, 0xc2][..], &[0x1a, 0].repeat(*messages), &[0; 16]].concat();
             let data = BASE64.encode(if *messages > 1 { &aggregated[..] } else { b"x" });
             json!({"SequenceNumber": sequence(index + 1), "ApproximateArrivalTimestamp": *arrival as f64 / 1000.0, "Data": data})
         };
         let limit = request["Limit"].as_u64().unwrap() as usize;
-        let reach = one.stride_ms.map_or(i64::MAX, |stride| time + stride);
+        let reach = stored.stride_ms.map_or(i64::MAX, |stride| time + stride);
         let reached =
-            one.records.iter().enumerate().skip(index).take_while(|(_, (arrival, _))| *arrival <= reach);
+            stored.records.iter().enumerate().skip(index).take_while(|(_, (arrival, _))| *arrival <= reach);
         let records: Vec<Value> = reached.take(limit).map(record).collect();
         let (index, quiet) = (index + records.len(), quiet.saturating_sub(usize::from(records.is_empty())));
-        let time = one.records.get(index).map_or(reach, |(arrival, _)| reach.min(*arrival));
-        let behind = (self.now - time).max(if index < one.records.len() { 0 } else { quiet as i64 * HOUR });
-        let next = (index < one.records.len() || !one.is_closed)
+        let time = stored.records.get(index).map_or(reach, |(arrival, _)| reach.min(*arrival));
+        let behind =
+            (self.now - time).max(if index < stored.records.len() { 0 } else { quiet as i64 * HOUR });
+        let next = (index < stored.records.len() || !stored.is_closed)
             .then(|| json!([number, index, quiet, time]).to_string());
         json!({"Records": records, "NextShardIterator": next, "MillisBehindLatest": behind})
     }

@@ -29,7 +29,7 @@ fn lag_is_the_age_of_the_first_unread_record_and_costs_one_read() {
 #[test]
 fn the_rest_of_an_aggregated_record_is_unread() {
     let fake = ten_records();
-    fake.change(0, |one| one.records[3].1 = 3);
+    fake.change(0, |shard| shard.records[3].1 = 3);
     for (sub_sequence, hours) in [("-1", 7), ("1", 7), ("2", 6)] {
         fake.set(&shard(0), "checkpointSubSequenceNumber", json!({"N": sub_sequence}));
         assert_eq!(lag_hours(&reader(&fake).lanes[0]), Some(hours));
@@ -53,7 +53,9 @@ fn all_pages_are_read_and_rows_that_are_no_leases_are_left_out() {
         Vec::from_iter((0..41).map(shard))
     );
     assert!(lanes.iter().all(|lane| lag_hours(lane) == Some(1)));
-    (41..250).for_each(|number| fake.lease(&shard(number), "LATEST"));
+    for number in 41..250 {
+        fake.lease(&shard(number), "LATEST");
+    }
     assert!(open(&fake, APP).read(Effort::Routine).unwrap_err().message.contains("more than 100 pages"));
 }
 
@@ -108,7 +110,7 @@ fn a_region_lists_the_tables_with_leases() {
 fn a_time_without_records_is_crossed_once_over_several_looks() {
     let fake = ten_records();
     fake.lease(&shard(0), &sequence(10));
-    fake.change(0, |one| one.quiet_reads = 3);
+    fake.change(0, |shard| shard.quiet_reads = 3);
     let mut kcl = open(&fake, APP);
     let mut lag = || look(&mut kcl).readers[0].lanes[0].lag[0].to_string();
     assert_eq!([lag(), lag(), lag()], ["up to 2.0 h", "0 s", "0 s"]);
@@ -120,7 +122,7 @@ fn an_expired_checkpoint_is_a_loss_only_with_evidence() {
     let with_oldest = |age_ms| {
         let fake = Fake::new();
         fake.shard(0, None, [30 * HOUR, 29 * HOUR, age_ms]);
-        fake.change(0, |one| one.expired = 2);
+        fake.change(0, |shard| shard.expired = 2);
         fake.lease(&shard(0), &sequence(1));
         found(&fake)
     };
@@ -135,7 +137,7 @@ fn a_second_look_knows_whether_an_unread_record_has_expired() {
     let mut kcl = open(&fake, APP);
     look(&mut kcl);
     for (expired, is_lost) in [(4, false), (5, true), (5, true), (10, true)] {
-        fake.change(0, |one| one.expired = expired);
+        fake.change(0, |shard| shard.expired = expired);
         assert_eq!(
             findings(&look(&mut kcl)),
             Vec::from_iter(is_lost.then_some(("below-log-start", Critical)))

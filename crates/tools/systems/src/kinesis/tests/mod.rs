@@ -30,7 +30,7 @@ fn ten_records() -> Fake {
 
 /// A routine look that is not reused.
 fn look(kcl: &mut Kcl) -> Listing {
-    kcl.last = None;
+    kcl.last_look = None;
     kcl.read(Effort::Routine).unwrap()
 }
 
@@ -44,6 +44,6 @@ fn findings(listing: &Listing) -> Vec<(&'static str, Severity)> {
         .rules
         .iter()
         .flat_map(|rule| rule.find(listing, &survey))
-        .map(|one| (one.rule, one.severity))
+        .map(|finding| (finding.rule, finding.severity))
         .collect()
 }

@@ -38,7 +38,7 @@ fn ago(fake: &Fake, ms: i64) -> Target {
 fn each_target_leads_to_its_record() {
     let at = |target: &dyn Fn(&Fake) -> Target| {
         let fake = ten_records();
-        fake.change(0, |one| (one.records[5].1, one.records[9].1, one.quiet_reads) = (3, 2, 2));
+        fake.change(0, |shard| (shard.records[5].1, shard.records[9].1, shard.quiet_reads) = (3, 2, 2));
         goes_to(&fake, &target(&fake))
     };
     for (target, place) in [
@@ -98,7 +98,7 @@ fn a_long_silence_is_crossed_once() {
             fake.state().now += skew_ms;
             let burst = |hours: i64| (0..500).rev().map(move |index| hours * HOUR + index * 10);
             fake.shard(0, None, burst(quiet_hours + 2).chain(burst(quiet_hours)));
-            fake.change(0, |one| one.stride_ms = Some(STRIDE_MS));
+            fake.change(0, |shard| shard.stride_ms = Some(STRIDE_MS));
             let target = since_hours.map_or(Target::Latest, |hours| ago(&fake, hours * HOUR));
             let (.., plan) = planned(&fake, &target).unwrap();
             assert_eq!(plan.steps[0].to.to_string(), format!("after {}", sequence(1000)));
@@ -114,7 +114,7 @@ fn a_record_that_arrives_during_the_search_for_a_time_is_not_skipped() {
     let (now, name) = (Timestamp(fake.state().now), shard(0));
     let mut search = Search::new(Cursor::new(&fake, "orders", &name, 100), &stop);
     assert_eq!(search.record_since(now.plus_ms(-1000)), Ok(None));
-    fake.change(0, |one| one.records.push((now.0, 1)));
+    fake.change(0, |shard| shard.records.push((now.0, 1)));
     assert_eq!(search.end(None, now).unwrap().unwrap().0.sequence, sequence(10));
 }
 
@@ -125,14 +125,14 @@ fn latest_is_never_written_and_a_search_is_bounded() {
     fake.lease(&shard(0), "LATEST");
     assert!(refusal(&fake, &Target::Shift(1)).message.contains("cannot count from LATEST"));
     assert_eq!(goes_to(&fake, &Target::Latest), "TRIM_HORIZON");
-    fake.change(0, |one| one.quiet_reads = 2000);
+    fake.change(0, |shard| shard.quiet_reads = 2000);
     assert!(refusal(&fake, &Target::Latest).message.contains("too many reads"));
 }
 
 #[test]
 fn a_typed_place_must_be_a_message_of_one_shard() {
     let fake = ten_records();
-    fake.change(0, |one| one.expired = 2);
+    fake.change(0, |shard| shard.expired = 2);
     for (text, words) in [
         (sequence(11), "beyond the end"),
         (sequence(1), "the next one is"),
@@ -158,7 +158,7 @@ fn a_restore_is_exact_or_says_what_is_not() {
     assert_eq!(fake.state().rows[&shard(0)]["checkpointSubSequenceNumber"], json!({"N": "7"}));
     fake.set(&shard(0), "pendingCheckpoint", json!({"S": sequence(5)}));
     assert!(matches!(moved(&fake, &Target::Latest).undo, Undo::Partial(_)));
-    fake.change(0, |one| one.expired = 6);
+    fake.change(0, |shard| shard.expired = 6);
     assert!(moved(&fake, &saved).notes[0].contains("the saved record is gone"));
     fake.state().created += 1000;
     assert!(saved.check(&reader(&fake)).is_err());
