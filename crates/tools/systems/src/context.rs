@@ -9,32 +9,33 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use milepost_client::{Cluster, Stop};
 use milepost_http::{Authorities, Identity, Tls};
 use milepost_model::Timestamp;
-use milepost_positions::{Address, Problem};
-
-use crate::Opened;
+use milepost_positions::{Adapter, Address, Problem};
 
 /// The largest file with a token, a key or certificates.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// Connects to these brokers; without any, to the cluster that the user has named elsewhere. `None` if there is none.
+/// An adapter, or why the settings allow none.
+pub type Opened = Result<Box<dyn Adapter>, Problem>;
+
+/// Connects to the given brokers, or without them to the cluster that the user has named elsewhere. Returns `None` if no cluster is named.
 pub type ConnectKafka = dyn Fn(Option<&str>) -> Result<Option<Cluster>, Problem> + Send + Sync;
 
 /// The surroundings of an adapter. It has no `Debug`, because it holds secrets.
 #[derive(Clone)]
 pub struct Context {
-    /// The settings of this system in the profile, without its name and the dot.
+    /// The settings of this system in the profile. The keys lack the prefix with the system's name, so `nats.creds` is `creds`.
     pub settings: BTreeMap<String, String>,
     /// The environment variables.
     pub variables: BTreeMap<String, String>,
-    /// The longest time for one request, and the time in which it is repeated.
+    /// The longest time for one request, and also the time within which a request is repeated.
     pub timeout: Duration,
-    /// Set by a signal.
+    /// The flag that a signal sets.
     pub stop: Stop,
-    /// See [`Context::kafka`].
+    /// The way to a Kafka cluster; see [`Context::kafka`].
     pub connect_kafka: Arc<ConnectKafka>,
     /// The other addresses of the profile and the command line. Only plans read them, so that a look depends on one system.
     pub related: Vec<Address>,
-    /// Opens any address with its own settings. Never give it a host that a server has named: it would get the user's login.
+    /// Opens any address with its own settings. Never pass a host that a server has named, because that host would get the user's login.
     pub open: Arc<dyn Fn(&Address) -> Opened + Send + Sync>,
 }
 
@@ -60,23 +61,28 @@ impl Context {
         Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
     }
 
-    /// An environment variable, unless it is empty.
+    /// Returns an environment variable. An empty variable counts as not set.
     #[must_use]
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.variables.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
-    /// A value from the option of the address, the setting of the profile, or the variable, in this order.
+    /// Returns the option `name` of the address, else the setting `name` of the profile, else the environment variable.
     #[must_use]
     pub fn value<'a>(&'a self, address: &'a Address, name: &str, variable: Option<&str>) -> Option<&'a str> {
-        let setting = || self.settings.get(name).map(String::as_str);
-        address.option(name).or_else(setting).or_else(|| self.variable(variable?))
+        if let Some(option) = address.option(name) {
+            return Some(option);
+        }
+        if let Some(setting) = self.settings.get(name) {
+            return Some(setting);
+        }
+        self.variable(variable?)
     }
 
-    /// The content of the file whose path is such a value.
+    /// Reads the file whose path [`Context::value`] gives for `name`. Returns `None` if no path is set.
     ///
     /// # Errors
-    /// If it cannot be read, or is too large.
+    /// If the file cannot be read, or is too large.
     pub fn file(
         &self,
         address: &Address,
@@ -84,43 +90,51 @@ impl Context {
         variable: Option<&str>,
     ) -> Result<Option<Vec<u8>>, Problem> {
         let Some(path) = self.value(address, name, variable) else { return Ok(None) };
+
+        // One byte beyond the limit is enough to tell that the file is too large.
         let mut bytes = Vec::new();
-        let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-        match read {
+        let result = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+        match result {
             Ok(size) if size as u64 <= FILE_BYTES_MAX => Ok(Some(bytes)),
             Ok(_) => Err(Problem::invalid(format!("{name}: {path} has more than {FILE_BYTES_MAX} bytes"))),
-            // The value is not repeated: it may be the secret instead of its path.
+            // The message leaves the path out, because the user may have given the secret itself instead of a path.
             Err(error) => Err(Problem::invalid(format!("cannot read the file that {name} names: {error}"))),
         }
     }
 
-    /// The PEM files that the values `ca`, `cert` and `key` name. `variables` are the system's usual ones for these three.
+    /// Reads the PEM files that the values `ca`, `cert` and `key` name. `variables` are the system's usual variables for these three.
     ///
     /// # Errors
     /// If a file cannot be read or used.
     pub fn tls(&self, address: &Address, variables: [Option<&str>; 3]) -> Result<Tls, Problem> {
+        let [ca_variable, cert_variable, key_variable] = variables;
         let authorities =
-            self.file(address, "ca", variables[0])?.map_or(Authorities::System, Authorities::Pem);
-        let identity =
-            match (self.file(address, "cert", variables[1])?, self.file(address, "key", variables[2])?) {
-                (Some(certificates), key) => {
-                    Some(Identity { key: key.unwrap_or_else(|| certificates.clone()), certificates })
-                }
-                (None, Some(_)) => return Err(Problem::invalid("key is set without cert; set both")),
-                (None, None) => None,
-            };
+            self.file(address, "ca", ca_variable)?.map_or(Authorities::System, Authorities::Pem);
+        let certificates = self.file(address, "cert", cert_variable)?;
+        let key = self.file(address, "key", key_variable)?;
+
+        let identity = match (certificates, key) {
+            (Some(certificates), Some(key)) => Some(Identity { key, certificates }),
+            // One PEM file may have both the certificates and the key.
+            (Some(certificates), None) => Some(Identity { key: certificates.clone(), certificates }),
+            (None, Some(_)) => return Err(Problem::invalid("key is set without cert; set both")),
+            (None, None) => None,
+        };
         let tls = Tls { authorities, identity };
-        if tls.identity.is_some() || matches!(tls.authorities, Authorities::Pem(_)) {
+
+        // The user's files are tried at once, so that an unusable file is an invalid setting, and not a failed connection.
+        let has_own_files = tls.identity.is_some() || matches!(tls.authorities, Authorities::Pem(_));
+        if has_own_files {
             tls.client_config().map_err(|error| Problem::invalid(format!("ca, cert or key: {error}")))?;
         }
         Ok(tls)
     }
 
-    /// Connects to the Kafka cluster that belongs to an address: that of its option `bootstrap`, of a `kafka://` address beside it, of the
-    /// profile, or of the environment. `None` if the user has named none.
+    /// Connects to the Kafka cluster that belongs to an address. The brokers come from the address's option `bootstrap`, a `kafka://`
+    /// address beside it, the profile, or the environment, in this order. Returns `None` if the user has named no cluster.
     ///
     /// # Errors
-    /// If it cannot be reached.
+    /// If the cluster cannot be reached.
     pub fn kafka(&self, address: &Address) -> Result<Option<Cluster>, Problem> {
         (self.connect_kafka)(address.option("bootstrap"))
     }

@@ -32,8 +32,8 @@ mod system;
 #[cfg(feature = "zookeeper")]
 mod zookeeper;
 
-pub use context::{ConnectKafka, Context};
-pub use system::{Moves, Opened, System};
+pub use context::{ConnectKafka, Context, Opened};
+pub use system::{Moves, System};
 
 /// The systems of this build.
 pub const SYSTEMS: &[&System] = &[
@@ -54,8 +54,9 @@ pub const SYSTEMS: &[&System] = &[
     &flink::SYSTEM,
 ];
 
-/// Whether `other` has a position beyond the end that `listing` shows. Both were read at the same time, so that proves something only
-/// once `listing` was read again.
+/// Whether `other` has a position beyond the end that `listing` shows, such as a connector's offset beyond the end of a database's WAL.
+///
+/// Both were read at the same time, so the end may only be out of date. The caller must read `listing` again before it trusts that end.
 #[must_use]
 #[cfg_attr(
     not(feature = "connect"),

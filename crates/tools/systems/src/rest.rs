@@ -17,9 +17,9 @@ use self::login::Login;
 use crate::Context;
 use crate::retry::{Attempt, Retries};
 
-/// The options of such an address. `redirects` has further hosts, separated by commas, that may get the login.
+/// The options of an HTTP address. `redirects` has further hosts, separated by commas, that may get the login.
 pub(crate) const OPTIONS: [&str; 4] = ["ca", "cert", "key", "redirects"];
-/// The settings of such a system.
+/// The settings that a profile may have for a system with an HTTP interface.
 pub(crate) const SETTINGS: &[&str] =
     &["ca", "cert", "key", "redirects", "user", "password", "token", "token-file"];
 
@@ -27,14 +27,21 @@ const ANSWER_BYTES_MAX: u64 = 64 << 20;
 const REDIRECTS_MAX: usize = 5;
 /// How much of a server's explanation an error repeats.
 const REASON_CHARS_MAX: usize = 300;
-/// The statuses of a proxy without its server, and of a server that starts or stops.
+/// The statuses of a proxy that cannot reach its server, and of a server that starts or stops.
 const UNAVAILABLE: [u16; 3] = [502, 503, 504];
 const TOO_MANY_REQUESTS: u16 = 429;
 
-/// Why there is no answer.
+/// Whether a request changes anything. The method does not tell, because some systems read with POST.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Read,
+    Write,
+}
+
+/// Why a request got no answer.
 struct Failure {
     problem: Problem,
-    /// Whether that can pass in a moment. The server may have carried the request out.
+    /// Whether the cause can pass in a moment. The server may then have carried the request out.
     is_transient: bool,
 }
 
@@ -48,11 +55,11 @@ impl From<Problem> for Failure {
 pub(crate) struct Rest {
     client: Client,
     scheme: &'static str,
-    /// With their ports.
+    /// The hosts of the address, with their ports.
     hosts: Vec<String>,
-    /// The index of the host that answered last. A request begins there, so that a dead host costs one timeout.
+    /// The index of the host that answered last. A request begins there, so that a dead host costs only one timeout.
     current: AtomicUsize,
-    /// The hosts that may get the login, if there is one. An entry without a port covers all ports.
+    /// The hosts to which a redirect may take the login. `None` if there is no login to protect.
     trusted: Option<Vec<String>>,
     login: Login,
     retries: Retries,
@@ -61,6 +68,8 @@ pub(crate) struct Rest {
 }
 
 impl Rest {
+    /// Prepares the access to the hosts of an address, without connecting.
+    ///
     /// The login comes from the profile, or from the variables `PREFIX_TOKEN`, `PREFIX_USER` and `PREFIX_PASSWORD`.
     pub(crate) fn new(
         address: &Address,
@@ -75,23 +84,27 @@ impl Rest {
                 address.scheme
             )));
         }
+
         let is_encrypted = address.scheme.ends_with("https");
-        let mut for_tls = ["ca", "cert", "key"].into_iter().filter(|name| address.option(name).is_some());
-        if !is_encrypted && let Some(name) = for_tls.next() {
+        let tls_option = ["ca", "cert", "key"].into_iter().find(|name| address.option(name).is_some());
+        if !is_encrypted && let Some(name) = tls_option {
             let scheme = &address.scheme;
             return Err(Problem::invalid(format!(
                 "the option {name} is for TLS, which {scheme}:// does not use; write {scheme}s://"
             )));
         }
-        let (tls, login) = (context.tls(address, [None; 3])?, Login::new(address, context, prefix)?);
-        let allowed =
-            context.value(address, "redirects", None).into_iter().flat_map(|hosts| hosts.split(','));
-        let named = hosts.iter().map(String::as_str).chain(allowed);
+        let tls = context.tls(address, [None; 3])?;
+        let login = Login::new(address, context, prefix)?;
+
+        // A client certificate is a login too.
         let has_login = login.header().is_some() || (is_encrypted && tls.identity.is_some());
+        let redirects = context.value(address, "redirects", None);
+        let trusted = if has_login { Some(trusted_hosts(&hosts, redirects)) } else { None };
+
         Ok(Self {
             client: Client::new(tls, context.timeout, ANSWER_BYTES_MAX),
             scheme: if is_encrypted { "https" } else { "http" },
-            trusted: has_login.then(|| named.map(|host| host.trim().to_ascii_lowercase()).collect()),
+            trusted,
             hosts,
             current: AtomicUsize::new(0),
             login,
@@ -105,148 +118,199 @@ impl Rest {
         self.ask("GET", path)
     }
 
-    /// Sends a request that changes nothing, and reads its answer. An empty answer counts as `null`.
+    /// Sends a request that changes nothing, and parses its answer. An empty answer counts as `null`.
     pub(crate) fn ask<T: DeserializeOwned>(&self, method: &str, path: &str) -> Result<T, Problem> {
-        let body = success(method, path, self.send(method, path, None, true)?)?;
-        // The parser's message could quote a secret in the answer.
-        serde_json::from_slice(if body.is_empty() { b"null" } else { &body }).map_err(|error| {
-            let (line, column) = (error.line(), error.column());
+        let response = self.send(method, path, None, Access::Read)?;
+        let body = body_or_problem(method, path, response)?;
+        let json: &[u8] = if body.is_empty() { b"null" } else { &body };
+
+        // The parser's message is left out, because it could quote a secret in the answer.
+        serde_json::from_slice(json).map_err(|error| {
             Problem::other(format!(
-                "the answer to {method} {path} is not the expected JSON (line {line}, column {column}); check the port and the scheme"
+                "the answer to {method} {path} is not the expected JSON (line {}, column {}); check the port and the scheme",
+                error.line(),
+                error.column()
             ))
         })
     }
 
-    /// Reads a path whose content is not JSON.
+    /// Reads a path whose content is not JSON, and returns the whole response.
     #[cfg(feature = "pulsar")]
     pub(crate) fn get_raw(&self, path: &str) -> Result<Response, Problem> {
-        let mut response = self.send("GET", path, None, true)?;
-        let (status, headers) = (response.status, std::mem::take(&mut response.headers));
-        Ok(Response { status, headers, body: success("GET", path, response)? })
+        let mut response = self.send("GET", path, None, Access::Read)?;
+        let status = response.status;
+        let headers = std::mem::take(&mut response.headers);
+        let body = body_or_problem("GET", path, response)?;
+        Ok(Response { status, headers, body })
     }
 
-    /// Sends a request that changes something. It is repeated only if the server has refused it.
+    /// Sends a request that changes something. It is repeated only if the server has clearly refused it.
     pub(crate) fn change(&self, method: &str, path: &str, body: Option<&Value>) -> Result<(), Problem> {
-        success(method, path, self.send(method, path, body, false)?).map(drop)
+        let response = self.send(method, path, body, Access::Write)?;
+        body_or_problem(method, path, response)?;
+        Ok(())
     }
 
+    /// Sends a request, and repeats it while that is harmless and may help. A response with any status is a result.
     fn send(
         &self,
         method: &str,
         path: &str,
         body: Option<&Value>,
-        is_read: bool,
+        access: Access,
     ) -> Result<Response, Problem> {
         let body = body.map(|body| body.to_string().into_bytes());
+        let is_read = access == Access::Read;
+
         self.retries.run(|| {
-            let answer = self.send_once(method, path, body.as_deref());
-            let may_repeat = match &answer {
-                Ok(Response { status, .. })
-                    if *status == TOO_MANY_REQUESTS || Some(*status) == self.busy_status =>
-                {
-                    true
+            let response = match self.send_to_any_host(method, path, body.as_deref()) {
+                Ok(response) => response,
+                Err(failure) => {
+                    return Attempt::again_if(is_read && failure.is_transient, Err(failure.problem));
                 }
-                // A proxy also answers like this if it has lost its server after the request.
-                Ok(Response { status, .. }) => is_read && UNAVAILABLE.contains(status),
-                Err(failure) => is_read && failure.is_transient,
             };
-            let answer = answer.map_err(|failure| failure.problem);
-            match answer.as_ref().ok().and_then(Response::retry_after) {
-                Some(pause) if may_repeat => Attempt::After(answer, pause),
-                _ => Attempt::again_if(may_repeat, answer),
+
+            // After a refusal, the server has not carried the request out, so even a write may be repeated.
+            let is_refused =
+                response.status == TOO_MANY_REQUESTS || Some(response.status) == self.busy_status;
+            // A proxy also gives these statuses if it has lost its server after the request, so only a read may be repeated.
+            let is_unavailable = UNAVAILABLE.contains(&response.status);
+            let may_repeat = is_refused || (is_read && is_unavailable);
+            if !may_repeat {
+                return Attempt::Done(Ok(response));
+            }
+
+            match response.retry_after() {
+                Some(pause) => Attempt::After(Ok(response), pause),
+                None => Attempt::Again(Ok(response)),
             }
         })
     }
 
-    /// Sends a request to the first host that answers, and follows its redirects. Any other status is an answer.
-    fn send_once(&self, method: &str, path: &str, body: Option<&[u8]>) -> Result<Response, Failure> {
-        let (first, count) = (self.current.load(Ordering::Relaxed), self.hosts.len());
-        let (mut failures, mut is_transient) = (Vec::new(), false);
-        for tried in 0..count {
-            let (index, is_last) = ((first + tried) % count, tried + 1 == count);
-            let url = format!("{}://{}{path}", self.scheme, self.hosts[index]);
-            // A change goes only to a host that has answered a read, so that it is never sent twice.
-            let is_probe = method != "GET" && !is_last;
-            let answer = match is_probe {
-                true => self.exchange("GET", &url, None),
-                false => self.follow(method, url.clone(), body),
+    /// Sends a request to the first host that is available, and follows its redirects.
+    fn send_to_any_host(&self, method: &str, path: &str, body: Option<&[u8]>) -> Result<Response, Failure> {
+        let first = self.current.load(Ordering::Relaxed);
+        let host_count = self.hosts.len();
+        let mut messages = Vec::new();
+        let mut is_transient = false;
+
+        for tried in 0..host_count {
+            let index = (first + tried) % host_count;
+            let host = &self.hosts[index];
+            let is_last_host = tried + 1 == host_count;
+            let url = format!("{}://{host}{path}", self.scheme);
+
+            // A change must never go to two hosts. So while other hosts are left, a GET first tests whether this host answers.
+            let needs_test = method != "GET" && !is_last_host;
+            let answer = if needs_test {
+                self.send_with_login("GET", &url, None)
+            } else {
+                self.send_following_redirects(method, url.clone(), body)
             };
+
             match answer {
                 Err(failure) if failure.problem.cause == Cause::Unreachable => {
                     is_transient |= failure.is_transient;
-                    failures.push(failure.problem.message);
+                    messages.push(failure.problem.message);
                 }
-                Ok(Response { status, .. }) if !is_last && UNAVAILABLE.contains(&status) => {
+                // Another host may be available. From the last host, such a status is the answer.
+                Ok(Response { status, .. }) if !is_last_host && UNAVAILABLE.contains(&status) => {
                     is_transient = true;
-                    failures.push(format!("{} answered with the status {status}", self.hosts[index]));
+                    messages.push(format!("{host} answered with the status {status}"));
                 }
                 answer => {
                     self.current.store(index, Ordering::Relaxed);
-                    return if is_probe { self.follow(method, url, body) } else { answer };
+                    return if needs_test {
+                        self.send_following_redirects(method, url, body)
+                    } else {
+                        answer
+                    };
                 }
             }
         }
-        Err(Failure { problem: Problem::unreachable(failures.join("; ")), is_transient })
+        Err(Failure { problem: Problem::unreachable(messages.join("; ")), is_transient })
     }
 
-    fn follow(&self, method: &str, mut url: String, body: Option<&[u8]>) -> Result<Response, Failure> {
+    /// Sends a request, and follows the redirects that keep its method and its body: 307 and 308.
+    fn send_following_redirects(
+        &self,
+        method: &str,
+        mut url: String,
+        body: Option<&[u8]>,
+    ) -> Result<Response, Failure> {
         for _ in 0..=REDIRECTS_MAX {
-            let response = self.exchange(method, &url, body)?;
-            match response.header("location").filter(|_| matches!(response.status, 307 | 308)) {
-                Some(location) => url = self.redirected(&url, location)?,
-                None => return Ok(response),
+            let response = self.send_with_login(method, &url, body)?;
+            let is_redirect = matches!(response.status, 307 | 308);
+            match response.header("location") {
+                Some(location) if is_redirect => url = self.redirect_target(&url, location)?,
+                _ => return Ok(response),
             }
         }
         Err(Problem::other(format!("the server redirected a request more than {REDIRECTS_MAX} times")).into())
     }
 
-    fn exchange(&self, method: &str, url: &str, body: Option<&[u8]>) -> Result<Response, Failure> {
-        let send = |authorization: Option<&str>| {
-            let mut headers = vec![("accept", "application/json"), ("content-type", "application/json")];
-            headers.extend(authorization.map(|value| ("authorization", value)));
-            self.client.send(method, url, &headers, body).map_err(|error| match error {
-                HttpError::Authorities(_) => Problem::invalid(error.to_string()).into(),
-                HttpError::Unreachable { .. } | HttpError::Refused { .. } => Failure {
-                    problem: Problem::unreachable(error.to_string()),
-                    is_transient: error.is_cut_off(),
-                },
-            })
-        };
-        let used = self.login.header();
-        let mut response = send(used.as_deref())?;
+    /// Sends a request with the login, and removes the login from the body of an error.
+    fn send_with_login(&self, method: &str, url: &str, body: Option<&[u8]>) -> Result<Response, Failure> {
+        let authorization = self.login.header();
+        let mut response = self.send_once(method, url, body, authorization.as_deref())?;
+
+        // The token may have expired, and its file may have a new token by now.
         if response.status == 401
-            && let Some(renewed) = self.login.renewed().filter(|renewed| Some(renewed) != used.as_ref())
+            && let Some(renewed) = self.login.reload_token()
+            && authorization.as_ref() != Some(&renewed)
         {
-            response = send(Some(&renewed))?;
+            response = self.send_once(method, url, body, Some(&renewed))?;
         }
+
         if response.status >= 400 {
-            response.body = self.login.hidden_in(&response.body);
+            response.body = self.login.redact(&response.body);
         }
         Ok(response)
     }
 
-    /// The URL that a redirect leads to. It may not drop the encryption, or take the login to a server that the user has not named.
-    fn redirected(&self, url: &str, location: &str) -> Result<String, Problem> {
+    fn send_once(
+        &self,
+        method: &str,
+        url: &str,
+        body: Option<&[u8]>,
+        authorization: Option<&str>,
+    ) -> Result<Response, Failure> {
+        let mut headers = vec![("accept", "application/json"), ("content-type", "application/json")];
+        if let Some(value) = authorization {
+            headers.push(("authorization", value));
+        }
+
+        self.client.send(method, url, &headers, body).map_err(|error| match error {
+            HttpError::Authorities(_) => Problem::invalid(error.to_string()).into(),
+            HttpError::Unreachable { .. } | HttpError::Refused { .. } => {
+                Failure { problem: Problem::unreachable(error.to_string()), is_transient: error.is_cut_off() }
+            }
+        })
+    }
+
+    /// Returns the URL to which a redirect from `url` leads.
+    /// It refuses a redirect that changes the scheme, or takes the login to a server that the user has not named.
+    fn redirect_target(&self, url: &str, location: &str) -> Result<String, Problem> {
         let scheme = self.scheme;
-        if let Some(authority) = authority(scheme, url).filter(|_| location.starts_with('/'))
-            && !location.starts_with("//")
-        {
+
+        // A plain path stays on the same server. A location that begins with two slashes names another server.
+        let is_path = location.starts_with('/') && !location.starts_with("//");
+        if is_path && let Some(authority) = authority(scheme, url) {
             return Ok(format!("{scheme}://{authority}{location}"));
         }
+
         let Some(authority) = authority(scheme, location).map(str::to_ascii_lowercase) else {
             return Err(Problem::other(format!(
                 "the server redirects to an address that is not {scheme}://HOST; check the scheme and the port"
             )));
         };
         let (host, port) = split_port(&authority);
-        let port = port.unwrap_or(if scheme == "https" { "443" } else { "80" });
-        let covers = |trusted: &String| {
-            let (name, only_port) = split_port(trusted);
-            let domain = name.strip_prefix('*').filter(|domain| domain.starts_with('.'));
-            domain.map_or(name == host, |domain| host.ends_with(domain))
-                && only_port.is_none_or(|only| only == port)
-        };
-        if self.trusted.as_ref().is_some_and(|trusted| !trusted.iter().any(covers)) {
+        let default_port = if scheme == "https" { "443" } else { "80" };
+        let port = port.unwrap_or(default_port);
+
+        if let Some(trusted) = &self.trusted
+            && !trusted.iter().any(|pattern| matches_host(pattern, host, port))
+        {
             return Err(Problem::denied(format!(
                 "the server redirects to {authority}, which would get the login; allow that with the option redirects={host}"
             )));
@@ -255,36 +319,66 @@ impl Rest {
     }
 }
 
-/// The host and the port of a URL with this scheme, unless it has a user or a character that parsers may read differently.
+/// Returns the hosts of an address and the hosts of its option `redirects`, in lower case.
+fn trusted_hosts(hosts: &[String], redirects: Option<&str>) -> Vec<String> {
+    let mut trusted: Vec<&str> = hosts.iter().map(String::as_str).collect();
+    if let Some(redirects) = redirects {
+        trusted.extend(redirects.split(','));
+    }
+    trusted.into_iter().map(|host| host.trim().to_ascii_lowercase()).collect()
+}
+
+/// Whether a pattern such as `broker:8080` or `*.pulsar.svc` covers a host and a port. A pattern without a port covers all ports.
+fn matches_host(pattern: &str, host: &str, port: &str) -> bool {
+    let (name, required_port) = split_port(pattern);
+    let matches_name = match name.strip_prefix('*') {
+        Some(domain) if domain.starts_with('.') => host.ends_with(domain),
+        _ => name == host,
+    };
+    matches_name && required_port.is_none_or(|required| required == port)
+}
+
+/// Returns the `HOST[:PORT]` of a URL with this scheme.
+/// Returns `None` for another scheme, for a user, and for any character that parsers may read differently.
 fn authority<'a>(scheme: &str, url: &'a str) -> Option<&'a str> {
-    let authority = url.strip_prefix(scheme)?.strip_prefix("://")?.split(['/', '?', '#']).next()?;
-    let is_plain = authority.chars().all(|one| one.is_ascii_alphanumeric() || "-_.:[]".contains(one));
-    (is_plain && !authority.is_empty()).then_some(authority)
+    let rest = url.strip_prefix(scheme)?.strip_prefix("://")?;
+    let authority = rest.split(['/', '?', '#']).next()?;
+
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_.:[]".contains(character);
+    if authority.is_empty() || !authority.chars().all(is_plain) {
+        return None;
+    }
+    Some(authority)
 }
 
+/// Splits `HOST[:PORT]`. The colons within the brackets of an IPv6 address do not begin a port.
 fn split_port(host: &str) -> (&str, Option<&str>) {
-    let split = host.rsplit_once(':').filter(|_| !host.ends_with(']'));
-    split.map_or((host, None), |(name, port)| (name, Some(port)))
+    match host.rsplit_once(':') {
+        Some((name, port)) if !host.ends_with(']') => (name, Some(port)),
+        _ => (host, None),
+    }
 }
 
-/// The content of a successful answer, or the problem with the server's explanation.
-pub(crate) fn success(method: &str, path: &str, response: Response) -> Result<Vec<u8>, Problem> {
+/// Returns the body of a successful response. Any other response becomes a problem with the server's explanation.
+fn body_or_problem(method: &str, path: &str, response: Response) -> Result<Vec<u8>, Problem> {
     if (200..300).contains(&response.status) {
         return Ok(response.body);
     }
+
+    let mut message = format!("{method} {path} got the status {}", response.status);
     let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let reason = ["message", "reason"].iter().find_map(|field| answer[field].as_str()?.trim().lines().next());
-    let reason = reason.map_or_else(String::new, |reason| {
-        let shown = reason.chars().filter(|one| !one.is_control()).take(REASON_CHARS_MAX);
-        format!(": {}", shown.collect::<String>())
-    });
-    let words = format!("{method} {path} got the status {}{reason}", response.status);
+    if let Some(reason) = reason {
+        message.push_str(": ");
+        message.extend(reason.chars().filter(|character| !character.is_control()).take(REASON_CHARS_MAX));
+    }
+
     Err(match response.status {
-        401 | 403 => Problem::denied(format!("{words}; check the login and its rights")),
-        // A page of a proxy or of another program does not show that a reader is gone.
-        404 if answer.is_object() => Problem::not_found(words),
-        300..=399 | 404 => Problem::other(format!("{words}; check the port and the scheme")),
-        status if UNAVAILABLE.contains(&status) => Problem::unreachable(words),
-        _ => Problem::other(words),
+        401 | 403 => Problem::denied(format!("{message}; check the login and its rights")),
+        // Only the system's own JSON shows that something is gone. The page of a proxy or of another program does not.
+        404 if answer.is_object() => Problem::not_found(message),
+        300..=399 | 404 => Problem::other(format!("{message}; check the port and the scheme")),
+        status if UNAVAILABLE.contains(&status) => Problem::unreachable(message),
+        _ => Problem::other(message),
     })
 }

@@ -1,7 +1,8 @@
 //! The one policy of retries for all adapters.
 //!
-//! A request is repeated if its failure can pass and a second request does no harm: it reads, its condition holds only once, or the
-//! server has clearly refused it. A server that accepts no connection fails at once, because its address is usually wrong.
+//! A request is repeated if the cause of its failure can pass and a second request does no harm: the request only reads, it has a
+//! condition that holds only once, or the server has clearly refused it. A server that accepts no connection fails at once, because
+//! its address is usually wrong.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,8 +20,9 @@ const SIGNAL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The outcome of one attempt.
 pub(crate) enum Attempt<T> {
+    /// The outcome is final, whether it is a success or not.
     Done(T),
-    /// It is the result only if no time is left for another attempt.
+    /// Another attempt may help. This outcome is the result only if no time is left for that.
     Again(T),
     /// As `Again`, but the server has asked for at least this pause.
     #[cfg(any(feature = "connect", feature = "pulsar"))]
@@ -38,7 +40,8 @@ impl<T> Attempt<T> {
 pub(crate) struct Retries {
     timeout: Duration,
     stop: Stop,
-    /// Whether the last request has used up its time. Otherwise each of a thousand readers would cost a timeout.
+    /// Whether the last request has used up its time. Later requests then get one attempt each, until one of them is done.
+    /// Otherwise a dead server would cost a whole timeout for each of a thousand readers.
     has_given_up: Arc<AtomicBool>,
 }
 
@@ -47,29 +50,33 @@ impl Retries {
         Self { timeout: context.timeout, stop: context.stop.clone(), has_given_up: Arc::default() }
     }
 
-    /// Makes at least one attempt, and begins no further one after the timeout or a signal.
+    /// Makes at least one attempt, and begins no further attempt after the timeout or a signal.
     pub(crate) fn run<T>(&self, mut attempt: impl FnMut() -> Attempt<T>) -> T {
-        let (begun, mut pause) = (Instant::now(), PAUSE_MIN);
-        let is_hopeless = self.has_given_up.load(Ordering::Relaxed);
+        let begun = Instant::now();
+        let had_given_up = self.has_given_up.load(Ordering::Relaxed);
+        let mut backoff = PAUSE_MIN;
         loop {
-            let (outcome, wait) = match attempt() {
-                Attempt::Again(outcome) => (outcome, pause),
+            let (outcome, pause) = match attempt() {
+                Attempt::Again(outcome) => (outcome, backoff),
                 #[cfg(any(feature = "connect", feature = "pulsar"))]
-                Attempt::After(outcome, asked) => (outcome, pause.max(asked)),
+                Attempt::After(outcome, requested) => (outcome, backoff.max(requested)),
                 Attempt::Done(outcome) => {
                     self.has_given_up.store(false, Ordering::Relaxed);
                     return outcome;
                 }
             };
-            if is_hopeless || begun.elapsed().saturating_add(wait) >= self.timeout || !self.wait(wait) {
+
+            let has_time = !had_given_up && begun.elapsed().saturating_add(pause) < self.timeout;
+            if has_time && self.wait(pause) {
+                backoff = PAUSE_MAX.min(backoff * 2);
+            } else {
                 self.has_given_up.store(true, Ordering::Relaxed);
                 return outcome;
             }
-            pause = PAUSE_MAX.min(pause * 2);
         }
     }
 
-    /// Returns `false` as soon as there is a signal.
+    /// Sleeps for this time and returns `true`, or returns `false` as soon as there is a signal.
     pub(crate) fn wait(&self, time: Duration) -> bool {
         let begun = Instant::now();
         while !self.stop.is_set() {

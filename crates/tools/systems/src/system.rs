@@ -1,17 +1,14 @@
 //! What shared code knows about a system.
 
 use milepost_positions::rules::Rule;
-use milepost_positions::{Adapter, Address, Problem, Reader};
+use milepost_positions::{Address, Problem, Reader};
 
-use crate::{Context, SYSTEMS};
-
-/// An adapter, or why the settings allow none.
-pub type Opened = Result<Box<dyn Adapter>, Problem>;
+use crate::{Context, Opened, SYSTEMS};
 
 /// How the readers of a system get other positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moves {
-    /// By `group reset`. The words name its targets for people, each between backticks.
+    /// `group reset` moves them. The text names the possible targets for people, each between backticks.
     Reset(&'static str),
     /// As `Reset`. The system only stores the positions for their reader, so `group delete-offsets` and `group copy` work too.
     Stored(&'static str),
@@ -19,7 +16,7 @@ pub enum Moves {
     Copy,
 }
 
-/// A system.
+/// The description of a system, such as Pulsar: its addresses, settings, rules and adapter.
 #[derive(Debug)]
 pub struct System {
     /// Its name in JSON and labels, and the first word of its settings in a profile.
@@ -28,7 +25,7 @@ pub struct System {
     pub schemes: &'static [&'static str],
     /// The parts of the path of a reader, in upper case. Empty if an address is the path of a file.
     pub path: &'static [&'static str],
-    /// Whether an address may have a user. Elsewhere, people put tokens there.
+    /// Whether an address may have a user. In the other systems, people put tokens in that place, and an address must hold no secret.
     pub has_user: bool,
     /// The options of an address. None of them is secret.
     pub options: &'static [&'static str],
@@ -45,40 +42,51 @@ pub struct System {
 }
 
 impl System {
-    /// The system of a text that begins with a known scheme.
+    /// Returns the system of a text that begins with a known scheme.
     #[must_use]
+    #[deprecated(note = "RENAME for_text")]
     pub fn of_text(text: &str) -> Option<&'static Self> {
-        Self::of_scheme(&Address::scheme_of(text)?)
+        Self::for_scheme(&Address::scheme_of(text)?)
     }
 
-    fn of_scheme(scheme: &str) -> Option<&'static Self> {
+    fn for_scheme(scheme: &str) -> Option<&'static Self> {
         SYSTEMS.iter().copied().find(|system| system.schemes.contains(&scheme))
     }
 
-    /// The system of an address.
+    /// Returns the system of an address, and checks the address for that system.
     ///
     /// # Errors
-    /// If this build has none, or the address is not valid for it.
+    /// If this build has no such system, or the address is not valid for it.
+    #[deprecated(note = "RENAME for_address")]
     pub fn of(address: &Address) -> Result<&'static Self, Problem> {
-        let system = Self::of_scheme(&address.scheme).ok_or_else(|| {
+        let Some(system) = Self::for_scheme(&address.scheme) else {
             let known: Vec<&str> = SYSTEMS.iter().flat_map(|system| system.schemes).copied().collect();
-            Problem::invalid(format!("unknown scheme {}://; use one of {}", address.scheme, known.join(", ")))
-        })?;
-        system.check(address).map(|()| system)
+            return Err(Problem::invalid(format!(
+                "unknown scheme {}://; use one of {}",
+                address.scheme,
+                known.join(", ")
+            )));
+        };
+        system.check(address)?;
+        Ok(system)
     }
 
-    /// Gives an address the usual name of its scheme, so that snapshots and histories know it under both.
+    /// Replaces a synonym of a scheme with the usual name, as `postgresql` with `postgres`, so that snapshots and histories know a
+    /// reader under both.
     #[must_use]
-    pub fn normalised(&self, address: Address) -> Address {
-        let is_plain = |scheme: &str| !scheme.contains('+');
-        match self.schemes.iter().find(|scheme| is_plain(scheme) && is_plain(&address.scheme)) {
-            Some(scheme) => Address { scheme: (*scheme).to_owned(), ..address },
-            None => address,
+    pub fn normalised(&self, mut address: Address) -> Address {
+        // A scheme with a plus sign chooses a transport, and is no synonym.
+        if !address.scheme.contains('+')
+            && let Some(usual) = self.schemes.iter().find(|scheme| !scheme.contains('+'))
+        {
+            (*usual).clone_into(&mut address.scheme);
         }
+        address
     }
 
-    /// The form of the address of a reader.
+    /// Returns the form of a reader's address for messages, such as `nats://HOST/STREAM/CONSUMER`.
     #[must_use]
+    #[deprecated(note = "RENAME address_form")]
     pub fn form(&self, scheme: &str) -> String {
         match self.path {
             [] => format!("{scheme}:///PATH"),
@@ -86,20 +94,20 @@ impl System {
         }
     }
 
-    /// Whether an address names one reader, and not all below it.
+    /// Whether an address names a single reader. A shorter address names all readers below it.
     #[must_use]
+    #[deprecated(note = "RENAME names_one_reader")]
     pub fn names_one(&self, address: &Address) -> bool {
         address.path.len() >= self.path.len()
     }
 
-    /// Refuses what the system does not know. The error repeats no value, because it may be a secret.
+    /// Refuses a user, an option or a path that the system does not know. The error repeats no value, because that may be a secret.
     ///
     /// # Errors
     /// The first wrong part.
     pub fn check(&self, address: &Address) -> Result<(), Problem> {
         let invalid =
             |why: String| Err(Problem::invalid(format!("invalid {}:// address: {why}", address.scheme)));
-        let form = self.form(&address.scheme);
         if address.user.is_some() && !self.has_user {
             return invalid(
                 "it has a user or a token; put the login into a profile, or into the system's usual variable"
@@ -112,7 +120,9 @@ impl System {
                 known => format!("unknown option {name:?}; use {}", known.join(", ")),
             });
         }
+        // The path of a file may have any length.
         if !self.path.is_empty() && address.path.len() > self.path.len() {
+            let form = self.form(&address.scheme);
             return invalid(format!("the path is too long; expected {form}, with %2F for a slash in a name"));
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! The Kafka sources in Flink's checkpoints and savepoints. They are only read: to write them is the job of Flink's State Processor API.
+//! The Kafka sources in Flink's checkpoints and savepoints. milepost only reads them; writing is the job of Flink's State Processor API.
 
 mod folder;
 pub mod format;
@@ -39,6 +39,7 @@ pub(crate) const SYSTEM: System = System {
 };
 
 fn open(address: &Address, context: &Context) -> Opened {
+    // The parser takes the first part of `flink://./PATH` for a host.
     let mut path = match address.hosts.as_str() {
         "" if !address.path.is_empty() => PathBuf::from("/"),
         "." | ".." => PathBuf::from(&address.hosts),
@@ -62,11 +63,16 @@ struct Flink {
 impl Adapter for Flink {
     fn read(&mut self, effort: Effort) -> Result<Listing, Problem> {
         let checkpoint = folder::read(&self.path)?;
-        let (mut listing, mut facts) = reader::listing(&self.address, &checkpoint, self.context.now())?;
+        let (mut listing, mut facts) = reader::build_listing(&self.address, &checkpoint, self.context.now())?;
+
         logs::add_logs(&mut listing, &mut self.cluster, &self.context, effort);
-        if let (Some(group), Some(cluster)) = (self.address.option("group"), &mut self.cluster) {
+        if let Some(group) = self.address.option("group")
+            && let Some(cluster) = &mut self.cluster
+        {
             facts.group = commits::read(cluster, &[group], &mut listing.unseen).remove(group);
         }
+
+        // The listing of a checkpoint has exactly one reader.
         listing.readers[0].native = Native::of(&facts);
         Ok(listing)
     }

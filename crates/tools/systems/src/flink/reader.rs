@@ -1,4 +1,4 @@
-//! One Kafka source of a checkpoint as a reader.
+//! Turns one Kafka source of a checkpoint into a reader.
 
 use std::time::UNIX_EPOCH;
 
@@ -18,11 +18,11 @@ const RUNNING_AGE_MS_MAX: i64 = 3_600_000;
 /// The word for the marker with which a restored job reads the group's commit.
 pub(super) const COMMITTED: &str = "group-offset";
 
-/// A reader's own fields.
+/// Flink's own fields of a reader.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Facts {
     pub(super) checkpoint: i64,
-    /// When the metadata file was last written, which a copy may change.
+    /// When the metadata file was last written. Copying the file may change that time.
     modified_ms: Option<i64>,
     operator_id: String,
     uid: Option<String>,
@@ -32,27 +32,31 @@ pub(super) struct Facts {
     pub(super) group: Option<Commits>,
 }
 
+/// Flink's own fields of a lane of a bounded source.
 #[derive(Serialize)]
 struct Bounded {
     stopping_offset: i64,
 }
 
-/// A listing with one reader, without what only Kafka knows.
-pub(super) fn listing(
+/// Returns a listing with one reader, and that reader's own fields. Both still lack what only Kafka knows.
+pub(super) fn build_listing(
     address: &Address,
     checkpoint: &Checkpoint,
     now: Timestamp,
 ) -> Result<(Listing, Facts), Problem> {
-    let source = choose(checkpoint, address.option("source"))?;
-    let modified = checkpoint.modified.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    let modified_ms = modified.and_then(|since| i64::try_from(since.as_millis()).ok());
+    let source = choose_source(checkpoint, address.option("source"))?;
+
+    // Files do not show whether a job runs. Only the folder of a job with a recent checkpoint suggests that it does.
+    let since_epoch = checkpoint.modified.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    let modified_ms = since_epoch.and_then(|since| i64::try_from(since.as_millis()).ok());
     let is_old = modified_ms.is_some_and(|then| now.0.saturating_sub(then) > RUNNING_AGE_MS_MAX);
-    let activity = if checkpoint.is_of_job && !is_old {
+    let activity = if checkpoint.is_newest_of_job && !is_old {
         Activity::Unknown("the newest checkpoint is recent, so the job may still run".to_owned())
     } else {
         Activity::SeemsIdle
     };
-    let lanes = source.splits.iter().map(|(partition, split)| lane(partition, *split)).collect();
+
+    let lanes = source.splits.iter().map(|(partition, split)| build_lane(partition, *split)).collect();
     let reader = Reader { address: address.clone(), activity, lanes, native: Native::default() };
     let mut listing = Listing::new(SYSTEM.name, address, vec![reader]);
     if let Some(fault) = &source.enumerator_fault {
@@ -60,61 +64,91 @@ pub(super) fn listing(
             .unseen
             .push(Problem::other(format!("partitions that no subtask reads may be missing: {fault}")));
     }
-    let (operator_id, uid, name) = (source.id.clone(), source.uid.clone(), source.name.clone());
-    Ok((listing, Facts { checkpoint: checkpoint.id, modified_ms, operator_id, uid, name, group: None }))
-}
 
-fn lane(partition: &TopicPartition, split: Split) -> Lane {
-    let policy = |start, word: &str| Position::Policy(start, word.to_owned());
-    let (position, stop) = match split {
-        Split::Finished => (Position::Finished, None),
-        Split::Unassigned => (policy(Start::Elsewhere, "unassigned"), None),
-        Split::Open { next, stop } => {
-            let position = match next {
-                0.. => Position::At(logs::place(Offset(next))),
-                -1 => policy(Start::Latest, "latest"),
-                -2 => policy(Start::Earliest, "earliest"),
-                -3 => policy(Start::Elsewhere, COMMITTED),
-                _ => Position::Unknown(format!("unknown marker {next}")),
-            };
-            (position, stop)
-        }
+    let facts = Facts {
+        checkpoint: checkpoint.id,
+        modified_ms,
+        operator_id: source.id.clone(),
+        uid: source.uid.clone(),
+        name: source.name.clone(),
+        group: None,
     };
-    let native = stop.map(|stopping_offset| Native::of(&Bounded { stopping_offset })).unwrap_or_default();
-    Lane { native, ..logs::lane(partition, position) }
+    Ok((listing, facts))
 }
 
-/// The source with this uid, operator id or topic, or the only one.
-fn choose<'a>(checkpoint: &'a Checkpoint, wanted: Option<&str>) -> Result<&'a Source, Problem> {
-    let all = &checkpoint.sources;
-    let those = |test: &dyn Fn(&Source) -> bool| all.iter().filter(|source| test(source)).collect::<Vec<_>>();
-    let mut found =
-        those(&|source| wanted.is_none_or(|name| source.id == name || source.uid.as_deref() == wanted));
-    if found.is_empty() {
-        found = those(&|source| source.splits.keys().any(|partition| Some(&*partition.topic) == wanted));
+fn build_lane(partition: &TopicPartition, split: Split) -> Lane {
+    let mut lane = logs::lane(partition, position_in_split(split));
+    if let Split::Open { stop: Some(stopping_offset), .. } = split {
+        lane.native = Native::of(&Bounded { stopping_offset });
     }
-    let choices = || {
-        let choice = |source: &Source| {
-            let topic = source.splits.keys().next().map_or("", |partition| &*partition.topic);
-            format!("source={} (reads {topic})", Address::encoded(source.uid.as_ref().unwrap_or(&source.id)))
-        };
-        all.iter().map(choice).collect::<Vec<_>>().join(", ")
-    };
-    match (&found[..], wanted) {
-        ([one], _) => Ok(one),
-        _ if all.is_empty() && checkpoint.has_legacy_source => Err(Problem::other(
-            "the job uses FlinkKafkaConsumer, whose state milepost cannot read; use the offsets that it has committed to its group",
-        )),
-        _ if all.is_empty() => Err(Problem::not_found(
-            "the checkpoint has no KafkaSource with partitions; milepost reads no other source, nor one inside a HybridSource or DynamicKafkaSource",
-        )),
-        ([], Some(name)) => {
-            Err(Problem::not_found(format!("the job has no Kafka source {name:?}; use one of {}", choices())))
+    lane
+}
+
+fn position_in_split(split: Split) -> Position {
+    let policy = |start, word: &str| Position::Policy(start, word.to_owned());
+    match split {
+        Split::Finished => Position::Finished,
+        Split::Unassigned => policy(Start::Elsewhere, "unassigned"),
+        // Until the job has read a record of the partition, the state can have a negative marker in place of an offset.
+        Split::Open { next, .. } => match next {
+            0.. => Position::At(logs::place(Offset(next))),
+            -1 => policy(Start::Latest, "latest"),
+            -2 => policy(Start::Earliest, "earliest"),
+            -3 => policy(Start::Elsewhere, COMMITTED),
+            _ => Position::Unknown(format!("unknown marker {next}")),
+        },
+    }
+}
+
+/// Returns the source with the wanted uid, operator id or topic. If nothing is wanted, the job must have only one Kafka source.
+fn choose_source<'a>(checkpoint: &'a Checkpoint, wanted: Option<&str>) -> Result<&'a Source, Problem> {
+    let sources = &checkpoint.sources;
+    if sources.is_empty() {
+        if checkpoint.has_legacy_source {
+            return Err(Problem::other(
+                "the job uses FlinkKafkaConsumer, whose state milepost cannot read; use the offsets that it has committed to its group",
+            ));
         }
+        return Err(Problem::not_found(
+            "the checkpoint has no KafkaSource with partitions; milepost reads no other source, nor one inside a HybridSource or DynamicKafkaSource",
+        ));
+    }
+
+    let candidates = match wanted {
+        Some(name) => sources_named(sources, name),
+        None => sources.iter().collect(),
+    };
+    match (&candidates[..], wanted) {
+        ([source], _) => Ok(source),
+        ([], Some(name)) => Err(Problem::not_found(format!(
+            "the job has no Kafka source {name:?}; use one of {}",
+            list_choices(sources)
+        ))),
         _ => Err(Problem::invalid(format!(
             "the job has {} Kafka sources; choose one with an option of the address: {}",
-            all.len(),
-            choices()
+            sources.len(),
+            list_choices(sources)
         ))),
     }
+}
+
+/// Returns the sources that have this operator id or uid, or else the sources that read a topic of this name.
+fn sources_named<'a>(sources: &'a [Source], name: &str) -> Vec<&'a Source> {
+    let by_id: Vec<&Source> =
+        sources.iter().filter(|source| source.id == name || source.uid.as_deref() == Some(name)).collect();
+    if !by_id.is_empty() {
+        return by_id;
+    }
+    sources.iter().filter(|source| source.splits.keys().any(|partition| &*partition.topic == name)).collect()
+}
+
+/// Lists the option that chooses each source, with the first topic that the source reads.
+fn list_choices(sources: &[Source]) -> String {
+    let mut choices = Vec::new();
+    for source in sources {
+        let name = Address::encoded(source.uid.as_ref().unwrap_or(&source.id));
+        let topic = source.splits.keys().next().map_or("", |partition| &*partition.topic);
+        choices.push(format!("source={name} (reads {topic})"));
+    }
+    choices.join(", ")
 }

@@ -1,12 +1,13 @@
 //! Flink's own rules.
 
 use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader};
-use milepost_positions::{Address, Listing, Position, PositionStatus, Reader, Start};
+use milepost_positions::{Lane, Listing, Position, PositionStatus, Reader, Start};
 
 use super::reader::{COMMITTED, Facts};
 use crate::kafka;
+use crate::kafka::commits::OffsetDifference;
 
-/// The shared rule, in words that also fit an old savepoint of a job that has gone on.
+/// The shared rule, in words that also fit an old savepoint of a job that has read on since.
 pub(super) const BELOW_LOG_START: Rule = Rule {
     info: RuleInfo {
         id: "below-log-start",
@@ -18,21 +19,18 @@ pub(super) const BELOW_LOG_START: Rule = Rule {
         fix: "restore the job from a newer state; if there is none, get the records from their origin, and raise the retention",
     },
     is_loss: true,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            let (PositionStatus::BelowStart(Some(lost)), Some(start)) = (&lane.standing, lane.start.get())
-            else {
-                return None;
-            };
-            let says = format!(
-                "retention deleted {lost} of {} that this state needs: the position is {}, but the log starts at {start}",
-                lane.name, lane.position
-            );
-            let fix = "restore the job from a newer state; if there is none, get the records from their origin, and raise the retention";
-            Some(Alarm::by_hand(Severity::Critical, says, fix))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_below_start(lane)),
 };
+
+fn check_below_start(lane: &Lane) -> Option<Alarm> {
+    let PositionStatus::BelowStart(Some(lost)) = &lane.standing else { return None };
+    let start = lane.start.get()?;
+    let message = format!(
+        "retention deleted {lost} of {} that this state needs: the position is {}, but the log starts at {start}",
+        lane.name, lane.position
+    );
+    Some(Alarm::by_hand(Severity::Critical, message, BELOW_LOG_START.info.fix))
+}
 
 pub(super) const MARKER_IN_SAVEPOINT: Rule = Rule {
     info: RuleInfo {
@@ -45,30 +43,33 @@ pub(super) const MARKER_IN_SAVEPOINT: Rule = Rule {
         fix: "for `latest`, update Flink's Kafka connector (FLINK-28303) and take a new savepoint; for `group-offset`, check the group's offset before a restore",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |_, lane| {
-            let Position::Policy(start, word) = &lane.position else { return None };
-            let (severity, effect, fix) = match start {
-                Start::Latest => (
-                    Severity::Warning,
-                    "skips all records that arrived since",
-                    "update Flink's Kafka connector (FLINK-28303), and take a new savepoint",
-                ),
-                Start::Elsewhere if word == COMMITTED => (
-                    Severity::Notice,
-                    "starts at the offset of the job's group, or without one where its OffsetsInitializer says",
-                    "before a restore, check the group's offset in this partition, or let the job fall back to the earliest offset",
-                ),
-                Start::Earliest | Start::Elsewhere => return None,
-            };
-            let says =
-                format!("{} has the marker {word} instead of an offset, so a restore {effect}", lane.name);
-            Some(Alarm::by_hand(severity, says, fix))
-        })
-    },
+    check: |listing, _| each_lane(listing, |_, lane| check_marker(lane)),
 };
 
-/// Only a notice: the group of a healthy job is ahead of each savepoint, and follows each checkpoint a moment later.
+fn check_marker(lane: &Lane) -> Option<Alarm> {
+    let Position::Policy(start, marker) = &lane.position else { return None };
+    let describe = |effect: &str| {
+        format!("{} has the marker {marker} instead of an offset, so a restore {effect}", lane.name)
+    };
+
+    match start {
+        Start::Latest => Some(Alarm::by_hand(
+            Severity::Warning,
+            describe("skips all records that arrived since"),
+            "update Flink's Kafka connector (FLINK-28303), and take a new savepoint",
+        )),
+        Start::Elsewhere if marker == COMMITTED => Some(Alarm::by_hand(
+            Severity::Notice,
+            describe(
+                "starts at the offset of the job's group, or without one where its OffsetsInitializer says",
+            ),
+            "before a restore, check the group's offset in this partition, or let the job fall back to the earliest offset",
+        )),
+        Start::Earliest | Start::Elsewhere => None,
+    }
+}
+
+/// This is only a notice, because the group of a healthy job is ahead of each savepoint, and follows each checkpoint a moment later.
 pub(super) const TWO_STORES_DIFFER: Rule = Rule {
     info: RuleInfo {
         id: "two-stores-differ",
@@ -80,27 +81,24 @@ pub(super) const TWO_STORES_DIFFER: Rule = Rule {
         fix: "restore the job from its newest state; before it starts without state, copy that state into the group with `milepost group copy`",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_reader(listing, |reader| {
-            let facts: Facts = reader.native.get()?;
-            let group = facts.group?;
-            let mut differing =
-                reader.lanes.iter().filter_map(|lane| Some((&lane.name, group.differing(lane)?)));
-            let (lane, (own, committed)) = differing.next()?;
-            let others = match differing.count() {
-                0 => String::new(),
-                count => format!(", and they differ in {count} more"),
-            };
-            let says = format!(
-                "checkpoint {} has {own} in {lane}, but the group {} has {committed}{others}",
-                facts.checkpoint,
-                group.address.name()
-            );
-            let fix = "restore the job from its newest state; before it starts without state, copy that state into the group with `milepost group copy`";
-            Some(Alarm::by_hand(Severity::Notice, says, fix))
-        })
-    },
+    check: |listing, _| each_reader(listing, check_stores_differ),
 };
+
+fn check_stores_differ(reader: &Reader) -> Option<Alarm> {
+    let facts: Facts = reader.native.get()?;
+    let group = facts.group?;
+    let differences = group.differences(reader);
+    let (OffsetDifference { lane, own, committed }, others) = differences.split_first()?;
+
+    let more =
+        if others.is_empty() { String::new() } else { format!(", and they differ in {} more", others.len()) };
+    let message = format!(
+        "checkpoint {} has {own} in {lane}, but the group {} has {committed}{more}",
+        facts.checkpoint,
+        group.address.name()
+    );
+    Some(Alarm::by_hand(Severity::Notice, message, TWO_STORES_DIFFER.info.fix))
+}
 
 pub(super) const GROUP_IS_COPY: Rule = Rule {
     info: RuleInfo {
@@ -113,34 +111,46 @@ pub(super) const GROUP_IS_COPY: Rule = Rule {
         fix: "to move the job, stop it, reset the group, and start it at the committed offsets without the state of this source (with a new uid)",
     },
     is_loss: false,
-    check: |listing, survey| listing.readers.iter().flat_map(|reader| copies(reader, survey)).collect(),
+    check: find_copies,
 };
 
-/// A checkpoint does not name the group. Unless the address does, the evidence is how Flink commits.
-fn copies(reader: &Reader, survey: &Survey<'_>) -> Vec<Hit> {
-    let hit = |group: &Address, message: String| {
-        let fix = "to move the job, stop it, reset the group, and start it without the state of this source (with a new uid) at the committed offsets";
-        Hit { address: group.clone(), lane: None, alarm: Alarm::by_hand(Severity::Notice, message, fix) }
-    };
-    let groups = survey.of(kafka::SYSTEM.name).flat_map(|listing: &Listing| &listing.readers);
-    if let Some(name) = reader.address.option("group") {
-        let message = || format!("the group is only a copy of the positions in {}", reader.address);
-        return groups
-            .filter(|group| group.address.name() == name)
-            .map(|group| hit(&group.address, message()))
-            .collect();
+/// Reports the Kafka groups in the survey that only mirror a job's state. Each finding is about the group, and not about the job.
+fn find_copies(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
+    let fix = "to move the job, stop it, reset the group, and start it without the state of this source (with a new uid) at the committed offsets";
+    let mut hits = Vec::new();
+    for job in &listing.readers {
+        for group in survey.of(kafka::SYSTEM.name).flat_map(|listing| &listing.readers) {
+            if let Some(message) = describe_copy(job, group) {
+                let alarm = Alarm::by_hand(Severity::Notice, message, fix);
+                hits.push(Hit { address: group.address.clone(), lane: None, alarm });
+            }
+        }
     }
-    let placed = || reader.lanes.iter().filter(|lane| lane.position.place().is_some());
-    let fits = |group: &&Reader| {
-        kafka::never_had_members(group)
-            && placed().next().is_some()
-            && placed().all(|lane| group.lane(&lane.name).is_some_and(kafka::is_committed_without_epoch))
-    };
-    let message = || {
-        format!(
-            "the group seems to be only a copy of the positions in {}: it never had members, and has commits like Flink's for the same partitions",
-            reader.address
-        )
-    };
-    groups.filter(fits).map(|group| hit(&group.address, message())).collect()
+    hits
+}
+
+/// Returns the message of the finding if a group is, or seems to be, the group to which a job commits.
+fn describe_copy(job: &Reader, group: &Reader) -> Option<String> {
+    if let Some(name) = job.address.option("group") {
+        if group.address.name() != name {
+            return None;
+        }
+        return Some(format!("the group is only a copy of the positions in {}", job.address));
+    }
+
+    // A checkpoint does not name its group. The evidence is how Flink commits: without joining the group, and without a leader epoch.
+    let lanes_with_offset: Vec<&Lane> =
+        job.lanes.iter().filter(|lane| lane.position.place().is_some()).collect();
+    let has_commit_like_flink =
+        |lane: &&Lane| group.lane(&lane.name).is_some_and(kafka::is_committed_without_epoch);
+    let seems_to_be_copy = kafka::never_had_members(group)
+        && !lanes_with_offset.is_empty()
+        && lanes_with_offset.iter().all(has_commit_like_flink);
+    if !seems_to_be_copy {
+        return None;
+    }
+    Some(format!(
+        "the group seems to be only a copy of the positions in {}: it never had members, and has commits like Flink's for the same partitions",
+        job.address
+    ))
 }

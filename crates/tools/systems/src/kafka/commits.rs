@@ -1,10 +1,11 @@
-//! What Kafka groups have committed, for readers that keep the positions in the same partitions elsewhere.
+//! What Kafka groups have committed, for a comparison with readers that store positions for the same partitions elsewhere.
 
 use std::collections::BTreeMap;
 
 use milepost_client::groups::{self, Pending};
 use milepost_client::{ClientError, Cluster};
-use milepost_positions::{Address, Lane, Problem};
+use milepost_kafka_admin::collect::GROUPS_AT_ONCE;
+use milepost_positions::{Address, Lane, Problem, Reader};
 use serde::{Deserialize, Serialize};
 
 use super::{logs, problem};
@@ -18,55 +19,94 @@ pub struct Commits {
     pub offsets: BTreeMap<String, i64>,
 }
 
+/// A lane in which a reader and a Kafka group have different offsets.
+pub struct OffsetDifference<'a> {
+    /// The name of the lane.
+    pub lane: &'a str,
+    /// The reader's own offset.
+    pub own: i64,
+    /// The group's offset.
+    pub committed: i64,
+}
+
 impl Commits {
-    /// The offset of a lane and that of the group, if both have one and they differ.
+    /// Compares a lane with the group. Returns `None` if the offsets are equal, or either side has none.
     #[must_use]
-    pub fn differing(&self, lane: &Lane) -> Option<(i64, i64)> {
-        let (own, committed) = (logs::offset_of(&lane.position)?.0, *self.offsets.get(&lane.name)?);
-        (own != committed).then_some((own, committed))
+    pub fn difference<'a>(&self, lane: &'a Lane) -> Option<OffsetDifference<'a>> {
+        let own = logs::offset_of(&lane.position)?.0;
+        let committed = *self.offsets.get(&lane.name)?;
+        if own == committed {
+            return None;
+        }
+        Some(OffsetDifference { lane: &lane.name, own, committed })
+    }
+
+    /// Returns the lanes of a reader in which both the reader and the group have an offset, and the two differ.
+    #[must_use]
+    pub fn differences<'a>(&self, reader: &'a Reader) -> Vec<OffsetDifference<'a>> {
+        reader.lanes.iter().filter_map(|lane| self.difference(lane)).collect()
     }
 }
 
-/// Reads the commits of groups, by name. A group that cannot be read whole is left out, with its problem in `unseen`.
+/// Reads the commits of groups, by name. A group that cannot be read whole is left out, and `unseen` gets a reason.
 pub fn read(cluster: &mut Cluster, names: &[&str], unseen: &mut Vec<Problem>) -> BTreeMap<String, Commits> {
-    let mut found = BTreeMap::new();
-    let mut refused = None;
-    let mut read = || -> Result<(), ClientError> {
-        let brokers = cluster.metadata(Some(&[]))?.brokers;
-        let hosts = brokers.first().map(|broker| broker.address.to_string()).unwrap_or_default();
-        let cluster_address = Address {
-            scheme: "kafka".to_owned(),
-            user: None,
-            hosts,
-            path: Vec::new(),
-            options: BTreeMap::new(),
-        };
-        for part in names.chunks(milepost_kafka_admin::collect::GROUPS_AT_ONCE) {
-            for (name, commits) in groups::committed(cluster, part, Pending::Passed)? {
-                match commits.and_then(offsets) {
-                    Ok(offsets) => {
-                        let address = cluster_address.with_path([&name]);
-                        found.insert(name, Commits { address, offsets });
-                    }
-                    Err(error) => refused = Some(error),
-                }
-            }
-        }
-        Ok(())
-    };
-    let failed = read().err();
-    for problem in failed.into_iter().chain(refused).map(problem) {
+    let mut report = |error: ClientError| {
+        let problem = problem(error);
         if !unseen.contains(&problem) {
             unseen.push(problem);
         }
+    };
+
+    let mut by_name = BTreeMap::new();
+    let cluster_address = match cluster_address(cluster) {
+        Ok(address) => address,
+        Err(error) => {
+            report(error);
+            return by_name;
+        }
+    };
+
+    // Only one refusal is reported, however many groups are refused.
+    let mut last_refusal = None;
+    for chunk in names.chunks(GROUPS_AT_ONCE) {
+        let answers = match groups::committed(cluster, chunk, Pending::Passed) {
+            Ok(answers) => answers,
+            Err(error) => {
+                report(error);
+                break;
+            }
+        };
+        for (name, commits) in answers {
+            match commits.and_then(offsets_by_lane) {
+                Ok(offsets) => {
+                    let address = cluster_address.with_path([&name]);
+                    by_name.insert(name, Commits { address, offsets });
+                }
+                Err(error) => last_refusal = Some(error),
+            }
+        }
     }
-    found
+
+    if let Some(error) = last_refusal {
+        report(error);
+    }
+    by_name
 }
 
-fn offsets(commits: groups::Commits) -> Result<BTreeMap<String, i64>, ClientError> {
+/// Returns a `kafka://` address with the cluster's first broker, so that a finding can name a group in a command.
+fn cluster_address(cluster: &mut Cluster) -> Result<Address, ClientError> {
+    let brokers = cluster.metadata(Some(&[]))?.brokers;
+    let hosts = brokers.first().map(|broker| broker.address.to_string()).unwrap_or_default();
+    Ok(Address { scheme: "kafka".to_owned(), user: None, hosts, path: Vec::new(), options: BTreeMap::new() })
+}
+
+/// Returns a group's offsets by the names of their lanes. It fails if any partition has an error.
+fn offsets_by_lane(commits: groups::Commits) -> Result<BTreeMap<String, i64>, ClientError> {
     let mut offsets = BTreeMap::new();
     for (partition, commit) in commits {
-        offsets.extend(commit?.map(|commit| (logs::name(&partition), commit.offset.0)));
+        if let Some(commit) = commit? {
+            offsets.insert(logs::name(&partition), commit.offset.0);
+        }
     }
     Ok(offsets)
 }

@@ -5,7 +5,7 @@ pub mod logs;
 
 use std::collections::BTreeSet;
 
-use milepost_client::groups::{self, Committed, GroupDescription, ListFilter};
+use milepost_client::groups::{self, Committed, ListFilter};
 use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::Presence;
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Context, Moves, Opened, System};
 
-/// Kafka. `doctor` applies its own rules to a cluster, which are more than these.
+/// The description of Kafka. `doctor` applies its own rules to a cluster, which are more than the rules listed here.
 pub const SYSTEM: System = System {
     name: "kafka",
     schemes: &["kafka"],
@@ -42,13 +42,13 @@ fn open(address: &Address, context: &Context) -> Opened {
     Ok(Box::new(Kafka { address: address.clone(), context: context.clone(), cluster: None }))
 }
 
-/// The brokers of an address, as `--bootstrap` takes them.
+/// Returns the brokers of an address, as `--bootstrap` takes them.
 #[must_use]
 pub fn bootstrap(address: &Address) -> String {
     address.hosts_with(9092).join(",")
 }
 
-/// An error of the client as a problem.
+/// Converts an error of the Kafka client to a problem.
 pub fn problem(reason: impl Into<Reason>) -> Problem {
     let Reason { message, cause } = reason.into();
     let cause = match cause {
@@ -59,14 +59,14 @@ pub fn problem(reason: impl Into<Reason>) -> Problem {
     Problem { cause, message }
 }
 
-/// What a commit has beside its offset.
+/// Kafka's own fields of a lane: what a commit has beside its offset.
 #[derive(Default, Serialize, Deserialize)]
 struct Commit {
     leader_epoch: Option<i32>,
     metadata: String,
 }
 
-/// A group's own fields.
+/// Kafka's own fields of a reader.
 #[derive(Serialize, Deserialize)]
 struct Group {
     never_had_members: bool,
@@ -74,19 +74,19 @@ struct Group {
     is_share: bool,
 }
 
-/// Whether a reader of this system is a share group.
+/// Whether a Kafka group is a share group.
 #[must_use]
 pub fn is_share(group: &Reader) -> bool {
     group.native.get::<Group>().is_some_and(|group| group.is_share)
 }
 
-/// Whether a reader of this system has only commits, as after `assign()`.
+/// Whether a Kafka group has commits but never had members, as with consumers that use `assign()`.
 #[must_use]
 pub fn never_had_members(group: &Reader) -> bool {
     group.native.get::<Group>().is_some_and(|group| group.never_had_members)
 }
 
-/// Whether a lane of this system has a commit without a leader epoch. Those of milepost and of most consumers have one.
+/// Whether a lane of a Kafka group has a commit without a leader epoch. The commits of milepost and of most consumers have an epoch.
 #[must_use]
 pub fn is_committed_without_epoch(lane: &Lane) -> bool {
     lane.native.get::<Commit>().is_some_and(|commit| commit.leader_epoch.is_none())
@@ -99,6 +99,7 @@ struct Kafka {
 }
 
 impl Kafka {
+    /// Returns the connection, which is made at the first use.
     fn cluster(&mut self) -> Result<&mut Cluster, Problem> {
         if self.cluster.is_none() {
             self.cluster = (self.context.connect_kafka)(Some(&bootstrap(&self.address)))?;
@@ -120,36 +121,43 @@ impl Adapter for Kafka {
 /// As [`Adapter::read`].
 pub fn read(cluster: &mut Cluster, address: &Address) -> Result<Listing, Problem> {
     let mut listing = Listing::new(SYSTEM.name, address, Vec::new());
+    let is_whole_cluster = address.path.is_empty();
     let mut names = address.path.clone();
-    if names.is_empty() {
+    if is_whole_cluster {
         let listed = groups::list(cluster, &ListFilter::default()).map_err(problem)?;
         names.extend(listed.groups.into_keys());
         listing.missing.extend(listed.refused.into_iter().map(problem));
     }
+
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    for part in names.chunks(GROUPS_AT_ONCE) {
-        let found = collect::groups(cluster, part, Detail::Members).map_err(problem)?;
-        let topics: BTreeSet<&str> = found.iter().flat_map(GroupFacts::topics).collect();
+    for chunk in names.chunks(GROUPS_AT_ONCE) {
+        let groups = collect::groups(cluster, chunk, Detail::Members).map_err(problem)?;
+        let topics: BTreeSet<&str> = groups.iter().flat_map(GroupFacts::topics).collect();
         let metadata = cluster.metadata(Some(&Vec::from_iter(topics))).map_err(problem)?;
-        for group in &found {
-            match (&group.unknown, group.absence()) {
-                (Some(reason), _) => listing.missing.push(problem(reason.clone())),
-                (None, Some(_)) if address.path.is_empty() => {}
-                (None, Some(reason)) => return Err(Problem::not_found(reason.message)),
-                (None, None) => listing.readers.push(reader(address, group, &metadata)),
+
+        for group in &groups {
+            if let Some(reason) = &group.unknown {
+                listing.missing.push(problem(reason.clone()));
+            } else if let Some(reason) = group.absence() {
+                // A listed group may have been deleted since the list. Only a group that the address names must exist.
+                if !is_whole_cluster {
+                    return Err(Problem::not_found(reason.message));
+                }
+            } else {
+                listing.readers.push(build_reader(address, group, &metadata));
             }
         }
     }
     Ok(listing)
 }
 
-/// What identifies the data of a partition: the id of its topic, or that of the cluster on old brokers.
+/// Returns what identifies the data of a partition: the id of its topic, or on old brokers the id of the cluster.
 pub fn source(partition: &TopicPartition, metadata: &milepost_client::Metadata) -> Option<String> {
     let topic_id = metadata.topic(&partition.topic).and_then(|topic| topic.id);
     topic_id.map(|id| id.to_string()).or_else(|| metadata.cluster_id.clone())
 }
 
-fn reader(address: &Address, group: &GroupFacts, metadata: &milepost_client::Metadata) -> Reader {
+fn build_reader(address: &Address, group: &GroupFacts, metadata: &milepost_client::Metadata) -> Reader {
     let activity = match Presence::of(group.description.as_ref()) {
         Presence::Members { count, .. } => {
             Activity::Active(format!("the group has {}", counted(count, "member")))
@@ -157,57 +165,66 @@ fn reader(address: &Address, group: &GroupFacts, metadata: &milepost_client::Met
         Presence::Empty | Presence::Absent => Activity::Idle,
         Presence::Unknown(reason) => Activity::Unknown(reason.message),
     };
-    let lane = |one: &PartitionFacts| {
-        let position = match (&one.position, one.position.next()) {
-            (milepost_kafka_admin::Position::Unknown(reason), _) => Position::Unknown(reason.message.clone()),
-            (_, next) => at(next),
-        };
-
-        let mut lane = Lane {
-            source: source(&one.partition, metadata),
-            native: one.position.committed().map(native).unwrap_or_default(),
-            ..logs::lane(&one.partition, position)
-        };
-        logs::set_log(&mut lane, one.log.as_ref());
-        lane
+    let lanes = group.partitions.iter().map(|facts| build_lane(facts, metadata)).collect();
+    let native = match group.known() {
+        Some(description) => Native::of(&Group {
+            never_had_members: description.never_had_members(),
+            is_share: group.is_share(),
+        }),
+        None => Native::default(),
     };
-    let lanes = group.partitions.iter().map(lane).collect();
-    let own = |known: &GroupDescription| {
-        Native::of(&Group { never_had_members: known.never_had_members(), is_share: group.is_share() })
-    };
-    let native = group.known().map(own).unwrap_or_default();
     Reader { address: address.with_path([&group.group]), activity, lanes, native }
 }
 
-/// An offset as a position.
+fn build_lane(facts: &PartitionFacts, metadata: &milepost_client::Metadata) -> Lane {
+    let position = match &facts.position {
+        milepost_kafka_admin::Position::Unknown(reason) => Position::Unknown(reason.message.clone()),
+        known => at(known.next()),
+    };
+    let mut lane = Lane {
+        source: source(&facts.partition, metadata),
+        native: commit_fields(facts.position.committed()),
+        ..logs::lane(&facts.partition, position)
+    };
+    logs::compare_with_log(&mut lane, facts.log.as_ref());
+    lane
+}
+
+/// Converts an offset to a position. Without an offset, that is [`Position::Never`].
+#[deprecated(note = "RENAME offset_to_position")]
 pub fn at(offset: Option<Offset>) -> Position {
     offset.map_or(Position::Never, |offset| Position::At(logs::place(offset)))
 }
 
-/// A commit as a saved lane. `source` is the id of its topic.
+/// Converts a commit, or the lack of one, to a saved lane. `source` is the id of the partition's topic.
 pub fn saved_lane(
     partition: &TopicPartition,
     commit: Option<&Committed>,
     source: Option<String>,
 ) -> SavedLane {
-    let (position, native) =
-        (at(commit.map(|commit| commit.offset)), commit.map(native).unwrap_or_default().json());
-    SavedLane { name: logs::name(partition), source, position, done: Vec::new(), native }
+    SavedLane {
+        name: logs::name(partition),
+        source,
+        position: at(commit.map(|commit| commit.offset)),
+        done: Vec::new(),
+        native: commit_fields(commit).json(),
+    }
 }
 
-fn native(committed: &Committed) -> Native {
+/// Returns the leader epoch and the metadata of a commit as a lane's own fields. Without a commit, there are no fields.
+fn commit_fields(commit: Option<&Committed>) -> Native {
+    let Some(commit) = commit else { return Native::default() };
     Native::of(&Commit {
-        leader_epoch: committed.leader_epoch.map(|epoch| epoch.0),
-        metadata: committed.metadata.clone(),
+        leader_epoch: commit.leader_epoch.map(|epoch| epoch.0),
+        metadata: commit.metadata.clone(),
     })
 }
 
-/// The commit in a saved lane.
+/// Converts a saved lane back to a commit, or returns `None` if the lane has no offset.
+#[deprecated(note = "RENAME commit_in_saved_lane")]
 pub fn committed(lane: &SavedLane) -> Option<Committed> {
+    let offset = logs::offset_of(&lane.position)?;
+    // A lane from a history has no own fields, and so no epoch and no metadata.
     let Commit { leader_epoch, metadata } = Commit::deserialize(&lane.native).unwrap_or_default();
-    Some(Committed {
-        offset: logs::offset_of(&lane.position)?,
-        leader_epoch: leader_epoch.map(LeaderEpoch),
-        metadata,
-    })
+    Some(Committed { offset, leader_epoch: leader_epoch.map(LeaderEpoch), metadata })
 }

@@ -13,57 +13,77 @@ const SECRET_BYTES_MIN: usize = 4;
 
 /// A login, or none.
 pub(super) struct Login {
+    /// The value of the header `authorization`.
     header: Mutex<Option<String>>,
+    /// The password, or an empty text. It is kept so that it can be removed from answers.
     password: String,
-    /// To read the file with the token again.
-    source: (Address, Context),
+    /// The address and the context name the file with the token, which may have to be read again.
+    address: Address,
+    context: Context,
 }
 
 impl Login {
-    /// A user or a token that the address or the profile names comes before those in variables.
+    /// Chooses the login: the file with a token, else a token, else a user with a password.
+    /// The address and the profile come before the variables `PREFIX_TOKEN`, `PREFIX_USER` and `PREFIX_PASSWORD`.
     pub(super) fn new(address: &Address, context: &Context, prefix: &str) -> Result<Self, Problem> {
-        let named = |name: &str| context.value(address, name, None);
+        let setting = |name: &str| context.value(address, name, None);
         let variable = |name: &str| context.variable(&format!("{prefix}_{name}"));
-        let named_user = address.user.as_deref().or_else(|| named("user"));
-        let token = named("token").or_else(|| variable("TOKEN").filter(|_| named_user.is_none()));
-        let password = named("password").or_else(|| variable("PASSWORD"));
-        let header = match (from_file(address, context)?, token, named_user.or_else(|| variable("USER"))) {
-            (Some(header), _, _) => Some(header),
-            (None, Some(token), _) => Some(bearer(token)?),
-            (None, None, Some(user)) => {
-                Some(format!("Basic {}", BASE64.encode(format!("{user}:{}", password.unwrap_or_default()))))
-            }
-            (None, None, None) if password.is_some() => {
-                return Err(Problem::invalid(format!(
-                    "there is a password, but no user; set user in the profile, or {prefix}_USER"
-                )));
-            }
-            (None, None, None) => None,
+
+        let configured_user = address.user.as_deref().or_else(|| setting("user"));
+        let user = configured_user.or_else(|| variable("USER"));
+        let password = setting("password").or_else(|| variable("PASSWORD"));
+        // A token in a variable must not override a user that the address or the profile names.
+        let variable_token = if configured_user.is_some() { None } else { variable("TOKEN") };
+        let token = setting("token").or(variable_token);
+
+        let header = if let Some(header) = header_from_token_file(address, context)? {
+            Some(header)
+        } else if let Some(token) = token {
+            Some(bearer_header(token)?)
+        } else if let Some(user) = user {
+            let credentials = format!("{user}:{}", password.unwrap_or_default());
+            Some(format!("Basic {}", BASE64.encode(credentials)))
+        } else if password.is_some() {
+            return Err(Problem::invalid(format!(
+                "there is a password, but no user; set user in the profile, or {prefix}_USER"
+            )));
+        } else {
+            None
         };
-        let password = password.unwrap_or_default().to_owned();
-        Ok(Self { header: Mutex::new(header), password, source: (address.clone(), context.clone()) })
+
+        Ok(Self {
+            header: Mutex::new(header),
+            password: password.unwrap_or_default().to_owned(),
+            address: address.clone(),
+            context: context.clone(),
+        })
     }
 
-    /// The value of the header `authorization`.
+    /// Returns the value of the header `authorization`.
     pub(super) fn header(&self) -> Option<String> {
         self.locked().clone()
     }
 
-    /// The header with the token that the file has now: tokens expire while an exporter runs. `None` without a usable file, and
-    /// the server's refusal then stands.
-    pub(super) fn renewed(&self) -> Option<String> {
-        let header = from_file(&self.source.0, &self.source.1).ok()??;
+    /// Reads the file with the token again, because tokens expire while an exporter runs, and returns the new header.
+    /// Without a usable file, it returns `None` and keeps the old header.
+    pub(super) fn reload_token(&self) -> Option<String> {
+        let Ok(Some(header)) = header_from_token_file(&self.address, &self.context) else { return None };
         *self.locked() = Some(header.clone());
         Some(header)
     }
 
-    /// A server's explanation without the secrets that it repeats.
-    pub(super) fn hidden_in(&self, answer: &[u8]) -> Vec<u8> {
+    /// Replaces the secrets that a server repeats in its answer with `***`.
+    pub(super) fn redact(&self, answer: &[u8]) -> Vec<u8> {
         let header = self.header().unwrap_or_default();
-        let secrets = [header.split_once(' ').unwrap_or_default().1, &self.password];
-        let secrets = secrets.into_iter().filter(|secret| secret.len() >= SECRET_BYTES_MIN);
-        let text = String::from_utf8_lossy(answer).into_owned();
-        secrets.fold(text, |text, secret| text.replace(secret, "***")).into_bytes()
+        let (_scheme, credentials) = header.split_once(' ').unwrap_or_default();
+
+        let mut text = String::from_utf8_lossy(answer).into_owned();
+        for secret in [credentials, &self.password] {
+            if secret.len() >= SECRET_BYTES_MIN {
+                text = text.replace(secret, "***");
+            }
+        }
+        text.into_bytes()
     }
 
     fn locked(&self) -> MutexGuard<'_, Option<String>> {
@@ -71,14 +91,15 @@ impl Login {
     }
 }
 
-fn from_file(address: &Address, context: &Context) -> Result<Option<String>, Problem> {
-    let bytes = context.file(address, "token-file", None)?;
-    bytes.map(|bytes| bearer(&String::from_utf8_lossy(&bytes))).transpose()
+/// Returns the header for the token in the file that `token-file` names, or `None` if no file is named.
+fn header_from_token_file(address: &Address, context: &Context) -> Result<Option<String>, Problem> {
+    let Some(bytes) = context.file(address, "token-file", None)? else { return Ok(None) };
+    bearer_header(&String::from_utf8_lossy(&bytes)).map(Some)
 }
 
-fn bearer(token: &str) -> Result<String, Problem> {
+fn bearer_header(token: &str) -> Result<String, Problem> {
     let token = token.trim();
-    if token.is_empty() || !token.chars().all(|one| one.is_ascii_graphic()) {
+    if token.is_empty() || !token.chars().all(|character| character.is_ascii_graphic()) {
         return Err(Problem::invalid(
             "the token is empty, or has spaces or characters that are not ASCII; give only the token itself",
         ));

@@ -22,7 +22,7 @@ pub(crate) struct Mock {
 }
 
 impl Mock {
-    /// `respond` returns the whole answer; see [`answer`]. With an empty one, the server only closes the connection.
+    /// `respond` returns the whole answer; see [`answer`]. If that is empty, the server only closes the connection.
     pub(crate) fn new(respond: impl Fn(&Request) -> String + Send + 'static) -> Self {
         Self::with_tls(None, respond)
     }
@@ -70,7 +70,8 @@ impl Mock {
 
 fn serve(stream: impl Read + Write, respond: &impl Fn(Request) -> String) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
-    let (mut request, mut length) = (Request::default(), 0);
+    let mut request = Request::default();
+    let mut length = 0;
     for line in stream.by_ref().lines() {
         let line = line?;
         match line.split_once(": ") {

@@ -105,7 +105,7 @@ fn the_login_follows_a_redirect_only_to_a_named_server() {
 fn a_redirect_cannot_disguise_its_host_or_drop_the_encryption() {
     let values = [TOKEN, ("redirects", "*.a.localhost,127.0.0.2:7,[::1]")];
     let rest = open("x+https://127.0.0.1:443", &values).unwrap();
-    let led_to = |location: &str| rest.redirected("https://127.0.0.2:7/a", location).ok();
+    let led_to = |location: &str| rest.redirect_target("https://127.0.0.2:7/a", location).ok();
     for good in
         ["https://127.0.0.1/b", "https://B.a.localhost:1", "https://127.0.0.2:7?b", "https://[::1]:2/"]
     {

@@ -11,94 +11,112 @@ use milepost_positions::rules::{KAFKA_RULES, Need, RuleInfo, over_time, shared, 
 
 use crate::{SYSTEMS, System, kafka};
 
-/// Every id that `doctor` can report, in any system of this build.
+/// Returns every id that `doctor` can report, in any system of this build.
 #[must_use]
 pub fn ids() -> BTreeSet<&'static str> {
     variants().iter().map(|variant| variant.info.id).collect()
 }
 
-/// Plain text that ends in a newline, with a paragraph for each meaning of the id. `None` if no rule has it.
+/// Returns plain text that ends in a newline, with a paragraph for each meaning of the id. Returns `None` if no rule has the id.
 #[must_use]
 pub fn explain(id: &str) -> Option<String> {
-    let paragraphs: Vec<String> = variants().iter().filter(|one| one.info.id == id).map(paragraph).collect();
-    (!paragraphs.is_empty()).then(|| paragraphs.join("\n"))
+    let paragraphs: Vec<String> =
+        variants().iter().filter(|variant| variant.info.id == id).map(paragraph).collect();
+    if paragraphs.is_empty() {
+        return None;
+    }
+    Some(paragraphs.join("\n"))
 }
 
-/// One meaning of an id, and the systems in which it has that meaning.
+/// One meaning of an id, and the systems in which the id has that meaning.
 struct Variant {
     info: RuleInfo,
     systems: Vec<&'static str>,
 }
 
-fn of_system(system: &System) -> Vec<RuleInfo> {
+/// Returns the rules that `doctor` applies to one system, without the [`universal_rules`].
+fn system_rules(system: &System) -> Vec<RuleInfo> {
     // `doctor` applies Kafka's own rules to a `kafka://` address too.
     if system.name == kafka::SYSTEM.name {
         return KAFKA_RULES.iter().map(|rule| rule.info).collect();
     }
-    system
-        .rules
-        .iter()
-        .map(|rule| rule.info)
-        .chain([shared::RECORDED_LOSS, shared::READER_REPLACED])
-        .collect()
+
+    // The two rules about the history have no check, so no system lists them.
+    let mut rules: Vec<RuleInfo> = system.rules.iter().map(|rule| rule.info).collect();
+    rules.extend([shared::RECORDED_LOSS, shared::READER_REPLACED]);
+    rules
 }
 
-/// The rules that are the same in every system.
-fn of_all_systems() -> impl Iterator<Item = RuleInfo> {
+/// Returns the rules that are the same in every system.
+fn universal_rules() -> impl Iterator<Item = RuleInfo> {
     over_time::ALL.into_iter().chain(visibility::ALL)
 }
 
+/// Returns every meaning of every id.
 fn variants() -> Vec<Variant> {
-    let everywhere = of_all_systems().map(|info| Variant { info, systems: vec!["all systems"] });
-    everywhere.chain(variants_of_systems()).collect()
+    let universal = universal_rules().map(|info| Variant { info, systems: vec!["all systems"] });
+    universal.chain(variants_of_systems()).collect()
 }
 
+/// Returns the meanings of the systems' own rules. Systems with an identical rule share one variant.
 fn variants_of_systems() -> Vec<Variant> {
-    let mut all: Vec<Variant> = Vec::new();
+    let mut variants: Vec<Variant> = Vec::new();
     for system in SYSTEMS {
-        for info in of_system(system) {
-            match all.iter_mut().find(|known| known.info == info) {
+        for info in system_rules(system) {
+            match variants.iter_mut().find(|known| known.info == info) {
                 Some(known) => known.systems.push(system.name),
-                None => all.push(Variant { info, systems: vec![system.name] }),
+                None => variants.push(Variant { info, systems: vec![system.name] }),
             }
         }
     }
-    all
+    variants
 }
 
+/// Returns a rule's severity with its exceptions, such as "notice; warning from 1 GiB".
 fn severities(info: &RuleInfo) -> String {
-    let exceptions = info.exceptions.iter().map(|(severity, when)| format!("; {} {when}", severity.word()));
-    [info.severity.word().to_owned()].into_iter().chain(exceptions).collect()
+    let mut parts = vec![info.severity.word().to_owned()];
+    for (severity, condition) in info.exceptions {
+        parts.push(format!("{} {condition}", severity.word()));
+    }
+    parts.join("; ")
 }
 
+/// Returns the explanation of one variant: a heading, and a line for each of its parts.
 fn paragraph(Variant { info, systems }: &Variant) -> String {
     let line = |label: &str, text: &str| format!("  {label:<10}{}\n", without_links(text));
-    let needs = info.needs.map(|need| match need {
+
+    let mut text = format!("{} ({})\n", info.id, systems.join(", "));
+    text += &line("severity:", &severities(info));
+    if let Some(need) = info.needs {
+        text += &line("needs:", describe_need(need));
+    }
+    text += &line("finds:", info.finds);
+    text += &line("why:", info.why);
+    text += &line("fix:", info.fix);
+    text
+}
+
+const fn describe_need(need: Need) -> &'static str {
+    match need {
         Need::OffsetsTopic => "the log `__consumer_offsets`",
         Need::History => "the history",
         Need::MilepostServer => "a milepost server",
         Need::SecondLook => "a second look (`--for SECONDS`)",
         Need::Observations => "earlier looks, the history or the log `__consumer_offsets`",
-    });
-    [
-        format!("{} ({})\n", info.id, systems.join(", ")),
-        line("severity:", &severities(info)),
-        needs.map(|needs| line("needs:", needs)).unwrap_or_default(),
-        line("finds:", info.finds),
-        line("why:", info.why),
-        line("fix:", info.fix),
-    ]
-    .concat()
+    }
 }
 
-/// Replaces each link of Markdown with its words.
-fn without_links(mut text: &str) -> String {
+/// Replaces each link of Markdown, `[words](target)`, with its words.
+fn without_links(text: &str) -> String {
     let mut plain = String::new();
-    while let Some((left, right)) = text.split_once("](")
-        && let Some(((before, words), (_, after))) = left.rsplit_once('[').zip(right.split_once(')'))
+    let mut rest = text;
+    while let Some((left, right)) = rest.split_once("](")
+        && let Some((before, words)) = left.rsplit_once('[')
+        && let Some((_target, after)) = right.split_once(')')
     {
-        plain.extend([before, words]);
-        text = after;
+        plain.push_str(before);
+        plain.push_str(words);
+        rest = after;
     }
-    plain + text
+    plain + rest
 }

@@ -52,20 +52,20 @@ fn check(page: &str, tables: &[String]) {
 
 #[test]
 fn the_book_has_the_rules_of_the_registry() {
-    let others = variants_of_systems().into_iter().filter(|one| one.systems != [kafka::SYSTEM.name]);
-    let (shared, own): (Vec<_>, Vec<_>) = others.partition(|one| one.systems.len() > 1);
+    let others = variants_of_systems().into_iter().filter(|variant| variant.systems != [kafka::SYSTEM.name]);
+    let (shared, own): (Vec<_>, Vec<_>) = others.partition(|variant| variant.systems.len() > 1);
     check(
         "cli/doctor.md",
         &[
             table(&over_time::ALL),
             table(&visibility::ALL),
-            table(&of_system(&kafka::SYSTEM)),
+            table(&system_rules(&kafka::SYSTEM)),
             table_with_systems(&shared),
             table_with_systems(&own),
         ],
     );
     for system in SYSTEMS.iter().filter(|system| system.name != kafka::SYSTEM.name) {
-        check(&format!("systems/{}.md", system.name), &[table(&of_system(system))]);
+        check(&format!("systems/{}.md", system.name), &[table(&system_rules(system))]);
     }
 }
 
@@ -73,7 +73,7 @@ fn the_book_has_the_rules_of_the_registry() {
 fn an_id_has_one_meaning_in_each_system() {
     for system in SYSTEMS {
         let mut seen = BTreeSet::new();
-        for info in of_all_systems().chain(of_system(system)) {
+        for info in universal_rules().chain(system_rules(system)) {
             assert!(seen.insert(info.id), "{} has {} twice", system.name, info.id);
         }
     }

@@ -47,10 +47,13 @@ fn open(address: &Address, context: &Context) -> Opened {
             "the name of a group in ZooKeeper has no slash; give a parent path as ?chroot=/PATH",
         ));
     }
-    let chroot = address.option("chroot").unwrap_or_default().split('/').filter(|name| !name.is_empty());
+
+    let chroot_names =
+        address.option("chroot").unwrap_or_default().split('/').filter(|name| !name.is_empty());
+    let names: Vec<&str> = chroot_names.chain(["consumers"]).collect();
     let ensemble = Ensemble {
         hosts: address.hosts_with(DEFAULT_PORT).join(","),
-        root: chroot.chain(["consumers"]).flat_map(|name| ["/", name]).collect(),
+        root: format!("/{}", names.join("/")),
         login: login(address, context)?,
         timeout: context.timeout,
         retries: Retries::new(context),
@@ -58,6 +61,7 @@ fn open(address: &Address, context: &Context) -> Opened {
     Ok(Box::new(ZooKeeper { address: address.clone(), context: context.clone(), ensemble, cluster: None }))
 }
 
+/// Chooses the login from the address, the profile and the environment. Without a user, there is no login.
 fn login(address: &Address, context: &Context) -> Result<Login, Problem> {
     let Some(user) = address.user.as_deref().or_else(|| context.value(address, "user", None)) else {
         return Ok(Login::None);
@@ -68,7 +72,7 @@ fn login(address: &Address, context: &Context) -> Result<Login, Problem> {
         ))
     })?;
     match context.value(address, "login", None) {
-        None | Some("sasl") => Ok(Login::Sasl(user.to_owned(), password.to_owned())),
+        None | Some("sasl") => Ok(Login::Sasl { user: user.to_owned(), password: password.to_owned() }),
         Some("digest") => Ok(Login::Digest(format!("{user}:{password}"))),
         Some(_) => Err(Problem::invalid("unknown value of login; use sasl or digest")),
     }
@@ -83,15 +87,17 @@ struct ZooKeeper {
 
 impl Adapter for ZooKeeper {
     fn read(&mut self, effort: Effort) -> Result<Listing, Problem> {
-        let groups = self.ensemble.groups(self.address.part(0))?;
-        let mut listing = reader::listing(&self.address, groups)?;
+        let groups = self.ensemble.read_groups(self.address.part(0))?;
+        let mut listing = reader::build_listing(&self.address, groups)?;
         logs::add_logs(&mut listing, &mut self.cluster, &self.context, effort);
+
+        // The rules compare each group with the Kafka group of the same name.
         if let Some(cluster) = &mut self.cluster {
             let names: Vec<&str> = listing.readers.iter().map(|reader| reader.address.name()).collect();
-            let mut found = commits::read(cluster, &names, &mut listing.unseen);
+            let mut kafka_groups = commits::read(cluster, &names, &mut listing.unseen);
             for reader in &mut listing.readers {
-                let group = found.remove(reader.address.name());
-                reader::set_kafka_group(reader, group);
+                let kafka_group = kafka_groups.remove(reader.address.name());
+                reader::set_kafka_group(reader, kafka_group);
             }
         }
         Ok(listing)
@@ -111,7 +117,7 @@ mod tests {
     fn problem(address: &str) -> Problem {
         let context = Context { timeout: Duration::from_millis(300), ..Context::default() };
         open(&Address::parse(address).unwrap(), &context)
-            .and_then(|mut one| one.read(Effort::Routine))
+            .and_then(|mut adapter| adapter.read(Effort::Routine))
             .unwrap_err()
     }
 

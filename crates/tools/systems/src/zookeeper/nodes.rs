@@ -1,6 +1,6 @@
 //! Reads `/consumers/GROUP/ids` and `/consumers/GROUP/offsets/TOPIC/PARTITION`.
 //!
-//! Each look has a session of its own, because no thread keeps one alive in between.
+//! Each look has a session of its own, because no thread keeps a session alive between looks.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::retry::{Attempt, Retries};
 
 /// The most nodes in one look.
 const NODES_MAX: usize = 1_000_000;
-/// The product of these two stays below 1,000, the open requests at which a server slows all its clients down.
+/// The product of these two limits stays below 1,000, the number of open requests at which a server slows all its clients down.
 const GROUPS_AT_ONCE: usize = 8;
 const PARTITIONS_AT_ONCE: usize = 32;
 /// An offset has at most twenty characters, so the rest of a larger node is not kept.
@@ -21,15 +21,19 @@ const DATA_BYTES_MAX: usize = 64;
 /// How long the end of a session may take. After that, the server ends it by itself.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// It has no `Debug`, because it holds a password.
+/// How milepost logs in. The type has no `Debug`, because it holds a password.
 pub(super) enum Login {
     None,
     /// `USER:PASSWORD`, for ACLs of the scheme `digest`.
     Digest(String),
-    /// A user and a password for SASL's DIGEST-MD5.
-    Sasl(String, String),
+    /// SASL's DIGEST-MD5.
+    Sasl {
+        user: String,
+        password: String,
+    },
 }
 
+/// The servers of one ZooKeeper, and the way to them.
 pub(super) struct Ensemble {
     pub(super) hosts: String,
     /// The path of the node `consumers`.
@@ -47,6 +51,7 @@ pub(super) struct Group {
     pub(super) offsets: Result<Vec<OffsetNode>, Problem>,
 }
 
+/// The node `offsets/TOPIC/NAME` of a group. Its name should be the index of a partition, and its data a decimal offset.
 pub(super) struct OffsetNode {
     pub(super) topic: String,
     pub(super) name: String,
@@ -55,22 +60,28 @@ pub(super) struct OffsetNode {
 }
 
 impl Ensemble {
-    /// One group, or all.
-    pub(super) fn groups(&self, only: Option<&str>) -> Result<Vec<Group>, Problem> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))?;
-        let groups = self.retries.run(|| runtime.block_on(self.look(only)));
-        // A lookup of a host name may still block a thread.
+    /// Reads the group with the name in `only`, or else all groups.
+    pub(super) fn read_groups(&self, only: Option<&str>) -> Result<Vec<Group>, Problem> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))?;
+        let groups = self.retries.run(|| runtime.block_on(self.read_in_new_session(only)));
+
+        // The lookup of a host name may still block a thread, and dropping the runtime would wait for that thread.
         runtime.shutdown_background();
         groups
     }
 
-    async fn look(&self, only: Option<&str>) -> Attempt<Result<Vec<Group>, Problem>> {
+    /// Makes one attempt. It is worth repeating only if a connection was made and then lost.
+    async fn read_in_new_session(&self, only: Option<&str>) -> Attempt<Result<Vec<Group>, Problem>> {
         let session = match self.connect().await {
-            Ok(client) => Session { ensemble: self, client, nodes: Cell::new(0) },
+            Ok(client) => Session { ensemble: self, client, listed_nodes: Cell::new(0) },
             Err(problem) => return Attempt::Done(Err(problem)),
         };
-        let groups = session.groups(only).await;
+        let groups = session.read_groups(only).await;
+
+        // Dropping the client only begins to close the session, so the runtime must go on for a moment.
         let mut states = session.client.state_watcher();
         drop(session);
         let closed = async {
@@ -79,26 +90,31 @@ impl Ensemble {
             }
         };
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
-        Attempt::again_if(groups.as_ref().is_err_and(|problem| problem.cause == Cause::Unreachable), groups)
+
+        let was_cut_off = groups.as_ref().is_err_and(|problem| problem.cause == Cause::Unreachable);
+        Attempt::again_if(was_cut_off, groups)
     }
 
     async fn connect(&self) -> Result<Client, Problem> {
         let connector = Client::connector().with_session_timeout(self.timeout).with_fail_eagerly();
         let connector = match &self.login {
             Login::None => connector,
-            Login::Digest(both) => connector.with_auth("digest", both.as_bytes()),
-            Login::Sasl(user, password) => {
+            Login::Digest(credentials) => connector.with_auth("digest", credentials.as_bytes()),
+            Login::Sasl { user, password } => {
                 connector.with_sasl(SaslOptions::digest_md5(user.clone(), password.clone()))
             }
         };
-        self.in_time(connector.connect(&self.hosts)).await.map_err(|error| self.problem(&self.root, &error))
+        self.with_timeout(connector.connect(&self.hosts))
+            .await
+            .map_err(|error| self.to_problem(&self.root, &error))
     }
 
-    async fn in_time<T>(&self, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    async fn with_timeout<T>(&self, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         tokio::time::timeout(self.timeout, request).await.unwrap_or(Err(Error::Timeout))
     }
 
-    fn problem(&self, path: &str, error: &Error) -> Problem {
+    /// Explains the error of a request for the node at `path`.
+    fn to_problem(&self, path: &str, error: &Error) -> Problem {
         let hosts = &self.hosts;
         match error {
             Error::AuthFailed => Problem::denied(format!(
@@ -123,60 +139,74 @@ impl Ensemble {
 struct Session<'a> {
     ensemble: &'a Ensemble,
     client: Client,
-    /// How many nodes were listed.
-    nodes: Cell<usize>,
+    /// How many nodes this session has listed so far.
+    listed_nodes: Cell<usize>,
 }
 
 impl Session<'_> {
-    async fn groups(&self, only: Option<&str>) -> Result<Vec<Group>, Problem> {
+    async fn read_groups(&self, only: Option<&str>) -> Result<Vec<Group>, Problem> {
         let root = &self.ensemble.root;
-        let path = only.map_or_else(|| root.clone(), |name| format!("{root}/{name}"));
-        let children = self.children(&path).await?.ok_or_else(|| {
+        let path = match only {
+            Some(name) => format!("{root}/{name}"),
+            None => root.clone(),
+        };
+
+        // For a single group, this request only checks that the group exists.
+        let children = self.list_children(&path).await?.ok_or_else(|| {
             Problem::not_found(format!("ZooKeeper has no node {path}; if Kafka's zookeeper.connect ends with a path, add it as ?chroot=/PATH"))
         })?;
-        let names = only.map_or(children, |name| vec![name.to_owned()]);
-        stream::iter(names).map(|name| self.group(name)).buffered(GROUPS_AT_ONCE).try_collect().await
+        let names = match only {
+            Some(name) => vec![name.to_owned()],
+            None => children,
+        };
+        stream::iter(names).map(|name| self.read_group(name)).buffered(GROUPS_AT_ONCE).try_collect().await
     }
 
-    /// A missing right concerns only this group. Any other problem ends the look.
-    async fn group(&self, name: String) -> Result<Group, Problem> {
-        fn own<T>(read: Result<T, Problem>) -> Result<Result<T, Problem>, Problem> {
-            match read {
-                Err(problem) if problem.cause != Cause::Denied => Err(problem),
-                read => Ok(read),
-            }
-        }
+    /// Reads one group. A missing right concerns only this group, and stays in the result. Any other problem ends the look.
+    async fn read_group(&self, name: String) -> Result<Group, Problem> {
         let path = format!("{}/{name}", self.ensemble.root);
-        let consumers = own(self.children(&format!("{path}/ids")).await)?.map(Option::unwrap_or_default);
-        Ok(Group { name, consumers, offsets: own(self.offsets(&format!("{path}/offsets")).await)? })
+        let consumers = match self.list_children(&format!("{path}/ids")).await {
+            Err(problem) if problem.cause != Cause::Denied => return Err(problem),
+            ids => ids.map(Option::unwrap_or_default),
+        };
+        let offsets = match self.read_offsets(&format!("{path}/offsets")).await {
+            Err(problem) if problem.cause != Cause::Denied => return Err(problem),
+            offsets => offsets,
+        };
+        Ok(Group { name, consumers, offsets })
     }
 
-    async fn offsets(&self, path: &str) -> Result<Vec<OffsetNode>, Problem> {
+    /// Reads the nodes of all partitions of all topics below a group's node `offsets`. Nodes that vanish meanwhile are left out.
+    async fn read_offsets(&self, path: &str) -> Result<Vec<OffsetNode>, Problem> {
         let mut nodes = Vec::new();
-        for topic in self.children(path).await?.unwrap_or_default() {
-            let path = format!("{path}/{topic}");
-            let names = self.children(&path).await?.unwrap_or_default();
-            let reads = stream::iter(names).map(|name| self.offset(&path, &topic, name));
-            nodes.extend(
-                reads.buffered(PARTITIONS_AT_ONCE).try_collect::<Vec<_>>().await?.into_iter().flatten(),
-            );
+        for topic in self.list_children(path).await?.unwrap_or_default() {
+            let topic_path = format!("{path}/{topic}");
+            let names = self.list_children(&topic_path).await?.unwrap_or_default();
+            let reads = stream::iter(names).map(|name| self.read_offset(&topic_path, &topic, name));
+            let topic_nodes: Vec<Option<OffsetNode>> =
+                reads.buffered(PARTITIONS_AT_ONCE).try_collect().await?;
+            nodes.extend(topic_nodes.into_iter().flatten());
         }
         Ok(nodes)
     }
 
-    async fn offset(&self, parent: &str, topic: &str, name: String) -> Result<Option<OffsetNode>, Problem> {
+    async fn read_offset(
+        &self,
+        parent: &str,
+        topic: &str,
+        name: String,
+    ) -> Result<Option<OffsetNode>, Problem> {
         let path = format!("{parent}/{name}");
-        let found = self.ask(&path, self.client.get_data(&path)).await?;
-        Ok(found.map(|(data, stat)| {
-            let data = data[..data.len().min(DATA_BYTES_MAX)].to_vec();
-            OffsetNode { topic: topic.to_owned(), name, data, modified_ms: stat.mtime }
-        }))
+        let Some((data, stat)) = self.ask(&path, self.client.get_data(&path)).await? else { return Ok(None) };
+        let data = data[..data.len().min(DATA_BYTES_MAX)].to_vec();
+        Ok(Some(OffsetNode { topic: topic.to_owned(), name, data, modified_ms: stat.mtime }))
     }
 
-    async fn children(&self, path: &str) -> Result<Option<Vec<String>>, Problem> {
+    /// Returns the sorted names of a node's children, or `None` if the node does not exist.
+    async fn list_children(&self, path: &str) -> Result<Option<Vec<String>>, Problem> {
         let Some(mut names) = self.ask(path, self.client.list_children(path)).await? else { return Ok(None) };
-        self.nodes.set(self.nodes.get() + names.len());
-        if self.nodes.get() > NODES_MAX {
+        self.listed_nodes.set(self.listed_nodes.get() + names.len());
+        if self.listed_nodes.get() > NODES_MAX {
             return Err(Problem::other(format!(
                 "the groups have more than {NODES_MAX} nodes; name one group"
             )));
@@ -185,16 +215,16 @@ impl Session<'_> {
         Ok(Some(names))
     }
 
-    /// `None` if the node does not exist.
+    /// Waits for the answer to a request about the node at `path`. Returns `None` if the node does not exist.
     async fn ask<T>(
         &self,
         path: &str,
         request: impl Future<Output = Result<T, Error>>,
     ) -> Result<Option<T>, Problem> {
-        match self.ensemble.in_time(request).await {
+        match self.ensemble.with_timeout(request).await {
             Ok(answer) => Ok(Some(answer)),
             Err(Error::NoNode) => Ok(None),
-            Err(error) => Err(self.ensemble.problem(path, &error)),
+            Err(error) => Err(self.ensemble.to_problem(path, &error)),
         }
     }
 }

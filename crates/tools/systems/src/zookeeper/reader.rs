@@ -1,4 +1,4 @@
-//! The nodes of groups as readers.
+//! Turns the nodes of groups into readers.
 
 use std::collections::BTreeMap;
 
@@ -12,40 +12,45 @@ use serde::{Deserialize, Serialize};
 
 use super::SYSTEM;
 use super::nodes::{Group, OffsetNode};
-use crate::kafka::commits::Commits;
+use crate::kafka::commits::{Commits, OffsetDifference};
 use crate::kafka::logs;
 
-/// A reader's own fields.
+/// ZooKeeper's own fields of a reader.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Facts {
     /// The Kafka group with the same name, if it could be read.
     pub(super) kafka_group: Option<Commits>,
 }
 
+/// ZooKeeper's own fields of a lane.
 #[derive(Serialize)]
 struct Commit {
     committed_ms: i64,
 }
 
-/// The readers, without what only Kafka knows.
-pub(super) fn listing(address: &Address, groups: Vec<Group>) -> Result<Listing, Problem> {
+/// Returns a listing with a reader for each group. It still lacks what only Kafka knows.
+pub(super) fn build_listing(address: &Address, groups: Vec<Group>) -> Result<Listing, Problem> {
     let mut listing = Listing::new(SYSTEM.name, address, Vec::new());
     for Group { name, consumers, offsets } in groups {
         let nodes = match offsets {
             Ok(nodes) => nodes,
+            // If the address names all groups, one group that may not be read must not hide the others.
             Err(problem) if address.path.is_empty() => {
                 listing.missing.push(problem);
                 continue;
             }
             Err(problem) => return Err(problem),
         };
-        let lanes: BTreeMap<_, _> = nodes.iter().filter_map(lane).collect();
+
+        // The map orders the lanes by the number of the partition, while the names of the nodes are ordered as texts.
+        let lanes: BTreeMap<TopicPartition, Lane> = nodes.iter().filter_map(build_lane).collect();
         if lanes.len() < nodes.len() {
             let others = counted(nodes.len() - lanes.len(), "node");
             listing.unseen.push(Problem::other(format!(
                 "{name}: left out {others} whose name is not the number of a partition"
             )));
         }
+
         let activity = match consumers {
             Ok(ids) if ids.is_empty() => Activity::Idle,
             Ok(ids) => Activity::Active(format!(
@@ -55,49 +60,73 @@ pub(super) fn listing(address: &Address, groups: Vec<Group>) -> Result<Listing, 
             )),
             Err(problem) => Activity::Unknown(problem.message),
         };
-        let (address, lanes) = (address.with_path([name]), lanes.into_values().collect());
-        listing.readers.push(Reader { address, activity, lanes, native: Native::default() });
+        listing.readers.push(Reader {
+            address: address.with_path([name]),
+            activity,
+            lanes: lanes.into_values().collect(),
+            native: Native::default(),
+        });
     }
     Ok(listing)
 }
 
-/// Where newer consumers have read on in Kafka, nobody needs ZooKeeper's offset, so retention may pass it.
+/// Adds the Kafka group of the same name to a reader.
 pub(super) fn set_kafka_group(reader: &mut Reader, kafka_group: Option<Commits>) {
-    if let (Some(group), Activity::Idle) = (&kafka_group, &reader.activity) {
-        reader
-            .lanes
-            .retain(|lane| lane.position != Position::Never || !group.offsets.contains_key(&lane.name));
-        for lane in &mut reader.lanes {
-            let start = lane.start.get().and_then(|start| i64::try_from(start.number()?).ok());
-            if group
-                .differing(lane)
-                .is_some_and(|(own, committed)| own < committed && start <= Some(committed))
-            {
-                (lane.margins, lane.has_unknown_margin) = (Vec::new(), false);
-                if let PositionStatus::BelowStart(_) = lane.standing {
-                    lane.standing = PositionStatus::Unchecked;
-                }
-            }
-        }
+    if reader.activity == Activity::Idle
+        && let Some(group) = &kafka_group
+    {
+        clear_warnings_of_migrated_lanes(reader, group);
     }
     reader.native = Native::of(&Facts { kafka_group });
 }
 
-fn lane(node: &OffsetNode) -> Option<(TopicPartition, Lane)> {
+/// Where the old consumers have stopped and newer consumers have read on in Kafka, nobody needs ZooKeeper's offset.
+/// So it is no problem if such an offset is missing, or if retention passes it.
+fn clear_warnings_of_migrated_lanes(reader: &mut Reader, group: &Commits) {
+    reader.lanes.retain(|lane| {
+        let is_only_in_kafka = lane.position == Position::Never && group.offsets.contains_key(&lane.name);
+        !is_only_in_kafka
+    });
+
+    for lane in &mut reader.lanes {
+        if !has_read_on_in_kafka(lane, group) {
+            continue;
+        }
+        lane.margins.clear();
+        lane.has_unknown_margin = false;
+        if matches!(lane.standing, PositionStatus::BelowStart(_)) {
+            lane.standing = PositionStatus::Unchecked;
+        }
+    }
+}
+
+/// Whether the Kafka group is ahead of ZooKeeper's offset in a lane, and is not known to be below the start of the log itself.
+fn has_read_on_in_kafka(lane: &Lane, group: &Commits) -> bool {
+    let Some(OffsetDifference { own, committed, .. }) = group.difference(lane) else { return false };
+    let start = lane.start.get().and_then(|start| i64::try_from(start.number()?).ok());
+    own < committed && start.is_none_or(|start| start <= committed)
+}
+
+/// Returns the partition and the lane of a node, or `None` if the node's name is not the number of a partition.
+fn build_lane(node: &OffsetNode) -> Option<(TopicPartition, Lane)> {
     let index = node.name.parse().ok().filter(|index| *index >= 0)?;
     let partition = TopicPartition::new(node.topic.as_str(), PartitionIndex(index));
-    let position = match str::from_utf8(&node.data).ok().and_then(|text| text.trim().parse().ok()) {
-        Some(offset @ 0..) => Position::At(logs::place(Offset(offset))),
-        // Consumers treat a negative offset like none.
-        Some(_) => Position::Never,
-        None if node.data.is_empty() => Position::Never,
-        None => Position::Unknown("the node does not hold a decimal offset".to_owned()),
-    };
-    let lane = Lane {
-        native: Native::of(&Commit { committed_ms: node.modified_ms }),
-        ..logs::lane(&partition, position)
-    };
+
+    let mut lane = logs::lane(&partition, parse_position(&node.data));
+    lane.native = Native::of(&Commit { committed_ms: node.modified_ms });
     Some((partition, lane))
+}
+
+fn parse_position(data: &[u8]) -> Position {
+    if data.is_empty() {
+        return Position::Never;
+    }
+    match str::from_utf8(data).ok().and_then(|text| text.trim().parse().ok()) {
+        Some(offset @ 0..) => Position::At(logs::place(Offset(offset))),
+        // Consumers treat a negative offset like no offset.
+        Some(_) => Position::Never,
+        None => Position::Unknown("the node does not hold a decimal offset".to_owned()),
+    }
 }
 
 #[cfg(test)]
@@ -122,7 +151,7 @@ pub(super) mod tests {
     #[test]
     fn only_a_number_is_a_place() {
         let nodes = [("10", "7"), ("2", "-1"), ("3", ""), ("4", "{\"offset\":1}"), ("1-0", "5")];
-        let listing = listing(&Address::parse("zookeeper://h").unwrap(), vec![group(&nodes)]).unwrap();
+        let listing = build_listing(&Address::parse("zookeeper://h").unwrap(), vec![group(&nodes)]).unwrap();
         let lanes = listing.readers[0].lanes.iter().map(|lane| format!("{} {}", lane.name, lane.position));
         assert_eq!(
             lanes.collect::<Vec<_>>(),
@@ -137,8 +166,9 @@ pub(super) mod tests {
     #[test]
     fn a_closed_group_hides_no_other() {
         let closed = || Group { offsets: Err(Problem::denied("no")), ..group(&[]) };
-        let all = listing(&Address::parse("zookeeper://h").unwrap(), vec![closed(), group(&[])]).unwrap();
+        let all =
+            build_listing(&Address::parse("zookeeper://h").unwrap(), vec![closed(), group(&[])]).unwrap();
         assert_eq!((all.readers.len(), all.missing.len()), (1, 1));
-        assert!(listing(&Address::parse("zookeeper://h/billing").unwrap(), vec![closed()]).is_err());
+        assert!(build_listing(&Address::parse("zookeeper://h/billing").unwrap(), vec![closed()]).is_err());
     }
 }

@@ -2,10 +2,10 @@
 
 use milepost_kafka_admin::counted;
 use milepost_positions::rules::{Alarm, Rule, RuleInfo, Severity, each_reader};
-use milepost_positions::{Activity, PositionStatus, Reader};
+use milepost_positions::{Activity, Lane, PositionStatus, Reader};
 
 use super::reader::Facts;
-use crate::kafka::commits::Commits;
+use crate::kafka::commits::{Commits, OffsetDifference};
 
 pub(super) const NOT_MIGRATED: Rule = Rule {
     info: RuleInfo {
@@ -18,23 +18,28 @@ pub(super) const NOT_MIGRATED: Rule = Rule {
         fix: "stop the old consumers, and copy the offsets with `milepost group copy`",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_reader(listing, |reader| {
-            let group = reader.native.get::<Facts>()?.kafka_group?;
-            let placed = reader
-                .lanes
-                .iter()
-                .filter(|lane| lane.position.place().is_some() && lane.standing != PositionStatus::Gone);
-            let alone: Vec<_> = placed.filter(|lane| !group.offsets.contains_key(&lane.name)).collect();
-            let says = format!(
-                "only ZooKeeper has the offset in {}, such as {}",
-                counted(alone.len(), "partition"),
-                alone.first()?.name
-            );
-            Some(copy(reader, &group, says))
-        })
-    },
+    check: |listing, _| each_reader(listing, check_not_migrated),
 };
+
+fn check_not_migrated(reader: &Reader) -> Option<Alarm> {
+    let group = reader.native.get::<Facts>()?.kafka_group?;
+
+    // The offset of a topic that no longer exists need not be copied.
+    let only_in_zookeeper: Vec<&Lane> = reader
+        .lanes
+        .iter()
+        .filter(|lane| lane.position.place().is_some() && lane.standing != PositionStatus::Gone)
+        .filter(|lane| !group.offsets.contains_key(&lane.name))
+        .collect();
+    let example = only_in_zookeeper.first()?;
+
+    let message = format!(
+        "only ZooKeeper has the offset in {}, such as {}",
+        counted(only_in_zookeeper.len(), "partition"),
+        example.name
+    );
+    Some(advise_copy(reader, &group, message))
+}
 
 pub(super) const TWO_STORES_DIFFER: Rule = Rule {
     info: RuleInfo {
@@ -47,29 +52,32 @@ pub(super) const TWO_STORES_DIFFER: Rule = Rule {
         fix: "if Kafka is behind, stop the old consumers and run `milepost group copy`; otherwise check that the newer consumers began at ZooKeeper's offsets, and delete the group in ZooKeeper",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_reader(listing, |reader| {
-            let group = reader.native.get::<Facts>()?.kafka_group?;
-            let differing = reader.lanes.iter().filter_map(|lane| Some((&lane.name, group.differing(lane)?)));
-            let differing: Vec<_> = differing.collect();
-            let (lane, (own, committed)) =
-                differing.iter().max_by_key(|(_, (own, committed))| own.saturating_sub(*committed))?;
-            let says = format!(
-                "the stores differ in {}: in {lane}, ZooKeeper has {own} and Kafka has {committed}",
-                counted(differing.len(), "partition")
-            );
-            // Kafka is ahead after each migration, and a copy would move the group back.
-            if differing.iter().all(|(_, (own, committed))| own < committed) {
-                let fix = "check that the newer consumers began at ZooKeeper's offsets and not at the end; then delete the group in ZooKeeper";
-                return Some(Alarm::by_hand(Severity::Notice, says, fix));
-            }
-            Some(copy(reader, &group, says))
-        })
-    },
+    check: |listing, _| each_reader(listing, check_stores_differ),
 };
 
-/// While old consumers run, nothing is wrong yet, and a copy would be outdated at once.
-fn copy(reader: &Reader, group: &Commits, message: String) -> Alarm {
+fn check_stores_differ(reader: &Reader) -> Option<Alarm> {
+    let group = reader.native.get::<Facts>()?.kafka_group?;
+    let differences = group.differences(reader);
+
+    // The message names the lane in which Kafka is furthest behind, or least ahead.
+    let OffsetDifference { lane, own, committed } =
+        differences.iter().max_by_key(|difference| difference.own.saturating_sub(difference.committed))?;
+    let message = format!(
+        "the stores differ in {}: in {lane}, ZooKeeper has {own} and Kafka has {committed}",
+        counted(differences.len(), "partition")
+    );
+
+    // Kafka is ahead after each migration, and a copy would then move the group back.
+    if differences.iter().all(|difference| difference.own < difference.committed) {
+        let fix = "check that the newer consumers began at ZooKeeper's offsets and not at the end; then delete the group in ZooKeeper";
+        return Some(Alarm::by_hand(Severity::Notice, message, fix));
+    }
+    Some(advise_copy(reader, &group, message))
+}
+
+/// Returns an alarm whose remedy is to copy ZooKeeper's offsets into the Kafka group.
+fn advise_copy(reader: &Reader, group: &Commits, message: String) -> Alarm {
+    // While old consumers run, nothing is wrong yet, and a copy would be outdated at once.
     if matches!(reader.activity, Activity::Active(_)) {
         let fix = "before you change the client, stop the old consumers and copy the offsets with `milepost group copy`";
         return Alarm::by_hand(Severity::Notice, message, fix);
@@ -88,13 +96,14 @@ mod tests {
     use milepost_positions::rules::{Fix, Survey};
     use milepost_positions::{Address, Native};
 
-    use super::super::reader::{listing, tests::group};
+    use super::super::reader::{build_listing, tests::group};
     use super::*;
 
     /// The findings for ZooKeeper's offsets 5 and 5, each with whether its fix is a copy.
     fn found(in_kafka: Option<&[i64]>, activity: Activity) -> Vec<(&'static str, Severity, bool)> {
         let address = |text| Address::parse(text).unwrap();
-        let mut listing = listing(&address("zookeeper://h"), vec![group(&[("0", "5"), ("1", "5")])]).unwrap();
+        let mut listing =
+            build_listing(&address("zookeeper://h"), vec![group(&[("0", "5"), ("1", "5")])]).unwrap();
         let kafka_group = in_kafka.map(|offsets| Commits {
             address: address("kafka://b/billing"),
             offsets: offsets
@@ -110,7 +119,7 @@ mod tests {
         found
             .concat()
             .iter()
-            .map(|one| (one.rule, one.severity, matches!(one.fix, Fix::Milepost(_))))
+            .map(|finding| (finding.rule, finding.severity, matches!(finding.fix, Fix::Milepost(_))))
             .collect()
     }
 

@@ -5,9 +5,9 @@ use std::fmt;
 /// Why bytes cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// They end too early.
+    /// The bytes end too early.
     Short,
-    /// They have a version or a kind that this parser does not know: what it is, and its number.
+    /// The bytes have a version or a kind that this parser does not know. The fields say what it is, and its number.
     Unknown(&'static str, i32),
     /// Any other reason.
     Other(String),
@@ -60,24 +60,24 @@ impl<'a> Input<'a> {
         self.array().map(u64::from_be_bytes)
     }
 
-    /// A number of items. Each item has at least one byte, so the input bounds each loop.
+    /// Reads the number of items in a list. Each item has at least one byte, so the input bounds each loop over such a number.
     pub(super) fn count(&mut self) -> Result<usize, Fault> {
         let count = self.int()?;
         usize::try_from(count).map_err(|_| Fault::Unknown("length", count))
     }
 
-    /// A count, and that many items of this size.
+    /// Reads a count, and returns the bytes of that many items of this size.
     pub(super) fn items(&mut self, item_bytes: usize) -> Result<&'a [u8], Fault> {
         let count = self.count()?;
         self.take(count.saturating_mul(item_bytes))
     }
 
-    /// A count, and that many items, each of which `read` consumes.
-    pub(super) fn each(&mut self, mut read: impl FnMut(&mut Self) -> Result<(), Fault>) -> Result<(), Fault> {
-        (0..self.count()?).try_for_each(|_| read(self))
+    /// Reads a length, and that many bytes.
+    pub(super) fn bytes(&mut self) -> Result<&'a [u8], Fault> {
+        self.items(1)
     }
 
-    /// A text in Java's modified UTF-8.
+    /// Reads a text in Java's modified UTF-8, and returns it undecoded.
     pub(super) fn text(&mut self) -> Result<&'a [u8], Fault> {
         let length = self.array().map(u16::from_be_bytes)?;
         self.take(length.into())

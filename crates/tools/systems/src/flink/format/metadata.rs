@@ -27,10 +27,18 @@ pub(super) struct Operator<'a> {
     pub(super) id: [u8; 16],
     pub(super) name: &'a [u8],
     pub(super) uid: &'a [u8],
-    /// The state of its enumerator.
+    /// The state of the operator's coordinator, which for a source is its enumerator.
     pub(super) coordinator: &'a [u8],
-    /// For each subtask: the places of its splits, and their stream.
-    pub(super) readers: Vec<(&'a [u8], Stream<'a>)>,
+    /// The state of each subtask that reads splits.
+    pub(super) readers: Vec<SourceReader<'a>>,
+}
+
+/// Where one subtask of a source has stored its splits.
+#[derive(Debug)]
+pub(super) struct SourceReader<'a> {
+    /// Where each split begins in the stream, as numbers of eight bytes.
+    pub(super) split_offsets: &'a [u8],
+    pub(super) stream: Stream<'a>,
 }
 
 impl<'a> Metadata<'a> {
@@ -49,11 +57,20 @@ impl<'a> Metadata<'a> {
         if !VERSIONS.contains(&version) {
             return Err(Fault::Unknown("version of the metadata", version));
         }
-        let mut metadata = Self { id: input.long()?, has_legacy_source: false, sources: Vec::new() };
-        // The states of the job manager's hooks.
-        input.each(|input| input.skip(4).and_then(|()| input.items(1)).map(drop))?;
-        input.each(|input| metadata.add_operator(input, version))?;
-        // Only the properties of the checkpoint follow. Anything else shows that a handle was misread.
+        let id = input.long()?;
+
+        // The states of the job manager's hooks come first, and are not needed.
+        for _ in 0..input.count()? {
+            input.skip(4)?;
+            input.bytes()?;
+        }
+
+        let mut metadata = Self { id, has_legacy_source: false, sources: Vec::new() };
+        for _ in 0..input.count()? {
+            metadata.read_operator(input, version)?;
+        }
+
+        // From version 4 on, the properties of the checkpoint follow as a Java object. Anything else shows that a handle was misread.
         let is_at_end = if version < 4 { input.0.is_empty() } else { input.array()? == JAVA_MAGIC };
         if !is_at_end {
             return Err(Fault::Other("unknown data follows the operators; the file is damaged".to_owned()));
@@ -61,33 +78,43 @@ impl<'a> Metadata<'a> {
         Ok(metadata)
     }
 
-    fn add_operator(&mut self, input: &mut Input<'a>, version: i32) -> Result<(), Fault> {
+    /// Reads one operator, and keeps it if it is a source.
+    fn read_operator(&mut self, input: &mut Input<'a>, version: i32) -> Result<(), Fault> {
         let mut operator = Operator::default();
         if version >= 5 {
-            (operator.name, operator.uid) = (input.text()?, input.text()?);
+            operator.name = input.text()?;
+            operator.uid = input.text()?;
         }
         operator.id = input.array()?;
-        // The parallelism, and its maximum.
-        input.skip(8)?;
-        if let Stream::Inline(bytes) = handles::stream(input, 0)? {
+        let _parallelism = input.int()?;
+        let _max_parallelism = input.int()?;
+        if let Stream::Inline(bytes) = handles::read_stream(input, 0)? {
             operator.coordinator = bytes;
         }
-        // A finished operator has a negative count, and a finished subtask a negative index.
-        for _ in 0..input.int()? {
-            if input.int()? < 0 {
+
+        // A finished operator has a negative count, and a finished subtask has a negative index. Neither has any state.
+        let subtask_count = input.int()?;
+        for _ in 0..subtask_count {
+            let subtask_index = input.int()?;
+            if subtask_index < 0 {
                 continue;
             }
-            if let Some(lists) = handles::lists(input)? {
-                self.has_legacy_source |= lists.is_legacy;
-                operator.readers.extend(lists.splits.map(|places| (places, lists.stream)));
+
+            if let Some(state) = handles::read_operator_state(input)? {
+                self.has_legacy_source |= state.is_legacy;
+                if let Some(split_offsets) = state.split_offsets {
+                    operator.readers.push(SourceReader { split_offsets, stream: state.stream });
+                }
             }
-            // Raw lists, managed and raw keyed state, input and output buffers.
-            handles::lists(input)?;
-            handles::skip_keyed(input, 0)?;
-            handles::skip_keyed(input, 0)?;
-            input.each(|input| handles::skip_channel(input, version))?;
-            input.each(|input| handles::skip_channel(input, version))?;
+
+            // The rest is not needed: raw operator state, managed and raw keyed state, and the buffers of inputs and of outputs.
+            handles::read_operator_state(input)?;
+            handles::skip_keyed_state(input, 0)?;
+            handles::skip_keyed_state(input, 0)?;
+            handles::skip_channel_states(input, version)?;
+            handles::skip_channel_states(input, version)?;
         }
+
         if !operator.readers.is_empty() {
             self.sources.push(operator);
         }
