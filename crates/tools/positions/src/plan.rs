@@ -383,7 +383,7 @@ impl Plan {
         if let Some(method) = self.skip_method()
             && let Some(lane) = reader.lane(&step.lane)
         {
-            return (&lane.position, method.has_worked(step, lane));
+            return (&lane.position, skip_has_worked(method, step, lane));
         }
         step.read_back(reader)
     }
@@ -412,6 +412,17 @@ impl Target {
             }
         }
         Ok(())
+    }
+}
+
+/// Whether a lane, as read after a skip, shows that the record was skipped.
+fn skip_has_worked(method: SkipMethod, step: &Step, lane: &Lane) -> bool {
+    match method {
+        SkipMethod::Move => lane.position.is_same(&step.to),
+        // A program may read on meanwhile, so the position can be beyond the target.
+        SkipMethod::CloseFirst => lane.position.compare(&step.to).is_some_and(Ordering::is_ge),
+        // The position stays, so only the number of open messages shows the skip.
+        SkipMethod::CloseLater { open } => matches!(lane.holes, Holes::Open(open_now) if open_now < open),
     }
 }
 

@@ -2,8 +2,6 @@
 
 use milepost_model::Timestamp;
 
-use crate::{Holes, Lane, Step};
-
 /// A message, or a change of a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
@@ -90,15 +88,4 @@ pub enum SkipMethod {
         /// How many messages are open before the skip.
         open: u64,
     },
-}
-
-impl SkipMethod {
-    /// Whether a lane, as read after the skip, shows that the record was skipped.
-    pub(crate) fn has_worked(self, step: &Step, lane: &Lane) -> bool {
-        match self {
-            Self::Move => lane.position.is_same(&step.to),
-            Self::CloseFirst => lane.position.compare(&step.to).is_some_and(std::cmp::Ordering::is_ge),
-            Self::CloseLater { open } => matches!(lane.holes, Holes::Open(open_now) if open_now < open),
-        }
-    }
 }

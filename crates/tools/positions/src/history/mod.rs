@@ -12,7 +12,7 @@ use milepost_history::{Chunk, FormatError, NOTE_BYTES_MAX, Tier, for_each_note, 
 use milepost_model::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub use tracker::{Loss, Tracker};
+pub use tracker::Tracker;
 
 use crate::{Address, Difference, Problem, SavedLane};
 
@@ -50,6 +50,18 @@ pub enum What {
     },
     /// A rule found a loss. If the loss grows, a later note with the same id has the final message.
     Loss(Loss),
+}
+
+/// A critical finding of a rule about losses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// The id of the rule.
+    pub rule: String,
+    /// The lane, if the loss is about a single lane.
+    pub lane: Option<String>,
+    /// The evidence.
+    #[serde(rename = "says")]
+    pub message: String,
 }
 
 /// A change that is not progress.

@@ -125,7 +125,9 @@ fn a_new_reader_is_a_loss_if_it_has_passed_more_than_it_was_given() {
 fn a_deleted_reader_is_remembered_across_a_restart() {
     let (mut first, mut second) = (tracker(), tracker());
     let notes = [observe(&mut first, 0, &look(Some(at(5)))), observe(&mut first, 10, &look(None))];
-    notes.concat().into_iter().for_each(|(_, note)| second.restore(note));
+    for (_, note) in notes.concat() {
+        second.restore(note);
+    }
     let notes = observe(&mut second, 20, &look(Some(at(9))));
     assert_eq!(kinds(&notes, Tier::Events), ["recreation", "gap"]);
     assert!(serde_json::to_string(&notes[0].1).unwrap().contains(r#""kind":"removal""#));

@@ -8,10 +8,9 @@ use std::collections::BTreeMap;
 
 use milepost_history::Tier;
 use milepost_model::Timestamp;
-use serde::{Deserialize, Serialize};
 
 use super::recreation::{Backlog, DeletedReader};
-use super::{Change, Note, What};
+use super::{Change, Loss, Note, What};
 use crate::rules::without_keepers;
 use crate::{
     Address, Difference, Listing, Measure, Missed, Place, Position, PositionStatus, Reader, Saved, SavedLane,
@@ -27,18 +26,6 @@ const LATE_MS: i64 = 30_000;
 const LOSS_SERIES_MS: i64 = 300_000;
 /// How many deleted readers are remembered. Temporary readers have a new name each time, so their number has no other bound.
 const DELETED_MAX: usize = 10_000;
-
-/// A critical finding of a rule about losses.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Loss {
-    /// The id of the rule.
-    pub rule: String,
-    /// The lane, if the loss is about a single lane.
-    pub lane: Option<String>,
-    /// The evidence.
-    #[serde(rename = "says")]
-    pub message: String,
-}
 
 /// The time between two samples of a reader, in each log of samples.
 #[derive(Clone, Copy)]

@@ -215,7 +215,9 @@ fn a_partition_that_cannot_be_read_is_unknown_and_never_absent() {
 fn a_look_gives_up_on_a_server_that_is_down() {
     let server = Server { context: crate::retry::tests::without_retries(), ..Server::new() };
     server.set("/o/partitions", &[], json!({ "partitions": 1000 }));
-    (0..1000).for_each(|index| _ = server.set(&format!("/o-partition-{index}/stats"), &[], json!(503)));
+    for index in 0..1000 {
+        server.set(&format!("/o-partition-{index}/stats"), &[], json!(503));
+    }
     assert_eq!(server.open("t/n/o").read(Effort::Routine).unwrap_err().cause, Cause::Unreachable);
     assert!(server.mock.lines().len() < 20);
     server.set("/o/partitions", &[], json!({ "partitions": u64::MAX }));

@@ -36,7 +36,7 @@ fn serve(mut answer: impl FnMut(&str, &str) -> (u16, String) + Send + 'static) -
     (address, Context { settings, timeout: Duration::from_secs(120), ..Context::default() })
 }
 
-fn of_fake(fake: &Fake, action: &str, request: &str) -> (u16, String) {
+fn answer_from_fake(fake: &Fake, action: &str, request: &str) -> (u16, String) {
     let body = serde_json::from_str(request.split_once("\r\n\r\n").unwrap().1).unwrap();
     match fake.state().answer(action, &body) {
         Ok(answer) => (200, answer.to_string()),
@@ -60,7 +60,7 @@ fn a_throttled_call_is_repeated_after_a_growing_pause() {
         assert!(request.contains("Credential=A/") && request.contains("x-amz-security-token: hidden-token"));
         match refusals.pop() {
             Some((status, kind)) => (status, json!({"__type": kind}).to_string()),
-            None => of_fake(&fake, action, request),
+            None => answer_from_fake(&fake, action, request),
         }
     });
     let begun = Instant::now();
@@ -76,7 +76,7 @@ fn a_move_outlasts_lost_answers() {
     let (fake, mut lost) = (ten_records(), vec!["UpdateItem", "Scan"]);
     let served = fake.clone();
     let mut kcl = opened(&serve(move |action, request| {
-        let (status, body) = of_fake(&served, action, request);
+        let (status, body) = answer_from_fake(&served, action, request);
         (lost.pop_if(|next| *next == action).map_or(status, |_| 0), body)
     }));
     let before = kcl.read(Effort::BeforeMove).unwrap().readers.remove(0);
@@ -90,7 +90,7 @@ fn a_move_outlasts_lost_answers() {
 fn many_looks_stay_within_the_limit_of_a_shard() {
     let fake = ten_records();
     let served = fake.clone();
-    let server = serve(move |action, request| of_fake(&served, action, request));
+    let server = serve(move |action, request| answer_from_fake(&served, action, request));
     let (begun, mut watcher) = (Instant::now(), opened(&server));
     for _ in 0..20 {
         watcher.read(Effort::Routine).unwrap();
