@@ -1,7 +1,7 @@
 //! Decides what each look adds to a history.
 //!
 //! The history has three logs. The log of events gets every change that is not progress, every loss and every gap, at once.
-//! The fine and the coarse log get samples of the positions, at most one for each reader and interval.
+//! The fine and the coarse log get samples of the positions: one for each reader and interval, and one more with each change or recreation.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -171,6 +171,7 @@ impl Tracker {
 
         // Each listed reader moves back into `self.readers`, so `unlisted` ends with the readers that this look lacks.
         let mut unlisted = std::mem::take(&mut self.readers);
+        // Keepers are milepost's own readers for an undo. They are left out, so that the release of a keeper is not noted as a removal.
         for reader in without_keepers(listing) {
             let key = reader.address.key();
             let mut tracked = unlisted
@@ -202,6 +203,7 @@ impl Tracker {
         let mut notes = Vec::new();
         note_grown_losses(self.losses, &mut notes);
 
+        // The next run restores the newest sample of each reader, so one sample in the fine log is enough.
         for tracked in self.readers.into_values() {
             if tracked.fine_sample.is_outdated {
                 let what = What::Sample(tracked.lanes);
@@ -209,6 +211,7 @@ impl Tracker {
             }
         }
 
+        // The next run begins its gap at the newest heartbeat.
         if let Some(time_ms) = self.polled_ms {
             notes.push((Tier::Fine, Note { time_ms, address: self.address, what: What::Heartbeat }));
         }
@@ -486,7 +489,8 @@ fn classify(difference: &Difference) -> Option<Change> {
     if difference.is_other_source {
         return Some(Change::Replacement);
     }
-    // Only a place that disappears is a removal. A reader may delete a lane that it has finished.
+    // Only a place that disappears is a removal. `Position::Finished` is no place, and may disappear without harm:
+    // KCL, for example, deletes the lease of a shard that it has finished.
     if old.place().is_some() && *new == Position::Never {
         return Some(Change::Removal);
     }

@@ -150,6 +150,7 @@ pub fn each_lane(listing: &Listing, check: impl Fn(&Reader, &Lane) -> Option<Ala
     hits
 }
 
+/// Returns the readers of applications, without the keepers that milepost has created for an undo.
 pub(crate) fn without_keepers(listing: &Listing) -> impl Iterator<Item = &Reader> {
     listing.readers.iter().filter(|reader| keeper::made(&reader.address).is_none())
 }

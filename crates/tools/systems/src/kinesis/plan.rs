@@ -296,13 +296,17 @@ impl<'a> Planner<'a> {
         Boundary::from_position(lane.position())
     }
 
-    /// Returns the time between the arrival of the lane's first unread message and another arrival. `None` if that is unknown, or 0.
+    /// Returns how far a move goes: the time between the arrivals of the lane's first unread message and of the target's message.
+    /// Returns `None` if that time is unknown, or 0.
     fn distance_in_time(&self, lane: &LaneState, arrival: Timestamp) -> Option<Measure> {
         let from = match lane.probe.as_ref()?.next {
             Next::Message(_, first_unread) => first_unread,
+            // The application has read everything, so its position stands for the present.
             Next::Nothing => self.now,
             Next::NotReached(_) | Next::Refused(_) => return None,
         };
+
+        // Many messages can arrive in one millisecond, so a time of 0 would not mean that the move passes no message.
         let distance_ms = from.0.abs_diff(arrival.0);
         if distance_ms == 0 {
             return None;

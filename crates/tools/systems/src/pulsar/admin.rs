@@ -110,13 +110,15 @@ impl Admin {
 
     /// Reads the policies that apply to a topic. That needs the rights of a tenant's administrator.
     pub(super) fn policies(&self, topic: &TopicName) -> Result<Policies, Problem> {
+        // A partition has the policies of its topic. With `applied=true`, Pulsar also tells a policy that the topic only inherits.
         let topic = topic.without_partition();
         let applied = |policy: &str| format!("{}/{policy}?applied=true", topic.path());
 
         let retention = self.0.get(&applied("retention"))?;
         let ttl: Option<i64> = self.0.get(&applied("messageTTL"))?;
         let expiration: Option<i64> = match self.0.get(&applied("subscriptionExpirationTime")) {
-            // Older versions of Pulsar have this policy only for a namespace.
+            // Older versions of Pulsar have this policy only for a namespace, and answer the request for a topic with an error.
+            // A denied or unanswered request says nothing about the version.
             Err(problem) if matches!(problem.cause, Cause::NotFound | Cause::Other) => {
                 self.0.get(&format!("{}/subscriptionExpirationTime", topic.namespace_path()))?
             }
@@ -124,6 +126,7 @@ impl Admin {
         };
         let quotas: BTreeMap<String, BacklogQuota> = self.0.get(&applied("backlogQuotaMap"))?;
 
+        // Pulsar writes 0 or -1 for a limit that is not set, which `positive` turns into `None`.
         let with_limit = |quota: &BacklogQuota, limit: i64| {
             Some(Quota { limit: positive(limit)?, policy: quota.policy.clone() })
         };

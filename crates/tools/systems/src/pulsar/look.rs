@@ -86,7 +86,9 @@ impl Pulsar {
         Ok(listing)
     }
 
-    /// Returns the broker's limit for acknowledged ranges, if a cursor has such ranges. A failure to read the limit goes to `unseen`.
+    /// Returns how many acknowledged ranges after its position the broker stores for a cursor. The rule `too-many-holes` needs that limit.
+    ///
+    /// Only a superuser may read the limit, so it is asked for only if a cursor has such ranges. A failure goes to `unseen`.
     fn ranges_max_if_needed(&mut self, topics: &[Topic], unseen: &mut Vec<Problem>) -> Option<u64> {
         let has_holes =
             topics.iter().flat_map(Topic::readable_partitions).any(|(_, partition)| partition.has_holes());

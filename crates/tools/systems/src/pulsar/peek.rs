@@ -25,6 +25,7 @@ impl<'a> Backlog<'a> {
                 return Err(Problem::other(format!("the position in {} is unknown: {why}", lane.name)));
             }
             let Some(cursor) = Boundary::from_position(&lane.position) else { continue };
+            // A lane with a cursor always has `Holes::Done`, even if its list of acknowledged ranges is empty.
             let Holes::Done(acknowledged) = &lane.holes else { continue };
 
             let ledgers = topic.ledgers(&lane.name)?;
