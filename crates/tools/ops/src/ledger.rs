@@ -21,8 +21,9 @@ use crate::reporter::Progress;
 /// too short for all, it is better spent on a few.
 const PARTITIONS_AT_ONCE: usize = 8;
 
-/// What was read.
+/// The result of reading partitions of `__consumer_offsets`.
 #[derive(Default)]
+#[deprecated(note = "RENAME LedgerRead")]
 pub(crate) struct History {
     pub(crate) ledger: Ledger,
     /// The partitions that were read to the end.
@@ -31,7 +32,7 @@ pub(crate) struct History {
     pub(crate) unseen: Vec<(String, Reason)>,
 }
 
-/// Reads these partitions, for at most this long if there is a limit.
+/// Reads these partitions from start to end, for at most this long if there is a limit.
 ///
 /// # Errors
 /// If the cluster is unreachable, or a signal stops the command.
@@ -44,7 +45,7 @@ pub(crate) fn read(
     read_with(session, cluster, partitions, time, Ledger::default(), None)
 }
 
-/// As [`read`], into this ledger. A witness also gets each batch.
+/// As [`read`], into this ledger. If there is a `witness`, it gets each batch too.
 pub(crate) fn read_with(
     session: &Session,
     cluster: &mut Cluster,
@@ -55,28 +56,31 @@ pub(crate) fn read_with(
 ) -> Result<History, ClientError> {
     let mut history = History::default();
     let until = time.map_or(Until::End, |time| Until::EndOr(Deadline::after(time)));
-    let (mut starts, mut ends) = (BTreeMap::new(), BTreeMap::new());
-    for (one, bounds) in
-        offsets::bounds(cluster, partitions.iter().map(|index| TopicPartition::new(TOPIC, *index)))?
-    {
+
+    let mut starts = BTreeMap::new();
+    let mut ends = BTreeMap::new();
+    let asked = partitions.iter().map(|index| TopicPartition::new(TOPIC, *index));
+    for (partition, bounds) in offsets::bounds(cluster, asked)? {
         match bounds {
             Ok(bounds) => {
-                starts.insert(one.clone(), bounds.start.offset);
-                ends.insert(one, bounds.end.offset);
+                starts.insert(partition.clone(), bounds.start.offset);
+                ends.insert(partition, bounds.end.offset);
             }
-            Err(error) => history.unseen.push((one.to_string(), Reason::from(error))),
+            Err(error) => history.unseen.push((partition.to_string(), Reason::from(error))),
         }
     }
-    let offsets = ends.iter().map(|(one, end)| end.0 - starts[one].0);
+
+    let offset_count: i64 = ends.iter().map(|(partition, end)| end.0 - starts[partition].0).sum();
     let progress = session
         .reporter
-        .progress("reading __consumer_offsets", usize::try_from(offsets.sum::<i64>()).unwrap_or_default());
-    let mut reading = Reading { ledger, witness, progress: Some(progress), ..Reading::default() };
+        .progress("reading __consumer_offsets", usize::try_from(offset_count).unwrap_or_default());
+    let mut reading = LedgerSink { ledger, witness, progress: Some(progress), ..LedgerSink::default() };
+
     let readable: Vec<TopicPartition> = ends.keys().cloned().collect();
-    for part in readable.chunks(PARTITIONS_AT_ONCE) {
-        let from = part.iter().map(|one| (one.clone(), starts[one])).collect();
+    for chunk in readable.chunks(PARTITIONS_AT_ONCE) {
+        let from = chunk.iter().map(|partition| (partition.clone(), starts[partition])).collect();
         match offsets_log::read_partitions(session, cluster, &from, &ends, until, &mut reading) {
-            Ok(Reached::End) => history.whole.extend(part.iter().map(|one| one.partition)),
+            Ok(Reached::End) => history.whole.extend(chunk.iter().map(|partition| partition.partition)),
             Ok(Reached::Deadline) => break,
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             Err(error) => {
@@ -93,7 +97,8 @@ pub(crate) fn read_with(
     Ok(history)
 }
 
-/// Reads what these partitions got since a time. With a reason, the ledger has only a part of that.
+/// Reads what these partitions got since a time, for at most `time`. If a reason comes with the ledger, it says why the ledger is
+/// incomplete.
 ///
 /// # Errors
 /// If a partition cannot be read.
@@ -108,7 +113,7 @@ pub(crate) fn read_since(
     read_from(session, cluster, &starts, time, Ledger::default())
 }
 
-/// The offsets of these partitions of the log at a moment. A partition has none for a time after its last record.
+/// Returns the offsets of these partitions of the log at a moment. A partition has none for a time after its last record.
 pub(crate) fn offsets_at(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = PartitionIndex>,
@@ -128,7 +133,7 @@ pub(crate) fn read_from(
     ledger: Ledger,
 ) -> Result<(Ledger, Option<Reason>), ClientError> {
     let ends = offsets_at(cluster, starts.keys().map(|start| start.partition), Moment::Latest)?;
-    let mut reading = Reading { ledger, ..Reading::default() };
+    let mut reading = LedgerSink { ledger, ..LedgerSink::default() };
     let reached = offsets_log::read_partitions(
         session,
         cluster,
@@ -137,6 +142,7 @@ pub(crate) fn read_from(
         Until::EndOr(Deadline::after(time)),
         &mut reading,
     )?;
+
     let why = match reached {
         Reached::Deadline => "takes too long to read",
         Reached::End if !reading.damaged.is_empty() => "has records that milepost cannot decode",
@@ -147,7 +153,9 @@ pub(crate) fn read_from(
 }
 
 impl History {
-    fn sum_up(&mut self, reading: Reading<'_>, readable: usize, time: Option<Duration>) {
+    /// Takes the ledger from a finished read, and notes what it lacks. `readable` is the number of partitions that were to be read.
+    fn sum_up(&mut self, reading: LedgerSink<'_>, readable: usize, time: Option<Duration>) {
+        // After a refusal, the partitions that are left were not tried, so more time would not help.
         let left = readable - self.whole.len();
         if let Some(time) = time
             && left > 0
@@ -175,8 +183,9 @@ impl History {
     }
 }
 
+/// Puts the batches of the log into a ledger.
 #[derive(Default)]
-struct Reading<'a> {
+struct LedgerSink<'a> {
     ledger: Ledger,
     witness: Option<&'a mut Witness>,
     progress: Option<Progress>,
@@ -184,7 +193,7 @@ struct Reading<'a> {
     damaged: BTreeMap<PartitionIndex, String>,
 }
 
-impl Sink for Reading<'_> {
+impl Sink for LedgerSink<'_> {
     type Error = ClientError;
 
     fn batch(
@@ -216,7 +225,7 @@ impl Sink for Reading<'_> {
     }
 }
 
-/// The facts about these groups, with those from their partitions of the log, which are read to their ends.
+/// Gathers the facts about these groups, including their commits. For those, it reads their partitions of the log to the end.
 pub fn with_commits(
     session: &Session,
     cluster: &mut Cluster,

@@ -14,12 +14,13 @@ use crate::{Error, Session};
 
 /// How long to wait for records before checking whether the output is still open.
 const WAIT: Duration = Duration::from_millis(500);
+
 /// Receives the batches.
 pub trait Sink {
     /// Why reading must end.
     type Error: From<ClientError>;
 
-    /// A complete batch with a valid checksum. Records before `from` are not wanted.
+    /// Takes a complete batch with a valid checksum from the partition `log`. Records before `from` are not wanted.
     fn batch(
         &mut self,
         log: Option<PartitionIndex>,
@@ -27,10 +28,10 @@ pub trait Sink {
         batch: &BatchView<'_>,
     ) -> Result<(), Self::Error>;
 
-    /// A damaged batch, which is skipped.
+    /// Takes the reason why a damaged batch is skipped.
     fn damaged(&mut self, log: Option<PartitionIndex>, reason: &str) -> Result<(), Self::Error>;
 
-    /// There is nothing more to read for now.
+    /// Tells the sink that there is nothing more to read for now.
     fn pause(&mut self) -> Result<(), Self::Error>;
 }
 
@@ -50,7 +51,7 @@ pub enum Until {
 pub(crate) enum Reached {
     /// At the end of the log as it was at the start, or at a signal.
     End,
-    /// Before that, because the time was over.
+    /// Before the end, because the time was over.
     Deadline,
 }
 
@@ -65,13 +66,15 @@ pub fn read_cluster<E: From<ClientError> + From<Error>>(
     let cluster = &mut session.connect()?;
     let partitions = start::partitions(cluster, &[TOPIC.to_owned()], only)?;
     let positions = start::positions(cluster, &partitions, from)?;
-    let asked = partitions.iter().map(|one| (one.clone(), Moment::Latest)).collect();
-    let ends: BTreeMap<TopicPartition, Offset> =
-        offsets::list(cluster, &asked)?.into_iter().filter_map(|(one, end)| Some((one, end?))).collect();
+    let asked = partitions.iter().map(|partition| (partition.clone(), Moment::Latest)).collect();
+    let ends: BTreeMap<TopicPartition, Offset> = offsets::list(cluster, &asked)?
+        .into_iter()
+        .filter_map(|(partition, end)| Some((partition, end?)))
+        .collect();
     read_partitions(session, cluster, &positions, &ends, until, sink).map(drop)
 }
 
-/// Reads these partitions from these offsets on.
+/// Gives the sink the batches of these partitions, from `positions` on and until `ends`. With [`Until::Stopped`], it reads on past the ends.
 pub(crate) fn read_partitions<E: From<ClientError>>(
     session: &Session,
     cluster: &mut Cluster,
@@ -80,10 +83,10 @@ pub(crate) fn read_partitions<E: From<ClientError>>(
     until: Until,
     sink: &mut dyn Sink<Error = E>,
 ) -> Result<Reached, E> {
-    let goes_on = matches!(until, Until::Stopped);
+    let is_following = matches!(until, Until::Stopped);
     let mut reader = Reader::new(cluster.options(), Isolation::ReadUncommitted);
     reader.assign(positions.clone());
-    while goes_on || !reader.has_reached(ends) {
+    while is_following || !reader.has_reached(ends) {
         if let Until::EndOr(deadline) = until
             && deadline.left().is_none()
         {
@@ -91,17 +94,18 @@ pub(crate) fn read_partitions<E: From<ClientError>>(
         }
         let polled = match reader.poll(cluster, WAIT) {
             Ok(polled) => polled,
-            Err(ClientError::Stopped) if goes_on => return Ok(Reached::End),
+            // A signal is the normal end of a read that follows the log.
+            Err(ClientError::Stopped) if is_following => return Ok(Reached::End),
             Err(error) => return Err(error.into()),
         };
         for moved in &polled.moved {
             session.note(&format!("{}: records from {} on no longer exist", moved.partition, moved.from));
         }
         for fetched in &polled.fetched {
-            let one = fetched.partition();
-            let from = positions.get(one).copied().unwrap_or(Offset::ZERO);
+            let partition = fetched.partition();
+            let from = positions.get(partition).copied().unwrap_or(Offset::ZERO);
             for batch in fetched.batches() {
-                sink.batch(Some(one.partition), from, &batch)?;
+                sink.batch(Some(partition.partition), from, &batch)?;
             }
         }
         sink.pause()?;

@@ -15,27 +15,27 @@ pub(super) struct Collector {
 
 #[derive(Default)]
 struct State {
-    /// From then on, notes go to the caller at once.
+    /// Whether the plan is complete. From then on, notes go to the caller at once.
     is_planned: bool,
     notes: Vec<String>,
     warnings: BTreeMap<Code, Vec<Remark>>,
 }
 
 impl Collector {
-    /// The same session, with a collector in front of its reporter.
+    /// Returns a copy of the session that reports to a new collector, and that collector.
     pub(super) fn wrap(session: &Session) -> (Session, Arc<Self>) {
         let collector = Arc::new(Self { caller: Arc::clone(&session.reporter), state: Mutex::default() });
         (Session { reporter: collector.clone(), ..session.clone() }, collector)
     }
 
-    /// Returns the notes of the plan.
+    /// Ends the planning, and returns the notes that were kept during it.
     pub(super) fn end_plan(&self) -> Vec<String> {
         let mut state = self.state();
         state.is_planned = true;
         std::mem::take(&mut state.notes)
     }
 
-    /// The warnings since the last call.
+    /// Returns the warnings since the last call, in the order of their codes.
     pub(super) fn take_warnings(&self) -> Vec<Remark> {
         std::mem::take(&mut self.state().warnings).into_values().flatten().collect()
     }

@@ -7,7 +7,7 @@ use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::delete::{self, DeletePlan};
 use milepost_kafka_admin::snapshot::{Header, Scope};
-use milepost_kafka_admin::{Reason, execute, gather};
+use milepost_kafka_admin::{Reason, execute, gather, shown_name};
 
 use super::groups;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
@@ -24,9 +24,9 @@ pub(super) struct GroupDeletion {
     plan: DeletePlan,
     /// What each group had committed at the time of the plan.
     offsets: BTreeMap<String, BTreeMap<TopicPartition, Committed>>,
-    /// Why the plan may lack groups.
+    /// The errors of brokers that did not list their groups, so that the plan may lack some.
     unlisted: Vec<ClientError>,
-    /// In the order of the plan; empty until the write.
+    /// The result of each deletion, in the order of the plan; empty until the write.
     results: Vec<Result<(), Reason>>,
 }
 
@@ -35,25 +35,35 @@ impl GroupDeletion {
         let mut cluster = session.connect()?;
         let (names, unlisted) = selection.names(session, &mut cluster)?;
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let (mut plan, mut offsets) = (DeletePlan::default(), BTreeMap::new());
-        for part in names.chunks(GROUPS_AT_ONCE) {
-            let groups = collect::groups(&mut cluster, part, Detail::Members)?;
+
+        let mut plan = DeletePlan::default();
+        let mut offsets = BTreeMap::new();
+        for chunk in names.chunks(GROUPS_AT_ONCE) {
+            let groups = collect::groups(&mut cluster, chunk, Detail::Members)?;
             offsets.extend(groups.iter().map(|group| (group.group.clone(), gather::committed(group))));
-            let part = delete::plan(&groups);
-            plan.groups.extend(part.groups);
-            plan.refused.extend(part.refused);
+            let chunk_plan = delete::plan(&groups);
+            plan.groups.extend(chunk_plan.groups);
+            plan.refused.extend(chunk_plan.refused);
         }
-        for why in plan.groups.iter().filter_map(|one| one.not_kept.as_ref()) {
+
+        for why in plan.groups.iter().filter_map(|planned| planned.not_kept.as_ref()) {
             session.warn(Remark::manual(
                 Code::Irreversible,
                 format!("{why}; its deletion cannot be undone"),
                 "check that nobody needs it",
             ));
         }
+
         let holds = milepost_client::groups::holds(&mut cluster)?;
-        let protected = holds.keys().filter(|name| offsets.contains_key(*name));
-        let notes = protected.map(|name| format!("{}: its protection stays, and retention then keeps all records for it; end that with `milepost group protect --off`", milepost_kafka_admin::shown_name(name)));
-        session.note_few(&notes.collect::<Vec<_>>());
+        let mut notes = Vec::new();
+        for name in holds.keys().filter(|name| offsets.contains_key(*name)) {
+            notes.push(format!(
+                "{}: its protection stays, and retention then keeps all records for it; end that with `milepost group protect --off`",
+                shown_name(name)
+            ));
+        }
+        session.note_few(&notes);
+
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         Ok(Self {
             session: session.clone(),
@@ -67,18 +77,19 @@ impl GroupDeletion {
     }
 }
 
-/// The groups whose offsets a snapshot can have.
-fn saved(plan: &DeletePlan) -> Vec<&str> {
-    plan.groups.iter().filter(|one| one.not_kept.is_none()).map(|one| one.group.as_str()).collect()
+/// Returns the groups of the plan whose offsets a snapshot can save.
+fn restorable_groups(plan: &DeletePlan) -> Vec<&str> {
+    plan.groups
+        .iter()
+        .filter(|planned| planned.not_kept.is_none())
+        .map(|planned| planned.group.as_str())
+        .collect()
 }
 
 impl Steps for GroupDeletion {
     fn document(&self, report: &Report) -> Document {
-        Document::Deletions(GroupDelete::new(
-            &self.plan,
-            &self.results,
-            report.snapshot.clone().zip(report.undo.clone()).as_ref(),
-        ))
+        let snapshot_and_undo = report.snapshot.clone().zip(report.undo.clone());
+        Document::Deletions(GroupDelete::new(&self.plan, &self.results, snapshot_and_undo.as_ref()))
     }
 
     fn clusters(&self) -> Vec<ClusterName> {
@@ -86,22 +97,28 @@ impl Steps for GroupDeletion {
     }
 
     fn subjects(&self) -> Vec<Subject> {
-        let subjects = self.plan.groups.iter().enumerate().map(|(index, one)| Subject {
-            name: one.group.clone(),
-            address: None,
-            cluster_id: self.cluster_id.clone(),
-            state: match self.results.get(index) {
+        let mut subjects = Vec::new();
+        for (index, planned) in self.plan.groups.iter().enumerate() {
+            let state = match self.results.get(index) {
                 None => State::Started,
                 Some(Ok(())) => State::Done,
+                // An error code is a refusal. After any other failure, the group may be gone.
                 Some(Err(why)) if why.code().is_some() => State::Unchanged,
                 Some(Err(_)) => State::Incomplete,
-            },
-            lanes: self.offsets[&one.group]
+            };
+            let lanes = self.offsets[&planned.group]
                 .iter()
-                .map(|(partition, old)| LaneChange::of_offsets(partition, Some(old), None))
-                .collect(),
-        });
-        subjects.collect()
+                .map(|(partition, old)| LaneChange::from_offsets(partition, Some(old), None))
+                .collect();
+            subjects.push(Subject {
+                name: planned.group.clone(),
+                address: None,
+                cluster_id: self.cluster_id.clone(),
+                state,
+                lanes,
+            });
+        }
+        subjects
     }
 
     fn shortfalls(&self) -> Vec<Error> {
@@ -109,35 +126,42 @@ impl Steps for GroupDeletion {
         self.unlisted.iter().map(Reason::from).chain(refused).map(Error::from).collect()
     }
 
-    /// A group that commits while a person thinks is not as unused as it looked. The plan itself rests on no offset.
+    /// Refuses the deletion if a group has committed while a person read the plan, because it is then not as unused as it looked.
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
-        for part in saved(&self.plan).chunks(GROUPS_AT_ONCE).filter(|_| !is_unattended) {
-            for group in collect::groups(&mut self.cluster, part, Detail::Members)? {
-                groups::refuse_outdated(
-                    &group,
-                    self.offsets[&group.group].iter().map(|(one, old)| (one, Some(old))),
-                )?;
+        // The plan itself rests on no offset, so without a person there is nothing to check.
+        if is_unattended {
+            return Ok(());
+        }
+        for chunk in restorable_groups(&self.plan).chunks(GROUPS_AT_ONCE) {
+            for group in collect::groups(&mut self.cluster, chunk, Detail::Members)? {
+                let shown = self.offsets[&group.group].iter().map(|(partition, old)| (partition, Some(old)));
+                groups::refuse_outdated(&group, shown)?;
             }
         }
         Ok(())
     }
 
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
-        let parts: Vec<_> = saved(&self.plan).into_iter().map(|group| (group, Scope::Everything)).collect();
-        (!parts.is_empty())
-            .then(|| groups::capture(&self.session, &mut self.cluster, header, &parts))
-            .transpose()
+        let parts: Vec<_> =
+            restorable_groups(&self.plan).into_iter().map(|group| (group, Scope::Everything)).collect();
+        if parts.is_empty() {
+            return Ok(None);
+        }
+        groups::capture(&self.session, &mut self.cluster, header, &parts).map(Some)
     }
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {
-        let names: Vec<&str> = self.plan.groups.iter().map(|one| one.group.as_str()).collect();
+        let names: Vec<&str> = self.plan.groups.iter().map(|planned| planned.group.as_str()).collect();
         let mut deleted = execute::delete_groups(&mut self.cluster, &names);
         self.results = names.iter().filter_map(|group| deleted.remove(*group)).collect();
     }
 
     fn conclude(&mut self, state: State, report: &mut Report) {
         report.errors.extend(self.results.iter().filter_map(|result| result.clone().err()).map(Error::from));
-        let is_stopped = self.session.stop.is_set() && state != State::Done;
-        report.errors.extend(if is_stopped { vec![Error::Stopped] } else { self.shortfalls() });
+        if self.session.stop.is_set() && state != State::Done {
+            report.errors.push(Error::Stopped);
+        } else {
+            report.errors.extend(self.shortfalls());
+        }
     }
 }

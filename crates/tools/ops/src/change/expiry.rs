@@ -25,13 +25,13 @@ use crate::{Code, Error, Remark, Remedy, Session, clock, ledger, quote};
 /// What a renewal sends if the cluster does not tell its retention. A shorter time than the cluster's would let the offsets expire earlier.
 const BLIND_RETENTION_MS: i64 = 365 * 86_400_000;
 
-/// Whether the plans may get a retention time.
+/// Who decides whether the commit of a plan has a retention time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Choice {
-    /// Each gets one if it needs one.
-    Open,
-    /// The user has said which they have.
-    Made,
+    /// Each plan gets a retention time if it needs one.
+    Automatic,
+    /// The user has decided, with `group retention`.
+    ByUser,
 }
 
 /// What decides when the offsets of a stopped group expire.
@@ -45,7 +45,7 @@ struct Clocks<'a> {
     log: Result<&'a Ledger, &'a Reason>,
 }
 
-/// Completes the plans of stopped groups, and reports what they mean for the expiry.
+/// Gives the plans of stopped groups the retention time that they need, and reports when their offsets will expire.
 pub(super) fn settle(
     session: &Session,
     cluster: &mut Cluster,
@@ -54,16 +54,20 @@ pub(super) fn settle(
     choice: Choice,
 ) -> Result<(), Error> {
     let mut concerned = Vec::new();
-    for plan in plans.iter_mut().filter(|plan| plan.share.is_none() && plan.written().next().is_some()) {
-        match stopped.descriptions.get(&plan.group) {
-            Some(description) => concerned.push((plan, description)),
-            None => refuse_blind_renewal(plan)?,
+    for plan in plans.iter_mut() {
+        let commits_offsets = plan.share.is_none() && plan.written().next().is_some();
+        if !commits_offsets {
+            continue;
+        }
+        let Some(description) = stopped.descriptions.get(&plan.group) else {
+            refuse_renewal_of_unknown_kind(plan)?;
+            continue;
+        };
+        // In all other cases a plain commit keeps the offsets for the cluster's whole retention, so there is nothing to decide.
+        if plan.is_renewal() || counts_from_stop(plan, description) || may_have_own_expiry(plan) {
+            concerned.push((plan, description));
         }
     }
-    // A plain commit gives any other group a whole retention time.
-    concerned.retain(|(plan, description)| {
-        plan.is_renewal() || counts_from_stop(plan, description) || may_have_own_expiry(plan)
-    });
     if concerned.is_empty() {
         return Ok(());
     }
@@ -75,7 +79,8 @@ pub(super) fn settle(
         .filter(|(plan, description)| needs_old_records(plan, description, &stopped.recent))
         .map(|(plan, _)| plan.group.clone())
         .collect();
-    let whole = match &stopped.unseen {
+    let whole_log = match &stopped.unseen {
+        // If even the recent records could not be read, a longer read is not worth trying.
         Some(reason) => Err(reason.clone()),
         None => read_whole(session, cluster, &with_old_records)?,
     };
@@ -86,17 +91,18 @@ pub(super) fn settle(
             Some(Retention::Minutes(minutes)) => Some(i64::from(*minutes) * 60_000),
             None => None,
         };
-        let has_all = stopped.unseen.is_none() && !with_old_records.contains(&plan.group);
-        let log = if has_all { Ok(&stopped.recent) } else { whole.as_ref() };
+        let is_recent_enough = stopped.unseen.is_none() && !with_old_records.contains(&plan.group);
+        let log = if is_recent_enough { Ok(&stopped.recent) } else { whole_log.as_ref() };
         let clocks = Clocks {
             now: clock::now(),
             retention_ms,
             counts_from_stop: counts_from_stop(plan, description),
             log,
         };
+
         plan.assumes_retention = retention_ms.is_none();
-        if choice == Choice::Open {
-            clocks.choose(plan);
+        if choice == Choice::Automatic {
+            clocks.choose_retention(plan);
         }
         if plan.retention_ms.is_some() {
             check_version(cluster, &plan.group)?;
@@ -106,10 +112,12 @@ pub(super) fn settle(
     Ok(())
 }
 
-fn refuse_blind_renewal(plan: &OffsetPlan) -> Result<(), Error> {
-    let (true, Presence::Unknown(reason)) = (plan.is_renewal(), &plan.presence) else {
+/// Refuses to renew a group that could not be described, because its kind decides which commit restarts the time.
+fn refuse_renewal_of_unknown_kind(plan: &OffsetPlan) -> Result<(), Error> {
+    if !plan.is_renewal() {
         return Ok(());
-    };
+    }
+    let Presence::Unknown(reason) = &plan.presence else { return Ok(()) };
     let message = format!(
         "{}: cannot renew the offsets, because the kind of the group is unknown: {reason}",
         shown_name(&plan.group)
@@ -121,25 +129,28 @@ fn refuse_blind_renewal(plan: &OffsetPlan) -> Result<(), Error> {
 pub(super) fn check_version(cluster: &mut Cluster, group: &str) -> Result<(), Error> {
     match groups::check_retention_commits(cluster, group) {
         Err(error @ ClientError::NoVersion { .. }) => Err(Error::Failed(format!(
-            "{}: only a commit with a retention time keeps these offsets, and {error}; start a member, or save the offsets with `milepost group snapshot create`",
+            "{}: only a commit with a retention time keeps these offsets, and {error}; \
+             start a member, or save the offsets with `milepost group snapshot create`",
             shown_name(group)
         ))),
         checked => Ok(checked?),
     }
 }
 
-/// A group that the plan rebuilds has never had a member afterwards.
+/// Whether the retention counts from when the last member left, also after the plan.
 fn counts_from_stop(plan: &OffsetPlan, description: &GroupDescription) -> bool {
+    // A group that the plan creates or rebuilds has never had a member afterwards.
     let stays = description.exists() && plan.deletion != Deletion::WithGroup;
     stays && checkup::kind(description).is_some_and(GroupKind::counts_from_stop)
 }
 
-/// An offset with a leader epoch has no retention time of its own.
+/// Whether the plan overwrites an offset that may have a retention time of its own. An offset with a leader epoch never has one.
 fn may_have_own_expiry(plan: &OffsetPlan) -> bool {
     plan.written().any(|planned| planned.old.as_ref().is_some_and(|old| old.leader_epoch.is_none()))
 }
 
-/// Whether the recent records leave the expiry open. Reading a whole partition of the log can take seconds.
+/// Whether the recent records of `__consumer_offsets` leave the expiry open. Only then is the group's whole partition of that log read,
+/// which can take seconds.
 fn needs_old_records(plan: &OffsetPlan, description: &GroupDescription, recent: &Ledger) -> bool {
     let lacks_stop = counts_from_stop(plan, description) && recent.empty_since(&plan.group).is_none();
     let lacks_commit = plan.written().any(|planned| {
@@ -149,7 +160,8 @@ fn needs_old_records(plan: &OffsetPlan, description: &GroupDescription, recent: 
     lacks_stop || lacks_commit
 }
 
-/// The whole partitions of the log that have these groups, or why they cannot be read.
+/// Reads the whole partitions of `__consumer_offsets` that have these groups. The outer error is only a signal to stop, and the inner one
+/// says why the log cannot be read.
 fn read_whole(
     session: &Session,
     cluster: &mut Cluster,
@@ -183,53 +195,57 @@ impl Clocks<'_> {
         Some(start.plus_ms(self.assumed_retention_ms()))
     }
 
+    /// Whether this time is so near that `doctor` would warn of it.
     fn is_near(&self, expiry: Timestamp) -> bool {
         expiry.0 - self.now.0 < self.assumed_retention_ms() / NEAR_PART
     }
 
-    /// The end of the latest retention time that the plan must not cut short. A renewal starts that time again.
+    /// Returns the expiry that the plan must keep, if an earlier commit has a retention time that outlasts a plain commit. A renewal starts
+    /// that retention time again.
     fn own_expiry(&self, plan: &OffsetPlan) -> Option<Timestamp> {
         let ledger = self.log.ok()?;
         let plain_expiry = self.plain_expiry(&plan.group).unwrap_or(self.now);
         let commits: Vec<&CommitFacts> = if self.is_near(plain_expiry) {
-            // A new offset would go at once, while the others of the group stay.
+            // After a plain commit the new offsets would soon expire, while the others of the group stay. So those count too.
             ledger.commits(&plan.group).collect()
         } else {
             plan.written().filter_map(|planned| ledger.commit(&plan.group, &planned.partition)).collect()
         };
 
-        let latest = commits.into_iter().max_by_key(|commit| commit.expires)?;
-        let is_renewed = plan.is_renewal();
-        let expiry =
-            if is_renewed { self.now.plus_ms(latest.expires?.0 - latest.last.0) } else { latest.expires? };
-        (expiry > plain_expiry).then_some(expiry)
+        let with_own_expiry = commits.into_iter().filter_map(|commit| Some((commit.last, commit.expires?)));
+        let (committed_at, expires) = with_own_expiry.max_by_key(|(_, expires)| *expires)?;
+        let expiry = if plan.is_renewal() { self.now.plus_ms(expires.0 - committed_at.0) } else { expires };
+        if expiry > plain_expiry { Some(expiry) } else { None }
     }
 
-    /// Gives the plan a retention time if it needs one. That is never less than the cluster's.
-    fn choose(&self, plan: &mut OffsetPlan) {
+    /// Gives the plan a retention time if it needs one, and notes the expected expiry. The time is never less than the cluster's retention.
+    fn choose_retention(&self, plan: &mut OffsetPlan) {
         let usual_ms = self.assumed_retention_ms();
-        let own_ms = self.own_expiry(plan).map(|expiry| expiry.0 - self.now.0);
-        let is_renewed = plan.is_renewal();
-        if own_ms.is_none() && !is_renewed {
-            return;
-        }
-
-        let lifetime_ms = match own_ms {
-            Some(own_ms) => own_ms.max(usual_ms),
-            None if self.counts_from_stop => self.retention_ms.unwrap_or(BLIND_RETENTION_MS),
-            None => usual_ms,
-        };
-        if own_ms.is_some() || self.counts_from_stop {
+        let lifetime_ms = if let Some(expiry) = self.own_expiry(plan) {
+            // A plain commit would cut the earlier retention time short, so the plan carries it over.
+            let lifetime_ms = (expiry.0 - self.now.0).max(usual_ms);
             plan.retain_for(lifetime_ms);
-        }
+            lifetime_ms
+        } else if !plan.is_renewal() {
+            return;
+        } else if self.counts_from_stop {
+            // A plain commit would not restart the time of this group.
+            let lifetime_ms = self.retention_ms.unwrap_or(BLIND_RETENTION_MS);
+            plan.retain_for(lifetime_ms);
+            lifetime_ms
+        } else {
+            usual_ms
+        };
         plan.expiry = Some(Expiry::assumed(lifetime_ms, self.now));
     }
 
+    /// Tells the user for how long the plan keeps the offsets, and warns where that is short or uncertain.
     fn report(&self, session: &Session, plan: &OffsetPlan) {
         let group = shown_name(&plan.group);
         if let Some(expiry) = plan.expiry {
             let cost = if plan.retention_ms.is_some() {
-                "; that lasts in each partition until its next commit, and the offsets get no leader epoch, so a consumer cannot notice a truncated log"
+                "; that lasts in each partition until its next commit, and the offsets get no leader epoch, so a consumer \
+                 cannot notice a truncated log"
             } else {
                 ""
             };
@@ -238,7 +254,9 @@ impl Clocks<'_> {
                 span(expiry.lifetime_ms)
             ));
         }
-        if let Some(expiry) = plan.expiry.filter(|_| plan.assumes_retention) {
+        if let Some(expiry) = plan.expiry
+            && plan.assumes_retention
+        {
             let relation = if plan.retention_ms.is_some() { "at most " } else { "" };
             let message = format!(
                 "{group}: the cluster does not tell its retention of offsets, so milepost assumes {relation}{}",
@@ -250,7 +268,9 @@ impl Clocks<'_> {
                 "if it has another, set a time above it with `milepost group retention`",
             ));
         }
-        if let (Err(reason), true) = (self.log, may_have_own_expiry(plan)) {
+        if let Err(reason) = self.log
+            && may_have_own_expiry(plan)
+        {
             let message = format!(
                 "{group}: cannot check whether the offsets have a retention time of their own, which this change ends ({reason})"
             );
@@ -269,7 +289,8 @@ impl Clocks<'_> {
     /// Warns if the offsets expire soon after a commit without a retention time.
     fn warn_of_plain_commit(&self, session: &Session, plan: &OffsetPlan) {
         let group = shown_name(&plan.group);
-        let expiry = self.plain_expiry(&plan.group).filter(|_| self.retention_ms.is_some());
+        // An expiry that rests on an assumed retention is too uncertain to name.
+        let expiry = if self.retention_ms.is_some() { self.plain_expiry(&plan.group) } else { None };
         let message = match expiry {
             Some(expiry) if self.is_near(expiry) => format!(
                 "{group}: the new offsets expire at {}, in {}",

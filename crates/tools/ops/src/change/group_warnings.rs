@@ -8,7 +8,7 @@ use milepost_kafka_admin::{counted, shown_name};
 use super::unread::with_others;
 use crate::{Code, Remark, Remedy};
 
-/// The warnings that the plan of an address has as notes of its own.
+/// Returns the warnings that only a group chosen by name gets. The plan of a `kafka://` address has notes of its own instead.
 pub(super) fn for_name(plan: &OffsetPlan) -> Vec<Remark> {
     let group = shown_name(&plan.group);
     let mut warnings = Vec::new();
@@ -43,7 +43,7 @@ pub(super) fn for_name(plan: &OffsetPlan) -> Vec<Remark> {
     warnings
 }
 
-/// What may cost or repeat records, however the group was chosen.
+/// Returns the warnings about lost or repeated records that every group gets, whether a name or an address has chosen it.
 pub(super) fn for_any(plan: &OffsetPlan) -> Vec<Remark> {
     let mut warnings = uncertain_copies(plan);
     for reason in restore::warnings(plan) {
@@ -77,7 +77,8 @@ fn uncertain_copies(plan: &OffsetPlan) -> Vec<Remark> {
     for (partition, doubt) in &plan.doubts {
         let (what, remedy) = match doubt {
             Doubt::OtherRecord => (
-                "the search did not end at the timestamp of the position; if this topic begins after that record or has lost it, the group may skip records",
+                "the search did not end at the timestamp of the position; \
+                 if this topic begins after that record or has lost it, the group may skip records",
                 "check with group peek, and move it further back with group reset",
             ),
             Doubt::OtherLog => (
@@ -94,7 +95,9 @@ fn uncertain_copies(plan: &OffsetPlan) -> Vec<Remark> {
     warnings
 }
 
-/// The counts of a plan are distances between offsets, so they lack the records that were done out of order.
+/// Warns if a move drops the commit metadata in which a consumer lists the records that it has finished out of order.
+///
+/// Those records repeat. The counts of a plan lack them, because the counts are distances between offsets.
 fn repeated_finished(plan: &OffsetPlan) -> Vec<Remark> {
     let mut warnings = Vec::new();
     for planned in plan.written().filter(|planned| planned.new.metadata.is_empty()) {
@@ -118,28 +121,30 @@ fn repeated_finished(plan: &OffsetPlan) -> Vec<Remark> {
     warnings
 }
 
-/// A first offset skips nothing in the plan's total, but a consumer with `auto.offset.reset=earliest` would have read the records before it.
+/// Warns if the plan gives a group its first offset in a partition, and that offset is after the start of the log.
+///
+/// The plan's total counts no skip there, but a consumer with `auto.offset.reset=earliest` would have read the records before the offset.
 pub(super) fn late_first_offsets(plan: &OffsetPlan) -> Option<Remark> {
     let mut late = plan.late_first_offsets();
     let first = late.next()?;
-    let place = with_others(
-        format!("{} {}", shown_name(&plan.group), first.partition),
-        late.count(),
-        "more partition",
-    );
+    let first_place = format!("{} {}", shown_name(&plan.group), first.partition);
+    let place = with_others(first_place, late.count(), "more partition");
     let message =
         format!("{place}: the group has no offset yet, and never reads the records before the new one");
     Some(Remark::new(Code::FirstOffset, message, Remedy::OnlyBack))
 }
 
-/// Without an offset, a protected group is at the start of the log.
+/// Returns the warnings for a protected group, for which the server holds unread records past their retention.
 pub(super) fn for_protected(plan: &OffsetPlan, hold: &Hold) -> Vec<Remark> {
     let group = shown_name(&plan.group);
     let mut warnings = Vec::new();
     for planned in &plan.moves {
         let partition = &planned.partition;
-        let (Some(held), Some(log)) = (hold.topics.get(&*partition.topic), planned.log) else { continue };
-        let passed = planned.new.offset.0 - planned.old.as_ref().map_or(log.start.offset, |old| old.offset).0;
+        let Some(held) = hold.topics.get(&*partition.topic) else { continue };
+        let Some(log) = planned.log else { continue };
+        // Without an offset, a protected group is at the start of the log.
+        let position = planned.old.as_ref().map_or(log.start.offset, |old| old.offset);
+        let passed = planned.new.offset.0 - position.0;
         if passed > 0 && planned.old.is_none() {
             let message = format!(
                 "{group} is protected, and would start at the beginning of {partition}; beside its total, the plan skips {} there",
@@ -149,7 +154,8 @@ pub(super) fn for_protected(plan: &OffsetPlan, hold: &Hold) -> Vec<Remark> {
         }
         if passed > 0 && held.offsets > 0 {
             let message = format!(
-                "{group} holds records past their retention; those that it skips in {partition} are deleted at the next check, and no undo brings them back"
+                "{group} holds records past their retention; those that it skips in {partition} are deleted at the next \
+                 check, and no undo brings them back"
             );
             warnings.push(Remark::manual(
                 Code::Retention,
@@ -158,11 +164,14 @@ pub(super) fn for_protected(plan: &OffsetPlan, hold: &Hold) -> Vec<Remark> {
             ));
         }
     }
-    for (partition, _) in
-        plan.forgets.iter().filter(|(partition, _)| hold.topics.contains_key(&*partition.topic))
-    {
+
+    for (partition, _) in &plan.forgets {
+        if !hold.topics.contains_key(&*partition.topic) {
+            continue;
+        }
         let message = format!(
-            "{group} is protected, so auto.offset.reset does not apply: it then starts at the oldest record of {partition}, and misses those that retention has deleted"
+            "{group} is protected, so auto.offset.reset does not apply: it then starts at the oldest record of {partition}, \
+             and misses those that retention has deleted"
         );
         warnings.push(Remark::manual(Code::NoOffset, message, "reset the group there instead"));
     }

@@ -32,16 +32,16 @@ pub(super) struct GroupChange {
     pub(super) cluster: Cluster,
     cluster_id: Option<String>,
     pub(super) plans: Vec<OffsetPlan>,
-    /// Why the plans may lack groups.
+    /// The errors of brokers that did not list their groups, so that the plans may lack some.
     pub(super) unlisted: Vec<ClientError>,
-    /// By group; `None` until the write begins.
+    /// The result of each written partition, by group; `None` until the write begins.
     outcomes: Option<BTreeMap<String, Vec<Outcome>>>,
-    /// Why groups were not tried, or not watched.
+    /// The error or stop that has ended the write or the watch early.
     pub(super) interruption: Option<Error>,
     live: Option<LiveMoves>,
     /// By group: the changes of others that a renewal has overwritten.
     overwritten: BTreeMap<String, BTreeMap<TopicPartition, Replaced>>,
-    /// Only for `group retention`: what its one plan sets.
+    /// Only for `group retention`: the retention that its single plan sets.
     retention: Option<groups::GroupRetention>,
 }
 
@@ -62,7 +62,7 @@ impl GroupChange {
         })
     }
 
-    /// The change of groups with names, with all its warnings reported.
+    /// Makes the change of groups that were chosen by name, and reports all its warnings.
     pub(super) fn new(session: &Session, cluster: Cluster, plans: Vec<OffsetPlan>) -> Result<Self, Error> {
         let mut change = Self::empty(session, cluster)?;
         for plan in plans {
@@ -73,8 +73,8 @@ impl GroupChange {
         Ok(change)
     }
 
-    /// The change that gives a group on Kafka a retention of its own, or ends that.
-    pub(super) fn of_retention(
+    /// Makes the change that gives a group on Kafka a retention of its own, or ends that retention.
+    pub(super) fn for_retention(
         session: &Session,
         cluster: Cluster,
         plan: OffsetPlan,
@@ -93,6 +93,7 @@ impl GroupChange {
         Ok(self.plans.len() - 1)
     }
 
+    /// Reports the warnings that a function finds in each plan.
     pub(super) fn report<Warnings: IntoIterator<Item = Remark>>(
         &self,
         warnings: impl Fn(&OffsetPlan) -> Warnings,
@@ -102,22 +103,29 @@ impl GroupChange {
         }
     }
 
-    /// Reports what may cost records, or overwrite the change.
+    /// Warns of what may cost records or overwrite the change. It also completes each plan with what it learns: whether a consumer
+    /// without membership commits, and which retention time the commit needs.
     pub(super) fn warn(&mut self) -> Result<(), Error> {
         self.report(group_warnings::for_any);
-        let holds = holds(&mut self.cluster)
-            .map_err(|error| self.session.note(&format!("cannot tell which groups are protected: {error}")))
-            .unwrap_or_default();
-        self.report(|plan| {
-            holds.get(&plan.group).map(|hold| group_warnings::for_protected(plan, hold)).unwrap_or_default()
+
+        let holds = holds(&mut self.cluster).unwrap_or_else(|error| {
+            self.session.note(&format!("cannot tell which groups are protected: {error}"));
+            BTreeMap::new()
         });
+        self.report(|plan| match holds.get(&plan.group) {
+            Some(hold) => group_warnings::for_protected(plan, hold),
+            None => Vec::new(),
+        });
+
         let names: Vec<&str> = changed(&self.plans).map(|plan| plan.group.as_str()).collect();
         let stopped = StoppedGroups::read(&self.session, &mut self.cluster, &names)?;
         let committing = outside::warn(&self.session, &stopped);
         for plan in &mut self.plans {
             plan.outside = committing.get(&plan.group).copied().unwrap_or_default();
         }
-        let choice = if self.retention.is_some() { expiry::Choice::Made } else { expiry::Choice::Open };
+
+        let choice =
+            if self.retention.is_some() { expiry::Choice::ByUser } else { expiry::Choice::Automatic };
         expiry::settle(&self.session, &mut self.cluster, &stopped, &mut self.plans, choice)
     }
 
@@ -130,16 +138,14 @@ impl GroupChange {
             self.overwritten.insert(plan.group.clone(), written.overwritten);
             written.outcomes
         } else {
-            // A member has joined since the plan, so the offsets do not expire.
+            // If the plan has an expiry, a member has joined since the plan was made, so the offsets do not expire.
             plan.expiry = None;
             execute::write(&mut self.cluster, plan, committer)?
         };
-        Ok(self
-            .outcomes
-            .get_or_insert_default()
-            .entry(self.plans[index].group.clone())
-            .insert_entry(outcomes)
-            .into_mut())
+
+        let by_group = self.outcomes.get_or_insert_default();
+        by_group.insert(plan.group.clone(), outcomes);
+        Ok(&by_group[&plan.group])
     }
 
     /// Whether a member that a live move has removed may still be working.
@@ -154,32 +160,33 @@ impl GroupChange {
         }
     }
 
+    /// Returns the result of each partition of a plan, or nothing if the plan was not written.
     pub(super) fn outcomes(&self, plan: &OffsetPlan) -> &[Outcome] {
-        self.outcomes.as_ref().and_then(|all| all.get(&plan.group)).map_or(&[], Vec::as_slice)
+        self.outcomes.as_ref().and_then(|by_group| by_group.get(&plan.group)).map_or(&[], Vec::as_slice)
     }
 
+    /// Describes a plan and its state for the log of operations.
     pub(super) fn subject(&self, plan: &OffsetPlan) -> Subject {
-        let of_one = |one: &Outcome| match one.result {
-            Ok(()) => State::Done,
-            Err(_) if one.is_refused => State::Unchanged,
-            Err(_) => State::Incomplete,
+        let state = if self.outcomes.is_some() {
+            State::combine(self.outcomes(plan).iter().map(partition_state))
+        } else {
+            State::Started
         };
-        let state = self.outcomes.as_ref().map_or(State::Started, |all| {
-            State::of_all(all.get(&plan.group).into_iter().flatten().map(of_one))
-        });
+
         let overwritten = self.overwritten.get(&plan.group);
-        let moves = plan.written().map(|planned| LaneChange {
-            overwrote: overwritten.and_then(|all| all.get(&planned.partition)).copied().map(Into::into),
-            ..LaneChange::of_offsets(&planned.partition, planned.old.as_ref(), Some(&planned.new))
-        });
-        let deletions = plan.forgets.iter().map(|(one, old)| LaneChange::of_offsets(one, Some(old), None));
-        Subject {
-            name: plan.group.clone(),
-            address: None,
-            cluster_id: self.cluster_id.clone(),
-            state,
-            lanes: moves.chain(deletions).collect(),
+        let mut lanes = Vec::new();
+        for planned in plan.written() {
+            let mut lane =
+                LaneChange::from_offsets(&planned.partition, planned.old.as_ref(), Some(&planned.new));
+            let replaced = overwritten.and_then(|by_partition| by_partition.get(&planned.partition));
+            lane.overwrote = replaced.copied().map(Into::into);
+            lanes.push(lane);
         }
+        for (partition, old) in &plan.forgets {
+            lanes.push(LaneChange::from_offsets(partition, Some(old), None));
+        }
+
+        Subject { name: plan.group.clone(), address: None, cluster_id: self.cluster_id.clone(), state, lanes }
     }
 }
 
@@ -208,28 +215,33 @@ impl Steps for GroupChange {
         vec![ClusterName::of_kafka(&self.session, &self.cluster, self.cluster_id.as_deref())]
     }
 
-    /// The cluster refuses to change a group with members. This reports it before anything is written.
+    /// Refuses groups with members, unless the move is live. The cluster would refuse them too, but only during the write.
     fn refusals(&self) -> Vec<Remark> {
         if self.live.is_some() {
             return Vec::new();
         }
-        let refusal = |plan: &OffsetPlan| {
-            let Presence::Members { count, state } = &plan.presence else { return None };
+
+        let mut refusals = Vec::new();
+        for plan in changed(&self.plans) {
+            let Presence::Members { count, state } = &plan.presence else { continue };
             let members = counted(*count, "member");
             let message = format!(
                 "{}: the group has {members} and is {state} [NON_EMPTY_GROUP]",
                 shown_name(&plan.group)
             );
+            // A live move can neither rebuild a group nor move a share group.
             if plan.deletion == Deletion::WithGroup || plan.share.is_some() {
-                return Some(Remark::manual(Code::Running, message, "stop all members first"));
+                refusals.push(Remark::manual(Code::Running, message, "stop all members first"));
+            } else {
+                refusals.push(Remark::new(Code::Running, message, Remedy::Live));
             }
-            Some(Remark::new(Code::Running, message, Remedy::Live))
-        };
-        changed(&self.plans).filter_map(refusal).collect()
+        }
+        refusals
     }
 
     fn shortfalls(&self) -> Vec<Error> {
-        let left_out = self.plans.iter().flat_map(|plan| &plan.left_out).map(|one| one.why.clone().into());
+        let left_out =
+            self.plans.iter().flat_map(|plan| &plan.left_out).map(|left_out| left_out.why.clone().into());
         self.unlisted.iter().cloned().map(Error::from).chain(left_out).collect()
     }
 
@@ -243,21 +255,22 @@ impl Steps for GroupChange {
     }
 
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
+        // The offsets of a running group keep changing, so a live move has its own check.
         if let Some(live) = &mut self.live {
             return live.find_running(&mut self.cluster, &mut self.plans);
         }
-        // Offsets that a consumer without membership commits never stand still. The plan has warned of that.
+
+        // Offsets that a consumer without membership commits never stand still, so a script could never pass this check.
+        // The plan has warned of that consumer.
         let plans: Vec<&OffsetPlan> =
             changed(&self.plans).filter(|plan| !is_unattended || plan.outside == Outside::NotSeen).collect();
-        for part in plans.chunks(GROUPS_AT_ONCE) {
-            let names: Vec<&str> = part.iter().map(|plan| plan.group.as_str()).collect();
-            for (group, plan) in collect::groups(&mut self.cluster, &names, Detail::Members)?.iter().zip(part)
-            {
-                let moves = plan.moves.iter().map(|one| (&one.partition, one.old.as_ref()));
-                refuse_outdated(
-                    group,
-                    moves.chain(plan.forgets.iter().map(|(partition, old)| (partition, Some(old)))),
-                )?;
+        for chunk in plans.chunks(GROUPS_AT_ONCE) {
+            let names: Vec<&str> = chunk.iter().map(|plan| plan.group.as_str()).collect();
+            let groups = collect::groups(&mut self.cluster, &names, Detail::Members)?;
+            for (group, plan) in groups.iter().zip(chunk) {
+                let moved = plan.moves.iter().map(|planned| (&planned.partition, planned.old.as_ref()));
+                let deleted = plan.forgets.iter().map(|(partition, old)| (partition, Some(old)));
+                refuse_outdated(group, moved.chain(deleted))?;
             }
         }
         Ok(())
@@ -281,26 +294,27 @@ impl Steps for GroupChange {
         capture(&self.session, &mut self.cluster, header, &parts).map(Some)
     }
 
-    /// A stop ends it before the next group.
+    /// Writes one group after the other. An error or a stop ends the write before the next group.
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {
         self.outcomes = Some(BTreeMap::new());
         for index in 0..self.plans.len() {
-            if self.interruption.is_none() && !self.plans[index].is_noop() {
-                self.interruption = if self.session.stop.is_set() {
-                    Some(Error::Stopped)
-                } else {
-                    self.write_plan(index).err().map(Error::from)
-                };
+            if self.interruption.is_some() || self.plans[index].is_noop() {
+                continue;
+            }
+            if self.session.stop.is_set() {
+                self.interruption = Some(Error::Stopped);
+            } else if let Err(error) = self.write_plan(index) {
+                self.interruption = Some(error.into());
             }
         }
         self.resume();
     }
 
     fn follow(&mut self, _: &Operation) {
-        if let Some(live) = &mut self.live
-            && let Err(error) =
-                live.follow(&mut self.cluster, &mut self.plans, self.outcomes.get_or_insert_default())
-        {
+        let Some(live) = &mut self.live else { return };
+        let outcomes = self.outcomes.get_or_insert_default();
+        if let Err(error) = live.follow(&mut self.cluster, &mut self.plans, outcomes) {
+            // An error of the write came first, and stays.
             self.interruption.get_or_insert(error);
         }
     }
@@ -313,11 +327,13 @@ impl Steps for GroupChange {
 
     fn conclude(&mut self, state: State, report: &mut Report) {
         let outcomes = self.outcomes.iter().flat_map(BTreeMap::values).flatten();
-        report.errors.extend(outcomes.filter_map(|one| one.result.clone().err()).map(Error::from));
+        report.errors.extend(outcomes.filter_map(|outcome| outcome.result.clone().err()).map(Error::from));
         report.has_unverified_expiry =
             self.plans.iter().filter_map(|plan| plan.expiry).any(|expiry| !expiry.is_verified);
+
         if self.retention.is_some_and(|retention| retention.own.is_some()) {
-            // A restore would carry the retention time over. `group retention default` ends it.
+            // A restore of the snapshot is no undo here, because it would carry the new retention time over. `group retention default`
+            // ends that time.
             report.undo = None;
         }
         match (state, &report.undo) {
@@ -331,14 +347,30 @@ impl Steps for GroupChange {
             }
             _ => {}
         }
-        let stop = (self.session.stop.is_set() && state != State::Done).then_some(Error::Stopped);
-        report
-            .errors
-            .extend(stop.or(self.interruption.take()).map_or_else(|| self.shortfalls(), |error| vec![error]));
+
+        // The report ends with one explanation: a stop, or else the error that has ended the change, or else what the plan has left out.
+        if self.session.stop.is_set() && state != State::Done {
+            self.interruption = Some(Error::Stopped);
+        }
+        match self.interruption.take() {
+            Some(error) => report.errors.push(error),
+            None => report.errors.extend(self.shortfalls()),
+        }
     }
 }
 
-/// Reads these parts of groups for a snapshot: all of them, or none.
+fn partition_state(outcome: &Outcome) -> State {
+    if outcome.result.is_ok() {
+        State::Done
+    } else if outcome.is_refused {
+        State::Unchanged
+    } else {
+        // Without a refusal, the commit may have taken effect.
+        State::Incomplete
+    }
+}
+
+/// Reads the given offsets of each group into one snapshot. It fails if any of them cannot be read.
 pub(super) fn capture(
     session: &Session,
     cluster: &mut Cluster,
@@ -360,7 +392,10 @@ pub(super) fn capture(
         whole.header.cluster_id = part.snapshot.header.cluster_id;
         whole.rows.extend(part.snapshot.rows);
     }
-    notes.iter().for_each(|note| session.note(note));
+    for note in &notes {
+        session.note(note);
+    }
+
     Ok(Capture {
         snapshot: whole,
         targets: Vec::new(),
@@ -369,7 +404,7 @@ pub(super) fn capture(
     })
 }
 
-/// Refuses a plan if a committed offset is no longer the one that it shows.
+/// Refuses a plan if a committed offset of the group is no longer the one that the plan has `shown`.
 pub(super) fn refuse_outdated<'a>(
     group: &GroupFacts,
     mut shown: impl Iterator<Item = (&'a TopicPartition, Option<&'a Committed>)>,

@@ -14,7 +14,7 @@ use milepost_systems::kafka::{at, committed, logs, problem, source};
 
 use crate::select::Lanes;
 
-/// As by name, a partition without a committed offset moves only if the user has chosen it.
+/// Plans the reset of the group behind a reader to a target. Unlike a reset by name, it fails if any partition must be left out.
 pub(super) fn plan(
     cluster: &mut Cluster,
     reader: &Reader,
@@ -24,34 +24,35 @@ pub(super) fn plan(
     let group = gather::group_to_write(cluster, reader.address.name())
         .map_err(problem)?
         .map_err(|why| Problem { cause: Cause::ReadOnly, ..problem(why) })?;
-    let takes_all = !chosen.is_all() && !matches!(target, Target::Shift(_) | Target::Saved(_));
-    let lanes = reader.lanes.iter().filter(|lane| takes_all || lane.position != Position::Never);
+
+    // As in a reset by name, a partition without a committed offset moves only if the user has chosen it, and only to a fixed target.
+    let takes_uncommitted = !chosen.is_all() && !matches!(target, Target::Shift(_) | Target::Saved(_));
+    let lanes = reader.lanes.iter().filter(|lane| takes_uncommitted || lane.position != Position::Never);
     let mut scope: BTreeSet<TopicPartition> =
         lanes.filter_map(|lane| logs::partition_of(&lane.name)).collect();
+
     let destination = match target {
         Target::Earliest => Destination::Start,
         Target::Latest => Destination::End,
         Target::Shift(count) => Destination::Shift(*count),
         Target::Since(time) => gather::since(cluster, &scope, *time).map_err(problem)?,
-        Target::Place(text) => Destination::At(Offset(
-            text.parse()
-                .ok()
-                .filter(|offset| *offset >= 0)
-                .ok_or_else(|| Problem::invalid(format!("invalid target {text:?}: expected an offset")))?,
-        )),
+        Target::Place(text) => match text.parse() {
+            Ok(offset) if offset >= 0 => Destination::At(Offset(offset)),
+            _ => return Err(Problem::invalid(format!("invalid target {text:?}: expected an offset"))),
+        },
         Target::File(_) => {
             return Err(Problem::invalid("for a file, name the group and use --bootstrap"));
         }
         Target::Saved(saved) => {
             check_topics(cluster, saved)?;
+            // A partition that the saved positions lack had no offset then, so it loses its present one.
             let mut earlier: BTreeMap<_, _> =
                 scope.iter().map(|partition| (partition.clone(), None)).collect();
-            earlier.extend(
-                saved
-                    .lanes
-                    .iter()
-                    .filter_map(|lane| Some((logs::partition_of(&lane.name)?, committed(lane)))),
-            );
+            for lane in &saved.lanes {
+                if let Some(partition) = logs::partition_of(&lane.name) {
+                    earlier.insert(partition, committed(lane));
+                }
+            }
             scope = earlier.keys().cloned().collect();
             Destination::Earlier(earlier)
         }
@@ -64,46 +65,63 @@ pub(super) fn plan(
     Ok(planned)
 }
 
-/// A group loses its offsets with their topic, so its lanes no longer tell that the topic is another one.
+/// Refuses saved positions in a topic that was deleted and created again.
+///
+/// A group loses its offsets with their topic, so the reader's own lanes cannot show that. This builds lanes from the metadata instead.
 fn check_topics(cluster: &mut Cluster, saved: &Saved) -> Result<(), Problem> {
     let partitions: Vec<TopicPartition> =
         saved.lanes.iter().filter_map(|lane| logs::partition_of(&lane.name)).collect();
     let topics: BTreeSet<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
     let metadata = cluster.metadata(Some(&Vec::from_iter(topics))).map_err(problem)?;
-    let existing = partitions.iter().filter(|partition| metadata.existing_topic(&partition.topic).is_ok());
-    let lanes =
-        existing.map(|one| Lane { source: source(one, &metadata), ..logs::lane(one, Position::Never) });
-    Target::Saved(saved.clone()).check(&Reader { lanes: lanes.collect(), ..Reader::absent(&saved.address) })
+
+    let lanes = partitions
+        .iter()
+        .filter(|partition| metadata.existing_topic(&partition.topic).is_ok())
+        .map(|partition| Lane {
+            source: source(partition, &metadata),
+            ..logs::lane(partition, Position::Never)
+        })
+        .collect();
+    let present = Reader { lanes, ..Reader::absent(&saved.address) };
+    Target::Saved(saved.clone()).check(&present)
 }
 
-/// A typed offset beyond the end stays as it was asked, so that the shared check refuses it.
-pub(super) fn view(planned: &OffsetPlan, is_typed: bool) -> Plan {
+/// Shows the plan of a group as that of a reader. `is_typed` says that the user has typed the target as an offset.
+pub(super) fn view(offsets: &OffsetPlan, is_typed: bool) -> Plan {
     let mut plan = Plan::new(Vec::new(), Undo::Exact);
-    plan.notes.extend(
-        planned
-            .elsewhere()
-            .map(|one| format!("{}. This change does not reach it; {}", one.says(), one.how_to_move())),
-    );
-    for one in &planned.moves {
-        let (name, old) = (logs::name(&one.partition), one.old.as_ref().map(|old| old.offset));
-        let mut new = one.new.offset;
-        match one.clamped.map(|clamped| clamped.asked) {
-            Some(asked) if is_typed && asked > new => new = asked,
-            Some(asked) => {
+    if let Some(elsewhere) = offsets.elsewhere() {
+        plan.notes.push(format!(
+            "{}. This change does not reach it; {}",
+            elsewhere.says(),
+            elsewhere.how_to_move()
+        ));
+    }
+
+    for planned in &offsets.moves {
+        let name = logs::name(&planned.partition);
+        let old = planned.old.as_ref().map(|old| old.offset);
+        let mut new = planned.new.offset;
+        if let Some(clamped) = planned.clamped {
+            let asked = clamped.asked;
+            // A typed offset beyond the end stays as it was asked, so that the check which all systems share refuses it.
+            if is_typed && asked > new {
+                new = asked;
+            } else {
                 plan.notes.push(format!("offset {asked} is outside the log of {name}; using {new}"));
             }
-            None => {}
         }
+
         let distance = old.map(|old| Measure::exact(old.0.abs_diff(new.0), Unit::Offsets));
         let mut step = Step::new(&name, &at(old), at(Some(new)), distance);
-        if step.effect == Effect::Nothing && one.changes() {
+        // The offset stays, but the commit changes its leader epoch or its metadata.
+        if step.effect == Effect::Nothing && planned.changes() {
             step.effect = Effect::Changes;
         }
         plan.steps.push(step);
     }
-    let forgotten = planned.forgets.iter();
-    plan.steps.extend(
-        forgotten.map(|(one, old)| Step::new(&logs::name(one), &at(Some(old.offset)), Position::Never, None)),
-    );
+
+    for (partition, old) in &offsets.forgets {
+        plan.steps.push(Step::new(&logs::name(partition), &at(Some(old.offset)), Position::Never, None));
+    }
     plan
 }

@@ -1,4 +1,4 @@
-//! The release of keepers, after a restore or on request.
+//! Releases keepers, after a restore or on request. A keeper is a reader that milepost has made to hold the data that an undo needs.
 
 use milepost_kafka_admin::snapshot::Header;
 use milepost_positions::{Address, Problem, keeper};
@@ -21,31 +21,32 @@ pub(super) fn command(address: &Address, pipeline: &Pipeline) -> String {
     )
 }
 
-/// Deletes a keeper, and never another reader: the name may come from a file.
+/// Deletes a keeper. It refuses any other reader, because the address may come from a file that somebody has edited.
 pub(super) fn release(pipeline: &Pipeline, address: &Address) -> Result<(), Problem> {
-    check(address)?;
+    check_is_keeper(address)?;
     pipeline.open(address)?.release()
 }
 
-fn check(address: &Address) -> Result<(), Problem> {
-    keeper::made(address).map(drop).ok_or_else(|| {
-        Problem::invalid(format!(
+fn check_is_keeper(address: &Address) -> Result<(), Problem> {
+    if keeper::made(address).is_none() {
+        return Err(Problem::invalid(format!(
             "{address} is not a keeper, and by address milepost deletes only those; use the system's own tool"
-        ))
-    })
+        )));
+    }
+    Ok(())
 }
 
 /// The release of the keepers that a pipeline names.
 pub(super) struct KeeperRelease {
     pipeline: Pipeline,
-    /// In the order of the addresses; empty until the write.
+    /// The result of each release, in the order of the addresses; empty until the write.
     results: Vec<Result<(), Problem>>,
 }
 
 impl KeeperRelease {
     pub(super) fn plan(pipeline: Pipeline) -> Result<Self, Error> {
         for address in &pipeline.addresses {
-            check(address)?;
+            check_is_keeper(address)?;
             check_one(address)?;
         }
         Ok(Self { pipeline, results: Vec::new() })
@@ -87,7 +88,7 @@ impl Steps for KeeperRelease {
         subjects.collect()
     }
 
-    /// A keeper never moves, and its adapter checks at the release whether a reader needs it.
+    /// There is nothing to check again: a keeper never moves, and its adapter checks at the release whether a reader needs it.
     fn recheck(&mut self, _: bool) -> Result<(), Error> {
         Ok(())
     }
@@ -97,8 +98,10 @@ impl Steps for KeeperRelease {
     }
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {
-        let of_one = |address| release(&self.pipeline, address).map_err(|problem| problem.about(address));
-        self.results = self.pipeline.addresses.iter().map(of_one).collect();
+        for address in &self.pipeline.addresses {
+            let result = release(&self.pipeline, address).map_err(|problem| problem.about(address));
+            self.results.push(result);
+        }
     }
 
     fn conclude(&mut self, _: State, report: &mut Report) {

@@ -10,7 +10,7 @@ use milepost_kafka_admin::snapshot::Header;
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{Reason, gather, shown_name};
 
-use super::live::{Pause, Running, SavedEnds, in_words, missing_members};
+use super::live::{Pause, RunningGroup, SavedEnds, in_words, missing_members};
 use super::request::Live;
 use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::clock;
@@ -21,8 +21,9 @@ use crate::log::{Operation, State, Subject};
 use crate::pipeline::resolve_group;
 use crate::session::Session;
 
+/// The time between two checks that a pause still holds.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// With that interval, this is less than the session timeout of a guest, after which the consumers read again.
+/// The timeout of one check. Together with the interval, it is less than the guest's session timeout, after which the consumers read again.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for the last requests after a stop.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,15 +33,16 @@ pub(super) struct MembersChange {
     cluster: Cluster,
     subject: Subject,
     members: Vec<MemberDescription>,
-    /// `None` for a removal.
+    /// The planned length of the pause, and afterwards its real length; `None` for a removal.
     pause: Option<Duration>,
     live: Live,
-    /// `None` for a removal, and until the change begins.
+    /// The saved ends of the logs without an offset; `None` for a removal, and until the change begins.
     ends: Option<SavedEnds>,
     error: Option<Error>,
 }
 
 impl MembersChange {
+    /// Reads the group, and refuses one that does not exist or whose members cannot be removed. `pause` is `None` for a removal.
     fn new(session: &Session, name: &str, pause: Option<Duration>) -> Result<Self, Error> {
         let (session, name) = resolve_group(session, name)?;
         let mut cluster = session.connect()?;
@@ -50,7 +52,8 @@ impl MembersChange {
             return Err(Reason::no_such_group(&name).into());
         }
         if !matches!(description.kind, GroupKind::Classic | GroupKind::Consumer) {
-            let (name, kind) = (shown_name(&name), description.kind);
+            let name = shown_name(&name);
+            let kind = description.kind;
             return Err(Error::Failed(format!(
                 "{name}: milepost cannot remove the members of a {kind} group; stop them"
             )));
@@ -78,21 +81,29 @@ impl MembersChange {
         Self::new(session, name, Some(duration))
     }
 
+    /// Plans to remove the members with these member ids or instance ids. Without ids, it chooses all static members.
     pub(super) fn plan_removal(session: &Session, name: &str, ids: &[String]) -> Result<Self, Error> {
         let mut change = Self::new(session, name, None)?;
-        let has = |member: &MemberDescription, id: &String| {
+        let has_id = |member: &MemberDescription, id: &String| {
             member.member_id == *id || member.instance_id.as_ref() == Some(id)
         };
-        if let Some(id) = ids.iter().find(|id| !change.members.iter().any(|member| has(member, id))) {
-            return Err(change
-                .failed(&format!("the group has no member {id:?}; `milepost group members` lists them")));
+        for id in ids {
+            if !change.members.iter().any(|member| has_id(member, id)) {
+                let why = format!("the group has no member {id:?}; `milepost group members` lists them");
+                return Err(change.failed(&why));
+            }
         }
-        change.members.retain(|member| {
-            if ids.is_empty() { member.instance_id.is_some() } else { ids.iter().any(|id| has(member, id)) }
-        });
+
+        if ids.is_empty() {
+            change.members.retain(|member| member.instance_id.is_some());
+        } else {
+            change.members.retain(|member| ids.iter().any(|id| has_id(member, id)));
+        }
         if change.members.is_empty() {
             return Err(change.failed("the group has no static members; name the ids of others"));
         }
+
+        // The removal of nobody shows whether the cluster would accept the request.
         remove_members(&mut change.cluster, &change.subject.name, &[])?;
         session.note("milepost cannot see whether a member is gone; one that still runs joins again, and its work since the last commit repeats");
         Ok(change)
@@ -102,15 +113,22 @@ impl MembersChange {
         Error::Failed(format!("{}: {why}", shown_name(&self.subject.name)))
     }
 
-    fn running(&mut self) -> Result<Running, Error> {
+    /// Reads the group as it is now, and refuses it if it cannot be paused.
+    fn running(&mut self) -> Result<RunningGroup, Error> {
         let facts = gather::group(&mut self.cluster, &self.subject.name)?;
-        match Running::find(&mut self.cluster, &facts, &BTreeSet::new(), self.live.begin)? {
-            None => Err(self.failed("the group has no members to pause; a consumer without membership can only be stopped")),
-            Some(Running { protocol: None, .. }) => Err(self.failed("a pause would kill the threads of Kafka Streams; call KafkaStreams.pause(), or stop the application")),
-            Some(running) => Ok(running),
+        let Some(running) = RunningGroup::find(&mut self.cluster, &facts, &BTreeSet::new(), self.live.begin)?
+        else {
+            let why = "the group has no members to pause; a consumer without membership can only be stopped";
+            return Err(self.failed(why));
+        };
+        if running.protocol.is_none() {
+            let why = "a pause would kill the threads of Kafka Streams; call KafkaStreams.pause(), or stop the application";
+            return Err(self.failed(why));
         }
+        Ok(running)
     }
 
+    /// Pauses the group for this long, or until a signal. `self.pause` gets the time for which the pause has really lasted.
     fn keep_paused(&mut self, duration: Duration, mut ends: SavedEnds) -> Result<(), Error> {
         self.pause = Some(Duration::ZERO);
         let before = self.cluster.metadata(None)?;
@@ -123,12 +141,11 @@ impl MembersChange {
         let pause = Pause::begin(&self.session, &self.cluster, &running, Purpose::Pause)?
             .expect("the group can have a guest");
         self.subject.state = State::Incomplete;
-        let mut result = Ok(());
-        match pause.settle(&mut self.cluster, &mut running, self.live.missing_members) {
-            Err(error) => result = Err(error),
+        let pause_result = match pause.settle(&mut self.cluster, &mut running, self.live.missing_members) {
+            Err(error) => Err(error),
             Ok(missing) => {
                 let began = Instant::now();
-                let stay = Stay {
+                let monitor = PauseMonitor {
                     session: &self.session,
                     cluster: quick_cluster,
                     silence_timeout: self.cluster.options().timeout,
@@ -137,53 +154,60 @@ impl MembersChange {
                     before: &before,
                     ends: &mut ends,
                 };
-                match stay.run(duration, missing) {
-                    Ok(()) | Err(Error::Stopped) => {}
-                    Err(error) => result = Err(error),
-                }
+                let result = monitor.run(duration, missing);
                 self.pause = Some(began.elapsed());
+                match result {
+                    // Ctrl-C is a normal way to end a pause.
+                    Err(Error::Stopped) => Ok(()),
+                    result => result,
+                }
             }
-        }
+        };
 
+        // The new partitions get their offsets before the guest leaves, even after an error or a signal.
         self.cluster.finish_within(FINISH_TIMEOUT);
-        let result = result.and(pause.pin_new(&mut self.cluster, &mut running, &before));
+        let pin_result = pause.pin_new(&mut self.cluster, &mut running, &before);
         drop(pause);
         ends.warn_of_arrivals([&running].into_iter(), Some(&mut self.cluster));
-        result
+        pause_result.and(pin_result)
     }
 
+    /// Removes the chosen members, and fails if one of them is back at once.
     fn remove(&mut self) -> Result<(), Error> {
         self.subject.state = State::Incomplete;
         let group = &self.subject.name;
-        self.session
-            .fail(remove_members(&mut self.cluster, group, &self.members)?.into_values().collect())?;
-        let now = describe_one(&mut self.cluster, group)?.members;
-        match self.members.iter().find(|old| now.iter().any(|one| one.member_id == old.member_id)) {
-            Some(member) => {
-                Err(self
-                    .failed(&format!("{} is a member again, so it still runs; stop it", member.member_id)))
+        let errors = remove_members(&mut self.cluster, group, &self.members)?;
+        self.session.fail(errors.into_values().collect())?;
+
+        let present = describe_one(&mut self.cluster, group)?.members;
+        for removed in &self.members {
+            if present.iter().any(|member| member.member_id == removed.member_id) {
+                let why = format!("{} is a member again, so it still runs; stop it", removed.member_id);
+                return Err(self.failed(&why));
             }
-            None => Ok(()),
         }
+        Ok(())
     }
 }
 
-/// The time for which a pause lasts.
-struct Stay<'a> {
+/// Checks regularly that a pause holds, and tells the user when that changes.
+struct PauseMonitor<'a> {
     session: &'a Session,
-    /// It has a short timeout, so that a lost connection shows before the consumers read again.
+    /// A connection with a short timeout, so that its loss shows before the consumers read again.
     cluster: Cluster,
     /// The pause fails after this time without an answer.
     silence_timeout: Duration,
     pause: &'a Pause,
-    running: &'a mut Running,
+    running: &'a mut RunningGroup,
     /// The partitions that existed before the pause.
     before: &'a Metadata,
     ends: &'a mut SavedEnds,
 }
 
-impl Stay<'_> {
-    /// `missing` names the members that have not come back.
+impl PauseMonitor<'_> {
+    /// Checks the pause until `duration` is over. `missing` names the members that have not come back.
+    ///
+    /// It outlasts a cluster that does not answer for a while, but fails if the pause ends during such an outage.
     fn run(mut self, duration: Duration, mut missing: Option<String>) -> Result<(), Error> {
         let end = Instant::now() + duration;
         match &missing {
@@ -194,44 +218,53 @@ impl Stay<'_> {
             )),
         }
 
-        let mut confirmed = (Instant::now(), clock::now());
+        // The last good check is kept on two clocks: one for the timeout, and one for the message.
+        let mut confirmed_instant = Instant::now();
+        let mut confirmed_time = clock::now();
         let mut outage = None;
         while let Some(left) = end.checked_duration_since(Instant::now()) {
             self.cluster.pause(left.min(CHECK_INTERVAL))?;
-            let since = write_time(confirmed.1);
             match self.check() {
                 Ok(are_all_back) => {
-                    if outage.take().is_some() {
+                    if outage.is_some() {
+                        outage = None;
                         self.status("the cluster answers again, and the pause has held");
                     }
-                    if are_all_back && missing.take().is_some() {
+                    if are_all_back && missing.is_some() {
+                        missing = None;
                         self.say_paused(end.saturating_duration_since(Instant::now()));
                     }
-                    confirmed = (Instant::now(), clock::now());
+                    confirmed_instant = Instant::now();
+                    confirmed_time = clock::now();
                 }
                 Err(Error::Stopped) => return Err(Error::Stopped),
                 Err(error) => {
                     if outage.is_none() {
+                        let since = write_time(confirmed_time);
                         self.status(&format!(
                             "cannot confirm the pause; the consumers may be reading since {since}"
                         ));
                     }
-                    if !matches!(error, Error::Unreachable(_))
-                        || confirmed.0.elapsed() >= self.silence_timeout
-                    {
+                    let may_recover = matches!(error, Error::Unreachable(_))
+                        && confirmed_instant.elapsed() < self.silence_timeout;
+                    if !may_recover {
                         return Err(error);
                     }
                     outage = Some(error);
                 }
             }
         }
-        outage.map_or(Ok(()), Err)
+
+        match outage {
+            Some(error) => Err(error),
+            None => Ok(()),
+        }
     }
 
-    /// Returns whether all members are back.
+    /// Checks that the pause holds, and protects partitions that the group has gained. Returns whether all members are back.
     fn check(&mut self) -> Result<bool, Error> {
         let description = self.pause.check(&mut self.cluster)?;
-        // Not only at the end, because the command may be killed.
+        // This happens at each check and not only at the end, because the command may be killed.
         self.pause.pin_new(&mut self.cluster, self.running, self.before)?;
         self.ends.save([&*self.running].into_iter());
         Ok(missing_members(self.running, &description).is_none())
@@ -269,7 +302,7 @@ impl Steps for MembersChange {
         Ok(())
     }
 
-    /// The members stay until `write`, which is the pause itself.
+    /// Only prepares the snapshot of the ends. The members stay until `write`, because here the pause is the change itself.
     fn pause(&mut self, operation: &Operation) -> Result<(), Error> {
         if self.pause.is_some() {
             self.ends = Some(SavedEnds::new(&self.session, &mut self.cluster, operation)?);
@@ -277,7 +310,8 @@ impl Steps for MembersChange {
         Ok(())
     }
 
-    /// A pause looks at the members again, and the coordinator keeps a static member that was replaced since the plan.
+    /// There is nothing to check again. A pause reads the members anew, and the coordinator does not remove a static member that was
+    /// replaced since the plan.
     fn recheck(&mut self, _: bool) -> Result<(), Error> {
         Ok(())
     }
@@ -288,9 +322,9 @@ impl Steps for MembersChange {
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {
         self.subject.state = State::Unchanged;
-        let result = match self.pause.zip(self.ends.take()) {
-            Some((duration, ends)) => self.keep_paused(duration, ends),
-            None => self.remove(),
+        let result = match (self.pause, self.ends.take()) {
+            (Some(duration), Some(ends)) => self.keep_paused(duration, ends),
+            _ => self.remove(),
         };
         match result {
             Ok(()) => self.subject.state = State::Done,

@@ -10,7 +10,7 @@ use milepost_kafka_admin::{few, shown_name};
 use super::stopped::StoppedGroups;
 use crate::{Code, Remark, Session, clock};
 
-/// Warns about these groups, and returns those that it has warned about.
+/// Warns about each stopped group for which a consumer without membership commits, or may commit. Returns those groups, by name.
 pub(super) fn warn(session: &Session, stopped: &StoppedGroups) -> BTreeMap<String, Outside> {
     // The log does not show when the members of other kinds of groups have left.
     let can_be_judged = |group: &GroupDescription| {
@@ -34,7 +34,10 @@ pub(super) fn warn(session: &Session, stopped: &StoppedGroups) -> BTreeMap<Strin
             found.insert(name.clone(), Outside::Unknown);
         }
     }
-    if let Some(why) = unseen.as_ref().filter(|_| !unknown.is_empty()) {
+
+    if let Some(why) = unseen
+        && !unknown.is_empty()
+    {
         let message = format!(
             "{}: cannot check whether a consumer without membership is committing ({why})",
             few(unknown)

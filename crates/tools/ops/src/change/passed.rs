@@ -14,17 +14,18 @@ use crate::log::{CORRUPT_BATCH_EXTENSION, Operation, events};
 use crate::quote;
 use crate::session::Session;
 
-/// A skip is for a few records, so it keeps them in memory.
+/// The most bytes of records that a skip may pass. A skip is meant for a few records, so it keeps them in memory.
 const BYTES_MAX: usize = 256 << 20;
 /// A larger record may fit into a topic with the default `max.message.bytes` only because its producer compressed it.
 const UNCOMPRESSED_BYTES_MAX: usize = 1_000_000;
 
 #[derive(Default)]
-pub(super) struct Passed {
+pub(super) struct PassedRecords {
     /// One line of JSON for each record.
     lines: Vec<u8>,
     count: usize,
-    /// The committed records before the bad one that nobody has finished. Their lines name no partition, so any topic takes them.
+    /// The good records: those before the bad one that the consumer has not finished, without aborted ones. Their lines name no
+    /// partition, so any topic takes them.
     good: Vec<(Offset, Vec<u8>)>,
     /// The bytes of a corrupt batch.
     pub(super) corrupt_batch: Option<Vec<u8>>,
@@ -44,13 +45,13 @@ pub(super) struct DeletedMessage {
 /// The file with the payload of a [`DeletedMessage`], or with the good records that a Kafka group has passed.
 const RESEND_EXTENSION: &str = "resend";
 
-/// Whether the skip of a message was known to delete it.
+/// Whether a logged skip was known to delete its message. Only such a skip has saved the payload for a resend.
 pub(super) fn was_deleted(session: &Session, skip: &Operation) -> bool {
     let path = session.store().and_then(|store| Ok(store.path(&skip.id)?));
     path.is_ok_and(|path| path.with_extension(RESEND_EXTENSION).exists())
 }
 
-impl Passed {
+impl PassedRecords {
     pub(super) fn push(&mut self, record: &impl Serialize) -> Result<(), Error> {
         serde_json::to_writer(&mut self.lines, record).map_err(|error| Error::Failed(error.to_string()))?;
         self.lines.push(b'\n');
@@ -64,7 +65,7 @@ impl Passed {
         Ok(())
     }
 
-    /// Adds a record that [`Passed::push`] has had too, and that the consumer still needs.
+    /// Adds a record that the consumer still needs. The caller has also given it to [`PassedRecords::push`].
     pub(super) fn push_good(&mut self, offset: Offset, record: &impl Serialize) -> Result<(), Error> {
         let mut fields = serde_json::to_value(record).map_err(|error| Error::Failed(error.to_string()))?;
         if let Some(fields) = fields.as_object_mut() {
@@ -78,16 +79,19 @@ impl Passed {
         self.good.len()
     }
 
-    /// What the question counts; `None` if only the plan knows.
+    /// Words the passed records for the question before a skip. Returns `None` if the count of the plan should be used.
     pub(super) fn amount(&self) -> Option<String> {
-        let bad = if self.corrupt_batch.is_some() { "the corrupt batch" } else { "the bad record" };
-        if self.good.is_empty() {
-            return (self.count <= 1 && self.corrupt_batch.is_none()).then(|| "1 unread record".to_owned());
+        if !self.good.is_empty() {
+            let bad = if self.corrupt_batch.is_some() { "the corrupt batch" } else { "the bad record" };
+            return Some(format!("{bad} and {}", counted(self.good.len(), "other unread record")));
         }
-        Some(format!("{bad} and {}", counted(self.good.len(), "other unread record")))
+        if self.count <= 1 && self.corrupt_batch.is_none() {
+            return Some("1 unread record".to_owned());
+        }
+        None
     }
 
-    /// Writes them durably beside the snapshot of an operation. Only the user can read the files.
+    /// Writes the records durably beside the snapshot of an operation. Only the user can read the files.
     pub(super) fn save(
         &self,
         session: &Session,
@@ -111,14 +115,21 @@ impl Passed {
             ));
         }
 
-        // The group may have committed some of the good records since the plan.
+        self.save_good(session, operation, report)
+    }
+
+    /// Saves the good records that the group has not committed, and gives the report the command that sends them to a topic.
+    fn save_good(&self, session: &Session, operation: &Operation, report: &mut Report) -> Result<(), Error> {
+        // The group may have committed some of the good records since the plan. The operation has its offset at the pause.
         let lane = operation.subjects.first().and_then(|subject| subject.lanes.first());
         let position = lane.and_then(events::offsets).and_then(|(_, [from, _])| from).unwrap_or_default();
         let unread: Vec<&Vec<u8>> =
             self.good.iter().filter(|(offset, _)| *offset >= position).map(|(_, line)| line).collect();
+        // While a transaction is open among the records, nobody knows which of them count.
         if unread.is_empty() || self.has_open_transaction {
             return Ok(());
         }
+
         let path = write(session, operation, RESEND_EXTENSION, |out| {
             unread.iter().try_for_each(|line| out.write_all(line))
         })?;

@@ -9,7 +9,7 @@ use milepost_positions::Address;
 
 use super::Options;
 use super::collector::Collector;
-use super::passed::Passed;
+use super::passed::PassedRecords;
 use super::steps::{Capture, Document, Notice, PlanDocument, Report, Steps};
 use super::unread::Unread;
 use crate::documents::plan::PlanFields;
@@ -25,20 +25,20 @@ pub struct Prepared {
     session: Session,
     options: Options,
     kind: Kind,
-    /// Gets the warnings of the steps.
+    /// Collects the warnings that the steps report.
     collector: Arc<Collector>,
     notes: Vec<String>,
     warnings: Vec<Remark>,
-    /// Whether the operation has a file.
+    /// Whether the log of operations has a file for this change.
     is_logged: bool,
     pub(super) steps: Box<dyn Steps>,
     /// The records that a skip passes.
-    pub(super) passed: Option<Passed>,
-    /// The id of the operation or event that it takes back.
+    pub(super) passed: Option<PassedRecords>,
+    /// The id of the operation or event that this change takes back.
     pub(super) undoes: Option<String>,
-    /// Earlier attempts at the same undo, which this one finishes.
+    /// Earlier attempts at the same undo, which this change finishes.
     pub(super) finishes: Vec<Operation>,
-    /// For an undo: another event, whose skipped records it does not bring back.
+    /// For an undo: another event, whose skipped records the undo does not bring back.
     pub open_skip: Option<EventId>,
 }
 
@@ -47,30 +47,32 @@ pub struct Prepared {
 pub struct Approval {
     /// The person, if that is known.
     pub user: Option<String>,
-    /// Where they did it.
+    /// Where the person has confirmed the plan.
     pub origin: Origin,
-    /// Up to [`REASON_CHARS_MAX`] characters.
+    /// Why the change is made, in up to [`REASON_CHARS_MAX`] characters.
     pub reason: Option<String>,
 }
 
 /// What a change has done.
 #[derive(Debug)]
 pub struct Outcome {
-    /// How far it came.
+    /// How far the change came.
     pub state: State,
     /// The result for each position.
     pub document: PlanDocument,
-    /// The way back, and the errors.
+    /// The command that undoes the change, and its notes and errors.
     pub report: Report,
 }
 
 impl Prepared {
     pub(super) fn new(session: &Session, options: &Options, kind: Kind, steps: impl Steps + 'static) -> Self {
+        // `with_remarks` replaces this empty collector with the one to which the steps report.
+        let (_, collector) = Collector::wrap(session);
         Self {
             session: session.clone(),
             options: options.clone(),
             kind,
-            collector: Collector::wrap(session).1,
+            collector,
             notes: Vec::new(),
             warnings: Vec::new(),
             is_logged: false,
@@ -82,12 +84,12 @@ impl Prepared {
         }
     }
 
-    /// Takes what the steps have reported to their collector, and will report.
+    /// Takes the notes and warnings of the plan from the collector of the steps, and keeps the collector for later warnings.
     pub(super) fn with_remarks(self, collector: Arc<Collector>) -> Self {
         Self { notes: collector.end_plan(), warnings: collector.take_warnings(), collector, ..self }
     }
 
-    /// The plan.
+    /// Returns the plan as a document.
     pub fn document(&self) -> PlanDocument {
         let fields = PlanFields {
             clusters: self.steps.clusters(),
@@ -97,27 +99,28 @@ impl Prepared {
         PlanDocument { change: self.steps.document(&Report::default()), fields }
     }
 
-    /// What to know before the plan. Only the first call gets them.
+    /// Returns the notes that a person should read before the plan. Only the first call gets them.
     pub fn take_notes(&mut self) -> Vec<String> {
         std::mem::take(&mut self.notes)
     }
 
-    /// What may go wrong.
+    /// Returns the warnings of the plan.
     pub fn warnings(&self) -> &[Remark] {
         &self.warnings
     }
 
-    /// The records that it passes; `None` if there are none.
+    /// Counts the unread records that the plan passes. Returns `None` if there are none.
     pub fn unread(&self) -> Option<Unread> {
-        let is_bound = matches!(self.kind, Kind::Undo | Kind::Restore);
-        let mut unread = Unread::in_plan(&self.steps.document(&Report::default()), is_bound)?;
-        if let Some(amount) = self.passed.as_ref().and_then(Passed::amount) {
+        // An undo or a restore may take back a rewind, and the reader has read the records before that rewind.
+        let is_upper_bound = matches!(self.kind, Kind::Undo | Kind::Restore);
+        let mut unread = Unread::in_plan(&self.steps.document(&Report::default()), is_upper_bound)?;
+        if let Some(amount) = self.passed.as_ref().and_then(PassedRecords::amount) {
             unread.amount = amount;
         }
         Some(unread)
     }
 
-    /// The groups and readers that it changes. Empty if there is nothing to write.
+    /// Returns the groups and readers that the plan changes. The list is empty if there is nothing to write.
     pub fn subjects(&self) -> Vec<Subject> {
         self.steps.subjects()
     }
@@ -127,7 +130,7 @@ impl Prepared {
         !self.steps.is_harmless() && !self.subjects().is_empty()
     }
 
-    /// Why [`Prepared::apply`] refuses it.
+    /// Returns the reasons for which [`Prepared::apply`] refuses the plan.
     pub fn refusals(&self) -> Vec<Remark> {
         let mut refusals = self.steps.refusals();
         if self.breaks_strict(&self.warnings) && !self.subjects().is_empty() {
@@ -141,6 +144,7 @@ impl Prepared {
         refusals
     }
 
+    /// Whether `--strict` is given, and one of these warnings is about a possible loss of records.
     fn breaks_strict(&self, warnings: &[Remark]) -> bool {
         self.options.is_strict && warnings.iter().any(|warning| warning.code.may_lose_records())
     }
@@ -150,9 +154,12 @@ impl Prepared {
         self.refusals().into_iter().map(Error::Refused).chain(self.steps.shortfalls()).collect()
     }
 
-    /// Says that there is nothing to write, if that is because the positions are as requested.
+    /// Returns a note that there is nothing to write, if the reason is that the positions are already as requested.
     pub fn noop_note(&self) -> Option<&'static str> {
-        match self.subjects().is_empty().then(|| self.steps.document(&Report::default()))? {
+        if !self.subjects().is_empty() {
+            return None;
+        }
+        match self.steps.document(&Report::default()) {
             Document::Offsets(_) | Document::Moves(_) if self.options.only_back => {
                 Some("nothing to move back")
             }
@@ -166,7 +173,7 @@ impl Prepared {
         }
     }
 
-    /// What Kafka's groups have to read afterwards. This reads their history, so only a plan for people asks for it.
+    /// Estimates what Kafka's groups have to read afterwards. This reads their history, so only a plan for people asks for it.
     pub fn forecasts(&mut self) -> Result<Vec<PlanForecast>, Error> {
         self.steps.forecasts()
     }
@@ -177,23 +184,29 @@ impl Prepared {
     /// Only if no position was written. Every later failure is in the outcome.
     pub fn apply(self, approval: Approval, notify: &mut dyn FnMut(Notice)) -> Result<Outcome, Error> {
         let collector = Arc::clone(&self.collector);
-        // The steps are gone afterwards, so this includes what they say when a pause ends early.
+        // `apply_steps` drops the steps before the flush, so the caller also gets their notes about a pause that has ended early.
         self.apply_steps(approval, notify).inspect_err(|_| collector.flush())
     }
 
     fn apply_steps(mut self, approval: Approval, notify: &mut dyn FnMut(Notice)) -> Result<Outcome, Error> {
         self.session.fail(self.refusals().into_iter().map(Error::Refused).collect())?;
+
         let mut report = Report::default();
         let state =
             if self.subjects().is_empty() { State::Done } else { self.run(approval, &mut report, notify)? };
         self.steps.conclude(state, &mut report);
+
+        // A successful undo completes the earlier attempts at it, so the next undo does not take it up again.
         if report.errors.is_empty() {
-            for mut earlier in std::mem::take(&mut self.finishes) {
-                earlier.subjects.iter_mut().for_each(|subject| subject.state = State::Done);
-                self.end(earlier, &mut report);
+            for mut attempt in std::mem::take(&mut self.finishes) {
+                for subject in &mut attempt.subjects {
+                    subject.state = State::Done;
+                }
+                self.log_end(attempt, &mut report);
             }
         }
 
+        // The report has only the warnings that the plan has not shown. The document has all.
         report.warnings = self.collector.take_warnings();
         report.warnings.retain(|warning| !self.warnings.contains(warning));
         if report.errors.is_empty() && self.breaks_strict(&report.warnings) {
@@ -201,11 +214,14 @@ impl Prepared {
                 "the change was made, but its result warns of a possible loss".to_owned(),
             ));
         }
+
         let warnings = self.warnings.iter().chain(&report.warnings).map(Into::into).collect();
         let fields = PlanFields { clusters: self.steps.clusters(), warnings, refusals: Vec::new() };
-        Ok(Outcome { state, document: PlanDocument { change: self.steps.document(&report), fields }, report })
+        let document = PlanDocument { change: self.steps.document(&report), fields };
+        Ok(Outcome { state, document, report })
     }
 
+    /// Takes a plan that has something to write from the second check to the read-back. Returns how far the change came.
     fn run(
         &mut self,
         approval: Approval,
@@ -214,47 +230,49 @@ impl Prepared {
     ) -> Result<State, Error> {
         self.steps.recheck(self.options.is_unattended)?;
         if self.subjects().is_empty() {
-            return self.end_without_need(report);
+            return self.report_target_passed(report);
         }
         if self.session.stop.is_set() {
             return Err(Error::Stopped);
         }
 
-        let mut operation = self.operation(approval)?;
-        let prepared = self.prepare(&mut operation, report);
-        let is_needless = prepared.is_ok() && self.subjects().is_empty();
-        if self.is_logged && (prepared.is_err() || is_needless) {
-            for subject in &mut operation.subjects {
-                subject.state = State::Unchanged;
+        let mut operation = self.new_operation(approval)?;
+        if let Err(error) = self.pause_and_save(&mut operation, report) {
+            self.log_unchanged(operation, report);
+            // An error has no report, so the notes go to the session.
+            for note in &report.notes {
+                self.session.note(note);
             }
-            self.end(Operation { snapshot: None, ..operation.clone() }, report);
-        }
-        if let Err(error) = prepared {
-            report.notes.iter().for_each(|note| self.session.note(note));
             return Err(error);
         }
-        if is_needless {
-            return self.end_without_need(report);
+        // A running group may have read past its target before the pause stopped it.
+        if self.subjects().is_empty() {
+            self.log_unchanged(operation, report);
+            return self.report_target_passed(report);
         }
-        Ok(self.write(operation, report, notify))
+
+        Ok(self.write_and_follow(operation, report, notify))
     }
 
-    fn end_without_need(&self, report: &mut Report) -> Result<State, Error> {
+    /// Ends a change that has become needless. For a skip this is an error, and for any other move a success with a note.
+    fn report_target_passed(&self, report: &mut Report) -> Result<State, Error> {
         const PASSED: &str = "nothing was changed: the group has passed the target by itself";
-        if self.passed.is_some() {
+        let is_skip = self.passed.is_some();
+        if is_skip {
             return Err(Error::Failed(PASSED.to_owned()));
         }
         report.notes.push(PASSED.to_owned());
         Ok(State::Done)
     }
 
-    /// Pauses the consumers, and saves all that is needed to go back.
-    fn prepare(&mut self, operation: &mut Operation, report: &mut Report) -> Result<(), Error> {
+    /// Pauses the consumers, logs the operation, and saves all that is needed to go back.
+    fn pause_and_save(&mut self, operation: &mut Operation, report: &mut Report) -> Result<(), Error> {
         if self.steps.interrupts() {
             // Whoever finds the members gone must find the reason too, also if this program is killed.
-            self.log(operation, !self.options.no_snapshot)?;
+            self.log_started(operation, !self.options.no_snapshot)?;
         }
         self.steps.pause(operation)?;
+        // The pause has updated the plan, which may have nothing left to write.
         if self.subjects().is_empty() {
             return Ok(());
         }
@@ -270,6 +288,7 @@ impl Prepared {
         if let Some(passed) = &self.passed {
             passed.save(&self.session, operation, report)?;
         }
+
         let header = Header {
             name: operation.id.clone(),
             created: Timestamp(operation.time_ms),
@@ -277,27 +296,34 @@ impl Prepared {
             cluster_id: None,
         };
         let capture = if self.options.no_snapshot { None } else { self.steps.capture(header)? };
-        let Some(capture) = capture else { return self.log(operation, false) };
+        let Some(capture) = capture else { return self.log_started(operation, false) };
+
         operation.snapshot = Some(operation.id.clone());
         operation.subjects = self.subjects();
-        // The log comes first, so that no snapshot of a change that never began looks like one of an earlier version.
-        self.log(operation, true)?;
-        self.save(capture, report)
+        // The log comes first. A snapshot without an operation would look like a change by version 0.1.2, which had no log.
+        self.log_started(operation, true)?;
+        self.save_snapshot(capture, report)
     }
 
-    fn write(
+    /// Writes the change, logs its result, and watches whether the consumers follow it. Returns the state after the watch.
+    fn write_and_follow(
         &mut self,
         mut operation: Operation,
         report: &mut Report,
         notify: &mut dyn FnMut(Notice),
     ) -> State {
-        report.undo.iter().for_each(|undo| notify(Notice::Undo(undo.clone())));
+        // The person gets the undo before the write, in case this program is killed during it.
+        if let Some(undo) = &report.undo {
+            notify(Notice::Undo(undo.clone()));
+        }
         self.steps.write(notify);
+
         operation.subjects = self.subjects();
-        let state = State::of_all(operation.subjects.iter().map(|subject| subject.state));
-        report.finish.take_if(|_| state != State::Incomplete);
+        if combined_state(&operation.subjects) != State::Incomplete {
+            report.finish = None;
+        }
         if self.is_logged {
-            self.end(operation.clone(), report);
+            self.log_end(operation.clone(), report);
         }
         if let Err(error) = self.steps.share(&operation)
             && !self.session.stop.is_set()
@@ -307,31 +333,34 @@ impl Prepared {
             ));
         }
 
+        // The watch may find that a consumer has overwritten the move. The log then needs a correction.
         self.steps.follow(&operation);
         let subjects = self.subjects();
-        let state = State::of_all(subjects.iter().map(|subject| subject.state));
+        let state = combined_state(&subjects);
         if self.is_logged && subjects != operation.subjects {
-            self.end(Operation { subjects, ..operation }, report);
+            self.log_end(Operation { subjects, ..operation }, report);
         }
         state
     }
 
-    fn operation(&self, Approval { user, origin, reason }: Approval) -> Result<Operation, Error> {
-        if let Some(count) =
-            reason.as_ref().map(|reason| reason.chars().count()).filter(|count| *count > REASON_CHARS_MAX)
-        {
+    /// Makes the log entry for this change. Its id has the kind, the name of the first group or reader, and the time.
+    fn new_operation(&self, Approval { user, origin, reason }: Approval) -> Result<Operation, Error> {
+        let count = reason.as_ref().map_or(0, |reason| reason.chars().count());
+        if count > REASON_CHARS_MAX {
             return Err(Error::Usage(format!(
                 "the reason has {count} characters; use at most {REASON_CHARS_MAX}"
             )));
         }
-        let (now, subjects) = (clock::now(), self.subjects());
-        let address = subjects[0].address.as_deref().map(Address::parse).transpose()?;
+
+        let now = clock::now();
+        let subjects = self.subjects();
+        let first_address = subjects[0].address.as_deref().map(Address::parse).transpose()?;
+        let first_name = match &first_address {
+            Some(address) => address.name(),
+            None => &subjects[0].name,
+        };
         Ok(Operation {
-            id: automatic_name(
-                self.kind.name(),
-                address.as_ref().map_or(&subjects[0].name, Address::name),
-                now,
-            ),
+            id: automatic_name(self.kind.name(), first_name, now),
             time_ms: now.0,
             user,
             origin: Some(origin),
@@ -344,35 +373,37 @@ impl Prepared {
         })
     }
 
-    fn save(&self, capture: Capture, report: &mut Report) -> Result<(), Error> {
+    /// Saves the positions before the change, and the targets if there are any. The report gets the commands that restore them.
+    fn save_snapshot(&self, capture: Capture, report: &mut Report) -> Result<(), Error> {
         let Capture { snapshot, targets, restore_flags, can_be_undone } = capture;
         let id = &snapshot.header.name;
+        let has_targets = !targets.is_empty();
 
         let store = self.session.store()?;
-        let header = Header { name: targets_name(id), ..snapshot.header.clone() };
-        let targets =
-            (!targets.is_empty()).then_some(Snapshot { header, readers: targets, rows: Vec::new() });
-        for file in targets.iter().chain([&snapshot]) {
-            store.save(file).map_err(unsaved)?;
+        if has_targets {
+            let header = Header { name: targets_name(id), ..snapshot.header.clone() };
+            store.save(&Snapshot { header, readers: targets, rows: Vec::new() }).map_err(cannot_save)?;
         }
+        store.save(&snapshot).map_err(cannot_save)?;
 
         // Only Kafka's groups move while their consumers run.
         let has_group =
             self.subjects().iter().any(|subject| subject.cluster_id.is_some() || subject.address.is_none());
         let live = if self.options.live.is_some() && has_group { " --live" } else { "" };
         let flags = format!("{}{restore_flags}{live} --yes", self.session.snapshots_flag());
-        let restore =
-            |one: &Snapshot| quote::command("group snapshot restore", [one.header.name.as_str()], &flags);
+        let restore_command = |name: &str| quote::command("group snapshot restore", [name], &flags);
+
         report.snapshot = Some(id.clone());
-        (report.undo, report.finish) =
-            (can_be_undone.then(|| restore(&snapshot)), targets.as_ref().map(restore));
+        report.undo = can_be_undone.then(|| restore_command(id));
+        report.finish = has_targets.then(|| restore_command(&targets_name(id)));
         Ok(())
     }
 
-    /// Logs an operation that has not ended. Whoever does without a snapshot may have no folder to write to, and gets only a note.
-    fn log(&mut self, operation: &Operation, is_required: bool) -> Result<(), Error> {
+    /// Logs an operation that has not ended. A failure is only a note unless `is_required`, because a user who does without a snapshot
+    /// may have no folder to write to.
+    fn log_started(&mut self, operation: &Operation, is_required: bool) -> Result<(), Error> {
         let write = if self.is_logged { log::update } else { log::create };
-        match self.session.store().and_then(|store| write(&store, operation).map_err(unsaved)) {
+        match self.session.store().and_then(|store| write(&store, operation).map_err(cannot_save)) {
             Ok(()) => self.is_logged = true,
             Err(error) if is_required => return Err(error),
             Err(_) => {
@@ -382,23 +413,43 @@ impl Prepared {
         Ok(())
     }
 
+    /// Logs that an operation has ended before its write, if the log has the operation at all.
+    fn log_unchanged(&self, mut operation: Operation, report: &mut Report) {
+        if !self.is_logged {
+            return;
+        }
+        for subject in &mut operation.subjects {
+            subject.state = State::Unchanged;
+        }
+        operation.snapshot = None;
+        self.log_end(operation, report);
+    }
+
     /// Logs how an operation has ended, and deletes its targets unless a restore still needs them.
-    fn end(&self, mut operation: Operation, report: &mut Report) {
-        operation.state = State::of_all(operation.subjects.iter().map(|subject| subject.state));
+    fn log_end(&self, mut operation: Operation, report: &mut Report) {
+        operation.state = combined_state(&operation.subjects);
         if let Err(error) = self.session.store().and_then(|store| Ok(log::update(&store, &operation)?)) {
             report.notes.push(format!("the log does not show that {} has ended: {error}", operation.id));
         }
-        if let (Ok(store), false) = (self.session.store(), operation.state == State::Incomplete) {
-            match store.delete(&targets_name(&operation.id)) {
-                Ok(()) | Err(StoreError::Missing(_)) => {}
-                Err(error) => {
-                    report.notes.push(format!("cannot delete the targets of {}: {error}", operation.id));
-                }
+
+        // A restore of the targets finishes an incomplete move.
+        if operation.state == State::Incomplete {
+            return;
+        }
+        let Ok(store) = self.session.store() else { return };
+        match store.delete(&targets_name(&operation.id)) {
+            Ok(()) | Err(StoreError::Missing(_)) => {}
+            Err(error) => {
+                report.notes.push(format!("cannot delete the targets of {}: {error}", operation.id));
             }
         }
     }
 }
 
-pub(super) fn unsaved(error: impl std::fmt::Display) -> Error {
+fn combined_state(subjects: &[Subject]) -> State {
+    State::combine(subjects.iter().map(|subject| subject.state))
+}
+
+fn cannot_save(error: impl std::fmt::Display) -> Error {
     Error::Failed(format!("cannot save a snapshot, so nothing was changed: {error}"))
 }

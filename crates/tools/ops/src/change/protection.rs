@@ -22,10 +22,12 @@ pub(super) struct ProtectionChange {
     session: Session,
     cluster: Cluster,
     subject: Subject,
-    /// Without topics if the group is not protected.
+    /// The protection before the change. It has no topics if the group is not protected.
     old: Hold,
     new: Hold,
+    /// An error for each topic that cannot be protected.
     left_out: Vec<Error>,
+    /// Whether a person should confirm the change.
     is_risky: bool,
     /// Whether offsets may expire at once.
     may_expire: bool,
@@ -57,12 +59,16 @@ impl ProtectionChange {
         } else {
             change.add(&group, &request.topics)?;
         }
+        // The server checks the new settings without storing them.
         change.alter(Mode::Check)?;
         Ok(change)
     }
 
+    /// Adds the named topics to the new protection, or all topics of the group if none is named.
     fn add(&mut self, group: &GroupFacts, named: &[String]) -> Result<(), Error> {
-        self.session.fail(Vec::from_iter(group.unknown.clone().or(group.keeps_no_offsets())))?;
+        if let Some(reason) = group.unknown.clone().or(group.keeps_no_offsets()) {
+            return Err(reason.into());
+        }
         let mut topics =
             if named.is_empty() { group.topics() } else { named.iter().map(String::as_str).collect() };
         if topics.is_empty() && self.old.topics.is_empty() {
@@ -73,30 +79,36 @@ impl ProtectionChange {
         }
         topics.retain(|topic| !self.old.topics.contains_key(*topic));
 
-        for (topic, partitions) in
-            collect::partitions_of(&mut self.cluster, &topics.into_iter().map(str::to_owned).collect())?
-        {
+        let new_topics = topics.into_iter().map(str::to_owned).collect();
+        for (topic, partitions) in collect::partitions_of(&mut self.cluster, &new_topics)? {
             // A change of nothing shows whether the user may alter the topic.
             let allowed = settings::alter(&mut self.cluster, (Kind::Topic, &topic), &[], Mode::Check)
                 .map_err(Reason::from);
-            let partitions = match partitions.and_then(|partitions| allowed.map(|()| partitions)) {
-                Ok(partitions) => partitions,
-                Err(why) => {
+            let partitions = match (partitions, allowed) {
+                (Ok(partitions), Ok(())) => partitions,
+                (Err(why), _) | (_, Err(why)) => {
                     self.left_out.push(Error::Failed(format!("not protected in {topic}: {why}")));
                     continue;
                 }
             };
-            let unbegun = self.unbegun(group, partitions)?;
-            if unbegun > 0 {
-                self.note(&format!("where it has no offset in {topic}, it starts at the beginning, and reads up to {} that exist now", counted(unbegun, "record")));
+            let count = self.records_without_offset(group, partitions)?;
+            if count > 0 {
+                self.note(&format!(
+                    "where it has no offset in {topic}, it starts at the beginning, and reads up to {} that exist now",
+                    counted(count, "record")
+                ));
             }
             self.new.topics.insert(topic, Held::default());
         }
+
+        // If every topic was left out, the whole change fails.
         if self.new.topics.is_empty() {
             return self.session.fail(std::mem::take(&mut self.left_out));
         }
-        if self.new.max_bytes < self.old.max_bytes.min(self.old.unread_bytes) {
-            let (unread, held) = (size(self.old.unread_bytes), size(self.old.held().bytes));
+        let is_limit_lowered = self.new.max_bytes < self.old.max_bytes;
+        if is_limit_lowered && self.new.max_bytes < self.old.unread_bytes {
+            let unread = size(self.old.unread_bytes);
+            let held = size(self.old.held().bytes);
             let effect = format!(
                 "it has {unread} to read, of which {held} are past retention; retention deletes what exceeds the new limit"
             );
@@ -105,6 +117,7 @@ impl ProtectionChange {
         Ok(())
     }
 
+    /// Removes the named topics from the new protection, or all if none is named, and warns of what retention may then delete.
     fn remove(&mut self, group: &GroupFacts, named: &[String]) -> Result<(), Error> {
         if let Some(topic) = named.iter().find(|topic| !self.old.topics.contains_key(*topic)) {
             return Err(Error::Failed(format!(
@@ -114,15 +127,15 @@ impl ProtectionChange {
         }
         let removed: Vec<_> =
             self.new.topics.extract_if(.., |topic, _| named.is_empty() || named.contains(topic)).collect();
-        let mut partitions = collect::partitions_of(
-            &mut self.cluster,
-            &removed.iter().map(|(topic, _)| topic.clone()).collect(),
-        )?;
+        let removed_topics = removed.iter().map(|(topic, _)| topic.clone()).collect();
+        let mut partitions = collect::partitions_of(&mut self.cluster, &removed_topics)?;
         for (topic, held) in removed {
-            // A topic that is gone has no records to skip.
-            if let Some(Ok(partitions)) = partitions.remove(&topic)
-                && let count @ 1.. = self.unbegun(group, partitions)?
-            {
+            let count = match partitions.remove(&topic) {
+                Some(Ok(partitions)) => self.records_without_offset(group, partitions)?,
+                // A topic that is gone has no records to skip.
+                Some(Err(_)) | None => 0,
+            };
+            if count > 0 {
                 let effect = format!(
                     "where it has no offset in {topic}, auto.offset.reset=latest then skips up to {}",
                     counted(count, "record")
@@ -140,14 +153,19 @@ impl ProtectionChange {
             );
             self.warn(Code::Retention, &effect, "let it read them first");
         }
+
+        // The offsets of a protected group do not expire. With its last topic, that ends too.
         if self.new.topics.is_empty() && self.is_risky {
             let earlier = groups::GroupRetention {
                 is_protected: false,
                 ..retention::read(&mut self.cluster, &self.subject.name)?
             };
-            if let Some(danger) =
-                retention::danger(&self.session, &mut self.cluster, &self.subject.name, earlier.effective())?
-            {
+            if let Some(danger) = retention::expiry_danger(
+                &self.session,
+                &mut self.cluster,
+                &self.subject.name,
+                earlier.effective(),
+            )? {
                 self.warn(
                     Code::Retention,
                     &format!("its offsets get their earlier retention back: {danger}"),
@@ -159,19 +177,24 @@ impl ProtectionChange {
         Ok(())
     }
 
-    /// The offsets in those of the partitions in which the group has no offset.
-    fn unbegun(&mut self, group: &GroupFacts, partitions: Vec<TopicPartition>) -> Result<i64, Error> {
+    /// Counts the records in those of the partitions in which the group has no committed offset. Markers and gaps count too.
+    fn records_without_offset(
+        &mut self,
+        group: &GroupFacts,
+        mut partitions: Vec<TopicPartition>,
+    ) -> Result<i64, Error> {
         let committed = gather::committed(group);
-        let logs = collect::logs(
-            &mut self.cluster,
-            partitions.into_iter().filter(|one| !committed.contains_key(one)),
-        )?;
-        Ok(logs
-            .into_values()
-            .map(|log| log.map(|log| log.end.offset.0 - log.start.offset.0))
-            .sum::<Result<i64, _>>()?)
+        partitions.retain(|partition| !committed.contains_key(partition));
+
+        let mut count = 0;
+        for log in collect::logs(&mut self.cluster, partitions)?.into_values() {
+            let log = log?;
+            count += log.end.offset.0 - log.start.offset.0;
+        }
+        Ok(count)
     }
 
+    /// Warns of an effect that may cost records, and makes the change ask for approval.
     fn warn(&mut self, code: Code, effect: &str, remedy: &str) {
         self.session.warn(Remark::manual(
             code,
@@ -181,14 +204,15 @@ impl ProtectionChange {
         self.is_risky = true;
     }
 
-    /// Says what changes without a loss. The plan then asks too.
+    /// Notes an effect that costs no records. The change then asks for approval too.
     fn note(&mut self, effect: &str) {
         self.session.note(&format!("{}: {effect}", shown_name(&self.subject.name)));
         self.is_risky = true;
     }
 
+    /// Writes or checks the group's two settings. Without topics, both are deleted.
     fn alter(&mut self, mode: Mode) -> Result<(), ClientError> {
-        let (topics, bytes) = values(&self.new).unzip();
+        let (topics, bytes) = setting_values(&self.new).unzip();
         let changes = [(PROTECTED_TOPICS, topics.as_deref()), (HOLD_BYTES, bytes.as_deref())];
         settings::alter(&mut self.cluster, (Kind::Group, &self.subject.name), &changes, mode)
     }
@@ -207,7 +231,10 @@ impl Steps for ProtectionChange {
     }
 
     fn subjects(&self) -> Vec<Subject> {
-        Vec::from_iter((values(&self.old) != values(&self.new)).then(|| self.subject.clone()))
+        if setting_values(&self.old) == setting_values(&self.new) {
+            return Vec::new();
+        }
+        vec![self.subject.clone()]
     }
 
     fn is_harmless(&self) -> bool {
@@ -219,17 +246,19 @@ impl Steps for ProtectionChange {
     }
 
     fn recheck(&mut self, _: bool) -> Result<(), Error> {
-        if values(&read(&mut self.cluster, &self.subject.name)?) == values(&self.old) {
+        let present = read(&mut self.cluster, &self.subject.name)?;
+        if setting_values(&present) == setting_values(&self.old) {
             return Ok(());
         }
         Err(Error::Failed("nothing was changed, because somebody else has changed the protection meanwhile; run the command again".to_owned()))
     }
 
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
+        if !self.may_expire {
+            return Ok(None);
+        }
         let parts = [(self.subject.name.as_str(), Scope::Everything)];
-        self.may_expire
-            .then(|| super::groups::capture(&self.session, &mut self.cluster, header, &parts))
-            .transpose()
+        super::groups::capture(&self.session, &mut self.cluster, header, &parts).map(Some)
     }
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {
@@ -242,32 +271,49 @@ impl Steps for ProtectionChange {
         if state != State::Done {
             return;
         }
+
+        // Only the server knows how much the new protection holds.
         match read(&mut self.cluster, &self.subject.name) {
             Ok(hold) => self.new = hold,
             Err(error) => report.errors.push(error),
         }
         if self.new.unread_bytes > self.new.max_bytes && self.new.max_bytes > 0 {
-            report.notes.push(format!("the segments that the group has not finished have {}, more than the hold keeps; raise --max-bytes", size(self.new.unread_bytes)));
+            report.notes.push(format!(
+                "the segments that the group has not finished have {}, more than the hold keeps; raise --max-bytes",
+                size(self.new.unread_bytes)
+            ));
         }
-        report.notes.extend(self.new.is_disk_low.then(|| {
-            "the server is short of room for holds, on its disk or below milepost.holds.max.bytes".to_owned()
-        }));
+        if self.new.is_disk_low {
+            let note = "the server is short of room for holds, on its disk or below milepost.holds.max.bytes";
+            report.notes.push(note.to_owned());
+        }
     }
 }
 
-/// The values of the two settings.
-fn values(hold: &Hold) -> Option<(String, String)> {
+/// Returns the values of the settings [`PROTECTED_TOPICS`] and [`HOLD_BYTES`], or `None` if the group is not protected.
+fn setting_values(hold: &Hold) -> Option<(String, String)> {
+    if hold.topics.is_empty() {
+        return None;
+    }
     let topics: Vec<&str> = hold.topics.keys().map(String::as_str).collect();
-    (!topics.is_empty()).then(|| (topics.join(","), hold.max_bytes.to_string()))
+    Some((topics.join(","), hold.max_bytes.to_string()))
 }
 
-/// The settings also have the default size, and the topics that the user may not describe.
+/// Reads the protection of a group. The server's list of holds lacks the default size, and the topics that the user may not describe, so
+/// this adds both from the group's settings.
 fn read(cluster: &mut Cluster, group: &str) -> Result<Hold, Error> {
     let mut all = settings::describe(cluster, Kind::Group, group)?;
-    let [topics, bytes] = [PROTECTED_TOPICS, HOLD_BYTES].map(|name| all.remove(name)?.value);
-    let Some((topics, max_bytes)) = topics.zip(bytes.and_then(|bytes| bytes.trim().parse().ok())) else {
-        return Err(Error::Failed("this cluster cannot protect groups; only a current milepost server can. Raise the retention of offsets and topics, and use auto.offset.reset=earliest".to_owned()));
+    let mut value = |name: &str| all.remove(name)?.value;
+    let topics = value(PROTECTED_TOPICS);
+    let max_bytes = value(HOLD_BYTES).and_then(|bytes| bytes.trim().parse().ok());
+    let (Some(topics), Some(max_bytes)) = (topics, max_bytes) else {
+        return Err(Error::Failed(
+            "this cluster cannot protect groups; only a current milepost server can. Raise the retention of offsets and topics, and use \
+             auto.offset.reset=earliest"
+                .to_owned(),
+        ));
     };
+
     let mut hold = Hold { max_bytes, ..groups::holds(cluster)?.remove(group).unwrap_or_default() };
     for topic in groups::protected_topics(&topics) {
         hold.topics.entry(topic.to_owned()).or_default();

@@ -23,16 +23,17 @@ use crate::{Session, clock, ledger, quote};
 /// What a renewal has done.
 pub(super) struct Written {
     pub(super) outcomes: Vec<Outcome>,
-    /// The changes of others that it has overwritten.
+    /// The changes of others that the renewal has overwritten.
     pub(super) overwritten: BTreeMap<TopicPartition, Replaced>,
 }
 
-/// Writes a plan from outside its group, and corrects its expiry.
+/// Commits a plan from outside its group, and replaces its assumed expiry with the one that the cluster has stored.
 pub(super) fn write(
     session: &Session,
     cluster: &mut Cluster,
     plan: &mut OffsetPlan,
 ) -> Result<Written, ClientError> {
+    // A failure here prevents only the check afterwards, not the commit.
     let log_end = end_of_log(cluster, &plan.group);
     if plan.is_renewal()
         && let Err(reason) = check_unchanged(cluster, plan)
@@ -45,6 +46,7 @@ pub(super) fn write(
     }
 
     let committer = plan.retention_ms.map_or(Committer::Outside, Committer::Retaining);
+    // The time counts from the commit, and a person may have taken a while over the plan.
     plan.expiry = plan.expiry.map(|expiry| Expiry::assumed(expiry.lifetime_ms, clock::now()));
     let mut written =
         Written { outcomes: execute::write(cluster, plan, committer)?, overwritten: BTreeMap::new() };
@@ -61,7 +63,8 @@ pub(super) fn write(
         Err(error) => error.into(),
     };
     session.note(&format!(
-        "{}: milepost assumes that the cluster keeps the offsets as asked, and that nobody moved them in that moment, because it cannot check ({reason})",
+        "{}: milepost assumes that the cluster keeps the offsets as asked, and that nobody moved them in that moment, \
+         because it cannot check ({reason})",
         shown_name(&plan.group)
     ));
     Ok(written)
@@ -72,7 +75,8 @@ fn end_of_log(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<TopicPartit
     ledger::offsets_at(cluster, [partition], Moment::Latest)
 }
 
-/// A commit would also replace the offset of an open transaction, so that counts as a change.
+/// Fails if an offset is no longer the one in the plan. The pending offset of an open transaction counts as a change, because a commit
+/// would replace it too.
 fn check_unchanged(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<(), Reason> {
     let group = plan.group.as_str();
     let mut present = groups::committed(cluster, &[group], Pending::Refused)?
@@ -93,23 +97,28 @@ fn check_unchanged(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<(), Reaso
 }
 
 impl Written {
-    /// `ledger` has the records since just before the commit.
+    /// Fails each partition in which the commit has overwritten another change or has lost its retention time, and gives the plan the
+    /// stored expiry. `ledger` has the records of `__consumer_offsets` since just before the commit.
     fn check(&mut self, session: &Session, plan: &mut OffsetPlan, ledger: &Ledger) {
         let targets: BTreeMap<_, _> = plan.written().map(|planned| (&planned.partition, planned)).collect();
         let mut expiries = Vec::new();
         for outcome in self.outcomes.iter_mut().filter(|outcome| !outcome.is_refused) {
             let Some(planned) = targets.get(&outcome.partition) else { continue };
-            let commit = ledger.commit(&plan.group, &outcome.partition);
-            let Some(commit) = commit.filter(|commit| commit.offset == planned.new.offset) else { continue };
+            let Some(commit) = ledger.commit(&plan.group, &outcome.partition) else { continue };
+            // The last commit is not ours, so it says nothing about this write.
+            if commit.offset != planned.new.offset {
+                continue;
+            }
 
-            let seen = match &planned.old {
+            // The commit should have replaced the offset in the plan, or nothing if the plan had none or has deleted the group first.
+            let expected = match &planned.old {
                 Some(old) if plan.deletion != Deletion::WithGroup => Replaced::Offset(old.offset),
                 _ => Replaced::Removal,
             };
-            if let Some(replaced) =
-                ledger.replaced(&plan.group, &outcome.partition).filter(|replaced| *replaced != seen)
+            if let Some(replaced) = ledger.replaced(&plan.group, &outcome.partition)
+                && replaced != expected
             {
-                outcome.result = Err(overwritten(session, &plan.group, &outcome.partition, replaced));
+                outcome.result = Err(overwrite_error(session, &plan.group, &outcome.partition, replaced));
                 self.overwritten.insert(outcome.partition.clone(), replaced);
             } else if plan.retention_ms.is_some() && commit.expires.is_none() {
                 outcome.result = Err(Reason::other(format!(
@@ -122,15 +131,19 @@ impl Written {
         }
 
         let has_seen_all = expiries.len() == targets.len();
-        // After a plain commit the log has only its time, so the expiry also rests on the cluster's retention.
-        if let (Some(expiry), Some(first)) = (&mut plan.expiry, expiries.into_iter().min()) {
+        if let Some(expiry) = &mut plan.expiry
+            && let Some(first) = expiries.into_iter().min()
+        {
             expiry.time = first;
-            expiry.is_verified = has_seen_all && (plan.retention_ms.is_some() || !plan.assumes_retention);
+            // After a plain commit the log has only the time of the commit, so the expiry also rests on the cluster's retention.
+            let is_lifetime_known = plan.retention_ms.is_some() || !plan.assumes_retention;
+            expiry.is_verified = has_seen_all && is_lifetime_known;
         }
     }
 }
 
-fn overwritten(session: &Session, group: &str, partition: &TopicPartition, replaced: Replaced) -> Reason {
+/// Words the error for a change that the commit has overwritten, with the command that makes that change again.
+fn overwrite_error(session: &Session, group: &str, partition: &TopicPartition, replaced: Replaced) -> Reason {
     let flags = quote::flag("--topic", &partition.to_string()) + &session.cluster_flags();
     let (change, fix) = match replaced {
         Replaced::Offset(offset) => {

@@ -21,7 +21,7 @@ pub enum Request {
     Reset(Reset),
     /// Create a group with offsets.
     Create {
-        /// It must not exist.
+        /// The name of the group, which must not exist.
         group: String,
         /// As in [`Reset::target`].
         target: String,
@@ -30,11 +30,11 @@ pub enum Request {
     Copy {
         /// A group, a reader that keeps offsets of Kafka, or a connector.
         from: String,
-        /// The profile of its cluster, if that is another one.
+        /// The profile of the source's cluster, if that differs from the target's.
         from_profile: Option<String>,
         /// A group or a connector.
         to: String,
-        /// Where they go.
+        /// How the topics and offsets of the source translate to the target.
         mapping: Mapping,
     },
     /// Commit the offsets of a file.
@@ -43,34 +43,35 @@ pub enum Request {
     Undo {
         /// A group or an address.
         name: String,
-        /// By default the last one.
+        /// The event to take back; by default the last one.
         event: Option<EventId>,
     },
     /// Restore deleted offsets where this group has none.
     Undelete(String),
     /// Restore a snapshot.
     Restore {
-        /// Its name.
+        /// The name of the snapshot.
         snapshot: String,
         /// Groups, addresses, or the last parts of saved addresses; all if empty.
         names: Vec<String>,
     },
-    /// Restore a group of the session's cluster, wherever else the snapshot has readers of that name.
+    /// Restore one group in the session's cluster, even if the snapshot has readers of that name in other systems too.
     RestoreGroup {
         /// The name of the snapshot.
         snapshot: String,
         /// The group.
         group: String,
     },
-    /// Delete offsets of a group: those of the chosen topics, and these. Of a connector: those of the chosen lanes, or all.
+    /// Delete offsets. A group loses those of the chosen topics, and those that the fields choose. A connector loses those of the chosen
+    /// lanes, or all.
     DeleteOffsets {
         /// The group or the connector.
         group: String,
-        /// Those of topics that no member subscribes to.
+        /// Whether to delete the offsets of topics that no member subscribes to.
         unsubscribed: bool,
-        /// Those of topics that are gone.
+        /// Whether to delete the offsets of topics that are gone.
         gone: bool,
-        /// How they are deleted.
+        /// How the offsets are deleted.
         deletion: Deletion,
     },
     /// Delete groups, or release keepers.
@@ -95,7 +96,7 @@ pub enum Request {
     Pause {
         /// The group.
         group: String,
-        /// At most a day.
+        /// The length of the pause, at most a day.
         duration: Duration,
     },
     /// Remove members from a group.
@@ -109,16 +110,16 @@ pub enum Request {
     Protect(Protect),
     /// Set how long the offsets of a group are kept.
     Retention {
-        /// It need not exist.
+        /// The group, which need not exist.
         group: String,
-        /// Its own retention, or `Some(None)` for that of the cluster. With `None`, the plan only shows the present one.
+        /// The group's own retention, or `Some(None)` for the cluster's. With `None`, the plan only shows the present retention.
         own: Option<Option<Retention>>,
     },
     /// Commit the offsets of a stopped group again as they are.
     Renew {
         /// The group.
         group: String,
-        /// For how long they are then kept.
+        /// For how long the offsets are then kept.
         lifetime_ms: i64,
         /// Whether a plain commit would not keep them that long.
         needs_retention_time: bool,
@@ -128,7 +129,7 @@ pub enum Request {
 }
 
 impl Request {
-    /// Whether it interrupts a running group without [`Options::live`] too.
+    /// Whether the request interrupts a running group even without [`Options::live`].
     pub fn is_always_live(&self) -> bool {
         matches!(self, Self::Skip { .. } | Self::Replay { .. } | Self::Pause { .. })
     }
@@ -136,7 +137,7 @@ impl Request {
 
 /// A change to the protection of a group.
 pub struct Protect {
-    /// With topics, it need not exist.
+    /// The group. It need not exist if `topics` names some.
     pub group: String,
     /// The topics to add or remove; if empty, all of the group.
     pub topics: Vec<String>,
@@ -148,11 +149,11 @@ pub struct Protect {
 
 /// A move to a target.
 pub struct Reset {
-    /// What moves.
+    /// The groups or readers that move.
     pub selection: Selection,
-    /// As a person writes it: `earliest`, `@-1h`, or a place in the notation of the system.
+    /// The target as a person writes it: `earliest`, `@-1h`, or a place in the notation of the system.
     pub target: String,
-    /// A group's name needs this, or topics.
+    /// Whether all topics of a group move. The reset of a group by name needs either this or [`Options::topics`].
     pub all_topics: bool,
     /// What becomes of the metadata of offsets.
     pub metadata: Metadata,
@@ -162,7 +163,7 @@ pub struct Reset {
 
 /// The offsets of a file.
 pub struct Import {
-    /// Its content.
+    /// The content of the file.
     pub file: OffsetFile,
     /// The group, if the file names none.
     pub group: Option<String>,
@@ -176,13 +177,13 @@ pub struct Import {
 pub struct Mapping {
     /// Old and new names of topics.
     pub topics: Vec<(String, String)>,
-    /// How positions are found there.
+    /// How a position of the source is found in the target's log.
     pub places: Places,
     /// Whether a group with members is left out. Otherwise it refuses the change.
     pub skip_non_empty: bool,
 }
 
-/// What all changes have.
+/// The options that all kinds of changes share.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// Only these topics or partitions.
@@ -208,11 +209,11 @@ pub struct Options {
 /// How a running group is moved or paused.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Live {
-    /// The longest time for which its commits are watched once the consumers read again. `None`: the default.
+    /// The longest time for which the group's commits are watched once the consumers read again; `None` for the default.
     pub watch: Option<Duration>,
     /// What happens if a member does not come back.
     pub missing_members: MissingMembers,
-    /// Where it begins in partitions with records and no committed offset. With `None`, `auto.offset.reset` decides.
+    /// Where the group begins in partitions with records and no committed offset. With `None`, `auto.offset.reset` decides.
     pub begin: Option<Begin>,
 }
 
@@ -242,11 +243,12 @@ impl Options {
         Lanes { names: &self.lanes, topics: &self.topics }
     }
 
+    /// Whether the user has chosen this partition. Without topics, all partitions are chosen.
     pub(super) fn takes(&self, partition: &TopicPartition) -> bool {
         self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(partition))
     }
 
-    /// Refuses a selection that would be ignored.
+    /// Refuses `--lane` for a Kafka group, which would ignore it.
     pub(super) fn check_for_groups(&self) -> Result<(), Error> {
         if self.lanes.is_empty() {
             return Ok(());

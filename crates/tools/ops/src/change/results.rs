@@ -22,6 +22,7 @@ enum Status {
 }
 
 impl Status {
+    /// Returns `None` if the partition was not written.
     fn new(group: &Group, partition: &Partition) -> Option<Self> {
         if partition.result? == Written::Failed {
             return Some(Self::Failed);
@@ -32,20 +33,25 @@ impl Status {
         if partition.may_skip {
             return Some(Self::MaySkip);
         }
-        Some(match (partition.seen.0, partition.held.0) {
-            (Some(seen), _) => Self::Watched(seen),
-            (None, Some(_)) => Self::Unwatched,
-            (None, None) if group.expiry.is_some_and(|expiry| !expiry.is_expiry_verified) => {
-                Self::ExpiryAssumed
-            }
-            (None, None) => Self::Verified,
-        })
+        if let Some(seen) = partition.seen.0 {
+            return Some(Self::Watched(seen));
+        }
+        // Only a live move has the field `held`.
+        if partition.held.0.is_some() {
+            return Some(Self::Unwatched);
+        }
+        if group.expiry.is_some_and(|expiry| !expiry.is_expiry_verified) {
+            return Some(Self::ExpiryAssumed);
+        }
+        Some(Self::Verified)
     }
 
+    /// Words this status for the partitions that have it.
     fn words(self, partitions: &[&Partition]) -> String {
-        let distance =
+        let past_target =
             |partition: &&Partition| Some(partition.seen_offset.0? - partition.offsets.new_offset?);
-        let records = counted(partitions.iter().filter_map(distance).fold(0, i64::saturating_add), "record");
+        let records =
+            counted(partitions.iter().filter_map(past_target).fold(0, i64::saturating_add), "record");
         match self {
             Self::Failed | Self::Watched(Seen::Overwritten) => "FAILED".to_owned(),
             Self::Verified => "verified".to_owned(),
@@ -69,12 +75,12 @@ impl Status {
     }
 }
 
-/// The result of one partition; `None` if it was not written.
+/// Words the result of one partition. Returns `None` if it was not written.
 pub fn partition_result(group: &Group, partition: &Partition) -> Option<String> {
     Some(Status::new(group, partition)?.words(&[partition]))
 }
 
-/// The whole result in one line; `None` if nothing was written.
+/// Words the whole result in one line, with the partitions counted by their status. Returns `None` if nothing was written.
 pub fn result_line(change: &OffsetChange) -> Option<String> {
     let mut by_status: BTreeMap<Status, Vec<&Partition>> = BTreeMap::new();
     let mut names = Vec::new();
@@ -108,7 +114,7 @@ pub fn result_line(change: &OffsetChange) -> Option<String> {
     Some(format!("{whose}: {}{until}", parts.join("; ")))
 }
 
-/// For the end of the result of a renewal.
+/// Returns the end of a renewal's result line, which says when the first offset expires. It is empty for other changes.
 fn kept_until(change: &OffsetChange) -> String {
     let expiries = || change.groups.iter().filter_map(|group| group.expiry);
     let Some(first_ms) = expiries().map(|expiry| expiry.expires_ms).min() else { return String::new() };

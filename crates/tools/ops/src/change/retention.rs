@@ -22,9 +22,9 @@ pub(super) struct RetentionChange {
     /// `None` if the retention is only shown.
     subject: Option<Subject>,
     group: String,
-    /// What it is afterwards.
+    /// The retention after the change.
     retention: groups::GroupRetention,
-    /// Only on Kafka.
+    /// When the first offset expires. It is shown only on Kafka.
     expiry: Option<Expiry>,
     /// Whether offsets may expire at once.
     is_risky: bool,
@@ -52,6 +52,7 @@ impl RetentionChange {
         }
     }
 
+    /// Plans to set the group's own retention. With `Some(None)` the server's applies again, and with `None` the plan only shows it.
     pub(super) fn plan(
         session: &Session,
         mut cluster: Cluster,
@@ -81,9 +82,11 @@ impl RetentionChange {
             lanes: Vec::new(),
         });
         let mut change = Self { subject, ..Self::shown(session, cluster, group, retention, None) };
-        if retention.effective() < old.effective()
+
+        let is_shorter = retention.effective() < old.effective();
+        if is_shorter
             && let Some(danger) =
-                danger(&change.session, &mut change.cluster, &change.group, retention.effective())?
+                expiry_danger(&change.session, &mut change.cluster, &change.group, retention.effective())?
         {
             let message = format!("{}: {danger}", shown_name(&change.group));
             change.session.warn(Remark::manual(
@@ -120,16 +123,18 @@ impl Steps for RetentionChange {
         !self.is_risky
     }
 
-    /// A later commit only delays the expiry.
+    /// There is nothing to check again, because a commit since the plan only delays the expiry.
     fn recheck(&mut self, _: bool) -> Result<(), Error> {
         Ok(())
     }
 
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
+        // A snapshot is needed only if offsets may expire at once.
+        if !self.is_risky {
+            return Ok(None);
+        }
         let parts = [(self.group.as_str(), Scope::Everything)];
-        self.is_risky
-            .then(|| super::groups::capture(&self.session, &mut self.cluster, header, &parts))
-            .transpose()
+        super::groups::capture(&self.session, &mut self.cluster, header, &parts).map(Some)
     }
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {
@@ -154,8 +159,8 @@ pub(super) fn read(cluster: &mut Cluster, group: &str) -> Result<groups::GroupRe
     })
 }
 
-/// What a shorter retention does to the offsets, if it may do harm.
-pub(super) fn danger(
+/// Returns a warning if a shorter retention lets offsets of a group expire at once, or if that cannot be told.
+pub(super) fn expiry_danger(
     session: &Session,
     cluster: &mut Cluster,
     name: &str,
@@ -164,22 +169,33 @@ pub(super) fn danger(
     let mut found = ledger::with_commits(session, cluster, &[name.to_owned()])?;
     let Some(mut group) = found.facts.groups.pop() else { return Ok(None) };
     group.retention = checkup::retention(Some(shorter));
+
     let soon = clock::now().plus_ms(AT_ONCE_MS);
-    let is_doomed = |one: &&_| expires(&found.facts, &group, one).is_some_and(|end| end <= soon);
-    let doomed = group.partitions.iter().filter(is_doomed).count();
-    if doomed > 0 {
+    let expiring_count = group
+        .partitions
+        .iter()
+        .filter(|partition| expires(&found.facts, &group, partition).is_some_and(|end| end <= soon))
+        .count();
+    if expiring_count > 0 {
         return Ok(Some(format!(
             "this retention lets {} expire at once",
-            counted(doomed, "committed offset")
+            counted(expiring_count, "committed offset")
         )));
     }
-    let is_unknown = group.kind.is_none()
-        || group.partitions.iter().any(|one| one.position != Position::Never && one.commits.is_none());
+
+    // The expiry of an offset depends on the kind of its group, and on the time of its commit.
+    let lacks_commit_time = group
+        .partitions
+        .iter()
+        .any(|partition| partition.position != Position::Never && partition.commits.is_none());
+    if group.kind.is_some() && !lacks_commit_time {
+        return Ok(None);
+    }
     let why = found.unseen().into_iter().next().map(|reason| format!(" ({reason})")).unwrap_or_default();
-    Ok(is_unknown.then(|| format!("cannot tell whether this retention lets offsets expire at once{why}")))
+    Ok(Some(format!("cannot tell whether this retention lets offsets expire at once{why}")))
 }
 
-/// How far a change of settings has come.
+/// Returns how far a change of settings has come. An error code is a refusal. After any other failure, the change may have been made.
 pub(super) fn state_after(failure: Option<&ClientError>) -> State {
     match failure {
         None => State::Done,

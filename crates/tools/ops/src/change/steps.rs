@@ -1,4 +1,4 @@
-//! What differs between the kinds of changes. `prepared` calls these steps in their order.
+//! The steps in which the kinds of changes differ. `prepared.rs` calls them in their order.
 
 use std::path::PathBuf;
 
@@ -17,7 +17,7 @@ use crate::forecast::PlanForecast;
 use crate::log::{Operation, State, Subject};
 use crate::{Error, Remark};
 
-/// A plan or its result, in the form that its request has in JSON.
+/// A plan or its result, in the JSON form of its kind of request.
 #[derive(Debug, serde::Serialize)]
 #[serde(untagged)]
 pub enum Document {
@@ -43,7 +43,7 @@ pub struct PlanDocument {
     /// The plan or its result.
     #[serde(flatten)]
     pub change: Document,
-    /// Its clusters, warnings and refusals.
+    /// The clusters, warnings and refusals of the change.
     #[serde(flatten)]
     pub fields: PlanFields,
 }
@@ -51,9 +51,9 @@ pub struct PlanDocument {
 /// What a person must know before a write, in case the program is killed during it. Each has a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// This restores the snapshot.
+    /// The command that restores the snapshot.
     Undo(String),
-    /// This releases the keeper that is made now.
+    /// The command that releases the keeper that is about to be made.
     Keeper(String),
 }
 
@@ -75,7 +75,7 @@ pub struct Report {
     pub snapshot: Option<String>,
     /// The file with the records that a skip has passed.
     pub records: Option<PathBuf>,
-    /// The command that sends the good ones among them to a topic.
+    /// The command that sends the good ones among the passed records to a topic.
     pub resend: Option<String>,
     /// The command that restores the positions.
     pub undo: Option<String>,
@@ -83,13 +83,13 @@ pub struct Report {
     pub finish: Option<String>,
     /// What became of the keepers of restored positions.
     pub keepers: Vec<String>,
-    /// Whether `__consumer_offsets` has not shown what a renewal has done.
+    /// Whether the expiry of a renewal is only assumed, because `__consumer_offsets` has not confirmed it.
     pub has_unverified_expiry: bool,
     /// What else to know, and what to do next.
     pub notes: Vec<String>,
     /// The warnings that have come up since the plan.
     pub warnings: Vec<Remark>,
-    /// Why the change has failed, wholly or in part. The last one says how.
+    /// Why the change has failed, wholly or in part. The last error decides the kind of the failure.
     pub errors: Vec<Error>,
 }
 
@@ -98,43 +98,43 @@ pub(super) struct Capture {
     pub(super) snapshot: Snapshot,
     /// The planned positions, so that a restore can finish a move that was killed. Empty if it needs none.
     pub(super) targets: Vec<Saved>,
-    /// What a command that restores either of them needs, beside the folder.
+    /// The flags that a command needs to restore the snapshot or the targets, except for the flag of the folder.
     pub(super) restore_flags: String,
     pub(super) can_be_undone: bool,
 }
 
 /// A planned change. Nothing changes before `pause`, and no planned position before `write`.
 pub(super) trait Steps: Send {
-    /// The plan, with the results so far.
+    /// Returns the plan, with the results so far.
     fn document(&self, report: &Report) -> Document;
 
-    /// What it changes, and how far each change has come. Empty if there is nothing to write.
+    /// Returns the groups or readers that the plan changes, each with its state. The list is empty if there is nothing to write.
     fn subjects(&self) -> Vec<Subject>;
 
-    /// Where it changes them.
+    /// Returns the clusters in which the plan changes something.
     fn clusters(&self) -> Vec<ClusterName>;
 
-    /// Whether it can cost neither a position nor a record.
+    /// Whether the change can cost neither a position nor a record.
     fn is_harmless(&self) -> bool {
         false
     }
 
-    /// Why it must not be applied.
+    /// Returns the reasons why the plan must not be applied.
     fn refusals(&self) -> Vec<Remark> {
         Vec::new()
     }
 
-    /// The parts of the request that it cannot do. It does the others.
+    /// Returns an error for each part of the request that the plan leaves out. The other parts are still applied.
     fn shortfalls(&self) -> Vec<Error> {
         Vec::new()
     }
 
-    /// What the groups have to read afterwards.
+    /// Estimates what the groups have to read after the change.
     fn forecasts(&mut self) -> Result<Vec<PlanForecast>, Error> {
         Ok(Vec::new())
     }
 
-    /// Lets it change Kafka groups that have members, and reports what those will notice.
+    /// Allows the change of Kafka groups that have members, and reports what the members will notice.
     fn allow_live(&mut self, _live: Live) -> Result<(), Error> {
         Ok(())
     }
@@ -152,13 +152,13 @@ pub(super) trait Steps: Send {
         Ok(())
     }
 
-    /// The present positions. `None` if nothing can be saved.
+    /// Reads the present positions for the snapshot. Returns `None` if the change has nothing to save.
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error>;
 
-    /// Writes and reads back. A failure or a stop leaves its result for `conclude`.
+    /// Writes the change, and reads it back. It keeps a failure or a stop, so that `conclude` can report it.
     fn write(&mut self, notify: &mut dyn FnMut(Notice));
 
-    /// Tells those who read a history that the change was confirmed.
+    /// Notes in the cluster's history that the change was confirmed, so that other users do not take it for a skip.
     fn share(&mut self, _operation: &Operation) -> Result<(), Error> {
         Ok(())
     }

@@ -17,20 +17,21 @@ pub(super) const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct StoppedGroups {
-    /// A group that does not exist is among them.
+    /// The groups without members, by name. A group that does not exist is among them.
     pub(super) descriptions: BTreeMap<String, GroupDescription>,
+    /// The recent records of these groups in `__consumer_offsets`.
     pub(super) recent: Ledger,
     /// Why some or all of the recent commits are not known.
     pub(super) unseen: Option<Reason>,
 }
 
 impl StoppedGroups {
-    /// Only a signal fails it.
+    /// Finds the named groups that have no members, and reads their recent commits. Only a signal to stop is an error.
     pub(super) fn read(session: &Session, cluster: &mut Cluster, names: &[&str]) -> Result<Self, Error> {
         let described = match groups::describe(cluster, names) {
             Ok(described) => described,
             Err(ClientError::Stopped) => return Err(Error::Stopped),
-            // The plan says that the members are not known.
+            // The plan itself warns that the members are not known.
             Err(_) => BTreeMap::new(),
         };
         let mut stopped = Self::default();
@@ -57,7 +58,9 @@ impl StoppedGroups {
         let topic = OffsetsTopic::find(cluster)?;
         let partitions = self.descriptions.keys().map(|name| topic.partition_of(name)).collect();
         let since = clock::now().plus_ms(-LOOKBACK_MS);
-        (self.recent, self.unseen) = ledger::read_since(session, cluster, &partitions, since, LOG_TIMEOUT)?;
+        let (recent, unseen) = ledger::read_since(session, cluster, &partitions, since, LOG_TIMEOUT)?;
+        self.recent = recent;
+        self.unseen = unseen;
         Ok(())
     }
 }

@@ -90,7 +90,7 @@ impl Adapter for Fake {
             Listing::new(
                 "nats",
                 &self.address,
-                readers.filter(|one| one.address.is_within(&self.address)).collect(),
+                readers.filter(|reader| reader.address.is_within(&self.address)).collect(),
             )
         })
     }
@@ -112,8 +112,10 @@ impl Adapter for Fake {
 
     fn apply(&mut self, _: &Reader, _: &Target, plan: &Plan) -> Result<(), Problem> {
         let last = Log::of(&self.store, None).ok().and_then(|mut log| log.operations.pop());
-        let is_saved = last.is_some_and(|one| {
-            one.origin.is_some() && one.state == State::Started && self.store.load(&one.id).is_ok()
+        let is_saved = last.is_some_and(|operation| {
+            operation.origin.is_some()
+                && operation.state == State::Started
+                && self.store.load(&operation.id).is_ok()
         });
         self.call("apply", |world| {
             let name = self.address.name().to_owned();
@@ -240,7 +242,8 @@ fn after_a_fault_at_any_step_the_outcome_is_true_and_an_undo_leads_back() {
     for fault in (0..calls.len()).flat_map(|index| FAULTS.map(|fault| (index, fault))) {
         let bench = Bench::new();
         let result = bench.run_with(reset(&["a", "b"], 50), fault);
-        let (positions, logged) = (bench.positions(), bench.operations().pop().map(|one| one.state));
+        let (positions, logged) =
+            (bench.positions(), bench.operations().pop().map(|operation| operation.state));
         match result {
             None => assert!(
                 logged == Some(State::Started) || (logged.is_none() && positions == [10, 10]),
@@ -438,12 +441,12 @@ fn the_undo_of_a_later_skip_does_not_repeat_an_earlier_one() {
         9,
     )
     .unwrap();
-    let of_event = |index: usize| Request::Undo {
+    let undo_event = |index: usize| Request::Undo {
         name: address("a"),
         event: history.events[index].id.as_ref().map(|id| id.parse().unwrap()),
     };
-    bench.succeed(of_event(0));
-    assert!(bench.run(of_event(1)).unwrap_err().to_string().contains("leave out --yes"));
+    bench.succeed(undo_event(0));
+    assert!(bench.run(undo_event(1)).unwrap_err().to_string().contains("leave out --yes"));
     assert_eq!(bench.positions(), [10, 10]);
 }
 

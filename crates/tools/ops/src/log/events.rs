@@ -11,7 +11,7 @@ use milepost_systems::kafka::logs;
 use super::{LaneChange, Log, Operation, State, Subject};
 use crate::{Error, Session, clock};
 
-/// The skips that nobody has confirmed in a plan. An operation that cannot be read confirms nothing.
+/// Returns the skips of a history that nobody has confirmed in a plan. An operation that cannot be read confirms nothing.
 pub fn unconfirmed_skips<'a>(
     session: &Session,
     history: &'a History,
@@ -20,27 +20,29 @@ pub fn unconfirmed_skips<'a>(
     unconfirmed_skips_at(session, history, cluster_id, clock::now())
 }
 
-/// The same for those that are not too old at this time.
+/// As [`unconfirmed_skips`], for the skips that are not too old at the time `now`.
 pub(crate) fn unconfirmed_skips_at<'a>(
     session: &Session,
     history: &'a History,
     cluster_id: Option<&str>,
     now: Timestamp,
 ) -> Result<Vec<Skip<'a>>, Error> {
+    // The skips without any confirmations tell how far back the log must be read.
     let skips = history.unconfirmed_skips(now, &[]);
     let Some(first) = skips.iter().map(|skip| skip.event.time).min() else { return Ok(skips) };
     let log = Log::read(session, Some(first.plus_ms(-CONFIRMED_WITHIN_MS)))?;
+
     let mut confirmations = Vec::new();
     for (operation, subject) in changed(&log, cluster_id).filter(|(operation, _)| has_ended(operation)) {
-        let (group, time) = (&subject.name, Timestamp(operation.time_ms));
-        // A renewal moves nothing, so it must not stand for somebody's reset from the same offset.
-        let moves = subject.lanes.iter().filter(|lane| lane.from != lane.to).filter_map(offsets);
-        confirmations.extend(moves.map(|(place, [from, _])| Confirmation {
-            group: group.clone(),
-            place,
-            from,
-            time,
-        }));
+        for lane in &subject.lanes {
+            // A renewal moves nothing, so it must not stand for somebody's reset from the same offset.
+            if lane.from == lane.to {
+                continue;
+            }
+            let Some((place, [from, _])) = offsets(lane) else { continue };
+            let time = Timestamp(operation.time_ms);
+            confirmations.push(Confirmation { group: subject.name.clone(), place, from, time });
+        }
     }
     Ok(history.unconfirmed_skips(now, &confirmations))
 }
@@ -50,54 +52,64 @@ pub(crate) fn unconfirmed_skips_at<'a>(
 pub struct Causes(BTreeMap<(Arc<str>, EventId), Arc<Operation>>);
 
 impl Causes {
-    /// An operation has caused the event with its offsets that is nearest in time.
+    /// Matches the logged operations with the events of a history.
+    ///
+    /// Kafka's records do not say who has committed. So an operation counts as the cause of the event that has its offsets and is nearest
+    /// in time. If several operations match one event, the last one wins.
     pub fn read(session: &Session, cluster: &mut Cluster, history: &History) -> Result<Self, Error> {
         let mut causes = Self::default();
         let Some(first) = history.events.iter().map(|event| event.time).min() else { return Ok(causes) };
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-        // The names of files would tell a person with a login of other people's groups.
+
+        // Notes about unreadable files would tell a person with a login of other people's groups, so they are dropped.
         let session = if session.identity.login.is_some() { &session.with_notes().0 } else { session };
-        let mut events: BTreeMap<&str, Vec<&Event>> = BTreeMap::new();
-        history.events.iter().for_each(|event| events.entry(&event.group).or_default().push(event));
-        for operation in Log::read_or_note(session, Some(first.plus_ms(-CONFIRMED_WITHIN_MS)))
-            .operations
-            .into_iter()
-            .filter(has_ended)
-            .map(Arc::new)
-        {
-            for subject in operation.subjects.iter().filter(|one| has_changed(one, cluster_id.as_deref())) {
-                let Some(events) = events.get(subject.name.as_str()) else { continue };
-                for event in subject.lanes.iter().filter_map(|lane| nearest(events, lane, operation.time_ms))
-                {
-                    causes.0.insert((Arc::clone(&event.group), event.id()), Arc::clone(&operation));
+        let log = Log::read_or_note(session, Some(first.plus_ms(-CONFIRMED_WITHIN_MS)));
+
+        let mut events_by_group: BTreeMap<&str, Vec<&Event>> = BTreeMap::new();
+        for event in &history.events {
+            events_by_group.entry(&event.group).or_default().push(event);
+        }
+
+        for operation in log.operations.into_iter().filter(has_ended).map(Arc::new) {
+            for subject in &operation.subjects {
+                if !may_have_changed(subject, cluster_id.as_deref()) {
+                    continue;
+                }
+                let Some(events) = events_by_group.get(subject.name.as_str()) else { continue };
+                for lane in &subject.lanes {
+                    if let Some(event) = nearest_event(events, lane, operation.time_ms) {
+                        causes.0.insert((Arc::clone(&event.group), event.id()), Arc::clone(&operation));
+                    }
                 }
             }
         }
         Ok(causes)
     }
 
-    /// The operation that has caused an event, if the log has one.
+    /// Returns the operation that has caused an event, if the log has one.
+    #[deprecated(note = "RENAME operation_behind")]
     pub fn of(&self, event: &Event) -> Option<&Operation> {
         self.0.get(&(Arc::clone(&event.group), event.id())).map(Arc::as_ref)
     }
 }
 
-fn nearest<'a>(events: &[&'a Event], lane: &LaneChange, time_ms: i64) -> Option<&'a Event> {
-    let (place, planned) = offsets(lane)?;
+/// Among the events that make the same move as `lane`, returns the one nearest to this time, unless even that one is too far away.
+fn nearest_event<'a>(events: &[&'a Event], lane: &LaneChange, time_ms: i64) -> Option<&'a Event> {
+    let (place, [from, to]) = offsets(lane)?;
     let offset = |position: &Option<Position>| position.as_ref().map(|position| position.offset);
-    let is_same = |event: &&Event| {
-        event.move_in(&place).is_some_and(|one| [&one.before, &one.after].map(offset) == planned)
+    let has_same_move = |event: &&Event| {
+        event.move_in(&place).is_some_and(|moved| offset(&moved.before) == from && offset(&moved.after) == to)
     };
     let distance = |event: &&Event| event.time.0.abs_diff(time_ms);
     events
         .iter()
         .copied()
-        .filter(is_same)
+        .filter(has_same_move)
         .min_by_key(distance)
         .filter(|event| distance(event) <= CONFIRMED_WITHIN_MS.unsigned_abs())
 }
 
-/// The groups of a cluster that operations may have changed, the oldest first.
+/// Returns each group of a cluster that an operation may have changed, together with that operation, the oldest first.
 pub(crate) fn changed<'a>(
     log: &'a Log,
     cluster_id: Option<&'a str>,
@@ -105,22 +117,27 @@ pub(crate) fn changed<'a>(
     let all = log
         .operations
         .iter()
-        .flat_map(|operation| operation.subjects.iter().map(move |one| (operation, one)));
-    all.filter(move |(_, subject)| has_changed(subject, cluster_id))
+        .flat_map(|operation| operation.subjects.iter().map(move |subject| (operation, subject)));
+    all.filter(move |(_, subject)| may_have_changed(subject, cluster_id))
 }
 
-/// A command that was killed may have written nothing, so it explains no commit. Earlier versions did not log their end.
+/// Whether an operation can explain a commit. A command that was killed may have written nothing, so it cannot.
 fn has_ended(operation: &Operation) -> bool {
+    // Earlier versions did not log their end. Their operations are read from snapshots, and have no origin.
     operation.state != State::Started || operation.origin.is_none()
 }
 
-fn has_changed(subject: &Subject, cluster_id: Option<&str>) -> bool {
+/// Whether a subject is in this cluster, and is not known to be unchanged.
+fn may_have_changed(subject: &Subject, cluster_id: Option<&str>) -> bool {
     subject.cluster_id.as_deref() == cluster_id && subject.state != State::Unchanged
 }
 
-/// The partition of a change in Kafka, and its offsets before and after.
+/// Reads a logged change as one in Kafka: its partition, and its offsets before and after, each `None` where there was no offset.
+/// Returns `None` if the lane is no partition, or if a position is no offset.
 pub(crate) fn offsets(change: &LaneChange) -> Option<(Place, [Option<Offset>; 2])> {
     let partition = logs::partition_of(&change.lane)?;
-    let offset = |text: &Option<String>| text.as_ref().map(|text| text.parse().map(Offset)).transpose().ok();
-    Some((Place::new(partition.topic, partition.partition), [offset(&change.from)?, offset(&change.to)?]))
+    let parse = |text: &Option<String>| text.as_deref().map(|text| text.parse().map(Offset)).transpose();
+    let from = parse(&change.from).ok()?;
+    let to = parse(&change.to).ok()?;
+    Some((Place::new(partition.topic, partition.partition), [from, to]))
 }

@@ -20,13 +20,13 @@ use crate::{Error, Session};
 pub use operation::{Kind, LaneChange, Operation, Origin, Overwritten, State, Subject};
 
 const EXTENSION: &str = "operation";
-/// That of the file in which a skip saves a corrupt batch.
+/// The extension of the file in which a skip saves a corrupt batch.
 pub(crate) const CORRUPT_BATCH_EXTENSION: &str = "batch";
 /// The version of the files.
 const FORMAT_VERSION: u32 = 1;
 /// Enough for some million partitions.
 const FILE_BYTES_MAX: u64 = 512 << 20;
-/// A live move gets its id before it waits for the members, and its time afterwards.
+/// The longest wait of a live move for its members. It gets its id before that wait and its time afterwards, so the two can differ by this.
 pub(crate) const WAIT_MAX_MS: i64 = 3_600_000;
 
 #[derive(Serialize, Deserialize)]
@@ -35,51 +35,66 @@ struct File<T> {
     operation: T,
 }
 
-/// What a folder tells of operations.
+/// The operations that a folder of snapshots has.
 #[derive(Debug, Default)]
 pub struct Log {
-    /// The oldest first.
+    /// The operations, the oldest first.
     pub operations: Vec<Operation>,
-    /// Why files were left out.
+    /// An error for each file that was left out.
     pub unreadable: Vec<Error>,
 }
 
 impl Log {
-    /// As [`Log::of`]. A session without a folder of snapshots has no operations.
+    /// Reads the operations in the session's folder since a time. A session without a folder of snapshots has none.
     pub(crate) fn read(session: &Session, since: Option<Timestamp>) -> Result<Self, Error> {
-        session.store().map_or_else(|_| Ok(Self::default()), |store| Self::of(&store, since))
+        match session.store() {
+            Ok(store) => Self::of(&store, since),
+            Err(_) => Ok(Self::default()),
+        }
     }
 
-    /// The operations in a folder since a time.
+    /// Reads the operations in a folder since a time, or all of them.
+    #[deprecated(note = "RENAME read_folder")]
     pub fn of(store: &Store, since: Option<Timestamp>) -> Result<Self, Error> {
-        let mut log = Self::default();
         // An id ends with its time, so much older files need not be opened.
-        let oldest_id = since.map(|since| since.plus_ms(-WAIT_MAX_MS));
-        let is_wanted = |id: &&String| automatic_time(id).is_some_and(|time| Some(time) >= oldest_id);
-        let (ids, snapshots) = (store.names_with(EXTENSION)?, store.names()?);
-        let mut unlogged: BTreeSet<&String> = snapshots.iter().filter(is_wanted).collect();
+        let oldest_id_time = since.map(|since| since.plus_ms(-WAIT_MAX_MS));
+        let is_wanted = |id: &&String| {
+            let Some(time) = automatic_time(id) else { return false };
+            oldest_id_time.is_none_or(|oldest| time >= oldest)
+        };
+        let ids = store.names_with(EXTENSION)?;
+        let snapshots = store.names()?;
+
+        let mut log = Self::default();
+        let mut unlogged_snapshots: BTreeSet<&String> = snapshots.iter().filter(is_wanted).collect();
         for id in ids.iter().filter(is_wanted) {
-            if log.add(load(store, id)) {
-                unlogged.remove(id);
+            match load(store, id) {
+                Ok(operation) => {
+                    log.operations.push(operation);
+                    unlogged_snapshots.remove(id);
+                }
+                Err(error) => log.unreadable.push(error.into()),
             }
         }
-        // That includes a damaged operation: without it, an undo would take back the one before.
-        for read in unlogged.into_iter().filter_map(|name| legacy::operation(store, name)) {
-            log.add(read);
+
+        // A snapshot without an operation is from an earlier version, or the file of its operation is damaged. It stands in for the
+        // operation, because an undo would otherwise take back the change before.
+        for name in unlogged_snapshots {
+            match legacy::operation(store, name) {
+                Some(Ok(operation)) => log.operations.push(operation),
+                Some(Err(error)) => log.unreadable.push(error.into()),
+                None => {}
+            }
         }
-        log.operations.retain(|operation| since.is_none_or(|since| operation.time_ms >= since.0));
+
+        if let Some(since) = since {
+            log.operations.retain(|operation| operation.time_ms >= since.0);
+        }
         log.operations.sort_by_key(|operation| operation.time_ms);
         Ok(log)
     }
 
-    /// Returns whether there was one.
-    fn add(&mut self, read: Result<Operation, StoreError>) -> bool {
-        read.map(|operation| self.operations.push(operation))
-            .map_err(|error| self.unreadable.push(error.into()))
-            .is_ok()
-    }
-
-    /// As [`Log::read`], for a caller that can do without. What is missing becomes a note.
+    /// As [`Log::read`], for a caller that can do without the log. Whatever cannot be read becomes a note.
     pub(crate) fn read_or_note(session: &Session, since: Option<Timestamp>) -> Self {
         let log = Self::read(session, since)
             .unwrap_or_else(|error| Self { operations: Vec::new(), unreadable: vec![error] });
@@ -94,16 +109,17 @@ impl Log {
     }
 
     /// Keeps the operations on a group of this name, or on readers at or below this address. Only a cluster can tell which hosts
-    /// are its own, so a `kafka://` address stands for its group in any.
+    /// are its own, so a `kafka://` address stands for its group in any cluster.
     pub fn keep(&mut self, name: &str) -> Result<(), Error> {
-        let wanted = is_address(name).then(|| addresses::parse(name)).transpose()?;
+        let wanted = if is_address(name) { Some(addresses::parse(name)?) } else { None };
         let is_meant = |subject: &Subject| {
             let address = subject.address.as_ref().and_then(|address| Address::parse(address).ok());
             match &wanted {
                 None => subject.name == name,
                 Some(wanted) if is_kafka(wanted) => {
-                    address.as_ref().is_none_or(is_kafka)
-                        && wanted.path.iter().all(|group| *group == subject.name)
+                    let is_group = address.as_ref().is_none_or(is_kafka);
+                    // An address without a path means all groups.
+                    is_group && wanted.path.iter().all(|group| *group == subject.name)
                 }
                 Some(wanted) => address.is_some_and(|address| address.is_within(wanted)),
             }
@@ -113,7 +129,7 @@ impl Log {
     }
 }
 
-/// The snapshot with the targets of a move. It exists until the move has finished.
+/// Returns the name of the snapshot with the targets of a move. That snapshot exists until the move has finished.
 pub(crate) fn targets_name(id: &str) -> String {
     format!("{id}.targets")
 }
@@ -151,6 +167,7 @@ fn load(store: &Store, id: &str) -> Result<Operation, StoreError> {
     let path = path(store, id)?;
     let read = || -> Result<Operation, Box<dyn std::error::Error>> {
         let bytes = milepost_properties::input::read(&path, FILE_BYTES_MAX)?;
+        // The version is read alone first, because the operation may have another form in another version.
         match serde_json::from_slice::<File<serde::de::IgnoredAny>>(&bytes)?.version {
             FORMAT_VERSION => Ok(serde_json::from_slice::<File<Operation>>(&bytes)?.operation),
             version => Err(format!("the file has version {version}; use a newer milepost").into()),

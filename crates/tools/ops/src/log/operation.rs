@@ -142,7 +142,7 @@ impl From<Replaced> for Overwritten {
 }
 
 impl Kind {
-    /// Its name, with which the id of an operation begins.
+    /// Returns the name of the kind, with which the id of an operation begins.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Reset => "reset",
@@ -165,23 +165,22 @@ impl Kind {
 }
 
 impl State {
-    /// The state of a whole with these parts.
-    pub(crate) fn of_all(parts: impl IntoIterator<Item = Self>) -> Self {
-        parts
-            .into_iter()
-            .reduce(|all, one| if all == one { all } else { Self::Incomplete })
-            .unwrap_or(Self::Unchanged)
+    /// Returns the state of a whole: the one that all its parts share, or else `Incomplete`. Without parts, nothing has changed.
+    pub(crate) fn combine(parts: impl IntoIterator<Item = Self>) -> Self {
+        let mut parts = parts.into_iter();
+        let Some(first) = parts.next() else { return Self::Unchanged };
+        if parts.all(|part| part == first) { first } else { Self::Incomplete }
     }
 }
 
 impl Operation {
-    /// Whether it takes back another change.
+    /// Whether the operation takes back another change.
     pub(crate) fn is_undo(&self) -> bool {
         self.kind == Kind::Undo || self.undoes.is_some()
     }
 
-    /// Its reason with its user, to follow the description of an event. The cluster sees only the login of a page, so a change there
-    /// names its person also without a reason.
+    /// Returns the reason and the user, as a clause to append to the description of an event. The cluster sees only the login of a page,
+    /// so a change there names its person even without a reason.
     pub fn explanation(&self) -> String {
         match (&self.reason, &self.user) {
             (Some(reason), Some(user)) => format!("; reason of {user}: {reason}"),
@@ -195,18 +194,34 @@ impl Operation {
 }
 
 impl LaneChange {
-    pub(crate) fn of_offsets(
+    /// Describes the change of a committed offset in Kafka. `None` means that the partition has no offset before, or none afterwards.
+    pub(crate) fn from_offsets(
         partition: &TopicPartition,
         from: Option<&Committed>,
         to: Option<&Committed>,
     ) -> Self {
-        let [from, to] = [from, to].map(|one| one.map(|one| one.offset.to_string()));
-        Self { lane: logs::name(partition), from, to, skips_to: None, overwrote: None }
+        Self {
+            lane: logs::name(partition),
+            from: from.map(|committed| committed.offset.to_string()),
+            to: to.map(|committed| committed.offset.to_string()),
+            skips_to: None,
+            overwrote: None,
+        }
     }
 
-    pub(crate) fn of_positions(lane: &str, from: &Position, to: &Position) -> Self {
-        let skips_to = to.compare(from).filter(|order| order.is_gt()).map(|_| to.clone());
-        let [from, to] = [from, to].map(|one| (*one != Position::Never).then(|| one.to_string()));
-        Self { lane: lane.to_owned(), from, to, skips_to, overwrote: None }
+    /// Describes the change of a position in any system.
+    pub(crate) fn from_positions(lane: &str, from: &Position, to: &Position) -> Self {
+        let is_forward = to.compare(from).is_some_and(std::cmp::Ordering::is_gt);
+        let text = |position: &Position| match position {
+            Position::Never => None,
+            position => Some(position.to_string()),
+        };
+        Self {
+            lane: lane.to_owned(),
+            from: text(from),
+            to: text(to),
+            skips_to: is_forward.then(|| to.clone()),
+            overwrote: None,
+        }
     }
 }

@@ -25,82 +25,99 @@ pub use recorder::{Recorder, RecorderOptions};
 /// Addresses, with the settings that reach them.
 #[derive(Clone)]
 pub struct Pipeline {
-    /// Each once.
+    /// The addresses, each once.
     pub addresses: Vec<Address>,
-
+    /// The longest time for one request to a system.
     pub(crate) timeout: Duration,
     /// The session for these addresses.
     pub session: Session,
-    /// The settings of the profile, and its addresses.
+    /// The profile's settings for other systems than Kafka.
     settings: Properties,
-    of_profile: Vec<Address>,
+    /// The addresses that the profile lists.
+    profile_addresses: Vec<Address>,
     /// The Kafka cluster of the profile or the environment.
     brokers: Option<Address>,
-    /// That of a `kafka://` address that was removed.
-    beside: Option<Address>,
+    /// The Kafka cluster that the pipeline had before [`Pipeline::keep`] removed addresses.
+    remembered_kafka: Option<Address>,
 }
 
 impl Pipeline {
-    /// What these names and flags stand for. `None` if that is only groups of one Kafka cluster.
+    /// Resolves names into addresses. Without names, it takes all addresses of the session.
+    ///
+    /// Returns `None` if the names are only groups of one Kafka cluster, which need no addresses.
+    #[deprecated(note = "RENAME resolve")]
     pub fn of(session: &Session, names: &[String]) -> Result<Option<Self>, Error> {
+        // If `--bootstrap` names Kafka brokers, every name is a group, even one that looks like an address.
         let bootstrap = session.bootstrap.as_deref();
         if bootstrap.is_some_and(|bootstrap| !is_other_system(bootstrap)) {
             return Ok(None);
         }
+
+        // A base is an address below which a plain name is looked up.
         let profile = session.profile_settings()?;
         let variable = session.address_in_variable()?;
         let bases = match bootstrap.or(variable.as_deref()) {
             Some(text) => vec![parse(text)?],
             None => addresses_in(&profile)?,
         };
-        if bases.is_empty() && !names.iter().any(|name| is_address(name)) {
+        let has_address = names.iter().any(|name| is_address(name));
+        if bases.is_empty() && !has_address {
             return Ok(None);
         }
-        // Only a profile names its Kafka cluster as a part of a pipeline.
-        let brokers = session
-            .brokers_in_file()?
-            .filter(|_| bootstrap.is_none())
-            .as_deref()
-            .map(of_brokers)
-            .transpose()?;
-        if brokers.is_some() && !names.is_empty() && !names.iter().any(|name| is_address(name)) {
+
+        // Only a profile names its Kafka cluster as a part of a pipeline, and `--bootstrap` overrides it. Plain names are then its groups.
+        let brokers = match session.brokers_in_file()? {
+            Some(text) if bootstrap.is_none() => Some(of_brokers(&text)?),
+            _ => None,
+        };
+        if brokers.is_some() && !names.is_empty() && !has_address {
             return Ok(None);
         }
+
         let mut pipeline = Self::with(session, Vec::new())?;
-        for name in names {
-            pipeline.addresses.push(match (&brokers, &bases[..]) {
-                // Beside an address, an unknown scheme is a typing error, and no name of a group.
-                _ if name.contains("://") => parse(name)?,
-                (None, [base]) => below(base, name)?,
-                (Some(_), _) | (None, []) => pipeline.brokers_or_default()?.with_path([name]),
-                (None, _) => {
-                    return Err(Error::Usage(format!(
-                        "the profile has several addresses, so {name:?} could be in any of them; write its whole address"
-                    )));
-                }
-            });
-        }
         if names.is_empty() {
             pipeline.addresses = brokers.into_iter().chain(bases).collect();
+        } else {
+            for name in names {
+                let address = pipeline.resolve_name(name, &bases, brokers.is_some())?;
+                pipeline.addresses.push(address);
+            }
         }
+
         let mut seen = BTreeSet::new();
         pipeline.addresses.retain(|address| seen.insert(address.clone()));
         Ok(Some(pipeline))
     }
 
-    /// These addresses, with the logins that the flags select.
+    /// Turns one name into an address. A plain name is a Kafka group if the profile has brokers or there is no base, and otherwise a
+    /// reader below the only base.
+    fn resolve_name(&self, name: &str, bases: &[Address], has_brokers: bool) -> Result<Address, Error> {
+        // Beside an address, an unknown scheme is a typing error, and no name of a group.
+        if name.contains("://") {
+            return parse(name);
+        }
+        if has_brokers || bases.is_empty() {
+            return Ok(self.brokers_or_default()?.with_path([name]));
+        }
+        let [base] = bases else {
+            return Err(Error::Usage(format!(
+                "the profile has several addresses, so {name:?} could be in any of them; write its whole address"
+            )));
+        };
+        below(base, name)
+    }
+
+    /// Makes a pipeline of these addresses, with the logins that the session selects.
     pub fn with(session: &Session, addresses: Vec<Address>) -> Result<Self, Error> {
         let profile = session.profile_settings()?;
-
         Ok(Self {
             addresses,
-
             timeout: session.timeout.unwrap_or(Options::default().timeout),
             brokers: session.named_brokers()?.as_deref().map(of_brokers).transpose()?,
-            of_profile: addresses_in(&profile)?,
+            profile_addresses: addresses_in(&profile)?,
             settings: settings_of_systems(profile)?,
             session: session.clone(),
-            beside: None,
+            remembered_kafka: None,
         })
     }
 
@@ -110,79 +127,90 @@ impl Pipeline {
     }
 
     fn brokers_or_default(&self) -> Result<Address, Error> {
-        self.brokers.clone().map_or_else(|| of_brokers(DEFAULT_BOOTSTRAP), Ok)
-    }
-
-    /// The session that reaches the cluster of a `kafka://` address.
-    pub fn kafka_session(&self, address: &Address) -> Session {
-        let bootstrap = kafka::bootstrap(address);
-        let is_named = self.brokers.as_ref().is_some_and(|brokers| kafka::bootstrap(brokers) == bootstrap);
-        let has_kafka_flag = self.session.bootstrap.as_deref().is_some_and(|flag| !is_other_system(flag));
-        if is_named && has_kafka_flag {
-            self.session.clone()
-        } else {
-            self.session.with_bootstrap((!is_named).then_some(bootstrap))
+        match &self.brokers {
+            Some(brokers) => Ok(brokers.clone()),
+            None => of_brokers(DEFAULT_BOOTSTRAP),
         }
     }
 
-    /// Keeps only these addresses. A Kafka cluster among the others still serves those that need one.
+    /// Returns the session that reaches the cluster of a `kafka://` address.
+    pub fn kafka_session(&self, address: &Address) -> Session {
+        let bootstrap = kafka::bootstrap(address);
+        let is_own_cluster =
+            self.brokers.as_ref().is_some_and(|brokers| kafka::bootstrap(brokers) == bootstrap);
+        if !is_own_cluster {
+            return self.session.with_bootstrap(Some(bootstrap));
+        }
+
+        // The session names this cluster already. Only a `--bootstrap` with the address of another system must go.
+        let has_kafka_flag = self.session.bootstrap.as_deref().is_some_and(|flag| !is_other_system(flag));
+        if has_kafka_flag { self.session.clone() } else { self.session.with_bootstrap(None) }
+    }
+
+    /// Keeps only these addresses. The Kafka cluster of a removed address still serves the adapters that need one.
     pub fn keep(&mut self, is_kept: impl Fn(&Address) -> bool) {
-        self.beside = self.kafka();
+        self.remembered_kafka = self.kafka();
         self.addresses.retain(is_kept);
     }
 
+    /// Returns the Kafka cluster for adapters that need one: that of the first `kafka://` address, or else that of the session.
     fn kafka(&self) -> Option<Address> {
-        self.beside
+        self.remembered_kafka
             .as_ref()
             .or(self.addresses.iter().find(|address| is_kafka(address)))
             .or(self.brokers.as_ref())
             .cloned()
     }
 
-    /// The flags that select the logins, for another command line with addresses.
+    /// Returns the flags that select the logins, for another command line with addresses.
     pub fn login_flags(&self) -> String {
         self.session.with_bootstrap(None).cluster_flags()
     }
 
-    /// An adapter for an address, which need not be one of its own.
+    /// Opens an adapter for an address, which need not be one of the pipeline's own.
     pub fn open(&self, address: &Address) -> Result<Box<dyn Adapter>, Problem> {
         let system = System::of(address)?;
-        // A profile that only the environment selects must not give its passwords to another server.
-        let is_trusted = self.session.profile.is_some()
-            || self.of_profile.iter().any(|one| one.server() == address.server());
-        let own = |(name, value): (&String, &String)| {
-            Some((name.strip_prefix(system.name)?.strip_prefix('.')?.to_owned(), value.clone()))
-        };
 
-        let (pipeline, opener) = (self.clone(), self.clone());
+        // A profile that only the environment selects must not give its passwords to a server that it does not list.
+        let is_trusted = self.session.profile.is_some()
+            || self.profile_addresses.iter().any(|listed| listed.server() == address.server());
+        let settings = if is_trusted { self.settings_for(system) } else { BTreeMap::new() };
+
+        let all_addresses = self.profile_addresses.iter().chain(&self.addresses);
+        let related = all_addresses.filter(|other| *other != address && !is_kafka(other)).cloned().collect();
+
+        let for_opening = self.clone();
+        let for_connecting = self.clone();
         let context = Context {
-            settings: if is_trusted {
-                self.settings.iter().filter_map(own).collect()
-            } else {
-                BTreeMap::new()
-            },
+            settings,
             variables: self.session.environment.texts(),
             timeout: self.timeout,
             stop: self.session.stop.clone(),
-            related: self
-                .of_profile
-                .iter()
-                .chain(&self.addresses)
-                .filter(|other| *other != address && !is_kafka(other))
-                .cloned()
-                .collect(),
-            open: Arc::new(move |address| opener.open(address)),
+            related,
+            open: Arc::new(move |address| for_opening.open(address)),
             connect_kafka: Arc::new(move |bootstrap| {
-                pipeline.connect_kafka(bootstrap).map_err(Error::into_problem)
+                for_connecting.connect_kafka(bootstrap).map_err(Error::into_problem)
             }),
         };
         (self.session.adapters)(address, &context)
     }
 
-    fn connect_kafka(&self, bootstrap: Option<&str>) -> Result<Option<milepost_client::Cluster>, Error> {
-        let Some(address) = bootstrap.map(of_brokers).transpose()?.or_else(|| self.kafka()) else {
-            return Ok(None);
+    /// Returns the profile's settings for one system, without the prefix: `nats.user` becomes `user`.
+    fn settings_for(&self, system: &System) -> BTreeMap<String, String> {
+        let without_prefix = |(name, value): (&String, &String)| {
+            let name = name.strip_prefix(system.name)?.strip_prefix('.')?;
+            Some((name.to_owned(), value.clone()))
         };
+        self.settings.iter().filter_map(without_prefix).collect()
+    }
+
+    /// Connects to these brokers, or else to the pipeline's Kafka cluster. Returns `None` if there is neither.
+    fn connect_kafka(&self, bootstrap: Option<&str>) -> Result<Option<milepost_client::Cluster>, Error> {
+        let address = match bootstrap {
+            Some(brokers) => Some(of_brokers(brokers)?),
+            None => self.kafka(),
+        };
+        let Some(address) = address else { return Ok(None) };
         self.kafka_session(&address).connect_for_steps_of(self.timeout).map(Some)
     }
 }
@@ -191,6 +219,7 @@ fn addresses_in(profile: &Properties) -> Result<Vec<Address>, Error> {
     profile.get(ADDRESSES).into_iter().flat_map(|all| all.split_whitespace()).map(parse).collect()
 }
 
+/// Appends a name to the path of an address. The name may have several parts, and options.
 fn below(base: &Address, name: &str) -> Result<Address, Error> {
     let rest = Address::parse(&format!("{}:///{name}", base.scheme))?;
     let mut address = base.with_path(base.path.iter().chain(&rest.path));
@@ -199,24 +228,29 @@ fn below(base: &Address, name: &str) -> Result<Address, Error> {
     Ok(address)
 }
 
-/// The settings that begin with the name of a system, with their placeholders resolved. A mistyped one would mean no login.
+/// Returns the settings that begin with the name of a system, with their placeholders resolved. It refuses a setting that the system does
+/// not have, because a mistyped one would silently mean no login.
 fn settings_of_systems(profile: Properties) -> Result<Properties, Error> {
-    let system_of = |name: &str| {
-        let (first, rest) = name.split_once('.')?;
-        let system =
-            SYSTEMS.iter().find(|system| system.name == first && system.name != kafka::SYSTEM.name)?;
-        Some((*system, system.settings.contains(&rest)))
-    };
-    if let Some((name, (system, _))) =
-        profile.keys().filter_map(|name| Some((name, system_of(name)?))).find(|(_, (_, is_known))| !is_known)
-    {
+    for name in profile.keys() {
+        let Some((system, setting)) = split_setting(name) else { continue };
+        if system.settings.contains(&setting) {
+            continue;
+        }
+
         let known: Vec<String> =
             system.settings.iter().map(|setting| format!("{}.{setting}", system.name)).collect();
-        let known =
+        let advice =
             if known.is_empty() { "remove it".to_owned() } else { format!("use {}", known.join(", ")) };
-        return Err(Error::Usage(format!("unknown setting {name} in the profile; {known}")));
+        return Err(Error::Usage(format!("unknown setting {name} in the profile; {advice}")));
     }
-    settings::resolved(profile, |name| system_of(name).is_some())
+    settings::resolved(profile, |name| split_setting(name).is_some())
+}
+
+/// Splits a name such as `nats.user` into its system and the rest. Returns `None` unless it begins with a system other than Kafka.
+fn split_setting(name: &str) -> Option<(&'static System, &str)> {
+    let (prefix, rest) = name.split_once('.')?;
+    let system = SYSTEMS.iter().find(|system| system.name == prefix && system.name != kafka::SYSTEM.name)?;
+    Some((*system, rest))
 }
 
 /// For an operation that knows only Kafka: turns names of the form `kafka://HOST/GROUP` into groups, and returns the session of their
@@ -225,26 +259,32 @@ pub fn resolve_groups(session: &Session, names: &mut [String]) -> Result<Session
     if !names.iter().any(|name| is_address(name)) {
         return Ok(session.clone());
     }
-    let mut cluster: Option<Session> = None;
+
+    let mut cluster_session: Option<Session> = None;
     for name in names {
         let Some(pipeline) = Pipeline::of(session, std::slice::from_ref(name))? else { continue };
         let address = &pipeline.addresses[0];
         if !is_kafka(address) {
             return Err(only_kafka(name));
         }
-        let own = pipeline.kafka_session(address);
-        if address.path.is_empty() || cluster.as_ref().is_some_and(|other| other.bootstrap != own.bootstrap) {
+
+        let own_session = pipeline.kafka_session(address);
+        let is_other_cluster =
+            cluster_session.as_ref().is_some_and(|earlier| earlier.bootstrap != own_session.bootstrap);
+        if address.path.is_empty() || is_other_cluster {
             return Err(Error::Usage(format!(
                 "{address}: expected kafka://HOST/GROUP, with the same cluster for all groups"
             )));
         }
-        (*name, cluster) = (address.name().to_owned(), Some(own));
+        address.name().clone_into(name);
+        cluster_session = Some(own_session);
     }
-    Ok(cluster.unwrap_or_else(|| session.clone()))
+    Ok(cluster_session.unwrap_or_else(|| session.clone()))
 }
 
 /// As [`resolve_groups`], for one name.
 pub fn resolve_group(session: &Session, name: &str) -> Result<(Session, String), Error> {
     let mut name = name.to_owned();
-    Ok((resolve_groups(session, std::slice::from_mut(&mut name))?, name))
+    let session = resolve_groups(session, std::slice::from_mut(&mut name))?;
+    Ok((session, name))
 }

@@ -23,7 +23,7 @@ const SIGNAL_CHECK: Duration = Duration::from_millis(50);
 
 /// What all addresses showed at one moment.
 pub struct Poll {
-    /// When it began.
+    /// When the poll began.
     pub time: Timestamp,
     /// The addresses that answered.
     pub listings: Vec<Listing>,
@@ -32,34 +32,37 @@ pub struct Poll {
 }
 
 impl Poll {
-    /// The readers, each once, with the names of their systems.
+    /// Returns the readers, each once, with the names of their systems.
     pub fn readers(&self) -> impl Iterator<Item = (&'static str, &Reader)> {
-        let (mut seen, is_one) = (BTreeSet::new(), self.listings.len() == 1);
+        // Only different listings can have the same reader, as when one address is below another.
+        let may_overlap = self.listings.len() > 1;
+        let mut seen = BTreeSet::new();
         let all = self
             .listings
             .iter()
             .flat_map(|listing| listing.readers.iter().map(|reader| (listing.system, reader)));
-        all.filter(move |(_, reader)| is_one || seen.insert(&reader.address))
+        all.filter(move |(_, reader)| !may_overlap || seen.insert(&reader.address))
     }
 
-    /// Why readers are missing.
+    /// Returns why readers are missing from the poll.
     pub fn errors(&self) -> Vec<Problem> {
         let failed = self.failed.iter().map(|(address, problem)| problem.clone().about(address));
-        failed.chain(self.of_listings(|listing| &listing.missing)).collect()
+        failed.chain(self.listed_problems(|listing| &listing.missing)).collect()
     }
 
-    /// Why other facts are missing.
+    /// Returns why facts other than readers are missing from the poll.
     pub fn unseen(&self) -> Vec<Problem> {
-        self.of_listings(|listing| &listing.unseen).collect()
+        self.listed_problems(|listing| &listing.unseen).collect()
     }
 
-    fn of_listings(&self, part: fn(&Listing) -> &Vec<Problem>) -> impl Iterator<Item = Problem> {
-        self.listings
-            .iter()
-            .flat_map(move |one| part(one).iter().map(|problem| problem.clone().about(&one.address)))
+    /// Returns the problems in one field of each listing, each with the address of its listing.
+    fn listed_problems(&self, field: fn(&Listing) -> &Vec<Problem>) -> impl Iterator<Item = Problem> {
+        self.listings.iter().flat_map(move |listing| {
+            field(listing).iter().map(|problem| problem.clone().about(&listing.address))
+        })
     }
 
-    /// The findings of each system's rules, with the listing and the rule of each.
+    /// Runs the rules of each system, and returns each finding with its listing and its rule. Some rules compare with an `earlier` poll.
     pub fn findings(&self, earlier: Option<&Self>) -> Vec<(&Listing, &'static Rule, Finding)> {
         let earlier = earlier.map(|poll| (poll.time, &poll.listings[..]));
         let survey = Survey { earlier, ..Survey::new(self.time, &self.listings) };
@@ -80,7 +83,7 @@ pub struct Poller {
 }
 
 impl Poller {
-    /// Refuses invalid settings before anything is read.
+    /// Opens the adapters. It refuses an invalid address or setting at once, and keeps any other failure for the polls to report.
     pub fn new(pipeline: &Pipeline) -> Result<Self, Error> {
         let open = |address: &Address| match pipeline.open(address) {
             Err(problem) if problem.cause == Cause::Invalid => Err(Error::from(problem.about(address))),
@@ -92,22 +95,17 @@ impl Poller {
         })
     }
 
-    /// Reads all addresses. After an error, it has no adapters left.
+    /// Reads all addresses. After an error the poller has no adapters left, because the abandoned thread owns them.
     pub fn poll(&mut self, effort: Effort) -> Result<Poll, Error> {
         let mut adapters = std::mem::take(&mut self.adapters);
         let time = clock::now();
         let (adapters, results) = waiting(&self.stop, move || {
             let mut results = read_all(&mut adapters, effort);
-            for (index, (_, adapter)) in adapters.iter_mut().enumerate() {
-                if let (Ok(adapter), Ok(listing)) = (adapter, &results[index])
-                    && results.iter().flatten().any(|other| milepost_systems::is_overtaken(listing, other))
-                {
-                    results[index] = adapter.read(effort);
-                }
-            }
+            reread_overtaken(&mut adapters, &mut results, effort);
             (adapters, results)
         })?;
         self.adapters = adapters;
+
         let mut poll = Poll { time, listings: Vec::new(), failed: Vec::new() };
         for ((address, _), result) in self.adapters.iter().zip(results) {
             match result {
@@ -119,6 +117,25 @@ impl Poller {
     }
 }
 
+/// Reads each address again whose listing another one has overtaken.
+///
+/// The addresses are not read at quite the same moment. A connector that is read after its PostgreSQL server can therefore seem to be
+/// beyond the end of that server's log.
+fn reread_overtaken(
+    adapters: &mut [(Address, Opened)],
+    results: &mut [Result<Listing, Problem>],
+    effort: Effort,
+) {
+    for (index, (_, adapter)) in adapters.iter_mut().enumerate() {
+        let Ok(adapter) = adapter else { continue };
+        let Ok(listing) = &results[index] else { continue };
+        if results.iter().flatten().any(|other| milepost_systems::is_overtaken(listing, other)) {
+            results[index] = adapter.read(effort);
+        }
+    }
+}
+
+/// Reads all addresses on a few threads, and returns the results in the order of the adapters.
 fn read_all(adapters: &mut [(Address, Opened)], effort: Effort) -> Vec<Result<Listing, Problem>> {
     let mut results: Vec<_> = adapters.iter().map(|_| Err(Problem::other("it was not read"))).collect();
     let threads = adapters.len().min(THREADS_MAX);
@@ -128,10 +145,10 @@ fn read_all(adapters: &mut [(Address, Opened)], effort: Effort) -> Vec<Result<Li
         for _ in 0..threads {
             scope.spawn(|| {
                 while let Some(((_, adapter), result)) = next() {
-                    *result = adapter
-                        .as_mut()
-                        .map_err(|problem| problem.clone())
-                        .and_then(|adapter| adapter.read(effort));
+                    *result = match adapter {
+                        Ok(adapter) => adapter.read(effort),
+                        Err(problem) => Err(problem.clone()),
+                    };
                 }
             });
         }
@@ -139,7 +156,8 @@ fn read_all(adapters: &mut [(Address, Opened)], effort: Effort) -> Vec<Result<Li
     results
 }
 
-/// Runs work that only reads, and abandons it at a signal.
+/// Runs work on another thread, and waits for its result. At a signal it abandons the thread, so the work must only read.
+#[deprecated(note = "RENAME run_until_stopped")]
 pub(crate) fn waiting<T: Send + 'static>(
     stop: &Stop,
     work: impl FnOnce() -> T + Send + 'static,
@@ -149,8 +167,11 @@ pub(crate) fn waiting<T: Send + 'static>(
     let spawned = thread::Builder::new().name("poll".to_owned()).spawn(move || drop(sender.send(work())));
     spawned.map_err(|error| Error::Failed(format!("cannot start a thread: {error}")))?;
     loop {
-        match receiver.recv_timeout(SIGNAL_CHECK) {
-            _ if stop.is_set() => return Err(Error::Stopped),
+        let received = receiver.recv_timeout(SIGNAL_CHECK);
+        if stop.is_set() {
+            return Err(Error::Stopped);
+        }
+        match received {
             Ok(result) => return Ok(result),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => {

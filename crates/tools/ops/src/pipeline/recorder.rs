@@ -36,7 +36,10 @@ impl Recorder {
     /// Opens the histories of these addresses.
     pub fn open(session: &Session, addresses: &[Address], options: &RecorderOptions) -> Result<Self, Error> {
         let mut servers: BTreeMap<String, Vec<&Address>> = BTreeMap::new();
-        addresses.iter().for_each(|address| servers.entry(address.server()).or_default().push(address));
+        for address in addresses {
+            servers.entry(address.server()).or_default().push(address);
+        }
+
         let ms = |span: Duration| i64::try_from(span.as_millis()).unwrap_or(i64::MAX);
         let intervals_ms = (ms(options.sample_interval), ms(options.poll_interval));
         let mut recorder = Self { recordings: BTreeMap::new(), started: Instant::now() };
@@ -59,35 +62,46 @@ impl Recorder {
 
     /// Stores a poll, and returns its events.
     pub fn observe(&mut self, poll: &Poll) -> Result<Vec<Note>, Error> {
-        let mut losses: BTreeMap<&Address, Vec<(Address, Loss)>> = BTreeMap::new();
-        for (listing, rule, finding) in poll.findings(None) {
-            let address = finding.subject.group.as_deref().map(Address::parse);
-            if let (true, Severity::Critical, Some(address)) = (rule.is_loss, finding.severity, address) {
-                let loss = Loss {
-                    rule: rule.info.id.to_owned(),
-                    lane: finding.subject.topic,
-                    message: finding.message,
-                };
-                losses.entry(&listing.address).or_default().push((address?, loss));
-            }
-        }
+        let mut losses = losses_by_listing(poll)?;
+
+        // An address that no longer exists counts as an empty listing, so that the history sees its readers go.
         let absent = poll.failed.iter().filter(|(_, problem)| problem.cause == Cause::NotFound);
         let absent: Vec<Listing> = absent.map(|(address, _)| Listing::new("", address, Vec::new())).collect();
-        let (now, mut events) = (self.now(), Vec::new());
+
+        let now = self.now();
+        let mut events = Vec::new();
         for listing in poll.listings.iter().chain(&absent) {
-            if let Some(recording) = self.recordings.get_mut(&listing.address.server()) {
-                events.extend(recording.observe(
-                    listing,
-                    losses.remove(&listing.address).unwrap_or_default(),
-                    now,
-                )?);
-            }
+            let Some(recording) = self.recordings.get_mut(&listing.address.server()) else { continue };
+            let own_losses = losses.remove(&listing.address).unwrap_or_default();
+            events.extend(recording.observe(listing, own_losses, now)?);
         }
         Ok(events)
     }
 
     /// Stores the last samples.
     pub fn finish(self) -> Result<(), Error> {
-        Ok(self.recordings.into_values().try_for_each(|recording| recording.finish(clock::now()))?)
+        for recording in self.recordings.into_values() {
+            recording.finish(clock::now())?;
+        }
+        Ok(())
     }
+}
+
+/// Losses, each with the address of its reader.
+type ReaderLosses = Vec<(Address, Loss)>;
+
+/// Returns the critical findings about lost records, by the address of their listing.
+fn losses_by_listing(poll: &Poll) -> Result<BTreeMap<&Address, ReaderLosses>, Error> {
+    let mut losses: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (listing, rule, finding) in poll.findings(None) {
+        if !rule.is_loss || finding.severity != Severity::Critical {
+            continue;
+        }
+        let Some(reader) = finding.subject.group.as_deref() else { continue };
+        let reader = Address::parse(reader)?;
+        let loss =
+            Loss { rule: rule.info.id.to_owned(), lane: finding.subject.topic, message: finding.message };
+        losses.entry(&listing.address).or_default().push((reader, loss));
+    }
+    Ok(losses)
 }

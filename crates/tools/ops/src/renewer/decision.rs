@@ -1,52 +1,48 @@
-//! Decides what the offsets of a stopped group need. Pure.
+//! Decides whether the offsets of a stopped group need a renewal. It reads neither a cluster nor a clock.
 
 use milepost_doctor::{Facts, GroupFacts, GroupKind, Log, Position, expires, lifetime_ms, retention_ms};
 use milepost_model::Timestamp;
 
-/// Offsets are renewed in this last part (one nth) of their lifetime. That comes before `near-expiry` warns.
+/// Offsets are renewed in the last third of their lifetime. That comes before the rule `near-expiry` warns.
 const RENEWED_PART: i64 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
-    /// Its offsets do not expire, or it has none.
+    /// The group's offsets do not expire, or it has none.
     Nothing,
-    /// Their expiry is not near until this time.
+    /// No renewal is due until this time.
     WaitUntil(Timestamp),
-    Renew {
-        lifetime_ms: i64,
-        needs_retention_time: bool,
-    },
-    /// The log lacks one of its commits.
+    /// A renewal is due. `needs_retention_time` says that a plain commit would not keep the offsets for `lifetime_ms`.
+    Renew { lifetime_ms: i64, needs_retention_time: bool },
+    /// `__consumer_offsets` lacks one of the group's commits.
     Unknown,
 }
 
+/// All offsets of a group are renewed together: when the first one is due, and for the longest lifetime that any of them has.
 pub(super) fn decide(facts: &Facts, group: &GroupFacts, now: Timestamp) -> Decision {
     let Some(usual_ms) = retention_ms(facts, group) else { return Decision::Nothing };
-    let mut due: Option<Timestamp> = None;
+
+    let mut due_times = Vec::new();
     let mut longest_ms = usual_ms;
     for partition in &group.partitions {
         if !matches!(partition.position, Position::Committed { .. }) || partition.log == Log::Gone {
             continue;
         }
-        let (Some(end), Some(lifetime_ms)) =
-            (expires(facts, group, partition), lifetime_ms(facts, group, partition))
-        else {
-            return Decision::Unknown;
-        };
-        let partition_due = end.plus_ms(-lifetime_ms.max(usual_ms) / RENEWED_PART);
-        due = Some(due.map_or(partition_due, |due| due.min(partition_due)));
+        let Some(end) = expires(facts, group, partition) else { return Decision::Unknown };
+        let Some(lifetime_ms) = lifetime_ms(facts, group, partition) else { return Decision::Unknown };
+        let margin_ms = lifetime_ms.max(usual_ms) / RENEWED_PART;
+        due_times.push(end.plus_ms(-margin_ms));
         longest_ms = longest_ms.max(lifetime_ms);
     }
 
-    match due {
-        None => Decision::Nothing,
-        Some(due) if now < due => Decision::WaitUntil(due),
-        Some(_) => {
-            let needs_retention_time =
-                longest_ms > usual_ms || group.kind.is_some_and(GroupKind::counts_from_stop);
-            Decision::Renew { lifetime_ms: longest_ms, needs_retention_time }
-        }
+    let Some(due) = due_times.into_iter().min() else { return Decision::Nothing };
+    if now < due {
+        return Decision::WaitUntil(due);
     }
+
+    // A plain commit gives only the usual lifetime, and none at all where the time counts from when the last member left.
+    let needs_retention_time = longest_ms > usual_ms || group.kind.is_some_and(GroupKind::counts_from_stop);
+    Decision::Renew { lifetime_ms: longest_ms, needs_retention_time }
 }
 
 #[cfg(test)]

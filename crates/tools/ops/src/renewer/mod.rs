@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use milepost_client::groups::{self, Commits, ListFilter, Pending};
 use milepost_client::{Cluster, Stop, TopicPartition};
-use milepost_doctor::{GroupFacts, retention_ms, span};
+use milepost_doctor::{retention_ms, span};
 use milepost_kafka_admin::checkup::Checkup;
 use milepost_kafka_admin::collect::GROUPS_AT_ONCE;
 use milepost_kafka_admin::history::offsets_log;
@@ -40,27 +40,30 @@ const STEP_INTERVAL: Duration = Duration::from_secs(2);
 /// After a step, the next one waits this many times as long as its reads took, up to [`REST_MAX`], so that a large cluster is not kept busy.
 const REST_FACTOR: u32 = 5;
 const REST_MAX: Duration = Duration::from_secs(60);
-/// This part (one nth) of the retention is a short time, but no more than [`SHORT_MS_MAX`]. A group counts as committing for that
-/// long, and a failed write is repeated after half of it.
+/// The *short time* is the cluster's retention divided by this, and at most [`SHORT_MS_MAX`]. A group counts as committing for that long
+/// after a commit, and a failed write is repeated after half of it.
 const SHORT_PART: i64 = 10;
 const SHORT_MS_MAX: i64 = 600_000;
-/// Each further failure adds that time to the wait, up to this many times, because each attempt is logged.
+/// Each further failure adds half the short time to the wait, up to this many times. The wait grows because each attempt is logged.
 const RETRY_STEPS_MAX: i64 = 12;
-/// The log is read again after this part of the retention, because the cluster's setting may have changed.
+/// The log is read again after the retention divided by this at the latest, because the cluster's setting may have changed.
 const STALE_PART: i64 = 7;
 /// The time between two looks at the topics of a running group.
 const RUNNING_INTERVAL_MS: i64 = 60_000;
+/// The reason in the log of operations, which also marks an operation as the renewer's.
 const REASON: &str = "milepost ui --keep-offsets";
+/// The time of the next look for a group that needs none.
+const NEVER: Timestamp = Timestamp(i64::MAX);
 
 /// What the last steps have seen of a group.
 #[derive(Default)]
 struct Seen {
     is_running: bool,
-    /// A hash of its offsets.
+    /// A hash of the group's offsets, which shows when they change.
     offsets: u64,
-    /// When it needs the next look, even if nothing changes.
+    /// When the group needs the next look, even if nothing changes.
     due: Timestamp,
-    /// Whether a consumer without membership commits for it. Its changes then need no look.
+    /// Whether a consumer without membership commits for the group. A change of its offsets then needs no look.
     is_committing: bool,
     problem: Option<String>,
     /// How many looks in a row have failed.
@@ -71,6 +74,26 @@ struct Seen {
 struct Connected {
     cluster: Cluster,
     topic_ids: TopicIds,
+}
+
+impl Connected {
+    /// Remembers the present id of each topic in which a group has offsets.
+    fn note_topic_ids(
+        &mut self,
+        topics_by_group: &BTreeMap<String, BTreeSet<Arc<str>>>,
+        now: Timestamp,
+    ) -> Result<(), Error> {
+        let names: BTreeSet<&str> = topics_by_group.values().flatten().map(|topic| &**topic).collect();
+        let ids = topic_ids::present_ids(&mut self.cluster, &Vec::from_iter(names))?;
+        for (group, topics) in topics_by_group {
+            for topic in topics {
+                if let Some(id) = ids.get(&**topic) {
+                    self.topic_ids.note(group, topic, id, now);
+                }
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Keeps the groups of one cluster that [`Session::kept_groups`] names.
@@ -87,7 +110,7 @@ pub struct Renewer {
 }
 
 impl Renewer {
-    /// The stop of the session should stay unset, so that no signal cuts a renewal short.
+    /// Makes a renewer that reports to `status`. The stop of the session should stay unset, so that no signal cuts a renewal short.
     pub fn new(session: Session, status: RenewalStatus) -> Self {
         let timeout = session.timeout.or(Some(TIMEOUT));
         Self {
@@ -100,7 +123,7 @@ impl Renewer {
         }
     }
 
-    /// Works until `stop`. A failure becomes its problem, and the next step tries again.
+    /// Repeats the steps until `stop`. A failure becomes the problem in the status, and the next step tries again with a new connection.
     pub fn run(mut self, stop: &Stop) {
         let mut connected = None;
         loop {
@@ -112,7 +135,8 @@ impl Renewer {
                     Some(format!("milepost keeps no offsets: {error}"))
                 }
             };
-            if self.status.set_problem(problem.clone()) {
+            let is_news = self.status.set_problem(problem.clone());
+            if is_news {
                 self.session.note(problem.as_deref().unwrap_or("milepost keeps the offsets again"));
             }
             if std::mem::take(&mut self.ends_findings) {
@@ -128,6 +152,7 @@ impl Renewer {
         }
     }
 
+    /// Words the problem of the first group that has one, and counts the others.
     fn problem_of_groups(&self) -> Option<String> {
         let mut problems = self.groups.iter().filter_map(|(name, seen)| Some((name, seen.problem.as_ref()?)));
         let (name, problem) = problems.next()?;
@@ -138,8 +163,14 @@ impl Renewer {
         Some(format!("cannot keep the offsets of {}{others}: {problem}", shown_name(name)))
     }
 
+    /// Returns a session that drops its notes, because the steps would repeat them every few seconds.
+    fn quiet_session(&self) -> Session {
+        self.session.with_notes().0
+    }
+
+    /// Connects to the cluster, and checks the renewals that an earlier process or connection has left unverified.
     fn connect(&self) -> Result<Connected, Error> {
-        let session = self.session.with_notes().0;
+        let session = self.quiet_session();
         let mut cluster = session.connect()?;
         offsets_log::check_readable(&mut cluster).map_err(|error| {
             Error::Failed(format!(
@@ -152,56 +183,58 @@ impl Renewer {
         Ok(Connected { cluster, topic_ids })
     }
 
+    /// Lists the kept groups once, and renews or restores the offsets that need it.
     fn step(&mut self, connected: &mut Option<Connected>, stop: &Stop) -> Result<(), Error> {
         let connected = match connected {
             Some(connected) => connected,
             None => connected.insert(self.connect()?),
         };
         if !self.unverified.is_empty() {
-            unfinished::check(&self.session.with_notes().0, &mut connected.cluster, &self.unverified)?;
+            unfinished::check(&self.quiet_session(), &mut connected.cluster, &self.unverified)?;
             self.unverified.clear();
         }
         let listed = groups::list(&mut connected.cluster, &ListFilter::default())?;
 
-        // A group whose offsets have all expired is no longer listed.
-        let mut running: BTreeMap<String, bool> =
+        // A group whose offsets have all expired is no longer listed, so the remembered groups count too, as stopped ones.
+        let mut is_running: BTreeMap<String, bool> =
             connected.topic_ids.groups().map(|name| (name.clone(), false)).collect();
         for (name, group) in &listed.groups {
-            running.insert(
-                name.clone(),
-                group.state.as_deref().is_some_and(|state| !matches!(state, "Empty" | "Dead")),
-            );
+            let has_members = group.state.as_deref().is_some_and(|state| !matches!(state, "Empty" | "Dead"));
+            is_running.insert(name.clone(), has_members);
         }
-        running.retain(|name, _| self.session.keeps_offsets_of(name));
-        self.groups.retain(|name, _| running.contains_key(name));
+        is_running.retain(|name, _| self.session.keeps_offsets_of(name));
+        self.groups.retain(|name, _| is_running.contains_key(name));
 
-        let wanted = self.find_wanted(connected, &running)?;
+        let due_groups = self.find_due_groups(connected, &is_running)?;
+        // A failure to save the ids must not prevent the renewals, so it is reported after them.
         let saved = connected.topic_ids.save();
-        for part in wanted.chunks(GROUPS_AT_ONCE) {
-            self.look(connected, part, stop)?;
+        for chunk in due_groups.chunks(GROUPS_AT_ONCE) {
+            self.look(connected, chunk, stop)?;
         }
         saved.map_err(|why| {
             Error::Failed(format!("it renews them, but cannot restore any after a restart: {why}"))
         })?;
-        self.session.with_notes().0.fail(listed.refused)
+        self.quiet_session().fail(listed.refused)
     }
 
-    /// Fetches offsets, and notes their topics. Returns the stopped groups that need a look at the log.
-    fn find_wanted(
+    /// Fetches the offsets of the groups, and notes the ids of their topics. Returns the stopped groups that need a look at
+    /// `__consumer_offsets`. `is_running` has each kept group, and whether it has members.
+    fn find_due_groups(
         &mut self,
         connected: &mut Connected,
-        running: &BTreeMap<String, bool>,
+        is_running: &BTreeMap<String, bool>,
     ) -> Result<Vec<String>, Error> {
         let now = clock::now();
-        let needs_fetch = |name: &&String| {
-            !running[*name] || self.groups.get(*name).is_none_or(|seen| !seen.is_running || seen.due <= now)
+        // The offsets of a group that keeps running are fetched only now and then, to learn its topics.
+        let can_wait = |name: &String| {
+            is_running[name] && self.groups.get(name).is_some_and(|seen| seen.is_running && seen.due > now)
         };
-        let names: Vec<&str> = running.keys().filter(needs_fetch).map(String::as_str).collect();
+        let names: Vec<&str> = is_running.keys().filter(|name| !can_wait(name)).map(String::as_str).collect();
 
-        let mut wanted = Vec::new();
-        let mut topics: BTreeMap<String, BTreeSet<Arc<str>>> = BTreeMap::new();
-        for part in names.chunks(GROUPS_AT_ONCE) {
-            for (name, commits) in groups::committed(&mut connected.cluster, part, Pending::Passed)? {
+        let mut due_groups = Vec::new();
+        let mut topics_by_group: BTreeMap<String, BTreeSet<Arc<str>>> = BTreeMap::new();
+        for chunk in names.chunks(GROUPS_AT_ONCE) {
+            for (name, commits) in groups::committed(&mut connected.cluster, chunk, Pending::Passed)? {
                 let seen = self.groups.entry(name.clone()).or_default();
                 let commits = match commits {
                     Ok(commits) => commits,
@@ -210,67 +243,80 @@ impl Renewer {
                         continue;
                     }
                 };
+
                 let offsets = hash_of(&commits);
-                let has_changed = seen.is_running || (seen.offsets != offsets && !seen.is_committing);
+                let was_running = seen.is_running;
+                let was_moved = seen.offsets != offsets && !seen.is_committing;
                 seen.offsets = offsets;
-                seen.is_running = running[&name];
+                seen.is_running = is_running[&name];
                 if seen.is_running {
                     // A group that has just started may have its first offsets in a moment.
                     seen.due = if commits.is_empty() { now } else { now.plus_ms(RUNNING_INTERVAL_MS) };
                     seen.is_committing = false;
                     seen.problem = None;
-                } else if has_changed || seen.due <= now {
+                } else if was_running || was_moved || seen.due <= now {
                     seen.due = now;
-                    wanted.push(name.clone());
+                    due_groups.push(name.clone());
                 } else {
                     continue;
                 }
-                topics.insert(name, commits.into_keys().map(|partition| partition.topic).collect());
+                topics_by_group.insert(name, commits.into_keys().map(|partition| partition.topic).collect());
             }
         }
 
-        let names: BTreeSet<&str> = topics.values().flatten().map(|topic| &**topic).collect();
-        let ids = topic_ids::present_ids(&mut connected.cluster, &Vec::from_iter(names))?;
-        for (group, topics) in &topics {
-            for (topic, id) in topics.iter().filter_map(|topic| ids.get_key_value(&**topic)) {
-                connected.topic_ids.note(group, topic, id, now);
-            }
-        }
-        Ok(wanted)
+        connected.note_topic_ids(&topics_by_group, now)?;
+        Ok(due_groups)
     }
 
+    /// Reads the records of these stopped groups in `__consumer_offsets`, keeps their offsets, and schedules the next look at each.
     fn look(&mut self, connected: &mut Connected, names: &[String], stop: &Stop) -> Result<(), Error> {
-        let session = self.session.with_notes().0;
+        let session = self.quiet_session();
         let (checkup, history) =
             ledger::with_ledger(&session, &mut connected.cluster, names, Ledger::tracing(names.to_vec()))?;
         let Some(cluster_ms) = checkup.facts.cluster.offsets_retention_ms else {
-            return Err(Error::Failed("the cluster does not tell offsets.retention.minutes; reading it needs DescribeConfigs on the cluster".to_owned()));
+            return Err(Error::Failed(
+                "the cluster does not tell offsets.retention.minutes; reading it needs DescribeConfigs on the cluster".to_owned(),
+            ));
         };
 
         let short_ms = (cluster_ms / SHORT_PART).min(SHORT_MS_MAX);
-        for name in names.iter().take_while(|_| !stop.is_set()) {
+        for name in names {
+            if stop.is_set() {
+                break;
+            }
+
+            // A consumer without membership keeps its offsets by its own commits, and a renewal could overwrite one of them.
             let now = clock::now();
             let is_committing = history.ledger.is_committing(name, now.plus_ms(-short_ms));
-            let kept = if is_committing {
+            let next_look = if is_committing {
                 Ok(now.plus_ms(short_ms))
             } else {
                 let begun = Instant::now();
-                let kept = self.keep(connected, name, &checkup, &history, cluster_ms);
+                let next_look = self.keep(connected, name, &checkup, &history, cluster_ms);
                 self.writing_time += begun.elapsed();
-                kept
+                next_look
             };
 
             let seen = self.groups.entry(name.clone()).or_default();
             seen.is_committing = is_committing;
-            seen.failures = if kept.is_ok() { 0 } else { (seen.failures + 1).min(RETRY_STEPS_MAX) };
-            let due = kept.as_ref().map_or(now.plus_ms(short_ms / 2 * seen.failures), |due| *due);
-            seen.due = due.min(now.plus_ms(cluster_ms / STALE_PART));
-            seen.problem = kept.err().map(|error| error.to_string());
+            match next_look {
+                Ok(due) => {
+                    seen.failures = 0;
+                    seen.problem = None;
+                    seen.due = due;
+                }
+                Err(error) => {
+                    seen.failures = (seen.failures + 1).min(RETRY_STEPS_MAX);
+                    seen.problem = Some(error.to_string());
+                    seen.due = now.plus_ms(short_ms / 2 * seen.failures);
+                }
+            }
+            seen.due = seen.due.min(now.plus_ms(cluster_ms / STALE_PART));
         }
         Ok(())
     }
 
-    /// Does what a group needs now. Returns when it needs the next look.
+    /// Restores the expired offsets of a group, or renews those that are due. Returns when the group needs the next look.
     fn keep(
         &mut self,
         connected: &mut Connected,
@@ -279,45 +325,50 @@ impl Renewer {
         history: &History,
         cluster_ms: i64,
     ) -> Result<Timestamp, Error> {
-        let never = Timestamp(i64::MAX);
+        // The facts lack a group whose offsets have all expired.
         let group = checkup.facts.groups.iter().find(|group| group.group == name);
-        let is_read =
-            checkup.offsets_topic().is_some_and(|topic| history.whole.contains(&topic.partition_of(name)));
-        let unseen = || {
-            checkup.unseen().into_iter().next().map_or_else(
-                || "__consumer_offsets lacks a commit of the group".to_owned(),
-                |reason| reason.message,
-            )
-        };
-        if group.is_some_and(|group| group.members.is_some_and(|members| members > 0)) {
-            return Ok(never);
+        if let Some(group) = group {
+            match group.members {
+                Some(0) => {}
+                // A consumer has started since the listing, and keeps the offsets itself.
+                Some(_) => return Ok(NEVER),
+                None => return Err(unseen_error(checkup)),
+            }
         }
-        if !is_read || group.is_some_and(|group| group.members.is_none()) {
-            return Err(Error::Failed(unseen()));
+        let is_log_read =
+            checkup.offsets_topic().is_some_and(|topic| history.whole.contains(&topic.partition_of(name)));
+        if !is_log_read {
+            return Err(unseen_error(checkup));
         }
 
-        let retention_ms =
-            group.map_or(Some(cluster_ms), |group: &GroupFacts| retention_ms(&checkup.facts, group));
-        let expired =
-            retention_ms.map(|retention_ms| history.ledger.expired(name, retention_ms)).unwrap_or_default();
+        let group_retention_ms = match group {
+            Some(group) => retention_ms(&checkup.facts, group),
+            None => Some(cluster_ms),
+        };
+        let expired = match group_retention_ms {
+            Some(retention_ms) => history.ledger.expired(name, retention_ms),
+            None => BTreeMap::new(),
+        };
         let restored = self.restore(connected, name, &expired);
+        // A restore outdates the facts, so the next step looks at the group again.
         if matches!(restored, Ok(true)) {
             return Ok(clock::now());
         }
+        // The group is gone, and has nothing that could be restored.
         let Some(group) = group else {
             restored?;
             connected.topic_ids.forget(name);
-            return Ok(never);
+            return Ok(NEVER);
         };
 
-        // The other offsets must not expire because one cannot be restored.
+        // The other offsets must not expire because one cannot be restored, so that error is returned only after the renewal.
         let due = match decision::decide(&checkup.facts, group, clock::now()) {
-            Decision::Nothing => never,
+            Decision::Nothing => NEVER,
             Decision::WaitUntil(due) => due,
-            Decision::Unknown => return Err(Error::Failed(unseen())),
+            Decision::Unknown => return Err(unseen_error(checkup)),
             Decision::Renew { lifetime_ms, needs_retention_time } => {
                 let request = Request::Renew { group: name.to_owned(), lifetime_ms, needs_retention_time };
-                // A renewal moves nothing, and its operation has the offsets.
+                // A renewal needs no snapshot: it moves nothing, and its operation has the offsets.
                 let options = Options { no_snapshot: true, ..Options::default() };
                 let done = format!("renewed its offsets for {}", span(lifetime_ms));
                 self.write(&mut connected.cluster, name, request, options, &done)?;
@@ -335,7 +386,7 @@ impl Renewer {
         name: &str,
         expired: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<bool, Error> {
-        let session = self.session.with_notes().0;
+        let session = self.quiet_session();
         let topics =
             restore::restorable(&session, &mut connected.cluster, &connected.topic_ids, name, expired)?;
         if topics.is_empty() {
@@ -349,6 +400,7 @@ impl Renewer {
         Ok(true)
     }
 
+    /// Makes a change to a group, and notes the text `done` if it succeeds. A failure is no error if the group has members by then.
     fn write(
         &mut self,
         cluster: &mut Cluster,
@@ -357,27 +409,38 @@ impl Renewer {
         options: Options,
         done: &str,
     ) -> Result<(), Error> {
-        let session = self.session.with_notes().0;
+        let Err(error) = self.plan_and_apply(name, request, options) else {
+            self.session.note(&format!("{}: {done}", shown_name(name)));
+            return Ok(());
+        };
+
+        // A consumer that has started meanwhile keeps the offsets itself.
+        let has_members =
+            gather::group(cluster, name)?.known().is_some_and(|group| !group.members.is_empty());
+        if has_members { Ok(()) } else { Err(error) }
+    }
+
+    /// Applies a request without asking. If the write could not be checked in `__consumer_offsets`, the next step makes up for that.
+    fn plan_and_apply(&mut self, name: &str, request: Request, options: Options) -> Result<(), Error> {
+        let session = self.quiet_session();
         let options = Options { is_unattended: true, ..options };
         let approval = Approval { user: None, origin: Origin::Page, reason: Some(REASON.to_owned()) };
-        let began = clock::now();
-        let written = change::plan(&session, request, &options).and_then(|prepared| {
-            let outcome = prepared.apply(approval, &mut |_| {})?;
-            if outcome.report.has_unverified_expiry && outcome.state != State::Unchanged {
-                self.unverified.insert(name.to_owned(), began);
-            }
-            session.fail(outcome.report.errors)
-        });
 
-        match written {
-            Ok(()) => self.session.note(&format!("{}: {done}", shown_name(name))),
-            // A consumer that has started meanwhile keeps the offsets itself.
-            Err(_)
-                if gather::group(cluster, name)?.known().is_some_and(|group| !group.members.is_empty()) => {}
-            Err(error) => return Err(error),
+        let began = clock::now();
+        let outcome = change::plan(&session, request, &options)?.apply(approval, &mut |_| {})?;
+        if outcome.report.has_unverified_expiry && outcome.state != State::Unchanged {
+            self.unverified.insert(name.to_owned(), began);
         }
-        Ok(())
+        session.fail(outcome.report.errors)
     }
+}
+
+/// Words why the expiry of a group is unknown: the first thing that could not be read, or else a missing commit.
+fn unseen_error(checkup: &Checkup) -> Error {
+    Error::Failed(match checkup.unseen().into_iter().next() {
+        Some(reason) => reason.message,
+        None => "__consumer_offsets lacks a commit of the group".to_owned(),
+    })
 }
 
 fn hash_of(commits: &Commits) -> u64 {

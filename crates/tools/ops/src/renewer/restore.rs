@@ -13,7 +13,7 @@ use crate::log::events::Causes;
 use crate::recorded::{self, past};
 use crate::{Error, Session};
 
-/// Those of the `expired` offsets whose topic is still the same, and whose loss nobody has wanted or accepted.
+/// Returns the partitions of the `expired` offsets whose topic is still the same, and whose loss nobody has wanted or accepted.
 pub(super) fn restorable(
     session: &Session,
     cluster: &mut Cluster,
@@ -21,6 +21,7 @@ pub(super) fn restorable(
     group: &str,
     expired: &BTreeMap<TopicPartition, Offset>,
 ) -> Result<Vec<TopicFilter>, Error> {
+    // The history is costly to load, so it is left alone unless an offset has expired in a topic whose id is known.
     let topics: Vec<&str> = topic_ids.topics_of(group).collect();
     if !expired.keys().any(|partition| topics.contains(&&*partition.topic)) {
         return Ok(Vec::new());
@@ -36,18 +37,19 @@ pub(super) fn restorable(
     let causes = Causes::read(session, cluster, &found.history)?;
 
     let mut restorable = Vec::new();
-    for removed in
-        found.history.removed_offsets().into_iter().filter(|removed| *removed.event.group == *group)
-    {
+    for removed in found.history.removed_offsets() {
+        if *removed.event.group != *group {
+            continue;
+        }
         let partition = partition(removed.place);
-        // Kafka removes the offsets of a running group only in topics that it has stopped reading.
+        let has_expired = expired.get(&partition) == Some(&removed.position.offset);
+        // Kafka removes the offsets of a running group only in topics that it has stopped reading. And a removal with an actor or an
+        // operation is somebody's deletion.
         let is_intended = removed.event.members == Members::Active
             || removed.event.actor.is_some()
             || causes.of(removed.event).is_some();
-        if expired.get(&partition) == Some(&removed.position.offset)
-            && !is_intended
-            && topic_ids.is_same(group, &partition.topic, removed.event.time, &present_ids)
-        {
+        let is_same_topic = topic_ids.is_same(group, &partition.topic, removed.event.time, &present_ids);
+        if has_expired && !is_intended && is_same_topic {
             restorable.push(TopicFilter {
                 topic: partition.topic.to_string(),
                 partitions: vec![partition.partition],

@@ -21,7 +21,8 @@ struct SeenTopic {
 }
 
 impl SeenTopic {
-    /// An offset that was removed before the id was seen may be one of an earlier topic with the same name.
+    /// Whether an offset that was removed at this time belonged to the topic with `present_id`. One that was removed before the id was
+    /// seen may have belonged to an earlier topic with the same name.
     fn had_offset(&self, removed: Timestamp, present_id: &str) -> bool {
         self.id == present_id && self.since_ms <= removed.0
     }
@@ -56,7 +57,7 @@ impl TopicIds {
         self.ids.keys()
     }
 
-    /// The topics in which a group has had offsets.
+    /// Returns the topics in which a group has had offsets.
     pub(super) fn topics_of(&self, group: &str) -> impl Iterator<Item = &str> {
         self.ids.get(group).into_iter().flat_map(BTreeMap::keys).map(String::as_str)
     }
@@ -73,7 +74,7 @@ impl TopicIds {
         present_ids.get(topic).is_some_and(|present_id| seen.had_offset(removed, present_id))
     }
 
-    /// The group has offsets in a topic with this id.
+    /// Remembers that the group has offsets in a topic with this id. A known id keeps the time at which it was first seen.
     pub(super) fn note(&mut self, group: &str, topic: &str, id: &str, now: Timestamp) {
         let topics = self.ids.entry(group.to_owned()).or_default();
         if topics.get(topic).is_some_and(|seen| seen.id == id) {
@@ -84,7 +85,9 @@ impl TopicIds {
     }
 
     pub(super) fn forget(&mut self, group: &str) {
-        self.is_saved &= self.ids.remove(group).is_none();
+        if self.ids.remove(group).is_some() {
+            self.is_saved = false;
+        }
     }
 
     pub(super) fn save(&mut self) -> Result<(), String> {
@@ -96,7 +99,7 @@ impl TopicIds {
     }
 }
 
-/// The ids that these topics have now. Brokers before Kafka 2.8 tell none.
+/// Returns the ids that these topics have now, by name. Brokers before Kafka 2.8 tell none.
 pub(super) fn present_ids(
     cluster: &mut Cluster,
     topics: &[&str],

@@ -1,4 +1,4 @@
-//! Checks the renewals that a kill or an outage has kept from their look at the log.
+//! Checks afterwards whether a renewal has overwritten somebody's change, if a kill or an outage has kept it from checking that itself.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,8 @@ use crate::{Error, Session, clock, ledger};
 /// The commit of a renewal comes within this time after its operation has begun.
 const COMMIT_WITHIN_MS: i64 = 60_000;
 
-/// Adds to their operations what they have overwritten. `unverified` has the groups whose write could not look at the log, and when it began.
+/// Looks in `__consumer_offsets` for what the renewer's killed or unverified operations have overwritten, and adds that to their entries
+/// in the log of operations. `unverified` has each group whose last write could not be checked, and when that write began.
 pub(super) fn check(
     session: &Session,
     cluster: &mut Cluster,
@@ -40,6 +41,7 @@ pub(super) fn check(
             lane.overwrote = overwritten(&history.ledger, &subject.name, lane, began).map(Into::into);
         }
 
+        // A killed operation gets an end too, so that it is not checked again.
         if was_killed || subject.lanes.iter().any(|lane| lane.overwrote.is_some()) {
             subject.state = State::Incomplete;
             operation.state = State::Incomplete;
@@ -49,16 +51,20 @@ pub(super) fn check(
     Ok(())
 }
 
-/// The renewal had read its offset before it began. If the partition reached that offset again just afterwards, it had left it.
+/// Returns the change that a renewal has overwritten in one partition, if any.
+///
+/// The renewal had read its offset before it `began`. If the partition has reached that offset anew just afterwards, somebody had moved
+/// it away in between, and the renewal has moved it back.
 fn overwritten(ledger: &Ledger, group: &str, lane: &LaneChange, began: Timestamp) -> Option<Replaced> {
     let (place, [seen, renewed]) = events::offsets(lane)?;
     let partition = partition(&place);
     let commit = ledger.commit(group, &partition)?;
-    let is_reached_again =
-        Some(commit.offset) == renewed && (began..began.plus_ms(COMMIT_WITHIN_MS)).contains(&commit.reached);
+    let renewal_window = began..began.plus_ms(COMMIT_WITHIN_MS);
+    let is_reached_again = Some(commit.offset) == renewed && renewal_window.contains(&commit.reached);
     if !is_reached_again {
         return None;
     }
-    let seen = seen.map_or(Replaced::Removal, Replaced::Offset);
-    ledger.replaced(group, &partition).filter(|replaced| *replaced != seen)
+
+    let expected = seen.map_or(Replaced::Removal, Replaced::Offset);
+    ledger.replaced(group, &partition).filter(|replaced| *replaced != expected)
 }

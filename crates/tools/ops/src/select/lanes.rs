@@ -8,54 +8,57 @@ use crate::Error;
 /// The lanes that the user chose.
 #[derive(Clone, Copy, Default)]
 pub struct Lanes<'a> {
-    /// By their own names.
+    /// The names of the chosen lanes.
     pub names: &'a [String],
-    /// By their topic or stream.
+    /// The topics or streams whose lanes are chosen.
     pub topics: &'a [TopicFilter],
 }
 
 impl Lanes<'_> {
-    /// Whether all are chosen.
+    /// Whether all lanes are chosen, because the user has named none.
     pub fn is_all(self) -> bool {
         self.names.is_empty() && self.topics.is_empty()
     }
 
-    /// Whether this one is chosen.
+    /// Whether the lane with this name is chosen.
     pub fn takes(self, lane: &str) -> bool {
-        // Pulsar names the partitions of a topic in this way.
-        let of_pulsar = || {
-            lane.rsplit_once("-partition-")
-                .and_then(|(topic, index)| partition_of(&format!("{topic}:{index}")))
-        };
-        let is_in = |filter: &TopicFilter| {
-            (filter.topic == lane && filter.partitions.is_empty())
-                || partition_of(lane).or_else(of_pulsar).is_some_and(|partition| filter.takes(&partition))
-        };
-        self.is_all() || self.names.iter().any(|name| name == lane) || self.topics.iter().any(is_in)
+        self.is_all()
+            || self.names.iter().any(|name| name == lane)
+            || self.topics.iter().any(|filter| is_in_topic(lane, filter))
     }
 
-    /// Refuses a name that no lane has, because it is probably mistyped.
+    /// Refuses a name or a topic that selects none of these lanes, because it is probably mistyped.
     pub(crate) fn check_used(self, lanes: &[&str]) -> Result<(), Error> {
-        let unused = self
-            .names
-            .iter()
-            .find(|name| !lanes.contains(&name.as_str()))
-            .map(|name| format!("--lane {name}"));
-        let is_used = |filter| {
-            lanes.iter().any(|lane| Self { names: &[], topics: std::slice::from_ref(filter) }.takes(lane))
-        };
-        let topic = || {
-            self.topics
-                .iter()
-                .find(|filter| !is_used(*filter))
-                .map(|filter| format!("--topic {}", filter.topic))
-        };
-        match unused.or_else(topic) {
-            Some(flag) => Err(Error::Usage(format!(
+        let unused = |flag: String| {
+            Error::Usage(format!(
                 "{flag} selects no lane; the lanes are {}",
                 milepost_kafka_admin::few(lanes.iter().copied())
-            ))),
-            None => Ok(()),
+            ))
+        };
+        for name in self.names {
+            if !lanes.contains(&name.as_str()) {
+                return Err(unused(format!("--lane {name}")));
+            }
         }
+        for filter in self.topics {
+            if !lanes.iter().any(|lane| is_in_topic(lane, filter)) {
+                return Err(unused(format!("--topic {}", filter.topic)));
+            }
+        }
+        Ok(())
     }
+}
+
+/// Whether a `--topic` chooses a lane. The lane may be a whole topic or stream, or one of its partitions.
+fn is_in_topic(lane: &str, filter: &TopicFilter) -> bool {
+    if filter.topic == lane && filter.partitions.is_empty() {
+        return true;
+    }
+
+    // Kafka's lanes are named `orders:3`, and Pulsar's `orders-partition-3`.
+    let pulsar_partition = || {
+        let (topic, index) = lane.rsplit_once("-partition-")?;
+        partition_of(&format!("{topic}:{index}"))
+    };
+    partition_of(lane).or_else(pulsar_partition).is_some_and(|partition| filter.takes(&partition))
 }

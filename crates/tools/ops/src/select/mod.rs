@@ -23,13 +23,13 @@ const IDLE: [&str; 2] = ["Empty", "Dead"];
 /// Selects groups by their properties.
 #[derive(Clone, Debug, Default)]
 pub struct Filter {
-    /// What their names match.
+    /// The pattern that a group's name must match.
     pub pattern: Option<Regex>,
-    /// Their states; any if empty.
+    /// The states that a group may have; any if empty.
     pub state: Vec<String>,
-    /// Their types; any if empty.
+    /// The types that a group may have; any if empty.
     pub kind: Vec<String>,
-    /// Only those without members.
+    /// Whether only groups without members are selected.
     pub idle: bool,
 }
 
@@ -38,11 +38,11 @@ pub struct Filter {
 pub struct Selection {
     /// Names of groups, or addresses. Filters select below an address.
     pub names: Vec<String>,
-    /// All groups.
+    /// Whether all groups are selected.
     pub all: bool,
-    /// Those with these properties.
+    /// The properties that the groups must have.
     pub filter: Filter,
-    /// Those without members or commits for this long.
+    /// The time for which the groups must have had neither members nor commits.
     pub unused_for_ms: Option<i64>,
 }
 
@@ -56,19 +56,26 @@ impl Filter {
         Ok(listed)
     }
 
-    /// The types to request from brokers, for which the groups of Connect workers are classic groups.
+    /// Returns the types to request from brokers. To a broker, the groups of Connect workers are classic groups.
     fn kinds_asked(&self) -> Vec<String> {
         let kinds = self.kind.iter().map(|kind| kind.trim());
-        kinds.map(|kind| if is_connect(kind) { GroupKind::Classic.name() } else { kind }.to_owned()).collect()
+        kinds
+            .map(|kind| if is_connect(kind) { GroupKind::Classic.name() } else { kind })
+            .map(str::to_owned)
+            .collect()
     }
 
+    /// Whether a listed group has the wanted type and name, and is idle if it must be. The brokers have filtered by state already.
     fn takes(&self, group: &GroupListing) -> bool {
-        let is_kind = |kind: &String| {
+        let has_kind = |kind: &String| {
             let kind = kind.trim();
-            let asked = if is_connect(kind) { GroupKind::Classic } else { GroupKind::from_name(kind) };
-            group.kind.as_ref() == Some(&asked) && (!is_connect(kind) || group.protocol_type == PROTOCOL_TYPE)
+            if is_connect(kind) {
+                group.kind == Some(GroupKind::Classic) && group.protocol_type == PROTOCOL_TYPE
+            } else {
+                group.kind == Some(GroupKind::from_name(kind))
+            }
         };
-        (self.kind.is_empty() || self.kind.iter().any(is_kind))
+        (self.kind.is_empty() || self.kind.iter().any(has_kind))
             && self.takes_name(&group.group)
             && (!self.idle || has_no_members(group))
     }
@@ -79,7 +86,7 @@ impl Filter {
             && (!self.idle || matches!(reader.activity, Activity::Idle | Activity::SeemsIdle))
     }
 
-    /// Whether it selects a group that no longer exists, and so has neither a state nor a type.
+    /// Whether the filter selects a group that no longer exists, and so has neither a state nor a type.
     pub(crate) fn takes_gone_group(&self, name: &str) -> bool {
         self.state.is_empty() && self.kind.is_empty() && self.takes_name(name)
     }
@@ -94,17 +101,19 @@ impl Filter {
 }
 
 impl Selection {
-    /// One group or address.
+    /// Selects one group or address.
+    #[deprecated(note = "RENAME named")]
     pub fn one(name: &str) -> Self {
         Self { names: vec![name.to_owned()], ..Self::default() }
     }
 
-    /// Whether anything but names selects.
+    /// Whether the selection has anything other than names.
     pub fn has_filters(&self) -> bool {
         self.all || self.filter.is_given() || self.unused_for_ms.is_some()
     }
 
-    /// The addresses, if there are any. The filters then select among their readers.
+    /// Returns the addresses that the names stand for, or `None` for groups of one Kafka cluster. Below addresses, it refuses the filters
+    /// that only Kafka's groups have.
     pub fn pipeline(&self, session: &Session) -> Result<Option<Pipeline>, Error> {
         let pipeline = Pipeline::of(session, &self.names)?;
         if pipeline.is_some() {
@@ -119,9 +128,10 @@ impl Selection {
         Ok(pipeline)
     }
 
-    /// For an operation that knows only Kafka: the session of the cluster, and the selection in it.
+    /// For an operation that knows only Kafka: returns the session of the cluster, and the selection with its addresses turned into names.
     pub fn resolve_groups(&self, session: &Session) -> Result<(Session, Self), Error> {
         let mut resolved = self.clone();
+        // Beside filters, a single `kafka://HOST` without a group names the cluster in which they select.
         if self.has_filters()
             && self.is_one_name()
             && let Some(pipeline) = Pipeline::of(session, &self.names)?
@@ -146,7 +156,7 @@ impl Selection {
         Ok(listed)
     }
 
-    /// The names of the groups in order, and the errors of brokers that did not list theirs.
+    /// Returns the names of the selected groups in order, and the errors of brokers that did not list theirs.
     pub fn names(
         &self,
         session: &Session,
@@ -163,7 +173,7 @@ impl Selection {
         Ok(self.names_or_all(cluster)?)
     }
 
-    /// As [`Selection::names`] after its checks; without any names or flags it selects all groups.
+    /// As [`Selection::names`], but without its checks and without `unused_for_ms`. If there are no names or filters, it selects all groups.
     pub fn names_or_all(
         &self,
         cluster: &mut Cluster,
@@ -178,7 +188,7 @@ impl Selection {
         Ok((listed.groups.into_keys().collect(), listed.refused))
     }
 
-    /// Refuses names together with flags.
+    /// Refuses names together with filters.
     pub fn check(&self) -> Result<(), Error> {
         if self.is_by_name() && self.has_filters() {
             return Err(Error::Usage("give group names or filters, not both".to_owned()));
@@ -197,8 +207,8 @@ impl Selection {
         let (names, refused) = self.names(session, cluster)?;
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let mut errors: Vec<Reason> = refused.iter().map(Reason::from).collect();
-        for part in names.chunks(GROUPS_AT_ONCE) {
-            for (name, description) in groups::describe(cluster, part)? {
+        for chunk in names.chunks(GROUPS_AT_ONCE) {
+            for (name, description) in groups::describe(cluster, chunk)? {
                 match description {
                     Ok(known) => {
                         if !known.exists() && self.is_by_name() {
@@ -213,7 +223,7 @@ impl Selection {
         Ok(errors)
     }
 
-    /// Why a listing of the selected groups is empty.
+    /// Words why a listing of the selected groups is empty.
     pub fn why_empty(&self) -> &'static str {
         if self.filter.is_given() || self.unused_for_ms.is_some() {
             "no group matches the filters"
@@ -233,7 +243,7 @@ impl Selection {
     }
 }
 
-/// Whether its state means that it has no members.
+/// Whether the state of a group means that it has no members.
 fn has_no_members(group: &GroupListing) -> bool {
     group.state.as_deref().is_some_and(|state| IDLE.contains(&state))
 }
@@ -242,7 +252,7 @@ fn is_connect(kind: &str) -> bool {
     kind.eq_ignore_ascii_case(PROTOCOL_TYPE)
 }
 
-/// Refuses flags that only Kafka's groups have a meaning for: each is its name, and whether it is given.
+/// Refuses the first given one of these flags, which have a meaning only for Kafka's groups. Each pair has a flag and whether it is given.
 pub fn refuse(flags: &[(&str, bool)]) -> Result<(), Error> {
     match flags.iter().find(|(_, is_given)| *is_given) {
         Some((flag, _)) => Err(Error::Usage(format!(

@@ -11,32 +11,37 @@ use milepost_model::Timestamp;
 use super::has_no_members;
 use crate::{Error, Session, clock, ledger};
 
-/// Keeps only groups that have been unused for this long.
+/// Keeps only the listed groups that have had neither members nor commits for this long.
 pub(super) fn keep(
     session: &Session,
     cluster: &mut Cluster,
     span_ms: i64,
     listed: &mut Listed,
 ) -> Result<(), Error> {
-    let latest = Timestamp(clock::now().0.saturating_sub(span_ms).max(0));
+    let cutoff = Timestamp(clock::now().0.saturating_sub(span_ms).max(0));
     listed.groups.retain(|_, group| has_no_members(group));
     if listed.groups.is_empty() {
         return Ok(());
     }
+
     let topic = OffsetsTopic::find(cluster)?;
-    let homes: BTreeSet<_> = listed.groups.keys().map(|group| topic.partition_of(group)).collect();
-    let history = ledger::read(session, cluster, &homes, None)?;
+    let partitions: BTreeSet<_> = listed.groups.keys().map(|group| topic.partition_of(group)).collect();
+    let history = ledger::read(session, cluster, &partitions, None)?;
     for (what, reason) in &history.unseen {
         session.note(&format!("cannot read {what}: {reason}"));
     }
+
     let mut unseen = Vec::new();
     listed.groups.retain(|group, _| {
+        // If the group's partition was not read to its end, a later use may be missing.
         let is_whole = history.whole.contains(&topic.partition_of(group));
-        let last_use = history.ledger.last_use(group).filter(|_| is_whole);
-        if last_use.is_none() {
-            unseen.push(group.clone());
+        match history.ledger.last_use(group) {
+            Some(last_use) if is_whole => last_use <= cutoff,
+            _ => {
+                unseen.push(group.clone());
+                false
+            }
         }
-        last_use.is_some_and(|at| at <= latest)
     });
     if !unseen.is_empty() {
         session.note(&omitted(&unseen));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
-use milepost_positions::{Address, Cause, Effort, Problem, Saved, differences};
+use milepost_positions::{Address, Cause, Effort, Problem, Saved, SavedLane, differences};
 
 use super::forms::{as_groups, groups_in};
 use crate::documents::VERSION;
@@ -26,36 +26,49 @@ pub enum Diff {
 /// Compares a snapshot with a newer one, or with the present positions.
 pub fn diff(session: &Session, old: &str, new: Option<&str>) -> Result<Diff, Error> {
     let store = session.store()?;
-    let (old, new) = (store.load(old)?, new.map(|name| store.load(name)).transpose()?);
-    let (old, new) = match new {
-        None if !old.readers.is_empty() => {
-            let (new, problems) = present(session, &old.readers)?;
-            return Ok(Diff::Readers(of_readers(&old.readers, &new), problems));
-        }
-        Some(new) if !old.readers.is_empty() && !new.readers.is_empty() => {
-            return Ok(Diff::Readers(of_readers(&old.readers, &new.readers), Vec::new()));
-        }
-        Some(new) => (like(&old, &new)?, like(&new, &old)?),
-        None => {
-            let mut cluster = session.connect()?;
-            let old = as_groups(&mut cluster, &old)?;
-            let names: Vec<&str> = old.groups().into_keys().collect();
-            let now = snapshot::capture(&mut cluster, Header::default(), &names, &Scope::default())?;
-            session.fail(now.lacking)?;
-            (old, now.snapshot)
-        }
-    };
-    let [theirs, ours] = [&old, &new].map(|one| one.header.cluster_id.as_deref().unwrap_or("-"));
-    if theirs != ours {
-        session.note(&format!(
-            "the snapshots are from different clusters ({theirs} and {ours}), so the same offsets mean different records"
-        ));
+    let old = store.load(old)?;
+    match new {
+        Some(name) => diff_snapshots(session, &old, &store.load(name)?),
+        None => diff_with_present(session, &old),
     }
-    Ok(Diff::Groups(SnapshotDiff::new(&snapshot::diff(&old, &new))))
 }
 
-/// A snapshot as groups. If it has addresses, those are the groups in the cluster of the other one.
-fn like(snapshot: &Snapshot, other: &Snapshot) -> Result<Snapshot, Error> {
+fn diff_snapshots(session: &Session, old: &Snapshot, new: &Snapshot) -> Result<Diff, Error> {
+    if !old.readers.is_empty() && !new.readers.is_empty() {
+        return Ok(Diff::Readers(diff_readers(&old.readers, &new.readers), Vec::new()));
+    }
+    let old_groups = as_groups_beside(old, new)?;
+    let new_groups = as_groups_beside(new, old)?;
+    Ok(diff_groups(session, &old_groups, &new_groups))
+}
+
+fn diff_with_present(session: &Session, old: &Snapshot) -> Result<Diff, Error> {
+    if !old.readers.is_empty() {
+        let (present, problems) = read_present(session, &old.readers)?;
+        return Ok(Diff::Readers(diff_readers(&old.readers, &present), problems));
+    }
+
+    let mut cluster = session.connect()?;
+    let old = as_groups(&mut cluster, old)?;
+    let names: Vec<&str> = old.groups().into_keys().collect();
+    let present = snapshot::capture(&mut cluster, Header::default(), &names, &Scope::default())?;
+    session.fail(present.lacking)?;
+    Ok(diff_groups(session, &old, &present.snapshot))
+}
+
+fn diff_groups(session: &Session, old: &Snapshot, new: &Snapshot) -> Diff {
+    let old_cluster = old.header.cluster_id.as_deref().unwrap_or("-");
+    let new_cluster = new.header.cluster_id.as_deref().unwrap_or("-");
+    if old_cluster != new_cluster {
+        session.note(&format!(
+            "the snapshots are from different clusters ({old_cluster} and {new_cluster}), so the same offsets mean different records"
+        ));
+    }
+    Diff::Groups(SnapshotDiff::new(&snapshot::diff(old, new)))
+}
+
+/// Returns a snapshot in the form of groups. If it has addresses, it keeps those in the cluster of the `other` snapshot.
+fn as_groups_beside(snapshot: &Snapshot, other: &Snapshot) -> Result<Snapshot, Error> {
     if snapshot.readers.is_empty() {
         return Ok(snapshot.clone());
     }
@@ -64,42 +77,74 @@ fn like(snapshot: &Snapshot, other: &Snapshot) -> Result<Snapshot, Error> {
         .map_err(|error| Error::Usage(error.to_string()))
 }
 
-fn of_readers(old: &[Saved], new: &[Saved]) -> Differences {
-    let mut pairs: BTreeMap<String, (&Address, [&[milepost_positions::SavedLane]; 2])> = BTreeMap::new();
-    for (side, saved) in old.iter().map(|saved| (0, saved)).chain(new.iter().map(|saved| (1, saved))) {
-        pairs.entry(saved.address.key()).or_insert((&saved.address, [&[], &[]])).1[side] = &saved.lanes;
+/// The lanes of one reader on both sides of a comparison. A side that lacks the reader has none.
+struct ReaderSides<'a> {
+    address: &'a Address,
+    old: &'a [SavedLane],
+    new: &'a [SavedLane],
+}
+
+fn diff_readers<'a>(old: &'a [Saved], new: &'a [Saved]) -> Differences {
+    let without_lanes = |saved: &'a Saved| ReaderSides { address: &saved.address, old: &[], new: &[] };
+    let mut readers = BTreeMap::new();
+    for saved in old {
+        readers.entry(saved.address.key()).or_insert(without_lanes(saved)).old = &saved.lanes;
     }
+    for saved in new {
+        readers.entry(saved.address.key()).or_insert(without_lanes(saved)).new = &saved.lanes;
+    }
+
     let all =
-        pairs.values().flat_map(|(address, [old, new])| Difference::all(address, &differences(old, new)));
+        readers.values().flat_map(|sides| Difference::all(sides.address, &differences(sides.old, sides.new)));
     Differences { version: VERSION, differences: all.collect() }
 }
 
-/// The same readers and lanes now. One that cannot be read counts as unchanged, and has a problem.
-fn present(session: &Session, old: &[Saved]) -> Result<(Vec<Saved>, Vec<Problem>), Error> {
-    let mut siblings: BTreeMap<Address, Vec<Address>> = BTreeMap::new();
-    for Saved { address, .. } in old {
-        let parent = address.with_path(&address.path[..address.path.len().saturating_sub(1)]);
-        siblings.entry(parent).or_default().push(address.clone());
-    }
-    let is_file =
-        |address: &Address| milepost_systems::System::of(address).is_ok_and(|system| system.path.is_empty());
-    let addresses = siblings.into_iter().flat_map(|(parent, all)| {
-        if all.len() > READ_SINGLY_MAX && !is_file(&parent) { vec![parent] } else { all }
-    });
-    let mut poll = Poller::new(&Pipeline::with(session, addresses.collect())?)?.poll(Effort::Routine)?;
+/// Reads the present positions of saved readers. A reader that no longer exists is left out. One that cannot be read keeps its saved
+/// positions, so that it shows no difference, and has a problem instead.
+fn read_present(session: &Session, old: &[Saved]) -> Result<(Vec<Saved>, Vec<Problem>), Error> {
+    let pipeline = Pipeline::with(session, addresses_to_poll(old))?;
+    let mut poll = Poller::new(&pipeline)?.poll(Effort::Routine)?;
     poll.failed.retain(|(_, problem)| problem.cause != Cause::NotFound);
+
     let incomplete =
         poll.listings.iter().filter(|listing| !listing.missing.is_empty()).map(|listing| &listing.address);
-    let unread: Vec<&Address> = poll.failed.iter().map(|(address, _)| address).chain(incomplete).collect();
+    let unreadable: Vec<&Address> =
+        poll.failed.iter().map(|(address, _)| address).chain(incomplete).collect();
     let found: BTreeMap<String, _> =
         poll.readers().map(|(_, reader)| (reader.address.key(), reader)).collect();
-    let now = |then: &Saved| match found.get(&then.address.key()) {
-        Some(reader) => {
+
+    let mut present = Vec::new();
+    for saved in old {
+        if let Some(reader) = found.get(&saved.address.key()) {
             let mut now = Saved::positions_of(reader);
-            now.lanes.retain(|lane| !then.is_partial || then.lane(&lane.name).is_some());
-            Some(now)
+            if saved.is_partial {
+                now.lanes.retain(|lane| saved.lane(&lane.name).is_some());
+            }
+            present.push(now);
+        } else if unreadable.iter().any(|address| saved.address.is_within(address)) {
+            present.push(saved.clone());
         }
-        None => unread.iter().any(|address| then.address.is_within(address)).then(|| then.clone()),
-    };
-    Ok((old.iter().filter_map(now).collect(), poll.errors()))
+    }
+    Ok((present, poll.errors()))
+}
+
+/// Returns the addresses of the saved readers. Where many have one parent, the parent replaces them, so that one listing reads them all.
+fn addresses_to_poll(readers: &[Saved]) -> Vec<Address> {
+    let mut by_parent: BTreeMap<Address, Vec<Address>> = BTreeMap::new();
+    for Saved { address, .. } in readers {
+        let parent = address.with_path(&address.path[..address.path.len().saturating_sub(1)]);
+        by_parent.entry(parent).or_default().push(address.clone());
+    }
+
+    let mut addresses = Vec::new();
+    for (parent, children) in by_parent {
+        // Where the path of an address is that of a file, its parent is only a folder, and lists no readers.
+        let is_file = milepost_systems::System::of(&parent).is_ok_and(|system| system.path.is_empty());
+        if children.len() > READ_SINGLY_MAX && !is_file {
+            addresses.push(parent);
+        } else {
+            addresses.extend(children);
+        }
+    }
+    addresses
 }

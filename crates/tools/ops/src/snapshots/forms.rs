@@ -1,4 +1,4 @@
-//! A snapshot has groups of one cluster, or readers with addresses. Kafka's groups load from either form as either.
+//! Converts between the two forms of a snapshot: groups of one cluster, or readers with addresses. Kafka's groups can have either form.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,20 +12,23 @@ use crate::Error;
 use crate::addresses::is_kafka;
 use crate::pipeline::Pipeline;
 
-/// The groups of this cluster. Refuses a snapshot of another one, where the same offsets mean other records.
+/// Returns the groups of this cluster that a snapshot has, in the form of groups. It refuses a snapshot of another cluster, where the
+/// same offsets mean other records.
 pub(crate) fn as_groups(cluster: &mut Cluster, snapshot: &Snapshot) -> Result<Snapshot, Error> {
     if snapshot.readers.is_empty() {
-        let (theirs, ours) = (&snapshot.header.cluster_id, cluster.metadata(Some(&[]))?.cluster_id);
-        return if *theirs == ours {
-            Ok(snapshot.clone())
-        } else {
-            Err(Error::Failed(format!(
+        let saved_id = &snapshot.header.cluster_id;
+        let present_id = cluster.metadata(Some(&[]))?.cluster_id;
+        if *saved_id != present_id {
+            return Err(Error::Failed(format!(
                 "the snapshot is from the cluster {}, but this is {}; to copy offsets to another cluster, use group export and import",
-                theirs.as_deref().unwrap_or("-"),
-                ours.as_deref().unwrap_or("-")
-            )))
-        };
+                saved_id.as_deref().unwrap_or("-"),
+                present_id.as_deref().unwrap_or("-")
+            )));
+        }
+        return Ok(snapshot.clone());
     }
+
+    // Saved readers have no id of a cluster, so the ids of their topics must tell where they belong.
     let lanes =
         snapshot.readers.iter().filter(|saved| is_kafka(&saved.address)).flat_map(|saved| &saved.lanes);
     let topics: BTreeSet<Arc<str>> =
@@ -35,8 +38,10 @@ pub(crate) fn as_groups(cluster: &mut Cluster, snapshot: &Snapshot) -> Result<Sn
     groups_in(snapshot, metadata.cluster_id, &ids)
 }
 
-/// The groups among saved readers that belong to the cluster with these ids. An address does not tell that, because a host has
-/// several names, and may serve another cluster by now.
+/// Converts the saved readers that belong to the cluster with these ids into groups.
+///
+/// An address does not tell the cluster, because a host has several names, and may serve another cluster by now. So a saved server
+/// counts as this cluster if the source of any of its lanes is one of the ids.
 pub(super) fn groups_in(
     snapshot: &Snapshot,
     cluster_id: Option<String>,
@@ -52,10 +57,12 @@ pub(super) fn groups_in(
         .collect();
     if servers.is_empty() {
         return Err(Error::Failed(format!(
-            "the snapshot {} belongs to another system or cluster, or its topics were created again; `milepost group snapshot show` lists its readers",
+            "the snapshot {} belongs to another system or cluster, or its topics were created again; \
+             `milepost group snapshot show` lists its readers",
             snapshot.header.name
         )));
     }
+
     let mut rows = Vec::new();
     for saved in groups().filter(|saved| servers.contains(&saved.address.server())) {
         let captured = if saved.is_partial { Captured::Partitions } else { Captured::Group };
@@ -69,14 +76,19 @@ pub(super) fn groups_in(
             })?;
             rows.push(Row { place: Some(place), ..row.clone() });
         }
-        rows.extend(saved.lanes.is_empty().then_some(row));
+        // A group without offsets still has a row.
+        if saved.lanes.is_empty() {
+            rows.push(row);
+        }
     }
     Ok(Snapshot { header: Header { cluster_id, ..snapshot.header.clone() }, rows, readers: Vec::new() })
 }
 
+/// Converts a saved lane into a partition with its offset. Returns `None` if the lane is no partition, or its position is no offset.
 fn place(lane: &SavedLane, cluster_id: Option<&String>) -> Option<Place> {
     Some(Place {
         partition: logs::partition_of(&lane.name)?,
+        // Where a topic has no id, the source of its lane is the id of the cluster.
         topic_id: lane.source.clone().filter(|id| Some(id) != cluster_id),
         committed: if lane.position == Position::Never { None } else { Some(kafka::committed(lane)?) },
         commit_time: None,
@@ -89,8 +101,10 @@ fn place(lane: &SavedLane, cluster_id: Option<&String>) -> Option<Place> {
     })
 }
 
-/// The saved readers by the keys of their addresses. Where one of these addresses names a Kafka cluster that the snapshot has in
-/// another form or under another host, its groups are among them.
+/// Returns the readers of a snapshot, by the keys of their addresses.
+///
+/// One of `addresses` may name a Kafka cluster that the snapshot has in the form of groups, or under another host. The groups of that
+/// cluster are then added, with addresses at the named host.
 pub(crate) fn as_readers(
     pipeline: &Pipeline,
     snapshot: &Snapshot,
@@ -98,19 +112,33 @@ pub(crate) fn as_readers(
 ) -> Result<BTreeMap<String, Saved>, Error> {
     let mut all: BTreeMap<String, Saved> =
         snapshot.readers.iter().map(|saved| (saved.address.key(), saved.clone())).collect();
-    let mut servers: BTreeSet<String> = snapshot.readers.iter().map(|saved| saved.address.server()).collect();
-    for cluster in addresses.iter().filter(|address| is_kafka(address) && servers.insert(address.server())) {
-        for row in as_groups(&mut pipeline.kafka_session(cluster).connect()?, snapshot)?.rows {
+    let mut known_servers: BTreeSet<String> =
+        snapshot.readers.iter().map(|saved| saved.address.server()).collect();
+
+    for cluster_address in addresses.iter().filter(|address| is_kafka(address)) {
+        let is_new_server = known_servers.insert(cluster_address.server());
+        if !is_new_server {
+            continue;
+        }
+
+        let groups = as_groups(&mut pipeline.kafka_session(cluster_address).connect()?, snapshot)?;
+        for row in groups.rows {
             // By address, the restore of a deleted share group would create a consumer group.
             if row.is_share() {
                 continue;
             }
-            let address = cluster.with_path([&row.group]);
+            let address = cluster_address.with_path([&row.group]);
             let saved = all.entry(address.key()).or_insert_with(|| Saved::of_lanes(&address, Vec::new()));
-            saved.is_partial |= row.captured == Captured::Partitions;
-            saved.lanes.extend(
-                row.place.map(|one| kafka::saved_lane(&one.partition, one.committed.as_ref(), one.topic_id)),
-            );
+            if row.captured == Captured::Partitions {
+                saved.is_partial = true;
+            }
+            if let Some(place) = row.place {
+                saved.lanes.push(kafka::saved_lane(
+                    &place.partition,
+                    place.committed.as_ref(),
+                    place.topic_id,
+                ));
+            }
         }
     }
     Ok(all)

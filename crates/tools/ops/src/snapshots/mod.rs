@@ -19,17 +19,23 @@ pub(crate) use forms::{as_groups, as_readers};
 
 /// Captures the committed offsets of the selected groups: all of them or none, because an incomplete backup is noticed
 /// too late.
+#[deprecated(note = "RENAME capture_groups")]
 pub fn of_groups(session: &Session, selection: &Selection, header: Header) -> Result<Snapshot, Error> {
     let cluster = &mut session.connect()?;
     let (names, refused) = selection.names(session, cluster)?;
     if names.is_empty() && refused.is_empty() {
         return Err(Error::Failed(selection.why_empty().to_owned()));
     }
+
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let snapshot::Capture { mut snapshot, mut lacking, notes } =
         snapshot::capture(cluster, header, &names, &Scope::default())?;
-    notes.iter().for_each(|note| session.note(&note.message));
+    for note in &notes {
+        session.note(&note.message);
+    }
+
     lacking.extend(refused.iter().map(Reason::from));
+    // A group that does not exist is an error only if the user has named it.
     if selection.is_by_name() {
         let absent = snapshot.rows.iter().filter(|row| row.is_absent());
         lacking.extend(absent.map(|row| Reason::no_such_group(&row.group)));
@@ -38,12 +44,14 @@ pub fn of_groups(session: &Session, selection: &Selection, header: Header) -> Re
         session.note("nothing was saved, because the result would be incomplete");
     }
     session.fail(lacking)?;
+
     milepost_kafka_admin::by_time::add_landmarks(cluster, &mut snapshot)?;
     Ok(snapshot)
 }
 
 /// Takes the start offsets of share groups out of an export or an import, which would commit them for consumer groups.
 pub fn leave_out_share_groups(session: &Session, snapshot: &mut Snapshot) {
+    // Each share group keeps one row, which then has no partition.
     snapshot.rows.dedup_by(|row, earlier| row.is_share() && row.group == earlier.group);
     for row in snapshot.rows.iter_mut().filter(|row| row.is_share()) {
         row.place = None;
@@ -55,24 +63,36 @@ pub fn leave_out_share_groups(session: &Session, snapshot: &mut Snapshot) {
 }
 
 /// Captures all selected readers or none, because an incomplete backup is noticed too late. It makes no keeper.
+#[deprecated(note = "RENAME capture_readers")]
 pub fn of_readers(pipeline: &Pipeline, filter: &Filter, header: Header) -> Result<Snapshot, Error> {
     let session = &pipeline.session;
     let poll = Poller::new(pipeline)?.poll(Effort::Thorough)?;
-    let readers = poll.readers().map(|(_, reader)| reader);
-    let (shares, readers): (Vec<_>, Vec<_>) = readers
-        .filter(|one| filter.takes_reader(one) && keeper::made(&one.address).is_none())
-        .partition(|one| kafka::is_share(one));
-    for one in shares {
-        session.note(&format!("{}: left out, because it is a share group; save it by its name", one.address));
+
+    let mut readers = Vec::new();
+    for (_, reader) in poll.readers() {
+        let is_keeper = keeper::made(&reader.address).is_some();
+        if !filter.takes_reader(reader) || is_keeper {
+            continue;
+        }
+        if kafka::is_share(reader) {
+            session.note(&format!(
+                "{}: left out, because it is a share group; save it by its name",
+                reader.address
+            ));
+            continue;
+        }
+        readers.push(Saved::of(reader));
     }
-    let readers: Vec<Saved> = readers.into_iter().map(Saved::of).collect();
+
+    // A reader with an unknown position makes the snapshot incomplete too. Its first such lane gives the reason.
     let mut lacking = poll.errors();
     for saved in &readers {
-        let unknown = saved
-            .lanes
-            .iter()
-            .find_map(|lane| if let Position::Unknown(why) = &lane.position { Some(why) } else { None });
-        lacking.extend(unknown.map(|why| Problem::other(why).about(&saved.address)));
+        for lane in &saved.lanes {
+            if let Position::Unknown(why) = &lane.position {
+                lacking.push(Problem::other(why).about(&saved.address));
+                break;
+            }
+        }
     }
     if !lacking.is_empty() {
         session.note("nothing was saved, because the result would be incomplete");

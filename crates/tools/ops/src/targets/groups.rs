@@ -9,10 +9,10 @@ use milepost_kafka_admin::{
     GroupFacts, PartitionFacts, Position, Reason, Target, TopicFilter, gather, shown_name,
 };
 
-use super::offsets::Source;
+use super::offsets::{Offsets, Source};
 use crate::{Error, Session, quote, similar};
 
-/// What to do with every group.
+/// The target and the topics of a reset, which all its groups share.
 #[derive(Clone, Copy)]
 pub(crate) struct Wanted<'a> {
     pub(crate) session: &'a Session,
@@ -21,7 +21,7 @@ pub(crate) struct Wanted<'a> {
     pub(crate) topics: &'a [TopicFilter],
 }
 
-/// What to do with one group.
+/// The target of one group, and the topics in which that group moves.
 pub(crate) struct Scope<'a> {
     wanted: Wanted<'a>,
     pub(crate) topics: Vec<TopicFilter>,
@@ -30,15 +30,16 @@ pub(crate) struct Scope<'a> {
 }
 
 impl<'a> Wanted<'a> {
-    /// All topics of `--topic`, for a group that was named.
+    /// Returns the scope of a group that was named: all topics of `--topic`.
     pub(crate) fn named(self) -> Scope<'a> {
         Scope { wanted: self, topics: self.topics.to_vec(), takes_share: false }
     }
 
-    /// The topics of `--topic` that the group uses, for a group that a filter selected.
+    /// Returns the scope of a group that a filter has selected: the topics of `--topic` that the group uses.
     pub(crate) fn known_to(self, group: &GroupFacts) -> Scope<'a> {
-        let is_known =
-            |filter: &&TopicFilter| group.partitions.iter().any(|one| *one.partition.topic == *filter.topic);
+        let is_known = |filter: &&TopicFilter| {
+            group.partitions.iter().any(|facts| *facts.partition.topic == *filter.topic)
+        };
         Scope {
             wanted: self,
             topics: self.topics.iter().filter(is_known).cloned().collect(),
@@ -48,20 +49,22 @@ impl<'a> Wanted<'a> {
 }
 
 impl Scope<'_> {
-    /// The plan for a group, with a message about its time; or the reason why there is nothing to move.
+    /// Plans the reset of a group. The plan comes with a note if its time is after the last record. The inner error says why this group
+    /// has nothing to move, and the outer one ends the command.
     pub(crate) fn plan(
         &self,
         cluster: &mut Cluster,
         group: &GroupFacts,
         metadata: Metadata,
     ) -> Result<Result<(OffsetPlan, Option<String>), Reason>, Error> {
-        let nothing = || {
+        let no_offsets = || {
             let group = shown_name(&group.group);
             Reason::other(format!("{group}: the group has no committed offsets; specify topics with --topic"))
         };
-        if self.topics.is_empty() && !self.wanted.topics.is_empty() {
-            return Ok(Err(nothing()));
+        if self.uses_no_chosen_topic() {
+            return Ok(Err(no_offsets()));
         }
+
         let (facts, destination) = match self.facts(cluster, group)? {
             Ok(found) => found,
             Err(why) => return Ok(Err(why)),
@@ -70,24 +73,34 @@ impl Scope<'_> {
         if group.is_share() {
             gather::as_share(cluster, group, &mut plan)?;
         }
-        // The history knows the group, so its name is not mistyped.
+        let is_empty = plan.meant().is_empty();
+
+        // For a target in the group's own past, the history knows the group. So its name is not mistyped, even if the group is gone.
         if matches!(self.wanted.target, Target::Position(past) if past.group.is_none()) {
-            return Ok(if plan.meant().is_empty() {
-                Err(had_no_offsets(&group.group))
-            } else {
-                Ok((plan, None))
-            });
+            if is_empty {
+                return Ok(Err(had_no_offsets(&group.group)));
+            }
+            return Ok(Ok((plan, None)));
         }
+
+        // Otherwise a group that does not exist is probably mistyped. But if every partition is left out, the plan's reasons say more.
         let is_absent = facts.presence == Presence::Absent && facts.committed.is_empty();
-        // If there is nothing to write, the reasons in the plan say more.
-        if is_absent && (plan.left_out.is_empty() || !plan.moves.is_empty()) {
+        let is_all_left_out = plan.moves.is_empty() && !plan.left_out.is_empty();
+        if is_absent && !is_all_left_out {
             return Ok(Err(similar::no_group(self.wanted.session, cluster, &group.group)?));
         }
-        let is_noop = plan.meant().is_empty();
-        Ok(if is_noop { Err(nothing()) } else { Ok((plan, too_late(&group.group, &destination))) })
+        if is_empty {
+            return Ok(Err(no_offsets()));
+        }
+        Ok(Ok((plan, too_late(&group.group, &destination))))
     }
 
-    /// Why a selected group is skipped, in the same words for all such groups.
+    /// Whether the user has chosen topics, and the group uses none of them.
+    fn uses_no_chosen_topic(&self) -> bool {
+        self.topics.is_empty() && !self.wanted.topics.is_empty()
+    }
+
+    /// Words why a group that a filter has selected is skipped. The words lack its name, so that one note can list all such groups.
     pub(crate) fn left_alone(&self, group: &GroupFacts, why: Reason) -> String {
         let lacking = self.wanted.source.and_then(|source| source.lacking(&group.group));
         if group.is_share() {
@@ -96,7 +109,7 @@ impl Scope<'_> {
             "the groups of Kafka Connect workers commit no offsets".to_owned()
         } else if group.unknown.is_some() {
             why.message
-        } else if self.topics.is_empty() && !self.wanted.topics.is_empty() {
+        } else if self.uses_no_chosen_topic() {
             "they do not use these topics".to_owned()
         } else if let Some(name) = lacking {
             format!("no offsets in {name}")
@@ -105,19 +118,23 @@ impl Scope<'_> {
         }
     }
 
-    /// The partitions that `--all-topics` does not move, and the flags that move them.
+    /// Returns a note about the partitions that `--all-topics` does not move, with the flags that move them.
     pub(crate) fn uncommitted(&self, group: &GroupFacts) -> Option<String> {
-        let is_all = self.topics.is_empty() && self.wanted.source.is_none();
-        let others = if is_all { uncommitted_topics(group) } else { String::new() };
-        (!others.is_empty()).then(|| {
-            format!(
-                "{}: --all-topics moves only partitions with a committed offset. To move the others:{others}",
-                shown_name(&group.group)
-            )
-        })
+        // Chosen topics, or a target with offsets of its own, decide the partitions themselves.
+        if !self.topics.is_empty() || self.wanted.source.is_some() {
+            return None;
+        }
+        let others = uncommitted_topics(group);
+        if others.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "{}: --all-topics moves only partitions with a committed offset. To move the others:{others}",
+            shown_name(&group.group)
+        ))
     }
 
-    /// The destination for a group and the facts about its partitions, or the reason why they are not known.
+    /// Looks up where a group goes, and gathers the facts about the partitions that move. The errors are as in [`Self::plan`].
     pub(crate) fn facts(
         &self,
         cluster: &mut Cluster,
@@ -127,33 +144,21 @@ impl Scope<'_> {
         if let Some(why) = unsuitable.or_else(|| group.unknown.clone()) {
             return Ok(Err(why));
         }
-        let offsets = match self
-            .wanted
-            .source
-            .map(|source| source.offsets(self.wanted.session, cluster, &group.group, &self.topics))
-            .transpose()?
-        {
-            Some(Err(why)) => return Ok(Err(why)),
-            Some(Ok(offsets)) => Some(offsets),
-            None => None,
-        };
-        let of_source: Vec<TopicPartition> =
-            offsets.iter().flat_map(|offsets| &offsets.partitions).cloned().collect();
-        let scope: BTreeSet<TopicPartition> = match (&offsets, self.topics.as_slice()) {
-            (None, []) => committed_scope(group),
-            (Some(_), []) => of_source.into_iter().collect(),
-            // This includes partitions that the source lacks. The plan reports them.
-            (_, topics) => {
-                let named = match gather::scope(cluster, topics)? {
-                    Ok(named) => named,
-                    Err(why) => return Ok(Err(why)),
-                };
-                let meant = of_source.into_iter().filter(|one| topics.iter().any(|topic| topic.takes(one)));
-                named.into_iter().chain(meant).collect()
+
+        let mut source_offsets = None;
+        if let Some(source) = self.wanted.source {
+            match source.offsets(self.wanted.session, cluster, &group.group, &self.topics)? {
+                Ok(offsets) => source_offsets = Some(offsets),
+                Err(why) => return Ok(Err(why)),
             }
+        }
+        let partitions = match self.partitions(cluster, group, source_offsets.as_ref())? {
+            Ok(partitions) => partitions,
+            Err(why) => return Ok(Err(why)),
         };
+
         let mut left_out = BTreeMap::new();
-        let destination = match (offsets, self.wanted.target) {
+        let destination = match (source_offsets, self.wanted.target) {
             (Some(offsets), _) => {
                 left_out = offsets.left_out;
                 offsets.destination
@@ -162,14 +167,43 @@ impl Scope<'_> {
             (None, Target::Latest) => Destination::End,
             (None, Target::At(offset)) => Destination::At(*offset),
             (None, Target::Shift(count)) => Destination::Shift(*count),
-            (None, Target::Since(time)) => gather::since(cluster, &scope, *time)?,
+            (None, Target::Since(time)) => gather::since(cluster, &partitions, *time)?,
+            // Each of these targets has a source, so only a mistake of the caller leads here.
             (None, Target::Position(_) | Target::Group(_) | Target::File(_) | Target::Snapshot(_)) => {
                 return Ok(Err(Reason::other("the target was not read")));
             }
         };
-        let mut facts = gather::reset(cluster, group, scope)?;
+
+        let mut facts = gather::reset(cluster, group, partitions)?;
         facts.left_out.extend(left_out);
         Ok(Ok((facts, destination)))
+    }
+
+    /// Returns the partitions that move: those of the chosen topics, or else those of the source, or else those that the group uses.
+    fn partitions(
+        &self,
+        cluster: &mut Cluster,
+        group: &GroupFacts,
+        source_offsets: Option<&Offsets>,
+    ) -> Result<Result<BTreeSet<TopicPartition>, Reason>, Error> {
+        if self.topics.is_empty() {
+            return Ok(Ok(match source_offsets {
+                Some(offsets) => offsets.partitions.clone(),
+                None => committed_scope(group),
+            }));
+        }
+
+        // The result includes partitions that only the cluster has, or only the source. The plan reports them.
+        let mut partitions: BTreeSet<TopicPartition> = match gather::scope(cluster, &self.topics)? {
+            Ok(named) => named,
+            Err(why) => return Ok(Err(why)),
+        };
+        if let Some(offsets) = source_offsets {
+            let is_chosen =
+                |partition: &&TopicPartition| self.topics.iter().any(|topic| topic.takes(partition));
+            partitions.extend(offsets.partitions.iter().filter(is_chosen).cloned());
+        }
+        Ok(Ok(partitions))
     }
 }
 
@@ -181,37 +215,43 @@ pub(crate) fn had_no_offsets(group: &str) -> Reason {
     ))
 }
 
-/// The partitions with a committed offset, and those that members read.
+/// Returns the partitions with a committed offset, and those that members read.
 fn committed_scope(group: &GroupFacts) -> BTreeSet<TopicPartition> {
-    let meant = group.partitions.iter().filter(|one| !is_uncommitted(one));
-    meant.map(|one| one.partition.clone()).collect()
+    let meant = group.partitions.iter().filter(|facts| !is_uncommitted(facts));
+    meant.map(|facts| facts.partition.clone()).collect()
 }
 
-fn is_uncommitted(one: &PartitionFacts) -> bool {
-    one.position == Position::Never && one.member.is_none()
+fn is_uncommitted(facts: &PartitionFacts) -> bool {
+    facts.position == Position::Never && facts.member.is_none()
 }
 
-/// The flags that select all other partitions: ` --topic orders:1,3 --topic mail`. They name a topic without any
-/// committed offset as a whole.
+/// Returns the flags that select the partitions outside [`committed_scope`], such as ` --topic orders:1,3 --topic mail`. A topic that is
+/// wholly outside it is named without partitions.
 fn uncommitted_topics(group: &GroupFacts) -> String {
-    let mut topics: BTreeMap<&str, (bool, Vec<String>)> = BTreeMap::new();
-    for one in &group.partitions {
-        let (is_whole, others) = topics.entry(&one.partition.topic).or_insert((true, Vec::new()));
-        if is_uncommitted(one) {
-            others.push(one.partition.partition.to_string());
+    let mut uncommitted: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    let mut used_topics: BTreeSet<&str> = BTreeSet::new();
+    for facts in &group.partitions {
+        let topic = &*facts.partition.topic;
+        if is_uncommitted(facts) {
+            uncommitted.entry(topic).or_default().push(facts.partition.partition.to_string());
         } else {
-            *is_whole = false;
+            used_topics.insert(topic);
         }
     }
-    let flags = topics.into_iter().filter(|(_, (_, others))| !others.is_empty()).map(|(topic, others)| {
-        let (is_whole, others) = others;
-        let value = if is_whole { topic.to_owned() } else { format!("{topic}:{}", others.join(",")) };
-        quote::flag("--topic", &value)
-    });
-    flags.collect()
+
+    let mut flags = String::new();
+    for (topic, indexes) in uncommitted {
+        let value = if used_topics.contains(topic) {
+            format!("{topic}:{}", indexes.join(","))
+        } else {
+            topic.to_owned()
+        };
+        flags.push_str(&quote::flag("--topic", &value));
+    }
+    flags
 }
 
-/// Warns about a time after the last record, which means the end of the log.
+/// Returns a note if the target is a time after the last record of some partitions, where it means the end of the log.
 pub(crate) fn too_late(group: &str, destination: &Destination) -> Option<String> {
     let Destination::Found(found) = destination else { return None };
     let mut late =

@@ -9,7 +9,7 @@ use milepost_kafka_admin::formats::{OffsetFile, OffsetRow, Rows, any};
 use milepost_kafka_admin::plan::EpochSource;
 use milepost_kafka_admin::plan::reset::Destination;
 use milepost_kafka_admin::recorded::Earlier;
-use milepost_kafka_admin::snapshot::Snapshot;
+use milepost_kafka_admin::snapshot::{Row, Snapshot};
 use milepost_kafka_admin::{Reason, Target, TopicFilter, counted, few, gather, same_topic, shown_name};
 
 use crate::recorded::past::Past;
@@ -21,7 +21,7 @@ pub(crate) struct Offsets {
     pub(crate) destination: Destination,
     /// All partitions of the target.
     pub(crate) partitions: BTreeSet<TopicPartition>,
-    /// Those that cannot be used.
+    /// The partitions whose offsets cannot be used, each with the reason.
     pub(crate) left_out: BTreeMap<TopicPartition, Reason>,
 }
 
@@ -54,7 +54,8 @@ pub(crate) enum Source {
 }
 
 impl Source {
-    /// Reads the target for these groups. `None` if it is a position in the log.
+    /// Reads the offsets that a target has for these groups. Returns `None` if the target is a position in the log.
+    #[deprecated(note = "RENAME for_target")]
     pub(crate) fn of(
         session: &Session,
         cluster: &mut Cluster,
@@ -63,7 +64,7 @@ impl Source {
     ) -> Result<Option<Self>, Error> {
         Ok(Some(match target {
             Target::Position(past) => Self::Past(Box::new(Past::load(session, cluster, past, groups)?)),
-            Target::Group(other) => Self::Group(of_group(cluster, other)?),
+            Target::Group(other) => Self::Group(read_group(cluster, other)?),
             Target::File(path) => match read_file(session, path)? {
                 OffsetFile::Snapshot(snapshot) => Self::Snapshot(snapshot, path.display().to_string()),
                 OffsetFile::Rows(read) => {
@@ -81,7 +82,7 @@ impl Source {
         }))
     }
 
-    /// The offsets for this group, or the reason if there are none.
+    /// Returns the offsets for this group, or the reason if there are none.
     pub(crate) fn offsets(
         &self,
         session: &Session,
@@ -97,23 +98,24 @@ impl Source {
             Self::Past(past) => {
                 return Ok(past.positions(session, cluster, group, topics)?.map(Offsets::from));
             }
-            Self::Snapshot(snapshot, _) => of_snapshot(cluster, snapshot, group)?,
+            Self::Snapshot(snapshot, _) => offsets_in_snapshot(cluster, snapshot, group)?,
         };
-        Ok(if offsets.partitions.is_empty() { Err(self.lacks(group)) } else { Ok(offsets) })
+        if offsets.partitions.is_empty() {
+            return Ok(Err(self.no_offsets_error(group)));
+        }
+        Ok(Ok(offsets))
     }
 
-    /// The error for a group without offsets, with the groups that have some.
-    fn lacks(&self, group: &str) -> Reason {
+    /// Words the error for a group without offsets, and names the groups that have some.
+    fn no_offsets_error(&self, group: &str) -> Reason {
         let (name, groups): (&str, BTreeSet<&str>) = match self {
             Self::Group(_) => ("the other group", BTreeSet::new()),
             Self::Past(_) => ("the history", BTreeSet::new()),
             Self::Rows(rows, name) => (name, rows.iter().filter_map(|row| row.group.as_deref()).collect()),
-            Self::Snapshot(snapshot, name) => {
-                let has_offsets = |row: &&milepost_kafka_admin::snapshot::Row| {
-                    row.place.as_ref().is_some_and(|place| place.committed.is_some())
-                };
-                (name, snapshot.rows.iter().filter(has_offsets).map(|row| row.group.as_str()).collect())
-            }
+            Self::Snapshot(snapshot, name) => (
+                name,
+                snapshot.rows.iter().filter(|row| has_offset(row)).map(|row| row.group.as_str()).collect(),
+            ),
         };
         let group = shown_name(group);
         let others =
@@ -121,22 +123,20 @@ impl Source {
         Reason::other(format!("{name} has no offsets for the group {group}{others}"))
     }
 
-    /// The name of the source, if it has no offsets for the group.
+    /// For a group that could not be moved: returns the name of the source, if the source is what lacks offsets for that group.
     pub(crate) fn lacking(&self, group: &str) -> Option<&str> {
         let (name, has_group) = match self {
             Self::Group(_) => return None,
             Self::Past(_) => return Some("the history"),
+            // A row without a group applies to any.
             Self::Rows(rows, name) => {
                 (name, rows.iter().any(|row| row.group.as_deref().is_none_or(|named| named == group)))
             }
             Self::Snapshot(snapshot, name) => {
-                let has_offset = |row: &milepost_kafka_admin::snapshot::Row| {
-                    row.place.as_ref().is_some_and(|place| place.committed.is_some())
-                };
                 (name, snapshot.rows.iter().any(|row| row.group == group && has_offset(row)))
             }
         };
-        (!has_group).then_some(name)
+        if has_group { None } else { Some(name) }
     }
 
     /// Refuses a file that does not name groups, because it works for a single named group only.
@@ -152,6 +152,10 @@ impl Source {
     }
 }
 
+fn has_offset(row: &Row) -> bool {
+    row.place.as_ref().is_some_and(|place| place.committed.is_some())
+}
+
 /// Reads a file of offsets, and reports the number of comment lines, in case they were meant as rows.
 pub fn read_file(session: &Session, path: &Path) -> Result<OffsetFile, Error> {
     let file = any::read(path).map_err(Error::Usage)?;
@@ -161,7 +165,8 @@ pub fn read_file(session: &Session, path: &Path) -> Result<OffsetFile, Error> {
     Ok(file)
 }
 
-/// Rows of other groups are left out. If a name differs only in case or blanks, that is probably not meant.
+/// Notes the groups in a file whose names differ from a chosen group only in case or blanks. Their rows are left out like those of any
+/// other group, which is probably not meant.
 fn warn_of_similar_names(session: &Session, rows: &[OffsetRow], groups: &[String], path: &Path) {
     let plain = |name: &str| name.trim().to_lowercase();
     let wanted: BTreeSet<String> = groups.iter().map(|group| plain(group)).collect();
@@ -179,12 +184,13 @@ fn warn_of_similar_names(session: &Session, rows: &[OffsetRow], groups: &[String
     }
 }
 
-fn of_group(cluster: &mut Cluster, other: &str) -> Result<Offsets, Error> {
+fn read_group(cluster: &mut Cluster, other: &str) -> Result<Offsets, Error> {
     let other = gather::group(cluster, other)?;
     if let Some(reason) = &other.unknown {
         return Err(reason.clone().into());
     }
-    let (committed, left_out) = (gather::committed(&other), gather::unknown(&other, []));
+    let committed = gather::committed(&other);
+    let left_out = gather::unknown(&other, []);
     if committed.is_empty() && left_out.is_empty() {
         return Err(Error::Failed(format!(
             "{}: the group has no committed offsets",
@@ -194,8 +200,8 @@ fn of_group(cluster: &mut Cluster, other: &str) -> Result<Offsets, Error> {
     Ok(Offsets::given(committed, EpochSource::AsGiven, left_out))
 }
 
-/// Offsets of a snapshot. If it is from another cluster, its leader epochs and topic ids do not apply.
-fn of_snapshot(cluster: &mut Cluster, snapshot: &Snapshot, group: &str) -> Result<Offsets, Error> {
+/// Returns the offsets that a snapshot has for a group. If it is from another cluster, its leader epochs and topic ids do not apply.
+fn offsets_in_snapshot(cluster: &mut Cluster, snapshot: &Snapshot, group: &str) -> Result<Offsets, Error> {
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let committed = gather::offsets_in_snapshot(snapshot, group, cluster_id.as_deref()).unwrap_or_default();
     if snapshot.header.cluster_id != cluster_id {
@@ -206,8 +212,10 @@ fn of_snapshot(cluster: &mut Cluster, snapshot: &Snapshot, group: &str) -> Resul
             left_out: BTreeMap::new(),
         });
     }
+
+    // In a topic that was deleted and created again, the saved offsets mean other records.
     let mut ids = snapshot.topic_ids().remove(group).unwrap_or_default();
-    ids.retain(|one, _| committed.contains_key(one));
+    ids.retain(|partition, _| committed.contains_key(partition));
     let left_out = same_topic::made_again(cluster, &ids)?;
     Ok(Offsets::given(committed, EpochSource::AsGiven, left_out))
 }

@@ -14,15 +14,21 @@ use crate::{Error, Session, clock, snapshots};
 /// The largest file with positions.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
-/// The target for each of these readers, or why it has none. What is no general target is a place, which the adapter parses.
-pub(crate) fn of(
+/// Parses a target, and returns it for each of these readers, or why a reader has none.
+///
+/// A text that is no general target is a place in the notation of the reader's system, which its adapter parses.
+pub(crate) fn resolve(
     pipeline: &Pipeline,
     text: &str,
     addresses: &[Address],
 ) -> Result<Vec<Result<Target, Problem>>, Error> {
-    addresses.iter().try_for_each(check_one)?;
+    for address in addresses {
+        check_one(address)?;
+    }
+
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
     let target = match Typed::parse(text, clock::now()) {
+        // The text was meant as a time, and is wrong. A number may look like a time, but can also be a place.
         Err(error @ (TargetError::Time(_) | TargetError::Unmarked(_))) if !is_number => {
             return Err(error.into());
         }
@@ -37,22 +43,12 @@ pub(crate) fn of(
                 .map_err(|error| unread(error.to_string()))?;
             Target::File(milepost_kafka_admin::formats::text::decode(&bytes).map_err(unread)?)
         }
-        Ok(Typed::Snapshot(name)) => {
-            let snapshot = pipeline.session.store()?.load(&name)?;
-            let mut saved = snapshots::as_readers(pipeline, &snapshot, addresses)?;
-            // As a target, a snapshot of names deletes no offset.
-            for one in saved.values_mut().filter(|_| snapshot.readers.is_empty()) {
-                one.lanes.retain(|lane| lane.position != Position::Never);
-                one.is_partial = true;
-            }
-            let of_one = |address: &Address| match saved.remove(&address.key()) {
-                Some(saved) => Ok(Target::Saved(Saved { address: address.clone(), ..saved })),
-                None => Err(Problem::not_found(format!("the snapshot {name} has no reader {address}"))),
-            };
-            return Ok(addresses.iter().map(of_one).collect());
-        }
+        Ok(Typed::Snapshot(name)) => return in_snapshot(pipeline, &name, addresses),
         Ok(Typed::Position(past)) if past.group.is_none() => {
-            return addresses.iter().map(|address| at(&pipeline.session, past.time, address)).collect();
+            return addresses
+                .iter()
+                .map(|address| in_history(&pipeline.session, past.time, address))
+                .collect();
         }
         Ok(Typed::Position(_) | Typed::Group(_)) => {
             return Err(Error::Usage(format!(
@@ -63,10 +59,42 @@ pub(crate) fn of(
     Ok(vec![Ok(target); addresses.len()])
 }
 
-fn at(session: &Session, time: Timestamp, address: &Address) -> Result<Result<Target, Problem>, Error> {
+/// Returns the positions that the snapshot `name` has for each of these readers.
+fn in_snapshot(
+    pipeline: &Pipeline,
+    name: &str,
+    addresses: &[Address],
+) -> Result<Vec<Result<Target, Problem>>, Error> {
+    let snapshot = pipeline.session.store()?.load(name)?;
+    let mut readers = snapshots::as_readers(pipeline, &snapshot, addresses)?;
+    // As the target of a reset, a snapshot of groups with names deletes no offset.
+    if snapshot.readers.is_empty() {
+        for saved in readers.values_mut() {
+            saved.lanes.retain(|lane| lane.position != Position::Never);
+            saved.is_partial = true;
+        }
+    }
+
+    let target = |address: &Address| match readers.remove(&address.key()) {
+        Some(saved) => Ok(Target::Saved(Saved { address: address.clone(), ..saved })),
+        None => Err(Problem::not_found(format!("the snapshot {name} has no reader {address}"))),
+    };
+    Ok(addresses.iter().map(target).collect())
+}
+
+/// Returns the positions that a reader had at a time, as the recorder last saw them before.
+fn in_history(
+    session: &Session,
+    time: Timestamp,
+    address: &Address,
+) -> Result<Result<Target, Problem>, Error> {
     let mut past = history::open(session, address)?;
-    let sample = past.as_mut().map(|past| past.sample_at(time)).transpose()?.flatten();
-    past.iter().for_each(|past| history::note_damage(session, address, past));
+    let mut sample = None;
+    if let Some(past) = &mut past {
+        sample = past.sample_at(time)?;
+        history::note_damage(session, address, past);
+    }
+
     let when = write_time(time);
     match sample.map(|note| (note.time_ms, note.what)) {
         Some((time_ms, What::Sample(lanes))) if !lanes.is_empty() => {

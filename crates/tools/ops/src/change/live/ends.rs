@@ -11,7 +11,7 @@ use milepost_kafka_admin::snapshot::{Header, Place, Row, Snapshot, StoreError};
 use milepost_kafka_admin::{collect, shown_name};
 use milepost_model::{Offset, Timestamp};
 
-use super::running::Running;
+use super::running::RunningGroup;
 use crate::change::unread::with_others;
 use crate::log::Operation;
 use crate::{Code, Error, Remark, Remedy, Session, quote};
@@ -19,9 +19,9 @@ use crate::{Code, Error, Remark, Remedy, Session, quote};
 pub(in crate::change) struct SavedEnds {
     session: Session,
     header: Header,
-    /// What the snapshot has.
+    /// The rows that the snapshot was last to be saved with.
     saved: Vec<Row>,
-    /// Why it lacks some ends.
+    /// The error of the last save, after which the snapshot lacks some ends.
     failure: Option<Error>,
 }
 
@@ -46,23 +46,25 @@ impl SavedEnds {
         Ok(Self { session: session.clone(), header, saved: Vec::new(), failure: None })
     }
 
-    /// Makes the snapshot match these groups. Without such partitions, there is none.
-    pub(in crate::change) fn save<'a>(&mut self, groups: impl Iterator<Item = &'a Running>) {
+    /// Saves the ends of the exposed partitions of these groups. If there are none any more, it deletes the snapshot.
+    pub(in crate::change) fn save<'a>(&mut self, groups: impl Iterator<Item = &'a RunningGroup>) {
         let mut rows = Vec::new();
         for running in groups {
             rows.extend(running.exposed.iter().map(|(partition, end)| row(&running.group, partition, *end)));
         }
-        if rows != self.saved {
-            self.failure = self.replace(&rows).err();
-            // Whoever kills the command gets no warning at its end.
-            if self.saved.is_empty() && self.failure.is_none() {
-                self.session.status(&format!(
-                    "the snapshot {} has the ends of the partitions without an offset",
-                    self.header.name
-                ));
-            }
-            self.saved = rows;
+        if rows == self.saved {
+            return;
         }
+
+        self.failure = self.replace(&rows).err();
+        // Whoever kills the command gets no warning at its end, so the first save names the snapshot.
+        if self.saved.is_empty() && self.failure.is_none() {
+            self.session.status(&format!(
+                "the snapshot {} has the ends of the partitions without an offset",
+                self.header.name
+            ));
+        }
+        self.saved = rows;
     }
 
     fn replace(&self, rows: &[Row]) -> Result<(), Error> {
@@ -76,10 +78,11 @@ impl SavedEnds {
         Ok(written.map_err(|source| StoreError::Io { path, source })?)
     }
 
-    /// Warns if records have arrived in those partitions. Without a cluster, or without its answer, they may have in all.
+    /// Warns if records have arrived in exposed partitions since their ends were saved. A partition whose present end is unknown, as
+    /// without a `cluster`, counts as grown.
     pub(in crate::change) fn warn_of_arrivals<'a>(
         mut self,
-        groups: impl Iterator<Item = &'a Running> + Clone,
+        groups: impl Iterator<Item = &'a RunningGroup> + Clone,
         cluster: Option<&mut Cluster>,
     ) {
         self.save(groups.clone());
@@ -92,7 +95,8 @@ impl SavedEnds {
         let mut grown = Vec::new();
         for running in groups {
             for (partition, end) in &running.exposed {
-                if !matches!(logs.get(partition), Some(Ok(log)) if log.end.offset == *end) {
+                let is_unchanged = matches!(logs.get(partition), Some(Ok(log)) if log.end.offset == *end);
+                if !is_unchanged {
                     grown.push((format!("{} {partition}", shown_name(&running.group)), *end));
                 }
             }
@@ -104,10 +108,11 @@ impl SavedEnds {
             "{place} had no usable offset, so auto.offset.reset=latest skips the records that arrived during the pause"
         );
         if let Some(failure) = &self.failure {
-            // This is the only copy of the offsets, so it is never cut.
+            // This warning is the only copy of the offsets, so it lists all of them.
             let ends: Vec<String> = grown.iter().map(|(place, end)| format!("{place} to {end}")).collect();
             let remedy = format!("no snapshot has their offsets ({failure}), so reset {}", ends.join(", "));
-            return self.session.warn(Remark::manual(Code::RecordsArrived, message, remedy));
+            self.session.warn(Remark::manual(Code::RecordsArrived, message, remedy));
+            return;
         }
         let flags = format!("{}{} --live", self.session.snapshots_flag(), self.session.cluster_flags());
         let command = quote::command("group snapshot restore", [self.header.name.as_str()], &flags);

@@ -1,4 +1,34 @@
-//! A live move is an ordinary change with a pause around its snapshot and its write, and a watch after them (ADR 64).
+//! The live move, which changes the offsets of a Kafka group while its consumers run (ADR 64).
+//!
+//! Kafka accepts a tool's commit only for a group without members. So milepost removes the members, and joins the group first, as a
+//! *guest*. The consumers join again, but get no partitions while the guest is there. The guest commits the targets and leaves, and the
+//! consumers then fetch the new offsets. All else is an ordinary change, for which `prepared.rs` calls these steps:
+//!
+//! 1. **Find** (`running.rs`), for the plan and again after the approval. It refuses a group whose members may not survive a pause.
+//! 2. **Pause** (`pause.rs`). A removed member works on until it notices its removal, so the pause waits until all members are back.
+//! 3. **Rebase.** The group has committed while a person read the plan, so the plan gets the present offsets. The targets stay, unless
+//!    the group has passed a forward target by itself. An offset that has gone back refuses the change, which could skip more than shown.
+//! 4. **Write.** After the snapshot is saved, the guest commits.
+//! 5. **Resume.** The guest leaves. After a rewind it first stays for a moment, to catch programs that commit offsets of their own.
+//! 6. **Follow** (`watch.rs`). A consumer may still commit work from before the move, so only the next commits show whether the move holds.
+//!
+//! For example, a rewind of `orders:0` to 100, in a group with two members:
+//!
+//! ```text
+//! plan     the group is at 5000, and the plan shows 5000 -> 100
+//! pause    both members are removed, and come back without partitions
+//! rebase   the group has reached 5200 meanwhile, so the plan becomes 5200 -> 100, and the snapshot has 5200
+//! write    the guest commits 100, and reads it back
+//! resume   the offset is still 100 after 1.2 s, and the guest leaves
+//! follow   a consumer commits 300, which only reading from 100 explains: the move has held
+//! ```
+//!
+//! A commit of 5400 would have left the result open, because a consumer may have polled those records before the move.
+//! `plan/watch.rs` in `kafka-admin` has all such cases.
+//!
+//! Two special cases remain. The threads of Kafka Streams die of an empty assignment, so such a group gets no guest: the write removes
+//! its members, and commits from outside. And where a group has no usable offset, a removed consumer forgets its position, and may skip
+//! what arrives during the pause. The guest commits a start there if it can, and `ends.rs` saves the ends of the other such logs.
 
 mod ends;
 mod pause;
@@ -23,10 +53,10 @@ use crate::{Code, Error, Remark, Session};
 
 pub(super) use ends::SavedEnds;
 pub(super) use pause::{Pause, missing_members};
-pub(super) use running::Running;
+pub(super) use running::RunningGroup;
 use watch::Watches;
 
-/// All groups of a change pause together, each with a thread and connections.
+/// The most running groups in one change. They all pause together, each with its own thread and connections.
 const GROUPS_MAX: usize = 32;
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a pause outlasts a rewind. A commit in that time proves that a program keeps its own offsets; later it may have read.
@@ -35,13 +65,15 @@ const REWIND_WATCH: Duration = Duration::from_millis(1_200);
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the watch then waits for a commit that is due. Kafka Connect commits once a minute.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(70);
-/// How long it looks for a commit that would overwrite the move, where none is due: twice Kafka's `auto.commit.interval.ms`.
+/// How long the watch looks for a commit that would overwrite the move, where none is due: twice Kafka's `auto.commit.interval.ms`.
 const QUIET_WATCH: Duration = Duration::from_secs(10);
 
 type Outcomes = BTreeMap<String, Vec<Outcome>>;
 
+/// A running group during its move.
 struct Group {
-    running: Running,
+    running: RunningGroup,
+    /// `None` before and after the pause, and for Kafka Streams.
     pause: Option<Pause>,
     /// Whether a removed member may still be working.
     lacks_member: bool,
@@ -52,7 +84,7 @@ struct Group {
 pub(super) struct LiveMoves {
     session: Session,
     live: Live,
-    /// By the index of their plans.
+    /// The running groups, by the index of their plans.
     groups: BTreeMap<usize, Group>,
     /// `None` until the pause begins.
     ends: Option<SavedEnds>,
@@ -79,40 +111,43 @@ impl LiveMoves {
         self.groups.values().any(|group| group.lacks_member)
     }
 
-    /// Finds the groups that have members now.
+    /// Finds the groups that have members, and that their plans would change. It runs for the plan, and again before the pause.
     pub(super) fn find_running(
         &mut self,
         cluster: &mut Cluster,
         plans: &mut [OffsetPlan],
     ) -> Result<(), Error> {
-        let mut earlier = std::mem::take(&mut self.groups);
-        for (index, plan) in plans.iter_mut().enumerate().filter(|(_, plan)| !plan.is_noop()) {
+        let mut found_before = std::mem::take(&mut self.groups);
+        for (index, plan) in plans.iter_mut().enumerate() {
+            if plan.is_noop() {
+                continue;
+            }
             refuse_unreachable(plan)?;
+
             let facts = gather::group(cluster, &plan.group)?;
             let written = plan.written().map(|planned| planned.partition.clone()).collect();
-            let running =
-                match (Running::find(cluster, &facts, &written, self.live.begin)?, earlier.remove(&index)) {
-                    (Some(running), None) => {
-                        running.announce(&self.session, &written);
-                        running
-                    }
-                    // A consumer in a crash loop may be away just now.
-                    (Some(running), Some(_)) | (None, Some(Group { running, .. })) => running,
-                    (None, None) => continue,
-                };
-            plan.left_out.extend(plan.forgets.drain(..).map(|(partition, _)| LeftOut {
-                why: Reason::other(format!("{partition}: a live move deletes no offset; stop the consumers, or choose an offset with `milepost group reset --live`")),
-                partition,
-            }));
-            // Nobody is removed for a plan that is outdated or done.
+            let found_now = RunningGroup::find(cluster, &facts, &written, self.live.begin)?;
+            let running = match (found_now, found_before.remove(&index)) {
+                (Some(running), None) => {
+                    running.announce(&self.session, &written);
+                    running
+                }
+                (Some(running), Some(_)) => running,
+                // A consumer in a crash loop may be away just now, so the group still counts as running.
+                (None, Some(earlier)) => earlier.running,
+                (None, None) => continue,
+            };
+            leave_out_deletions(plan);
+
+            // A trial on a copy keeps the members from being removed for a plan that is outdated or has nothing left to do.
             let mut trial = plan.clone();
             rebase(cluster, &mut trial)?;
-            if !trial.is_noop() {
-                self.groups.insert(
-                    index,
-                    Group { running, pause: None, lacks_member: false, watches: Watches::default() },
-                );
+            if trial.is_noop() {
+                continue;
             }
+
+            let group = Group { running, pause: None, lacks_member: false, watches: Watches::default() };
+            self.groups.insert(index, group);
             if self.groups.len() > GROUPS_MAX {
                 return Err(Error::Failed(format!(
                     "more than {GROUPS_MAX} of these groups have members; move fewer at once"
@@ -131,6 +166,8 @@ impl LiveMoves {
     ) -> Result<(), Error> {
         self.ends = Some(SavedEnds::new(&self.session, cluster, operation)?);
         self.save_ends();
+
+        // All pauses begin before the first wait, so that the members of all groups come back during the same time.
         for group in self.groups.values_mut() {
             group.pause = Pause::begin(&self.session, cluster, &group.running, Purpose::Move)?;
         }
@@ -142,9 +179,15 @@ impl LiveMoves {
                 group.lacks_member = true;
             }
         }
-        for (index, plan) in plans.iter_mut().enumerate().filter(|(_, plan)| !plan.is_noop()) {
+
+        for (index, plan) in plans.iter_mut().enumerate() {
+            if plan.is_noop() {
+                continue;
+            }
             rebase(cluster, plan)?;
-            plan.verdicts = self.groups.contains_key(&index).then(BTreeMap::new);
+            // An empty map of verdicts marks the plan as a live move that has not been watched yet.
+            let is_running = self.groups.contains_key(&index);
+            plan.verdicts = is_running.then(BTreeMap::new);
         }
         Ok(())
     }
@@ -155,26 +198,40 @@ impl LiveMoves {
         }
     }
 
+    /// Returns who commits the plan with this index.
     pub(super) fn committer(&self, index: usize) -> Committer<'_> {
-        self.groups.get(&index).map_or(Committer::Outside, |group| {
-            group.pause.as_ref().map_or(Committer::Evicting, Pause::committer)
-        })
+        let Some(group) = self.groups.get(&index) else { return Committer::Outside };
+        match &group.pause {
+            Some(pause) => pause.committer(),
+            // Kafka Streams has no guest, so the commit itself removes the members.
+            None => Committer::Evicting,
+        }
     }
 
-    /// Ends the pauses after the write.
+    /// Ends the pauses after the write, and prepares the watch of the written partitions.
     pub(super) fn resume(&mut self, cluster: &mut Cluster, plans: &[OffsetPlan], outcomes: &Outcomes) {
-        let has_rewind =
-            self.groups.iter().any(|(index, group)| group.pause.is_some() && plans[*index].records().0 > 0);
-        let has_waited = has_rewind && !self.session.stop.is_set() && cluster.pause(REWIND_WATCH).is_ok();
+        // After a rewind the guests stay a little longer. Nobody can read in that time, so any commit in it overwrites the move.
+        let has_rewind = self.groups.iter().any(|(index, group)| {
+            let (repeated_records, _) = plans[*index].records();
+            group.pause.is_some() && repeated_records > 0
+        });
+        let mut has_waited = false;
+        if has_rewind && !self.session.stop.is_set() {
+            has_waited = cluster.pause(REWIND_WATCH).is_ok();
+        }
+
         for (index, Group { running, pause, watches, .. }) in &mut self.groups {
-            *watches = Watches::new(&plans[*index], outcomes.get(&running.group).map_or(&[], Vec::as_slice));
+            let group_outcomes = outcomes.get(&running.group).map_or(&[][..], Vec::as_slice);
+            *watches = Watches::new(&plans[*index], group_outcomes);
+            // A written partition has a usable offset, so its end need not stay saved.
             running.exposed.retain(|partition, _| !watches.covers(partition));
-            if let Some(pause) = pause.take()
-                && has_waited
-                && let Err(error) = watches.look(cluster, &running.group, Some(&pause))
-            {
+
+            let Some(pause) = pause.take() else { continue };
+            if has_waited && let Err(error) = watches.look(cluster, &running.group, Some(&pause)) {
                 self.session.note(&error.to_string());
             }
+            // The guest leaves the group here.
+            drop(pause);
         }
         self.save_ends();
     }
@@ -186,48 +243,58 @@ impl LiveMoves {
         plans: &mut [OffsetPlan],
         outcomes: &mut Outcomes,
     ) -> Result<(), Error> {
-        let is_watched = self.live.watch != Some(Duration::ZERO) && self.has(Watches::is_undecided);
-        let watched = if is_watched { self.watch(cluster) } else { Ok(()) };
+        let needs_watch = self.live.watch != Some(Duration::ZERO) && self.any_group(Watches::is_undecided);
+        let watch_result = if needs_watch { self.watch(cluster) } else { Ok(()) };
+
         for (index, Group { running, watches, lacks_member, .. }) in &self.groups {
-            let outcomes = outcomes.get_mut(&running.group).map_or(&mut [][..], Vec::as_mut_slice);
-            watches.fail_overwritten(&running.group, outcomes, watched.is_ok());
-            if is_watched && watched.is_ok() {
+            if let Some(group_outcomes) = outcomes.get_mut(&running.group) {
+                watches.fail_overwritten(&running.group, group_outcomes, watch_result.is_ok());
+            }
+            if needs_watch && watch_result.is_ok() {
                 plans[*index].verdicts = Some(watches.verdicts(*lacks_member));
                 watches.warn(&self.session, running, *lacks_member);
             }
         }
+
         if let Some(ends) = self.ends.take() {
             ends.warn_of_arrivals(self.groups.values().map(|group| &group.running), Some(cluster));
         }
-        watched.inspect_err(|_| {
+        if watch_result.is_err() {
             self.session.note("the offsets are written, but it is not known whether the move holds");
-        })
+        }
+        watch_result
     }
 
-    fn has(&self, predicate: fn(&Watches) -> bool) -> bool {
+    fn any_group(&self, predicate: fn(&Watches) -> bool) -> bool {
         self.groups.values().any(|group| predicate(&group.watches))
     }
 
+    /// Polls the groups until each written partition has a final verdict, or the time is over.
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), Error> {
-        let limit = self.live.watch.unwrap_or(COMMIT_TIMEOUT);
+        let commit_limit = self.live.watch.unwrap_or(COMMIT_TIMEOUT);
+        let quiet_limit = self.live.watch.unwrap_or(QUIET_WATCH);
         self.session.status(&format!(
             "the consumers may read again; watching for a commit, for up to {}",
-            in_words(limit)
+            in_words(commit_limit)
         ));
 
         let begun = Instant::now();
-        let mut assigned_at = None;
+        let mut assigned_at: Option<Instant> = None;
         while !self.session.stop.is_set() {
-            let watched_for = assigned_at.map(|time: Instant| time.elapsed());
+            // The time is taken before the look, so that the last look covers the whole limit.
+            let watched_for = assigned_at.map(|time| time.elapsed());
             for group in self.groups.values_mut() {
                 group.watches.look(cluster, &group.running.group, None)?;
             }
-            let needed =
-                if self.has(Watches::awaits_commit) { limit } else { self.live.watch.unwrap_or(QUIET_WATCH) };
-            if !self.has(Watches::is_undecided) || watched_for.is_some_and(|time| time >= needed) {
+
+            let limit = if self.any_group(Watches::awaits_commit) { commit_limit } else { quiet_limit };
+            let is_time_over = watched_for.is_some_and(|time| time >= limit);
+            if !self.any_group(Watches::is_undecided) || is_time_over {
                 return Ok(());
             }
-            if !self.has(Watches::has_unassigned) || begun.elapsed() >= ASSIGNMENT_TIMEOUT {
+
+            // The limit counts from when the consumers have their partitions, or have had enough time to take them.
+            if !self.any_group(Watches::has_unassigned) || begun.elapsed() >= ASSIGNMENT_TIMEOUT {
                 assigned_at.get_or_insert_with(Instant::now);
             }
             cluster.pause(POLL_INTERVAL)?;
@@ -237,9 +304,9 @@ impl LiveMoves {
 }
 
 impl Drop for LiveMoves {
-    /// A pause that is still there belongs to a change that has ended before its write.
+    /// Tells the user about pauses that are still there, which means that the change has ended before its write.
     fn drop(&mut self) {
-        let paused: Vec<&Running> =
+        let paused: Vec<&RunningGroup> =
             self.groups.values().filter(|group| group.pause.is_some()).map(|group| &group.running).collect();
         for running in &paused {
             self.session.note(&format!(
@@ -253,6 +320,17 @@ impl Drop for LiveMoves {
     }
 }
 
+/// Moves the deletions of a plan to the partitions that it leaves out, because a live move deletes no offset.
+fn leave_out_deletions(plan: &mut OffsetPlan) {
+    for (partition, _) in plan.forgets.drain(..) {
+        let why = Reason::other(format!(
+            "{partition}: a live move deletes no offset; stop the consumers, or choose an offset with `milepost group reset --live`"
+        ));
+        plan.left_out.push(LeftOut { partition, why });
+    }
+}
+
+/// Refuses a group whose real position a pause cannot change: one that is stored elsewhere, or that a non-member commits.
 fn refuse_unreachable(plan: &OffsetPlan) -> Result<(), Error> {
     let (code, what, remedy) = match (plan.elsewhere(), plan.outside) {
         (Some(elsewhere), _) => {
@@ -269,6 +347,7 @@ fn refuse_unreachable(plan: &OffsetPlan) -> Result<(), Error> {
     Err(Error::Refused(Remark::manual(code, message, remedy)))
 }
 
+/// Gives a plan the offsets that its group has now. It fails if one of them has gone back or was deleted.
 fn rebase(cluster: &mut Cluster, plan: &mut OffsetPlan) -> Result<(), Error> {
     let now = committed(cluster, &plan.group)?;
     live::rebase(plan, &now).map_err(|partition| {
@@ -279,15 +358,19 @@ fn rebase(cluster: &mut Cluster, plan: &mut OffsetPlan) -> Result<(), Error> {
     })
 }
 
-/// All committed offsets of a group, or an error.
+/// Returns all committed offsets of a group. It fails if any of them cannot be read.
 pub(super) fn committed(
     cluster: &mut Cluster,
     group: &str,
 ) -> Result<BTreeMap<TopicPartition, Committed>, Error> {
-    let commits = groups::committed(cluster, &[group], Pending::Passed)?.remove(group).transpose()?;
-    let known =
-        commits.into_iter().flatten().filter_map(|(one, committed)| Some((one, committed.transpose()?)));
-    known.map(|(one, committed)| Ok((one, committed?))).collect()
+    let answer = groups::committed(cluster, &[group], Pending::Passed)?.remove(group).transpose()?;
+    let mut offsets = BTreeMap::new();
+    for (partition, result) in answer.unwrap_or_default() {
+        if let Some(committed) = result? {
+            offsets.insert(partition, committed);
+        }
+    }
+    Ok(offsets)
 }
 
 pub(super) fn in_words(duration: Duration) -> String {

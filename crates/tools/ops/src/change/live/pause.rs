@@ -9,7 +9,7 @@ use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
 use milepost_kafka_admin::{PartitionFacts, Position, counted, gather, shown_name};
 use milepost_model::Offset;
 
-use super::running::Running;
+use super::running::RunningGroup;
 use super::{POLL_INTERVAL, committed, in_words};
 use crate::change::request::MissingMembers;
 use crate::change::unread::with_others;
@@ -18,7 +18,7 @@ use crate::{Code, Error, Remark, Remedy, Session};
 /// How long the members get to notice their removal: more than two heartbeat intervals of either protocol.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// Dropping it frees the group.
+/// A guest in a running group. Dropping the pause makes the guest leave, which frees the group.
 pub(in crate::change) struct Pause {
     session: Session,
     group: String,
@@ -27,11 +27,11 @@ pub(in crate::change) struct Pause {
 }
 
 impl Pause {
-    /// Begins to remove the members. `None` if the group cannot have a guest.
+    /// Starts the guest, which removes the members. Returns `None` if the group cannot have a guest.
     pub(in crate::change) fn begin(
         session: &Session,
         cluster: &Cluster,
-        running: &Running,
+        running: &RunningGroup,
         purpose: Purpose,
     ) -> Result<Option<Self>, Error> {
         let Some(protocol) = running.protocol.clone() else { return Ok(None) };
@@ -44,25 +44,28 @@ impl Pause {
         }))
     }
 
-    /// Waits until the members are back without partitions, because a removed member works on until it notices. Returns the
-    /// names of those that it goes on without, unless they are known to be dead.
+    /// Waits until the members are back without partitions, because a removed member works on until it notices. It also commits a
+    /// start in partitions without an offset.
+    ///
+    /// Returns the names of the members that have not come back, unless the user has declared them dead.
     pub(in crate::change) fn settle(
         &self,
         cluster: &mut Cluster,
-        running: &mut Running,
+        running: &mut RunningGroup,
         policy: MissingMembers,
     ) -> Result<Option<String>, Error> {
         self.check(cluster)?;
         self.pin(cluster, &running.pinned, &mut running.exposed)?;
-        let missing = self.follow_policy(cluster, running, policy)?;
+        let missing = self.wait_by_policy(cluster, running, policy)?;
         self.pin(cluster, &running.chosen, &mut running.exposed)?;
         Ok(missing)
     }
 
-    fn follow_policy(
+    /// Gives the members the usual time to come back. If some stay away, the policy decides whether to go on, to warn or to wait longer.
+    fn wait_by_policy(
         &self,
         cluster: &mut Cluster,
-        running: &Running,
+        running: &RunningGroup,
         policy: MissingMembers,
     ) -> Result<Option<String>, Error> {
         let limit = if let MissingMembers::WaitFor(limit) = policy { limit } else { RETURN_TIMEOUT };
@@ -95,24 +98,27 @@ impl Pause {
         }
     }
 
-    /// Names the members that are still missing at this time after the removal. `None` if none is, or the user says to go on.
+    /// Waits for the members until `limit` has passed since their removal. Returns the names of those that are still missing, or `None`
+    /// if all are back or the user says to go on.
     fn wait_for_members(
         &self,
         cluster: &mut Cluster,
-        running: &Running,
+        running: &RunningGroup,
         limit: Duration,
     ) -> Result<Option<String>, Error> {
         loop {
-            let now = self.check(cluster)?;
-            let missing = missing_members(running, &now);
-            // Some clients repeat a failed commit as soon as they have joined.
+            let description = self.check(cluster)?;
+            let missing = missing_members(running, &description);
+            // Some clients repeat a failed commit as soon as they have joined, so this waits even if all are back.
             cluster.pause(POLL_INTERVAL)?;
 
-            let is_stable = now.kind != GroupKind::Classic || now.state == "Stable";
+            // A classic group should also have finished its rebalance, but that gets no more than the usual time.
+            let is_stable = description.kind != GroupKind::Classic || description.state == "Stable";
             let waited = self.begun.elapsed();
             if missing.is_none() && (is_stable || waited >= RETURN_TIMEOUT) {
                 return Ok(None);
             }
+            // The user can cut short only a wait that is longer than usual.
             if limit > RETURN_TIMEOUT && self.session.reporter.is_told_to_go_on() {
                 return Ok(None);
             }
@@ -122,7 +128,7 @@ impl Pause {
         }
     }
 
-    /// Commits these offsets where the group still has none.
+    /// Commits these offsets where the group still has none, and takes their partitions out of `exposed`.
     fn pin(
         &self,
         cluster: &mut Cluster,
@@ -139,42 +145,45 @@ impl Pause {
         Ok(())
     }
 
-    /// Gives the group the start of each partition that it has gained, if that is empty or was created since `before`. Others are exposed.
+    /// Protects the partitions without an offset that the group has gained during a long pause.
+    ///
+    /// It commits the start of each one that is empty, or that `before`, the metadata from before the pause, does not have. For any other
+    /// partition that the group subscribes to, it notes the end of the log in `running.exposed`.
     pub(in crate::change) fn pin_new(
         &self,
         cluster: &mut Cluster,
-        running: &mut Running,
+        running: &mut RunningGroup,
         before: &Metadata,
     ) -> Result<(), Error> {
         let group = gather::group(cluster, &self.group)?;
         let now = cluster.metadata(Some(&Vec::from_iter(group.topics())))?;
-        let is_new = |one: &TopicPartition| {
-            !before.topic(&one.topic).is_some_and(|topic| {
-                now.topic(&one.topic).is_none_or(|now| now.id == topic.id)
-                    && topic.partitions.iter().any(|old| old.index == one.partition)
-            })
-        };
         let consumers = group.known().into_iter().flat_map(GroupDescription::consumers);
         let subscribed: BTreeSet<&str> =
-            consumers.flat_map(|one| one.subscribed.iter().flatten()).map(String::as_str).collect();
+            consumers.flat_map(|member| member.subscribed.iter().flatten()).map(String::as_str).collect();
+
         let mut starts = BTreeMap::new();
-        for PartitionFacts { partition, log, .. } in
-            group.partitions.iter().filter(|one| one.position == Position::Never)
-        {
-            let (Ok(log), is_read) = (log, subscribed.contains(&*partition.topic)) else { continue };
-            if is_new(partition) || (is_read && log.start.offset == log.end.offset) {
+        for PartitionFacts { partition, position, log, .. } in &group.partitions {
+            if *position != Position::Never {
+                continue;
+            }
+            let Ok(log) = log else { continue };
+            let is_subscribed = subscribed.contains(&*partition.topic);
+            let is_empty = log.start.offset == log.end.offset;
+            if is_new_partition(partition, before, &now) || (is_subscribed && is_empty) {
                 starts.insert(partition.clone(), log.start.offset);
+                // The partition counts as exposed until the commit has succeeded.
                 running.exposed.insert(partition.clone(), log.start.offset);
-            } else if is_read {
+            } else if is_subscribed {
                 running.exposed.entry(partition.clone()).or_insert(log.end.offset);
             }
         }
+
         self.commit_starts(cluster, starts.clone().into_iter())?;
         if !starts.is_empty() {
             let partitions = counted(starts.len(), "new partition");
             self.session.note(&format!("{}: committed the start of {partitions}", shown_name(&self.group)));
         }
-        running.exposed.retain(|one, _| !starts.contains_key(one));
+        running.exposed.retain(|partition, _| !starts.contains_key(partition));
         Ok(())
     }
 
@@ -184,19 +193,20 @@ impl Pause {
         starts: impl Iterator<Item = (TopicPartition, Offset)>,
     ) -> Result<(), Error> {
         let starts: BTreeMap<_, _> = starts
-            .map(|(one, offset)| (one, Committed { offset, leader_epoch: None, metadata: String::new() }))
+            .map(|(partition, offset)| {
+                (partition, Committed { offset, leader_epoch: None, metadata: String::new() })
+            })
             .collect();
         if starts.is_empty() {
             return Ok(());
         }
-        self.committer()
-            .commit(cluster, &self.group, &starts)?
-            .into_values()
-            .try_for_each(|result| result)?;
+        for result in self.committer().commit(cluster, &self.group, &starts)?.into_values() {
+            result?;
+        }
         Ok(())
     }
 
-    /// Fails if a consumer may have a partition.
+    /// Checks that the pause holds: the guest is a member, and no consumer has a partition. Returns the group's description.
     pub(in crate::change) fn check(&self, cluster: &mut Cluster) -> Result<GroupDescription, Error> {
         let failed = |why: String| {
             Error::Failed(format!("{}: cannot keep the group paused: {why}", shown_name(&self.group)))
@@ -220,14 +230,23 @@ impl Pause {
     }
 }
 
-/// Names the members that have not joined again. They return with new ids, so only their clients and hosts tell them apart.
-/// A count would not do: a deployment can add a member while a busy one is away.
-pub(in crate::change) fn missing_members(running: &Running, now: &GroupDescription) -> Option<String> {
+/// Whether a partition was created between two answers of metadata. A topic with another id was deleted and created again.
+fn is_new_partition(partition: &TopicPartition, before: &Metadata, now: &Metadata) -> bool {
+    let Some(old_topic) = before.topic(&partition.topic) else { return true };
+    let is_recreated = now.topic(&partition.topic).is_some_and(|topic| topic.id != old_topic.id);
+    is_recreated || !old_topic.partitions.iter().any(|old| old.index == partition.partition)
+}
+
+/// Names the members that have not joined again, as in "member app on 10.0.0.1 and 2 more members". Returns `None` if all are back.
+///
+/// Members return with new ids, so only their instances, clients and hosts tell them apart. A count would not do: a deployment can add
+/// a member while a busy one is away.
+pub(in crate::change) fn missing_members(running: &RunningGroup, now: &GroupDescription) -> Option<String> {
     let is_same = |old: &MemberDescription, new: &MemberDescription| {
         old.instance_id == new.instance_id && old.client_id == new.client_id && old.host == new.host
     };
     let mut missing: Vec<&MemberDescription> = running.description.members.iter().collect();
-    // A member with partitions is more likely to be the busy one.
+    // Among members that look alike, one with partitions is more likely to be the busy one. So those are sorted last, and matched last.
     missing.sort_by_key(|member| !member.assigned.is_empty());
     for member in now.consumers() {
         if let Some(index) = missing.iter().position(|old| is_same(old, member)) {

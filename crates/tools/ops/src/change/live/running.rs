@@ -14,28 +14,30 @@ use crate::{Code, Error, Remark, Remedy, Session};
 
 /// The assignor of Kafka Streams, whose threads die of an empty assignment.
 const STREAMS: &str = "stream";
-/// The clients of the others accept an empty assignment without user data.
+/// The assignors that a live move supports. Except for Kafka Streams, their clients accept an empty assignment without user data.
 const ASSIGNORS: [&str; 6] =
     ["range", "roundrobin", "sticky", "cooperative-sticky", "RoundRobinAssigner", STREAMS];
 
 /// A group with members that this user can change.
-pub(in crate::change) struct Running {
+pub(in crate::change) struct RunningGroup {
     pub(in crate::change) group: String,
     pub(in crate::change) description: GroupDescription,
-    /// `None` for Kafka Streams, which is evicted.
+    /// How a guest joins the group. It is `None` for Kafka Streams, whose members are removed without a guest.
     pub(in crate::change) protocol: Option<Protocol>,
     pub(super) topics: BTreeSet<String>,
-    /// The ends of the logs that it reads without a usable offset. A removed consumer forgets its position there.
+    /// The partitions that the group reads without a usable offset, each with the end of its log. A removed consumer forgets its
+    /// position there.
     pub(super) exposed: BTreeMap<TopicPartition, Offset>,
-    /// Those of them that the guest commits at once, because an empty log has only one position.
+    /// The exposed partitions that are empty. The guest commits their start at once, because an empty log has only one position.
     pub(super) pinned: BTreeMap<TopicPartition, Offset>,
-    /// Those for which the user has chosen the position. The guest commits them when the members are back.
+    /// The exposed partitions for which the user has chosen a position. The guest commits it when the members are back.
     pub(super) chosen: BTreeMap<TopicPartition, Offset>,
     begin: Option<Begin>,
 }
 
-impl Running {
-    /// `None` if the group has no members. `written` are the partitions that the change commits.
+impl RunningGroup {
+    /// Checks that a group can be paused, and finds its partitions without a usable offset. Returns `None` if the group has no members.
+    /// `written` has the partitions that the change commits.
     pub(in crate::change) fn find(
         cluster: &mut Cluster,
         facts: &GroupFacts,
@@ -49,7 +51,7 @@ impl Running {
         let Some(description) = facts.known().filter(|known| !known.members.is_empty()) else {
             return Ok(None);
         };
-        let protocol = protocol(cluster, facts, description)?;
+        let protocol = guest_protocol(cluster, facts, description)?;
 
         let subscribed = description.subscribed();
         let mut exposed = BTreeMap::new();
@@ -57,18 +59,26 @@ impl Running {
         let mut chosen = BTreeMap::new();
         for PartitionFacts { partition, position, log, .. } in &facts.partitions {
             let is_read = subscribed.as_ref().is_none_or(|topics| topics.contains(&*partition.topic));
-            let (start, end) = match log {
-                Ok(log) if is_read => (log.start.offset, log.end.offset),
-                Err(reason) if is_read && position.next().is_none() && !reason.is_gone() => {
+            if !is_read {
+                continue;
+            }
+            let log = match log {
+                Ok(log) => log,
+                // The group has no offset here, and without the end of the log nothing could bring back what the pause makes it skip.
+                Err(reason) if position.next().is_none() && !reason.is_gone() => {
                     return Err(reason.clone().into());
                 }
-                _ => continue,
+                Err(_) => continue,
             };
-            if position.next().is_some_and(|next| (start..=end).contains(&next)) {
+            let start = log.start.offset;
+            let end = log.end.offset;
+            let has_usable_offset = position.next().is_some_and(|next| (start..=end).contains(&next));
+            if has_usable_offset {
                 continue;
             }
             exposed.insert(partition.clone(), end);
 
+            // Only a guest commits a start, and only where neither the group nor the change has an offset.
             if position.next().is_some() || protocol.is_none() || written.contains(partition) {
                 continue;
             }
@@ -99,10 +109,12 @@ impl Running {
         }))
     }
 
+    /// Tells the user what the consumers will notice, and warns of partitions in which the pause may cost records.
     pub(in crate::change) fn announce(&self, session: &Session, written: &BTreeSet<TopicPartition>) {
         let group = shown_name(&self.group);
         session.note(&format!(
-            "{group}: milepost interrupts {}; they finish the records that they have polled, uncommitted work repeats in all partitions, and a commit or poll may fail",
+            "{group}: milepost interrupts {}; they finish the records that they have polled, uncommitted work repeats in all \
+             partitions, and a commit or poll may fail",
             counted(self.description.members.len(), "member")
         ));
         if self.protocol.is_none() {
@@ -150,7 +162,9 @@ impl Running {
     }
 }
 
-fn protocol(
+/// Chooses the protocol with which a guest joins the group. Returns `None` for Kafka Streams, and fails for a group that is paused
+/// already, or whose members may not survive a pause.
+fn guest_protocol(
     cluster: &mut Cluster,
     facts: &GroupFacts,
     description: &GroupDescription,
@@ -167,11 +181,11 @@ fn protocol(
             return Ok(Some(Protocol::Consumer));
         }
         (GroupKind::Classic, "consumer", STREAMS) => return Ok(None),
+        // A classic group names no assignor while it rebalances.
         (GroupKind::Classic, "consumer", "") => {
             match guest::common_assignor(cluster, &facts.group, &ASSIGNORS)? {
-                Some(assignor) => {
-                    return Ok((assignor != STREAMS).then(|| Protocol::Classic(assignor.to_owned())));
-                }
+                Some(STREAMS) => return Ok(None),
+                Some(assignor) => return Ok(Some(Protocol::Classic(assignor.to_owned()))),
                 None => "a rebalancing group with an unknown assignor".to_owned(),
             }
         }

@@ -11,9 +11,10 @@ use milepost_kafka_admin::{Reason, collect, counted, shown_name};
 
 use super::committed;
 use super::pause::Pause;
-use super::running::Running;
+use super::running::RunningGroup;
 use crate::{Code, Error, Remark, Session};
 
+/// The watches of the moved partitions of one group.
 #[derive(Default)]
 pub(super) struct Watches {
     partitions: BTreeMap<TopicPartition, Watch>,
@@ -43,21 +44,23 @@ impl Watches {
     }
 
     pub(super) fn is_undecided(&self) -> bool {
-        self.has(|watch| !watch.is_decided())
+        self.any_partition(|watch| !watch.is_decided())
     }
 
     pub(super) fn awaits_commit(&self) -> bool {
-        self.has_members && self.has(Watch::awaits_commit)
+        self.has_members && self.any_partition(Watch::awaits_commit)
     }
 
     pub(super) fn has_unassigned(&self) -> bool {
-        self.has(|watch| watch.verdict == Verdict::Unassigned)
+        self.any_partition(|watch| watch.verdict == Verdict::Unassigned)
     }
 
-    fn has(&self, predicate: impl Fn(&Watch) -> bool) -> bool {
+    /// Once another command has paused the group, no partition is worth waiting for.
+    fn any_partition(&self, predicate: impl Fn(&Watch) -> bool) -> bool {
         self.other_guest.is_none() && self.partitions.values().any(predicate)
     }
 
+    /// Reads the offsets and members of the group once, and updates the verdict of each partition. `pause` is our own, while it lasts.
     pub(super) fn look(
         &mut self,
         cluster: &mut Cluster,
@@ -67,13 +70,17 @@ impl Watches {
         if self.other_guest.is_some() {
             return Ok(());
         }
-        // In this order, whoever has made a commit is among the members.
+
+        // The offsets are read before the members, so that whoever has made a commit is among the members.
         let offsets = committed(cluster, group)?;
-        let (description, otherwise) = match pause {
-            Some(pause) => (pause.check(cluster)?, Readers::Paused),
-            None => (describe_one(cluster, group)?, Readers::Unknown),
+        let description = match pause {
+            Some(pause) => pause.check(cluster)?,
+            None => describe_one(cluster, group)?,
         };
-        if let (Some(guest), None) = (description.guest(), pause) {
+        // Our own guest has left, so this one belongs to another command.
+        if pause.is_none()
+            && let Some(guest) = description.guest()
+        {
             self.other_guest = Some(guest.host.clone());
             return Ok(());
         }
@@ -82,17 +89,21 @@ impl Watches {
         let undecided = self.partitions.iter().filter(|(_, watch)| !watch.is_decided());
         let logs = collect::logs(cluster, undecided.map(|(partition, _)| partition.clone()))?;
         let assigned: BTreeSet<_> = description.consumers().flat_map(|member| &member.assigned).collect();
+        let if_unassigned = if pause.is_some() { Readers::Paused } else { Readers::Unknown };
         for (partition, watch) in &mut self.partitions {
             watch.see(Look {
                 committed: offsets.get(partition).map(|committed| committed.offset),
-                readers: if assigned.contains(partition) { Readers::Assigned } else { otherwise },
+                readers: if assigned.contains(partition) { Readers::Assigned } else { if_unassigned },
                 end: logs.get(partition).and_then(|log| Some(log.as_ref().ok()?.end.offset)),
             });
         }
         Ok(())
     }
 
-    /// Fails the partitions that were overwritten. A watch that has ended early does not know whether a late commit stays.
+    /// Turns the outcome of each overwritten partition into an error.
+    ///
+    /// A consumer's next commit may still correct a late one. So a watch that has ended early (`is_complete` is false) fails only the
+    /// partitions whose verdict is final.
     pub(super) fn fail_overwritten(&self, group: &str, outcomes: &mut [Outcome], is_complete: bool) {
         for Outcome { partition, result, .. } in outcomes {
             let Some(watch) = self.partitions.get(partition) else { continue };
@@ -108,7 +119,8 @@ impl Watches {
         }
     }
 
-    /// No move has held while a removed member may be working beside the new owner of its partitions.
+    /// Returns the verdict of each partition. While a removed member may still work beside the new owner of its partitions
+    /// (`lacks_member`), no commit proves that the move has held.
     pub(super) fn verdicts(&self, lacks_member: bool) -> BTreeMap<TopicPartition, Verdict> {
         let claim = |watch: &Watch| match watch.verdict {
             Verdict::Held(offset) if lacks_member => Verdict::Passed(offset),
@@ -118,7 +130,7 @@ impl Watches {
     }
 
     /// Says what has become of the group during the watch.
-    pub(super) fn warn(&self, session: &Session, running: &Running, lacks_member: bool) {
+    pub(super) fn warn(&self, session: &Session, running: &RunningGroup, lacks_member: bool) {
         let group = shown_name(&running.group);
         if let Some(host) = &self.other_guest {
             let message = format!(
@@ -132,7 +144,7 @@ impl Watches {
             return;
         }
 
-        // A member that is still busy has its own warning.
+        // A member that is missing because it is still busy has its own warning.
         if !self.has_members && !lacks_member {
             let message = format!(
                 "{group}: the offsets were written, but the group had {} and has none, so its programs may have ended",

@@ -18,9 +18,15 @@ use crate::log::Kind;
 use crate::pipeline::{Pipeline, Poller, resolve_groups};
 use crate::{Error, Session};
 
-/// The offsets of a source, and the partitions for which it has none that can be copied.
-type Offsets = (BTreeMap<TopicPartition, Committed>, BTreeMap<TopicPartition, Reason>);
+/// The offsets of the source of a copy.
+#[derive(Default)]
+struct SourceOffsets {
+    committed: BTreeMap<TopicPartition, Committed>,
+    /// The partitions in which the source has a position that cannot be copied, each with the reason.
+    unknown: BTreeMap<TopicPartition, Reason>,
+}
 
+/// Plans `group copy`. `names` has the source and then the target.
 pub(super) fn plan(
     session: &Session,
     mut names: [String; 2],
@@ -28,6 +34,7 @@ pub(super) fn plan(
     mapping: &Mapping,
     options: &Options,
 ) -> Result<Prepared, Error> {
+    // A target that stores offsets itself, such as a connector, is no Kafka group.
     if let Some(to) = Pipeline::of(session, &names[1..])?
         && has_stored_offsets(&to.addresses[0])
     {
@@ -35,10 +42,10 @@ pub(super) fn plan(
     }
 
     options.check_for_groups()?;
-    let pipeline = Pipeline::of(session, &names)?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
-    // The name would mean a group in the cluster of the address.
+    let source_reader = Pipeline::of(session, &names)?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
+    // Beside an address, a plain name means a group in the same cluster. In a copy by record, that is probably a mistake.
     if matches!(mapping.places, Places::ByRecord(_))
-        && pipeline.is_none()
+        && source_reader.is_none()
         && from_profile.is_none()
         && is_address(&names[0]) != is_address(&names[1])
     {
@@ -47,77 +54,102 @@ pub(super) fn plan(
                 .to_owned(),
         ));
     }
-    let (elsewhere, session) =
-        &sessions(session, &mut names[usize::from(pipeline.is_some())..], from_profile)?;
+
+    // If the source is a reader in another system, only the target is a group.
+    let group_names = if source_reader.is_some() { &mut names[1..] } else { &mut names[..] };
+    let (source_session, session) = &sessions(session, group_names, from_profile)?;
     let [from, to] = names;
-    let of_reader = pipeline.as_ref().map(of_reader).transpose()?;
+    let reader_offsets = source_reader.as_ref().map(read_reader_offsets).transpose()?;
+
     let mut cluster = session.connect()?;
-    let mut other = elsewhere.as_ref().map(Session::connect).transpose()?;
-    let origin = other.as_mut().map_or(Ok(Origin::SameCluster), |other| origin(other, &mut cluster))?;
-    let source = other.as_mut().unwrap_or(&mut cluster);
-    let (mut committed, mut unknown) = of_reader.map_or_else(|| of_group(source, &from), Ok)?;
+    let mut other_cluster = source_session.as_ref().map(Session::connect).transpose()?;
+    let origin = match &mut other_cluster {
+        Some(other) => origin(other, &mut cluster)?,
+        None => Origin::SameCluster,
+    };
+    let source_cluster = other_cluster.as_mut().unwrap_or(&mut cluster);
+    let SourceOffsets { mut committed, mut unknown } = match reader_offsets {
+        Some(offsets) => offsets,
+        None => read_group_offsets(source_cluster, &from)?,
+    };
 
     TopicFilter::check_used(&options.topics, &committed.keys().chain(unknown.keys()).collect())
         .map_err(Error::Usage)?;
-    committed.retain(|one, _| options.takes(one));
-    unknown.retain(|one, _| options.takes(one));
+    committed.retain(|partition, _| options.takes(partition));
+    unknown.retain(|partition, _| options.takes(partition));
     if committed.is_empty() && unknown.is_empty() {
         return Err(Error::Failed(format!(
             "{}: the group has no committed offsets to copy",
             shown_name(&from)
         )));
     }
-    let mut groups = BTreeMap::from([(to.clone(), gather::sources(source, committed, mapping.places)?)]);
-    let map = mapping.map(groups.values())?;
+
+    let sources = gather::sources(source_cluster, committed, mapping.places)?;
+    let mut groups = BTreeMap::from([(to.clone(), sources)]);
+    let map = mapping.topic_map(groups.values())?;
     if let Places::ByRecord(limits) = mapping.places {
-        let mut source = other.map_or_else(|| cluster.another(session.stop.clone()), Ok)?;
-        by_record::locate(session, (Some(&mut source), &mut cluster), &mut groups, &map, limits)?;
+        // The search reads the source and the target together, so it needs two connections even within one cluster.
+        let mut source_cluster = match other_cluster {
+            Some(other) => other,
+            None => cluster.another(session.stop.clone())?,
+        };
+        by_record::locate(session, Some(&mut source_cluster), &mut cluster, &mut groups, &map, limits)?;
     }
-    let group = gather::group_to_write(&mut cluster, &to)?.map_err(Error::from)?;
-    let mut plan = planned(session, &mut cluster, &group, (&groups[&to], &map), mapping, origin)?;
+
+    let group = gather::group_to_write(&mut cluster, &to)??;
+    let mut plan = plan_for_target(session, &mut cluster, &group, &groups[&to], &map, mapping, origin)?;
     if let Some(plan) = &mut plan {
-        let unknown =
-            unknown.iter().map(|(one, why)| LeftOut { partition: map.apply(one), why: why.clone() });
-        plan.left_out.extend(unknown);
+        for (partition, why) in unknown {
+            plan.left_out.push(LeftOut { partition: map.apply(&partition), why });
+        }
     }
-    Ok(Prepared::new(
-        session,
-        options,
-        Kind::Copy,
-        GroupChange::new(session, cluster, plan.into_iter().collect())?,
-    ))
+    let change = GroupChange::new(session, cluster, plan.into_iter().collect())?;
+    Ok(Prepared::new(session, options, Kind::Copy, change))
 }
 
-/// The session of the source, if it has its own, and that of the target, which is the last name. Turns addresses into names of groups.
+/// Returns the session of the source, if it needs one of its own, and the session of the target.
+///
+/// `names` ends with the target. Each address in it is replaced by the name of its group. `profile` is that of the source.
 fn sessions(
     session: &Session,
     names: &mut [String],
     profile: Option<String>,
 ) -> Result<(Option<Session>, Session), Error> {
+    let are_both_addresses = matches!(&*names, [from, to] if is_address(from) && is_address(to));
+    if profile.is_none() && !are_both_addresses {
+        // Both groups are in one cluster.
+        return Ok((None, resolve_groups(session, names)?));
+    }
+
     let shares_profile = profile.is_none() && session.profile.is_some();
     let source = if profile.is_some() {
         Session { profile, bootstrap: None, client_config: None, ..session.clone() }
-    } else if matches!(&*names, [from, to] if is_address(from) && is_address(to)) {
-        session.clone()
     } else {
-        return Ok((None, resolve_groups(session, names)?));
+        session.clone()
     };
     let (from, to) = names.split_at_mut(names.len() - 1);
-    let (source, target) = (resolve_groups(&source, from)?, resolve_groups(session, to)?);
+    let source = resolve_groups(&source, from)?;
+    let target = resolve_groups(session, to)?;
     if shares_profile && source.bootstrap != target.bootstrap {
         return Err(Error::Usage(
             "the login of --profile would go to both clusters; name that of the source with --from-profile"
                 .to_owned(),
         ));
     }
-    Ok(((source.cluster_flags() != target.cluster_flags()).then_some(source), target))
+
+    if source.cluster_flags() == target.cluster_flags() {
+        return Ok((None, target));
+    }
+    Ok((Some(source), target))
 }
 
-/// Two addresses can lead to one cluster. Its id alone does not show that, because people copy ids with their settings.
+/// Finds out whether two connections lead to one cluster. They must have the same id and share a broker: the id alone is not enough,
+/// because people copy ids with their settings.
 fn origin(source: &mut Cluster, target: &mut Cluster) -> Result<Origin, Error> {
-    let (theirs, ours) = (source.metadata(Some(&[]))?, target.metadata(Some(&[]))?);
+    let theirs = source.metadata(Some(&[]))?;
+    let ours = target.metadata(Some(&[]))?;
     let shares_broker =
-        theirs.brokers.iter().any(|one| ours.brokers.iter().any(|other| one.address == other.address));
+        theirs.brokers.iter().any(|broker| ours.brokers.iter().any(|other| broker.address == other.address));
     Ok(if shares_broker && theirs.cluster_id == ours.cluster_id {
         Origin::SameCluster
     } else {
@@ -125,64 +157,68 @@ fn origin(source: &mut Cluster, target: &mut Cluster) -> Result<Origin, Error> {
     })
 }
 
-fn of_group(cluster: &mut Cluster, name: &str) -> Result<Offsets, Error> {
-    let from = gather::group(cluster, name)?;
-    match from.unknown.clone().or_else(|| from.absence()) {
-        Some(reason) => Err(reason.into()),
-        None => Ok((gather::committed(&from), gather::unknown(&from, []))),
+fn read_group_offsets(cluster: &mut Cluster, name: &str) -> Result<SourceOffsets, Error> {
+    let group = gather::group(cluster, name)?;
+    if let Some(reason) = group.unknown.clone().or_else(|| group.absence()) {
+        return Err(reason.into());
     }
+    Ok(SourceOffsets { committed: gather::committed(&group), unknown: gather::unknown(&group, []) })
 }
 
-/// The offsets of a reader in another system, whose lanes must be partitions of Kafka.
-fn of_reader(pipeline: &Pipeline) -> Result<Offsets, Error> {
-    let (session, address) = (&pipeline.session, &pipeline.addresses[0]);
+/// Reads the offsets of the pipeline's first reader, which is in another system. Its lanes must be partitions of Kafka.
+fn read_reader_offsets(pipeline: &Pipeline) -> Result<SourceOffsets, Error> {
+    let session = &pipeline.session;
+    let address = &pipeline.addresses[0];
     check_one(address)?;
-    let mut alone = pipeline.clone();
-    alone.keep(|other| other == address);
-    let poll = Poller::new(&alone)?.poll(Effort::Routine)?;
+
+    // The pipeline may also have the address of the target.
+    let mut source_only = pipeline.clone();
+    source_only.keep(|other| other == address);
+    let poll = Poller::new(&source_only)?.poll(Effort::Routine)?;
     session.fail(poll.errors())?;
-    let (mut committed, mut unknown) = Offsets::default();
+
+    let mut offsets = SourceOffsets::default();
     for (_, reader) in poll.readers() {
         if let Activity::Active(who) = &reader.activity {
             session.note(&format!("{address}: {who}, so the copy may be outdated at once"));
         }
         for lane in &reader.lanes {
-            let Some(partition) =
-                logs::partition_of(&lane.name).filter(|_| lane.start != Known::NotInThisSystem)
-            else {
-                return Err(Error::Usage(format!(
-                    "{address} has no offsets of Kafka, so they cannot be copied into a group"
-                )));
-            };
-            let is_new = !committed.contains_key(&partition) && !unknown.contains_key(&partition);
-            match (logs::offset_of(&lane.position), &lane.position) {
-                _ if !is_new => {
-                    return Err(Error::Failed(format!(
-                        "{address} has several positions for {partition}; name one reader"
+            let partition = match logs::partition_of(&lane.name) {
+                Some(partition) if lane.start != Known::NotInThisSystem => partition,
+                _ => {
+                    return Err(Error::Usage(format!(
+                        "{address} has no offsets of Kafka, so they cannot be copied into a group"
                     )));
                 }
-                (Some(offset), _) => drop(
-                    committed
-                        .insert(partition, Committed { offset, leader_epoch: None, metadata: String::new() }),
-                ),
-                (None, position) => {
-                    let why = Reason::other(format!(
-                        "{partition}: the position is {position}, not an offset; set one with group reset"
-                    ));
-                    unknown.insert(partition, why);
-                }
+            };
+            if offsets.committed.contains_key(&partition) || offsets.unknown.contains_key(&partition) {
+                return Err(Error::Failed(format!(
+                    "{address} has several positions for {partition}; name one reader"
+                )));
+            }
+
+            let position = &lane.position;
+            if let Some(offset) = logs::offset_of(position) {
+                let committed = Committed { offset, leader_epoch: None, metadata: String::new() };
+                offsets.committed.insert(partition, committed);
+            } else {
+                let why = Reason::other(format!(
+                    "{partition}: the position is {position}, not an offset; set one with group reset"
+                ));
+                offsets.unknown.insert(partition, why);
             }
         }
     }
-    Ok((committed, unknown))
+    Ok(offsets)
 }
 
-/// The plan for a group. `None` if the group is skipped.
-pub(super) fn planned(
+/// Plans the copy of these offsets into the group `to`. Returns `None` if the group has members, and the user skips such groups.
+pub(super) fn plan_for_target(
     session: &Session,
     cluster: &mut Cluster,
     to: &GroupFacts,
-    (sources, map): (&BTreeMap<TopicPartition, gather::Source>, &NameMap),
+    sources: &BTreeMap<TopicPartition, gather::Source>,
+    map: &NameMap,
     mapping: &Mapping,
     origin: Origin,
 ) -> Result<Option<OffsetPlan>, Error> {
@@ -193,7 +229,8 @@ pub(super) fn planned(
     if mapping.skip_non_empty
         && let Presence::Members { count, state } = &facts.presence
     {
-        let (group, members) = (shown_name(&to.group), counted(*count, "member"));
+        let group = shown_name(&to.group);
+        let members = counted(*count, "member");
         session.note(&format!("{group}: skipped, because it has {members} and is {state}"));
         return Ok(None);
     }
@@ -201,15 +238,15 @@ pub(super) fn planned(
 }
 
 impl Mapping {
-    /// The map of topics, checked against the topics of all groups.
-    pub(super) fn map<'a>(
+    /// Returns the map from old to new names of topics. It fails if two topics of a group get one name, or if no group uses an entry.
+    pub(super) fn topic_map<'a>(
         &self,
         groups: impl Iterator<Item = &'a BTreeMap<TopicPartition, gather::Source>>,
     ) -> Result<NameMap, Error> {
         let map = NameMap::new(&self.topics).map_err(Error::Usage)?;
         let mut all = BTreeSet::new();
         for sources in groups {
-            let topics: BTreeSet<&str> = sources.keys().map(|one| &*one.topic).collect();
+            let topics: BTreeSet<&str> = sources.keys().map(|partition| &*partition.topic).collect();
             map.check_apart(&topics).map_err(Error::Usage)?;
             all.extend(topics);
         }

@@ -11,7 +11,7 @@ use crate::log::Kind;
 use crate::pipeline::{Pipeline, Poller};
 use crate::{Error, Session, select};
 
-/// `to` has the reader that gets the offsets.
+/// Plans the copy from the reader with the address `from` to the first reader of the pipeline `to`.
 pub(super) fn plan(
     session: &Session,
     from: &str,
@@ -36,8 +36,8 @@ pub(super) fn plan(
         }
         None => session.clone(),
     };
-    let is_of_system = |from: &Pipeline| system.schemes.contains(&from.addresses[0].scheme.as_str());
-    let Some(from) = Pipeline::of(&source_session, &[from.to_owned()])?.filter(is_of_system) else {
+    let is_same_system = |from: &Pipeline| system.schemes.contains(&from.addresses[0].scheme.as_str());
+    let Some(from) = Pipeline::of(&source_session, &[from.to_owned()])?.filter(is_same_system) else {
         return Err(Error::Usage(format!(
             "{target} takes offsets only from a reader of its own system; write the source as {}",
             system.form(&target.scheme)
@@ -53,7 +53,7 @@ pub(super) fn plan(
     Ok(Prepared::new(session, options, Kind::Copy, change))
 }
 
-/// The reader of a pipeline, with the chosen lanes.
+/// Reads the source of a copy, and keeps only its chosen lanes.
 fn read_source(from: &Pipeline, options: &Options) -> Result<Reader, Error> {
     let address = &from.addresses[0];
     check_one(address)?;

@@ -5,7 +5,7 @@ use milepost_kafka_admin::plan::Deletion;
 use milepost_kafka_admin::plan::delete_offsets::{self, Choice};
 use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, gather, shown_name};
 
-use super::filtered;
+use super::filtered::{self, Wants};
 use crate::addresses::{has_stored_offsets, is_kafka};
 use crate::change::deletion::GroupDeletion;
 use crate::change::groups::GroupChange;
@@ -17,12 +17,13 @@ use crate::pipeline::{Pipeline, resolve_group};
 use crate::select::{self, Lanes, Selection};
 use crate::{Error, Session};
 
+/// Plans `group delete`. In Kafka it deletes groups, and in other systems it releases only keepers.
 pub(super) fn plan(session: &Session, selection: &Selection, options: &Options) -> Result<Prepared, Error> {
-    if let Some(mut pipeline) =
-        filtered::pipeline(session, selection)?.filter(|one| !one.addresses.iter().all(is_kafka))
+    if let Some(mut pipeline) = filtered::pipeline(session, selection)?
+        && !pipeline.addresses.iter().all(is_kafka)
     {
         if selection.has_filters() {
-            pipeline.addresses = filtered::readers(&pipeline, selection, Lanes::default(), true)?;
+            pipeline.addresses = filtered::readers(&pipeline, selection, Lanes::default(), Wants::Keepers)?;
         }
         if let Some(address) = pipeline.addresses.iter().find(|address| has_stored_offsets(address)) {
             return Err(Error::Usage(format!(
@@ -35,6 +36,7 @@ pub(super) fn plan(session: &Session, selection: &Selection, options: &Options) 
     Ok(Prepared::new(&session, options, Kind::Delete, GroupDeletion::plan(&session, &selection)?))
 }
 
+/// Plans `group delete-offsets`, for a Kafka group or for a reader that stores offsets itself, such as a connector.
 pub(super) fn plan_offsets(
     session: &Session,
     name: &str,
@@ -63,26 +65,31 @@ pub(super) fn plan_offsets(
         ));
     }
     let mut cluster = session.connect()?;
-    let group = gather::group_to_write(&mut cluster, name)?.map_err(Error::from)?;
+    let group = gather::group_to_write(&mut cluster, name)??;
     if let Some(absence) = group.absence() {
         return Err(absence.into());
     }
 
-    let plan = delete_offsets::plan(&group, choice, deletion).map_err(Error::from)?;
+    let plan = delete_offsets::plan(&group, choice, deletion)?;
     if plan.forgets.is_empty() && plan.left_out.is_empty() {
         return Err(Error::Failed(format!("{}: the group has no such committed offsets", shown_name(name))));
     }
-    TopicFilter::check_used(&options.topics, &group.partitions.iter().map(|one| &one.partition).collect())
-        .map_err(Error::Usage)?;
-    if deletion == Deletion::ByPartition && plan.forgets.iter().any(|(one, _)| is_gone(&group, one)) {
+    let partitions = group.partitions.iter().map(|facts| &facts.partition).collect();
+    TopicFilter::check_used(&options.topics, &partitions).map_err(Error::Usage)?;
+    if deletion == Deletion::ByPartition
+        && plan.forgets.iter().any(|(partition, _)| is_gone(&group, partition))
+    {
         session.note(
             "brokers usually refuse to delete offsets of topics that do not exist; if this fails, use --rebuild",
         );
     }
-    Ok(Prepared::new(session, options, Kind::DeleteOffsets, GroupChange::new(session, cluster, vec![plan])?))
+
+    let change = GroupChange::new(session, cluster, vec![plan])?;
+    Ok(Prepared::new(session, options, Kind::DeleteOffsets, change))
 }
 
+/// Whether a partition in which the group has an offset no longer exists.
 fn is_gone(group: &GroupFacts, partition: &TopicPartition) -> bool {
-    let facts = group.partitions.iter().find(|one| one.partition == *partition);
-    facts.and_then(|one| one.log.as_ref().err()).is_some_and(Reason::is_gone)
+    let facts = group.partitions.iter().find(|facts| facts.partition == *partition);
+    facts.is_some_and(|facts| facts.log.as_ref().is_err_and(Reason::is_gone))
 }

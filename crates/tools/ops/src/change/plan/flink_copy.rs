@@ -21,14 +21,14 @@ const RECENT_MS: i64 = 86_400_000;
 
 /// Whether the present state of a group is what Flink leaves.
 pub(super) fn is_possible(group: &GroupFacts) -> bool {
-    let commits = || group.partitions.iter().filter_map(|one| one.position.committed());
+    let commits = || group.partitions.iter().filter_map(|facts| facts.position.committed());
     group.known().is_some_and(GroupDescription::never_had_members)
         && commits().all(|commit| commit.metadata.is_empty())
         // The log has no epoch before its first record, so nobody commits one there.
         && commits().any(|commit| commit.leader_epoch.is_none() && commit.offset.0 > 0)
 }
 
-/// Warns about these groups, unless the log shows that a tool has just created them. The check never fails a plan.
+/// Warns about these groups, unless `__consumer_offsets` shows that a tool has just created them. Only a signal to stop is an error.
 pub(super) fn warn(session: &Session, cluster: &mut Cluster, groups: &[String]) -> Result<(), Error> {
     if groups.is_empty() {
         return Ok(());
@@ -36,7 +36,7 @@ pub(super) fn warn(session: &Session, cluster: &mut Cluster, groups: &[String]) 
     let new = match just_created(session, cluster, groups) {
         Ok(new) => new,
         Err(ClientError::Stopped) => return Err(Error::Stopped),
-        // The warning names only the evidence that does not come from the log.
+        // The warning holds without the log, because its text names only the state of the group.
         Err(_) => Vec::new(),
     };
     for group in groups.iter().filter(|group| !new.contains(group)) {
@@ -48,20 +48,17 @@ pub(super) fn warn(session: &Session, cluster: &mut Cluster, groups: &[String]) 
     Ok(())
 }
 
-/// The same for groups of which nothing is known yet.
+/// Reads these groups, and warns about those that may be copies of the positions of Flink jobs.
 pub(super) fn check(session: &Session, cluster: &mut Cluster, names: &[&str]) -> Result<(), Error> {
     let mut possible = Vec::new();
-    for part in names.chunks(collect::GROUPS_AT_ONCE) {
-        possible.extend(
-            collect::groups(cluster, part, Detail::Members)?
-                .into_iter()
-                .filter(is_possible)
-                .map(|group| group.group),
-        );
+    for chunk in names.chunks(collect::GROUPS_AT_ONCE) {
+        let groups = collect::groups(cluster, chunk, Detail::Members)?;
+        possible.extend(groups.into_iter().filter(is_possible).map(|group| group.group));
     }
     warn(session, cluster, &possible)
 }
 
+/// Returns the groups that a tool has just created: they have only a few commits in each partition, and a recent one among them.
 fn just_created(
     session: &Session,
     cluster: &mut Cluster,
@@ -72,9 +69,9 @@ fn just_created(
     checkup.note(&history.ledger, &history.whole);
     let now = clock::now();
     let is_new = |group: &milepost_doctor::GroupFacts| {
-        let commits = || group.partitions.iter().filter_map(|one| one.commits);
-        commits().all(|one| one.commits < COMMITS_MIN)
-            && commits().any(|one| now.0.saturating_sub(one.last.0) < RECENT_MS)
+        let commits = || group.partitions.iter().filter_map(|partition| partition.commits);
+        commits().all(|facts| facts.commits < COMMITS_MIN)
+            && commits().any(|facts| now.0.saturating_sub(facts.last.0) < RECENT_MS)
     };
     Ok(checkup.facts.groups.into_iter().filter(is_new).map(|group| group.group).collect())
 }

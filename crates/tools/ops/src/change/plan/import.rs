@@ -10,7 +10,7 @@ use milepost_kafka_admin::gather::{self, Origin, Places, Source};
 use milepost_kafka_admin::{NameMap, TopicFilter, shown_name};
 
 use super::by_record;
-use super::copy::planned;
+use super::copy::plan_for_target;
 use crate::change::groups::GroupChange;
 use crate::change::{Import, Options, Prepared};
 use crate::log::Kind;
@@ -19,49 +19,58 @@ use crate::{Error, Session};
 type Sources = BTreeMap<TopicPartition, Source>;
 
 pub(super) fn plan(session: &Session, import: Import, options: &Options) -> Result<Prepared, Error> {
-    let theirs = match &import.file {
-        OffsetFile::Snapshot(snapshot) => Some(snapshot.header.cluster_id.clone()),
+    // Only a snapshot says where its offsets come from, and even its cluster may have had no id.
+    let is_snapshot = matches!(import.file, OffsetFile::Snapshot(_));
+    let saved_cluster_id = match &import.file {
+        OffsetFile::Snapshot(snapshot) => snapshot.header.cluster_id.clone(),
         OffsetFile::Rows(_) => None,
     };
-    let mut groups = chosen(by_group(import.file, import.group.as_deref())?, &import.groups, options)?;
-    let topics = import.mapping.map(groups.values())?;
+    let groups = by_group(import.file, import.group.as_deref())?;
+    let mut groups = filter_and_rename(groups, &import.groups, options)?;
+    let topics = import.mapping.topic_map(groups.values())?;
+
     let mut cluster = session.connect()?;
-    let ours = cluster.metadata(Some(&[]))?.cluster_id;
-    let origin = match theirs {
-        Some(theirs) if theirs == ours => Origin::SameCluster,
-        Some(_) => Origin::Elsewhere,
-        None => Origin::Unnamed,
+    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+    let origin = if !is_snapshot {
+        Origin::Unnamed
+    } else if saved_cluster_id == cluster_id {
+        Origin::SameCluster
+    } else {
+        Origin::Elsewhere
     };
     if let Places::ByRecord(limits) = import.mapping.places {
-        by_record::locate(session, (None, &mut cluster), &mut groups, &topics, limits)?;
+        by_record::locate(session, None, &mut cluster, &mut groups, &topics, limits)?;
     }
+
     let mut plans = Vec::new();
     for (group, sources) in &groups {
-        let to = gather::group_to_write(&mut cluster, group)?.map_err(Error::from)?;
-        plans.extend(planned(session, &mut cluster, &to, (sources, &topics), &import.mapping, origin)?);
+        let to = gather::group_to_write(&mut cluster, group)??;
+        plans.extend(plan_for_target(session, &mut cluster, &to, sources, &topics, &import.mapping, origin)?);
     }
     if plans.is_empty() {
         return Err(Error::Failed("the file contains no offsets to import".to_owned()));
     }
-    Ok(Prepared::new(session, options, Kind::Import, GroupChange::new(session, cluster, plans)?))
+    let change = GroupChange::new(session, cluster, plans)?;
+    Ok(Prepared::new(session, options, Kind::Import, change))
 }
 
-/// The offsets to write, by target group.
-fn chosen(
+/// Keeps the offsets of the chosen partitions, and gives the groups their new names.
+fn filter_and_rename(
     mut groups: BTreeMap<String, Sources>,
     renamed: &[(String, String)],
     options: &Options,
 ) -> Result<BTreeMap<String, Sources>, Error> {
     if groups.is_empty() {
-        // The caller reports that. A filter or a map that matches nothing is not the cause.
+        // The caller reports an empty file. The checks below would blame a filter or a map instead.
         return Ok(groups);
     }
     TopicFilter::check_used(&options.topics, &groups.values().flat_map(BTreeMap::keys).collect())
         .map_err(Error::Usage)?;
     for sources in groups.values_mut() {
-        sources.retain(|one, _| options.takes(one));
+        sources.retain(|partition, _| options.takes(partition));
     }
     groups.retain(|_, sources| !sources.is_empty());
+
     let map = NameMap::new(renamed).map_err(Error::Usage)?;
     let names: BTreeSet<&str> = groups.keys().map(String::as_str).collect();
     map.check_used(&names).map_err(Error::Usage)?;
@@ -69,12 +78,13 @@ fn chosen(
     Ok(groups.into_iter().map(|(group, sources)| (map.name(&group).into_owned(), sources)).collect())
 }
 
-fn by_group(file: OffsetFile, unnamed: Option<&str>) -> Result<BTreeMap<String, Sources>, Error> {
+/// Sorts the offsets of a file by group. `default_group` is the value of `--group`, for a file that names no groups.
+fn by_group(file: OffsetFile, default_group: Option<&str>) -> Result<BTreeMap<String, Sources>, Error> {
     let names_groups = match &file {
         OffsetFile::Snapshot(_) => true,
         OffsetFile::Rows(Rows { rows, .. }) => rows.iter().any(|row| row.group.is_some()),
     };
-    if let (true, Some(group)) = (names_groups, unnamed) {
+    if names_groups && let Some(group) = default_group {
         return Err(Error::Usage(format!(
             "the file names its groups, so --group cannot be used; use --map-group OLD={}",
             shown_name(group)
@@ -94,7 +104,7 @@ fn by_group(file: OffsetFile, unnamed: Option<&str>) -> Result<BTreeMap<String, 
         }
         OffsetFile::Rows(Rows { rows, .. }) => {
             for row in rows {
-                let group = row.group.or_else(|| unnamed.map(str::to_owned)).ok_or_else(|| {
+                let group = row.group.or_else(|| default_group.map(str::to_owned)).ok_or_else(|| {
                     Error::Usage("the file does not name the group; specify it with --group".to_owned())
                 })?;
                 let committed = Committed { offset: row.offset, leader_epoch: None, metadata: String::new() };

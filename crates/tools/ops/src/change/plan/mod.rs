@@ -30,7 +30,7 @@ use crate::change::{MissingMembers, Options, Prepared, Request, Reset};
 use crate::log::{self, Kind};
 use crate::{Code, Error, Remark, Remedy, Session, clock, pattern, quote, settings};
 
-/// Plans a change. It changes nothing. Without a plan, the session gets the notes and warnings.
+/// Plans a change, without changing anything. The plan keeps the notes and warnings. If planning fails, the session gets them.
 pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
     let (session, collector) = Collector::wrap(session);
     let prepared = plan_with_warnings(&session, request, options).inspect_err(|_| collector.flush())?;
@@ -53,11 +53,13 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
     warn_of_mistakes(session, &request);
     let skip_remedy = skip_remedy(&request);
 
-    let mut prepared = of_request(session, request, &options)?;
+    let mut prepared = plan_by_kind(session, request, &options)?;
     if let Some(live) = options.live {
         prepared.steps.allow_live(live)?;
     }
-    if let Some((remedy, unread)) = skip_remedy.zip(prepared.unread()) {
+    if let Some(remedy) = skip_remedy
+        && let Some(unread) = prepared.unread()
+    {
         let message = format!("the move SKIPS {} in {}", unread.amount, unread.place);
         session.warn(Remark::new(Code::SkipsRecords, message, remedy));
     }
@@ -77,7 +79,7 @@ fn warn_of_mistakes(session: &Session, request: &Request) {
         session.warn(Remark::new(Code::ShellPattern, message, Remedy::Match(meant)));
     }
 
-    // The connection reports settings that cannot be read.
+    // Settings that cannot be read are ignored here, because the connection reports them.
     let near_misses = session
         .client_settings()
         .and_then(|settings| settings::near_misses(settings, session.bootstrap.is_some()));
@@ -86,7 +88,8 @@ fn warn_of_mistakes(session: &Session, request: &Request) {
     }
 }
 
-/// What to do if the plan passes unread records. `None` if that is what the request says, or if its plan has warnings of its own.
+/// Returns the remedy for the warning that a plan passes unread records. Returns `None` if the request needs no such warning, because it
+/// asks for the skip, or because its plan has warnings of its own.
 fn skip_remedy(request: &Request) -> Option<Remedy> {
     match request {
         Request::Reset(reset) if matches!(Target::parse(&reset.target, clock::now()), Ok(Target::Latest)) => {
@@ -101,7 +104,7 @@ fn skip_remedy(request: &Request) -> Option<Remedy> {
     }
 }
 
-fn of_request(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
+fn plan_by_kind(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
     match request {
         Request::Reset(reset) => reset::plan(session, &reset, options),
         Request::Create { group, target } => reset::plan_create(session, &group, &target, options),
@@ -133,27 +136,22 @@ fn of_request(session: &Session, request: Request, options: &Options) -> Result<
         Request::RestoreExpired(group) => undo::plan_undelete(session, &group, Unchanged::Renewed, options),
         Request::Protect(protect) => {
             check_new_name(&protect.group)?;
-            Ok(Prepared::new(session, options, Kind::Protect, ProtectionChange::plan(session, &protect)?))
+            let change = ProtectionChange::plan(session, &protect)?;
+            Ok(Prepared::new(session, options, Kind::Protect, change))
         }
         Request::Skip { name, offset } => skip::plan(session, &name, offset.as_deref(), options),
-        Request::Replay { group, event, without_bad_record } => Ok(Prepared::new(
-            session,
-            options,
-            Kind::Replay,
-            Replay::plan(session, &group, event, without_bad_record, options)?,
-        )),
-        Request::Pause { group, duration } => Ok(Prepared::new(
-            session,
-            options,
-            Kind::Pause,
-            MembersChange::plan_pause(session, &group, duration)?,
-        )),
-        Request::RemoveMembers { group, members } => Ok(Prepared::new(
-            session,
-            options,
-            Kind::RemoveMembers,
-            MembersChange::plan_removal(session, &group, &members)?,
-        )),
+        Request::Replay { group, event, without_bad_record } => {
+            let change = Replay::plan(session, &group, event, without_bad_record, options)?;
+            Ok(Prepared::new(session, options, Kind::Replay, change))
+        }
+        Request::Pause { group, duration } => {
+            let change = MembersChange::plan_pause(session, &group, duration)?;
+            Ok(Prepared::new(session, options, Kind::Pause, change))
+        }
+        Request::RemoveMembers { group, members } => {
+            let change = MembersChange::plan_removal(session, &group, &members)?;
+            Ok(Prepared::new(session, options, Kind::RemoveMembers, change))
+        }
         Request::Delete(selection) => delete::plan(session, &selection, options),
     }
 }

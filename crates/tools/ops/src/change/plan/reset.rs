@@ -7,7 +7,8 @@ use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_kafka_admin::plan::{OffsetPlan, Unchanged, create};
 use milepost_kafka_admin::{Cause, Target, TopicFilter, few, gather};
 
-use super::{check_new_name, filtered, flink_copy};
+use super::filtered::{self, Wants};
+use super::{check_new_name, flink_copy};
 use crate::addresses::{is_address, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
@@ -20,48 +21,51 @@ use crate::targets::groups::{Wanted, had_no_offsets, too_late};
 use crate::targets::offsets::Source;
 use crate::{Error, Session, clock, targets};
 
+/// Plans `group reset`: as a move of readers if addresses have chosen them, and otherwise as a change of Kafka groups.
 pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Result<Prepared, Error> {
+    // The target is the last argument. If that is an address, the user has forgotten the target.
     let operands = [&reset.selection.names[..], std::slice::from_ref(&reset.target)].concat();
     if is_address(&reset.target) && Pipeline::of(session, &operands)?.is_some() {
         return Err(Error::Usage(
             "no target after the address: add where the reader continues, such as earliest".to_owned(),
         ));
     }
-    // With a target that only Kafka has, a `kafka://` address has the document of a name.
+
     let target = Target::parse(&reset.target, clock::now());
-    let is_kafkas = matches!(target, Ok(Target::Position(_) | Target::Group(_) | Target::File(_)));
-    match filtered::pipeline(session, &reset.selection)? {
-        Some(pipeline) if !is_kafkas || !pipeline.addresses.iter().all(is_kafka) => {
-            Ok(Prepared::new(session, options, Kind::Reset, of_readers(&pipeline, reset, options)?))
-        }
-        _ => {
-            options.check_for_groups()?;
-            let target = target?;
-            let (session, selection) = reset.selection.resolve_groups(session)?;
-            Ok(Prepared::new(
-                &session,
-                options,
-                Kind::Reset,
-                of_groups(&session, &selection, &target, reset, options)?,
-            ))
+    let is_kafka_only = matches!(target, Ok(Target::Position(_) | Target::Group(_) | Target::File(_)));
+    if let Some(pipeline) = filtered::pipeline(session, &reset.selection)? {
+        // With a target that only Kafka has, `kafka://` addresses are planned and shown like names of groups.
+        let is_like_names = is_kafka_only && pipeline.addresses.iter().all(is_kafka);
+        if !is_like_names {
+            let change = plan_for_readers(&pipeline, reset, options)?;
+            return Ok(Prepared::new(session, options, Kind::Reset, change));
         }
     }
+
+    options.check_for_groups()?;
+    let target = target?;
+    let (session, selection) = reset.selection.resolve_groups(session)?;
+    let change = plan_for_groups(&session, &selection, &target, reset, options)?;
+    Ok(Prepared::new(&session, options, Kind::Reset, change))
 }
 
-fn of_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Result<ReaderChange, Error> {
+/// Plans the reset of readers that were chosen by address.
+fn plan_for_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Result<ReaderChange, Error> {
     select::refuse(&[
         ("--keep-metadata", reset.metadata == Metadata::Kept),
         ("--renew", reset.unchanged == Unchanged::Renewed),
     ])?;
     let (addresses, choice) = if reset.selection.has_filters() {
-        (filtered::readers(pipeline, &reset.selection, options.lanes(), false)?, Choice::Filtered)
+        (filtered::readers(pipeline, &reset.selection, options.lanes(), Wants::Readers)?, Choice::Filtered)
     } else {
         (pipeline.addresses.clone(), Choice::Named)
     };
-    let (mut wanted, mut skipped) = (Vec::new(), Vec::new());
-    for (target, address) in
-        targets::readers::of(pipeline, &reset.target, &addresses)?.into_iter().zip(addresses)
-    {
+
+    // A target that does not fit a reader is an error only if the user has named that reader.
+    let targets = targets::readers::resolve(pipeline, &reset.target, &addresses)?;
+    let mut wanted = Vec::new();
+    let mut skipped = Vec::new();
+    for (target, address) in targets.into_iter().zip(addresses) {
         match target {
             Ok(target) => wanted.push((address, target)),
             Err(problem) if choice == Choice::Filtered => skipped.push(format!("skipped: {problem}")),
@@ -72,9 +76,11 @@ fn of_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Result<R
     if wanted.is_empty() {
         return Err(Error::Failed("no reader to move".to_owned()));
     }
+
     let mut change = ReaderChange::plan(pipeline, options, wanted, choice)?;
     let is_latest = matches!(Target::parse(&reset.target, clock::now()), Ok(Target::Latest));
     for groups in change.clusters.values_mut() {
+        // Whoever asks for the end of the log means to pass all records, and needs no warning of it.
         if !is_latest {
             groups.report(group_warnings::late_first_offsets);
         }
@@ -84,7 +90,8 @@ fn of_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Result<R
     Ok(change)
 }
 
-fn of_groups(
+/// Plans the reset of Kafka groups that were chosen by name or by filters.
+fn plan_for_groups(
     session: &Session,
     selection: &Selection,
     target: &Target,
@@ -104,57 +111,64 @@ fn of_groups(
                 .to_owned(),
         ));
     }
+
     let mut cluster = session.connect()?;
-    let (names, refused) = selection.names(session, &mut cluster)?;
+    let (names, unlisted) = selection.names(session, &mut cluster)?;
     let source = Source::of(session, &mut cluster, target, &names)?;
-    if let (Some(source), false) = (&source, selection.is_one_name()) {
+    if let Some(source) = &source
+        && !selection.is_one_name()
+    {
         source.check_for_many()?;
     }
     let wanted = Wanted { session, target, source: source.as_ref(), topics: &options.topics };
 
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let mut planned = Planned::default();
-    for part in names.chunks(GROUPS_AT_ONCE) {
-        for group in collect::groups(&mut cluster, part, Detail::Members)? {
+    for chunk in names.chunks(GROUPS_AT_ONCE) {
+        for group in collect::groups(&mut cluster, chunk, Detail::Members)? {
             let mut scope = if selection.is_by_name() { wanted.named() } else { wanted.known_to(&group) };
             scope.takes_share = selection.is_by_name();
             planned.used.extend(scope.topics.iter().map(|filter| filter.topic.clone()));
-            match scope.plan(&mut cluster, &group, reset.metadata)? {
-                Ok((mut plan, late)) => {
-                    plan.unchanged = reset.unchanged;
-                    if options.only_back {
-                        planned.ahead_count += plan.keep_only_moves_back();
-                    }
-                    planned.late.extend(late);
-                    planned.uncommitted.extend(scope.uncommitted(&group));
-                    if !plan.is_noop() && flink_copy::is_possible(&group) {
-                        planned.like_flinks.push(group.group.clone());
-                    }
-                    planned.plans.push(plan);
-                }
-                // An error for a named group ends the command. Groups that filters select may be unsuitable, and are
-                // skipped.
+
+            let (mut plan, late) = match scope.plan(&mut cluster, &group, reset.metadata)? {
+                Ok(plan_and_note) => plan_and_note,
+                // An error for a named group ends the command. Groups that filters select may be unsuitable, and are skipped.
                 Err(why) if selection.is_by_name() || why.cause != Cause::Other => return Err(why.into()),
                 Err(why) => {
                     planned.left_alone.entry(scope.left_alone(&group, why)).or_default().push(group.group);
+                    continue;
                 }
+            };
+
+            plan.unchanged = reset.unchanged;
+            if options.only_back {
+                planned.ahead_count += plan.keep_only_moves_back();
             }
+            planned.late.extend(late);
+            planned.uncommitted.extend(scope.uncommitted(&group));
+            if !plan.is_noop() && flink_copy::is_possible(&group) {
+                planned.possible_flink_copies.push(group.group.clone());
+            }
+            planned.plans.push(plan);
         }
     }
+
     if !names.is_empty() {
         planned.check_used(&options.topics)?;
     }
     planned.report(session);
-    flink_copy::warn(session, &mut cluster, &planned.like_flinks)?;
+    flink_copy::warn(session, &mut cluster, &planned.possible_flink_copies)?;
     if planned.plans.is_empty() {
-        session.fail(refused)?;
+        // A broker that did not list its groups is the better explanation.
+        session.fail(unlisted)?;
         return Err(Error::Failed("no group to move".to_owned()));
     }
+
     let mut change = GroupChange::new(session, cluster, planned.plans)?;
     if *target != Target::Latest {
         change.report(group_warnings::late_first_offsets);
     }
-    change.unlisted = refused;
+    change.unlisted = unlisted;
     Ok(change)
 }
 
@@ -170,10 +184,10 @@ struct Planned {
     late: Vec<String>,
     /// Messages about partitions that `--all-topics` does not move.
     uncommitted: Vec<String>,
-    /// The partitions that stay, because the target is ahead of them.
+    /// The number of partitions that stay, because the target is ahead of them and the reset may only go back.
     ahead_count: usize,
     /// Groups that may be copies of the positions of Flink jobs.
-    like_flinks: Vec<String>,
+    possible_flink_copies: Vec<String>,
 }
 
 impl Planned {
@@ -200,6 +214,7 @@ impl Planned {
     }
 }
 
+/// Plans `group create`, which gives a group that does not exist its first offsets.
 pub(super) fn plan_create(
     session: &Session,
     name: &str,
@@ -209,22 +224,25 @@ pub(super) fn plan_create(
     let (session, name) = &resolve_group(session, name)?;
     check_new_name(name)?;
     let target = Target::parse(target, clock::now())?;
-    let is_said =
+    let names_partitions =
         matches!(target, Target::Position(_) | Target::Group(_) | Target::File(_) | Target::Snapshot(_));
-    if options.topics.is_empty() && !is_said {
+    if options.topics.is_empty() && !names_partitions {
         return Err(Error::Usage("specify the topics with --topic".to_owned()));
     }
+
     let mut cluster = session.connect()?;
     let group = gather::group(&mut cluster, name)?;
     let source = Source::of(session, &mut cluster, &target, std::slice::from_ref(name))?;
     let wanted = Wanted { session, target: &target, source: source.as_ref(), topics: &options.topics };
-    let (facts, destination) = wanted.named().facts(&mut cluster, &group)?.map_err(Error::from)?;
+    let (facts, destination) = wanted.named().facts(&mut cluster, &group)??;
     if let Some(late) = too_late(&group.group, &destination) {
         session.note(&late);
     }
-    let plan = create::plan(&facts, &destination).map_err(Error::from)?;
+
+    let plan = create::plan(&facts, &destination)?;
     if plan.meant().is_empty() && matches!(target, Target::Position(_)) {
         return Err(had_no_offsets(&group.group).into());
     }
-    Ok(Prepared::new(session, options, Kind::Create, GroupChange::new(session, cluster, vec![plan])?))
+    let change = GroupChange::new(session, cluster, vec![plan])?;
+    Ok(Prepared::new(session, options, Kind::Create, change))
 }

@@ -18,6 +18,7 @@ use crate::log::{self, Kind};
 use crate::pipeline::Pipeline;
 use crate::{Error, Session, snapshots};
 
+/// Plans the restore of the snapshot `name`: for the groups and readers in `names`, or for all that it has.
 pub(super) fn plan(
     session: &Session,
     name: &str,
@@ -27,56 +28,79 @@ pub(super) fn plan(
     let snapshot = session.store()?.load(name)?;
     let has_addresses = names.iter().any(|name| is_address(name)) && Pipeline::of(session, names)?.is_some();
     if snapshot.readers.is_empty() && !has_addresses {
-        return prepared(session, name, options, of_groups(session, &snapshot, names, options)?);
+        let change = plan_for_groups(session, &snapshot, names, options)?;
+        return into_prepared(session, name, options, change);
     }
-    let names = &with_cluster(session, &snapshot, names)?;
+
+    let names = &with_named_brokers(session, &snapshot, names)?;
     let addresses = names.iter().filter(|name| is_address(name)).map(|name| addresses::parse(name));
     let named = Pipeline::with(session, addresses.collect::<Result<_, _>>()?)?;
+
+    // A `kafka://` address may mean a group that was saved by name, or under another host. A reader saved at that very address wins.
     let mut converted = snapshots::as_readers(&named, &snapshot, &named.addresses)?;
     let mut saved = snapshot.readers;
-    saved.iter().for_each(|one| drop(converted.remove(&one.address.key())));
+    for reader in &saved {
+        converted.remove(&reader.address.key());
+    }
     saved.extend(converted.into_values());
+
     let wanted = chosen_readers(saved, names)?;
     let pipeline = Pipeline::with(session, wanted.iter().map(|(address, _)| address.clone()).collect())?;
-    prepared(session, name, options, ReaderChange::plan(&pipeline, options, wanted, Choice::InSnapshot)?)
+    let change = ReaderChange::plan(&pipeline, options, wanted, Choice::InSnapshot)?;
+    into_prepared(session, name, options, change)
 }
 
-/// Beside brokers that the request names, the name of a saved group means the group there, and not at the saved address.
-fn with_cluster(session: &Session, snapshot: &Snapshot, names: &[String]) -> Result<Vec<String>, Error> {
+/// Turns the names of saved Kafka groups into addresses at the brokers that the request names, if it names any. Such a name means the
+/// group at those brokers, and not the one at the saved address.
+fn with_named_brokers(
+    session: &Session,
+    snapshot: &Snapshot,
+    names: &[String],
+) -> Result<Vec<String>, Error> {
     let Some(brokers) = session.bootstrap.as_deref().filter(|text| !is_other_system(text)) else {
         return Ok(names.to_vec());
     };
     let cluster = addresses::of_brokers(brokers)?;
-    let groups: BTreeSet<&str> =
-        snapshot.readers.iter().filter(|one| is_kafka(&one.address)).map(|one| one.address.name()).collect();
-    let whole = |name: &String| {
+    let groups: BTreeSet<&str> = snapshot
+        .readers
+        .iter()
+        .filter(|saved| is_kafka(&saved.address))
+        .map(|saved| saved.address.name())
+        .collect();
+    let qualified = |name: &String| {
         if groups.contains(name.as_str()) { cluster.with_path([name]).to_string() } else { name.clone() }
     };
-    Ok(names.iter().map(whole).collect())
+    Ok(names.iter().map(qualified).collect())
 }
 
+/// Plans the restore of one group in the session's cluster from the snapshot `name`.
 pub(super) fn plan_group(
     session: &Session,
     name: &str,
     group: String,
     options: &Options,
 ) -> Result<Prepared, Error> {
-    prepared(session, name, options, of_groups(session, &session.store()?.load(name)?, &[group], options)?)
+    let snapshot = session.store()?.load(name)?;
+    let change = plan_for_groups(session, &snapshot, &[group], options)?;
+    into_prepared(session, name, options, change)
 }
 
-/// The restore of an operation's snapshot takes that operation back.
-fn prepared(
+/// Wraps the steps of a restore. If an operation has saved the snapshot `name`, the restore is logged as its undo.
+fn into_prepared(
     session: &Session,
     name: &str,
     options: &Options,
     steps: impl Steps + 'static,
 ) -> Result<Prepared, Error> {
     let mut prepared = Prepared::new(session, options, Kind::Restore, steps);
-    prepared.undoes = log::has(&session.store()?, name).then(|| name.to_owned());
+    if log::has(&session.store()?, name) {
+        prepared.undoes = Some(name.to_owned());
+    }
     Ok(prepared)
 }
 
-pub(super) fn of_groups(
+/// Plans the restore of the named Kafka groups of a snapshot, or of all its groups.
+pub(super) fn plan_for_groups(
     session: &Session,
     snapshot: &Snapshot,
     names: &[String],
@@ -85,22 +109,27 @@ pub(super) fn of_groups(
     options.check_for_groups()?;
     let mut cluster = session.connect()?;
     let snapshot = snapshots::as_groups(&mut cluster, snapshot)?;
-    let groups = chosen(&snapshot, names, options)?;
-    let (whole, mut ids) = (snapshot.whole_groups(), snapshot.topic_ids());
-    let kinds: BTreeMap<&str, bool> = snapshot
+    let groups = chosen_offsets(&snapshot, names, options)?;
+    let whole_groups = snapshot.whole_groups();
+    let mut topic_ids = snapshot.topic_ids();
+    // For each group whose kind was saved: whether it was a share group.
+    let was_share: BTreeMap<&str, bool> = snapshot
         .rows
         .iter()
         .filter(|row| row.kind.is_some())
         .map(|row| (row.group.as_str(), row.is_share()))
         .collect();
-    // The restore of a share group discards its acknowledgements, also where its start offsets stay.
+
+    // The restore of a share group discards its acknowledgements, also where its start offsets stay. So the user must clearly mean it:
+    // by naming groups, with a snapshot that has only share groups, or with the snapshot of an operation.
     let takes_shares = !names.is_empty()
-        || groups.keys().all(|group| kinds.get(group) == Some(&true))
+        || groups.keys().all(|group| was_share.get(group) == Some(&true))
         || log::has(&session.store()?, &snapshot.header.name);
+
     let mut plans = Vec::new();
     for (group, mut partitions) in groups {
         let now = gather::group(&mut cluster, group)?;
-        let is_share = kinds.get(group).copied().unwrap_or_else(|| now.is_share());
+        let is_share = was_share.get(group).copied().unwrap_or_else(|| now.is_share());
         if is_share && !takes_shares && !partitions.is_empty() {
             session.note(&format!(
                 "{}: left out, because it is a share group; name it to restore it",
@@ -108,29 +137,28 @@ pub(super) fn of_groups(
             ));
             continue;
         }
-        match obstacle(&now, is_share, !partitions.is_empty()) {
-            None => {}
-            // Such a group had no offsets in the snapshot either, and must not prevent restoring the others.
-            Some(reason) if partitions.is_empty() && names.is_empty() => {
+        if let Some(reason) = obstacle(&now, is_share, !partitions.is_empty()) {
+            // A group that nobody has named, and that has no offsets in the snapshot, must not prevent restoring the others.
+            if partitions.is_empty() && names.is_empty() {
                 session.note(&reason.message);
                 continue;
             }
-            Some(reason) => return Err(reason.into()),
+            return Err(reason.into());
         }
         if let Some(reason) = &now.unknown {
             return Err(reason.clone().into());
         }
-        if whole.contains(group) {
-            // The snapshot has the whole group, so there was no offset for any other partition.
-            let later = now
-                .partitions
-                .iter()
-                .filter(|one| one.position != Position::Never && options.takes(&one.partition));
-            for one in later {
-                partitions.entry(one.partition.clone()).or_insert(None);
+
+        // If the snapshot has the whole group, there was no offset in any other partition. The restore deletes those added since.
+        if whole_groups.contains(group) {
+            for facts in &now.partitions {
+                if facts.position != Position::Never && options.takes(&facts.partition) {
+                    partitions.entry(facts.partition.clone()).or_insert(None);
+                }
             }
         }
-        let ids = ids.remove(group).unwrap_or_default();
+
+        let ids = topic_ids.remove(group).unwrap_or_default();
         let facts = gather::restore(&mut cluster, &now, partitions, &ids)?;
         let mut plan = restore::plan(&facts);
         if is_share {
@@ -138,30 +166,40 @@ pub(super) fn of_groups(
         }
         plans.push(plan);
     }
+
     let touched: Vec<TopicPartition> = plans.iter().flat_map(OffsetPlan::meant).collect();
     TopicFilter::check_used(&options.topics, &touched.iter().collect()).map_err(Error::Usage)?;
     GroupChange::new(session, cluster, plans)
 }
 
-/// Why the saved offsets do not fit the kind of the group.
+/// Returns why the saved offsets do not fit the group as it is `now`. `is_share` says whether they are those of a share group.
 fn obstacle(now: &GroupFacts, is_share: bool, has_partitions: bool) -> Option<Reason> {
-    let why = if !is_share {
+    if !is_share {
         return now.keeps_no_offsets();
-    } else if !has_partitions {
-        // Earlier releases saved none, and that must not delete those that the group has.
-        "the snapshot has no start offsets of this share group to restore"
-    } else if !now.is_share() && now.known().is_some_and(GroupDescription::exists) {
-        "it was a share group, and is now of another kind; to restore the share group, delete this one first"
-    } else {
-        return None;
-    };
-    Some(Reason::other(format!("{}: {why}", shown_name(&now.group))))
+    }
+    let reason = |why: &str| Some(Reason::other(format!("{}: {why}", shown_name(&now.group))));
+
+    // Earlier releases saved no start offsets, and restoring such a snapshot must not delete those that the group has.
+    if !has_partitions {
+        return reason("the snapshot has no start offsets of this share group to restore");
+    }
+    if !now.is_share() && now.known().is_some_and(GroupDescription::exists) {
+        return reason(
+            "it was a share group, and is now of another kind; to restore the share group, delete this one first",
+        );
+    }
+    None
 }
 
-type Chosen<'a> = BTreeMap<&'a str, BTreeMap<TopicPartition, Option<Committed>>>;
+/// Saved offsets by group and partition. `None` means that the partition had no offset.
+type SavedOffsets<'a> = BTreeMap<&'a str, BTreeMap<TopicPartition, Option<Committed>>>;
 
-/// The offsets to restore.
-fn chosen<'a>(snapshot: &'a Snapshot, names: &[String], options: &Options) -> Result<Chosen<'a>, Error> {
+/// Returns the saved offsets of the named groups and the chosen partitions. Without names, it returns those of all groups.
+fn chosen_offsets<'a>(
+    snapshot: &'a Snapshot,
+    names: &[String],
+    options: &Options,
+) -> Result<SavedOffsets<'a>, Error> {
     let mut groups = snapshot.groups();
     if let Some(missing) = names.iter().find(|group| !groups.contains_key(group.as_str())) {
         return Err(Error::Failed(format!("the snapshot has no group {}", shown_name(missing))));
@@ -170,18 +208,19 @@ fn chosen<'a>(snapshot: &'a Snapshot, names: &[String], options: &Options) -> Re
         groups.retain(|group, _| names.iter().any(|named| named == group));
     }
     for partitions in groups.values_mut() {
-        partitions.retain(|one, _| options.takes(one));
+        partitions.retain(|partition, _| options.takes(partition));
     }
     Ok(groups)
 }
 
-/// The saved readers that the names select, all without names, each with its target. A name is an address, or its last part.
+/// Returns the saved readers that the names select, or all without names, each with its target. A name is an address, or its last part.
 fn chosen_readers(readers: Vec<Saved>, names: &[String]) -> Result<Vec<(Address, Target)>, Error> {
     let mut indexes = BTreeSet::new();
     for name in names {
-        let address = is_address(name).then(|| addresses::parse(name)).transpose()?;
-        let is_meant = |saved: &Saved| {
-            address.as_ref().map_or(saved.address.name() == name, |address| saved.address.is_within(address))
+        let address = if is_address(name) { Some(addresses::parse(name)?) } else { None };
+        let is_meant = |saved: &Saved| match &address {
+            Some(address) => saved.address.is_within(address),
+            None => saved.address.name() == name,
         };
         let found: Vec<usize> = (0..readers.len()).filter(|index| is_meant(&readers[*index])).collect();
         if found.is_empty() {
@@ -189,6 +228,7 @@ fn chosen_readers(readers: Vec<Saved>, names: &[String]) -> Result<Vec<(Address,
         }
         indexes.extend(found);
     }
+
     let chosen =
         readers.into_iter().enumerate().filter(|(index, _)| names.is_empty() || indexes.contains(index));
     Ok(chosen.map(|(_, saved)| (saved.address.clone(), Target::Saved(saved))).collect())

@@ -18,7 +18,7 @@ const MINUTE_MS: i64 = 60_000;
 /// Kafka cannot keep an offset for ever, so `never` stands for a hundred years.
 const FOREVER_MS: i64 = 36_525 * 86_400_000;
 
-/// `own` is as in [`crate::change::Request::Retention`].
+/// Plans `group retention`. `own` is as in [`crate::change::Request::Retention`].
 pub(super) fn plan(
     session: &Session,
     name: &str,
@@ -37,10 +37,10 @@ pub(super) fn plan(
         return Ok(Prepared::new(&session, options, Kind::Retention, change));
     }
 
-    let told = offsets_log::retentions(&mut cluster, &[&group]).remove(&group);
-    let default = told.unwrap_or(from_ms(KAFKAS_DEFAULT_MS));
+    let clusters_retention = offsets_log::retentions(&mut cluster, &[&group]).remove(&group);
+    let default = clusters_retention.unwrap_or(from_ms(KAFKAS_DEFAULT_MS));
     let Some(own) = own else {
-        if told.is_none() {
+        if clusters_retention.is_none() {
             session.note(&format!(
                 "the cluster does not tell its retention of offsets, so milepost assumes {}",
                 span(KAFKAS_DEFAULT_MS)
@@ -48,8 +48,10 @@ pub(super) fn plan(
         }
         return show(&session, cluster, group, default, options);
     };
-    if let Some(own) = own.filter(|own| *own < default) {
-        let whose = if told.is_some() { "the cluster's" } else { "Kafka's default" };
+    if let Some(own) = own
+        && own < default
+    {
+        let whose = if clusters_retention.is_some() { "the cluster's" } else { "Kafka's default" };
         return Err(Error::Usage(format!(
             "{} is less than {whose} retention of offsets, {}, so a quiet partition could lose its offset at the next stop; use at least that",
             span(to_ms(own)),
@@ -58,17 +60,17 @@ pub(super) fn plan(
     }
 
     let mut plan = same_offsets(&mut cluster, &group)?;
-    match own {
-        Some(own) => keep_for(&mut plan, to_ms(own), true),
+    if let Some(own) = own {
+        keep_for(&mut plan, to_ms(own), true);
+    } else {
         // A commit without a retention time has room for the leader epoch again.
-        None => plan.moves.iter_mut().for_each(|planned| planned.epoch = EpochSource::Log),
+        for planned in &mut plan.moves {
+            planned.epoch = EpochSource::Log;
+        }
     }
-    let change = GroupChange::of_retention(
-        &session,
-        cluster,
-        plan,
-        GroupRetention { own, default, is_protected: false },
-    )?;
+
+    let retention = GroupRetention { own, default, is_protected: false };
+    let change = GroupChange::for_retention(&session, cluster, plan, retention)?;
     Ok(Prepared::new(&session, options, Kind::Retention, change))
 }
 
@@ -98,7 +100,7 @@ fn keep_for(plan: &mut OffsetPlan, lifetime_ms: i64, needs_retention_time: bool)
     plan.expiry = Some(Expiry::assumed(lifetime_ms, clock::now()));
 }
 
-/// The plan that commits each offset of a stopped group again as it is, also one outside its log.
+/// Makes the plan that commits each offset of a stopped group again as it is, even an offset outside its log.
 fn same_offsets(cluster: &mut Cluster, name: &str) -> Result<OffsetPlan, Error> {
     let group = gather::group_to_write(cluster, name)??;
     if let Some(reason) = group.unknown.clone().or(group.absence()) {
@@ -120,7 +122,11 @@ fn same_offsets(cluster: &mut Cluster, name: &str) -> Result<OffsetPlan, Error> 
 
     let mut plan = OffsetPlan::new(name, presence);
     plan.unchanged = Unchanged::Renewed;
-    for facts in group.partitions.iter().filter(|facts| !facts.log.as_ref().is_err_and(Reason::is_gone)) {
+    for facts in &group.partitions {
+        // The offsets of a deleted topic are not worth keeping.
+        if facts.log.as_ref().is_err_and(Reason::is_gone) {
+            continue;
+        }
         match &facts.position {
             Position::Committed(committed) => plan.moves.push(Move {
                 partition: facts.partition.clone(),
@@ -144,7 +150,7 @@ fn same_offsets(cluster: &mut Cluster, name: &str) -> Result<OffsetPlan, Error> 
     Ok(plan)
 }
 
-/// The retention that the last commits of a group have. If they differ, the shortest counts.
+/// Makes a plan that only shows the retention which the last commits of a Kafka group have. If they differ, the shortest counts.
 fn show(
     session: &Session,
     mut cluster: Cluster,
@@ -174,24 +180,22 @@ fn show(
             commits.len()
         ));
     }
-    let own = own_ms.into_iter().min().filter(|_| has_own).map(from_ms);
+    let own = if has_own { own_ms.into_iter().min().map(from_ms) } else { None };
     let retention = GroupRetention { own, default, is_protected: false };
-    // An unknown time may be the earliest. `None` sorts first, so it makes the result unknown.
-    let first_end = group
+
+    // An unknown time may be the earliest, so it makes the result unknown.
+    let ends: Option<Vec<_>> = group
         .partitions
         .iter()
         .filter(|partition| partition.commits.is_some())
         .map(|partition| milepost_doctor::expires(&checkup.facts, group, partition))
-        .min()
-        .flatten();
+        .collect();
+    let first_end = ends.and_then(|ends| ends.into_iter().min());
     let expiry =
         first_end.map(|time| Expiry { lifetime_ms: to_ms(retention.effective()), time, is_verified: true });
-    Ok(Prepared::new(
-        session,
-        options,
-        Kind::Retention,
-        RetentionChange::shown(session, cluster, name, retention, expiry),
-    ))
+
+    let change = RetentionChange::shown(session, cluster, name, retention, expiry);
+    Ok(Prepared::new(session, options, Kind::Retention, change))
 }
 
 fn to_ms(retention: Retention) -> i64 {

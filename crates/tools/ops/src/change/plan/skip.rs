@@ -1,4 +1,7 @@
-//! Plans the step over one record of a Kafka group.
+//! Plans `group skip`, which moves a Kafka group past one bad record.
+//!
+//! A consumer commits after a batch, so the bad record may lie some way after the committed offset. The good records between the two are
+//! passed too. The plan reads them, so that the change can save them.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -15,7 +18,7 @@ use milepost_model::Offset;
 use super::stuck_partition;
 use crate::addresses::is_kafka;
 use crate::change::groups::GroupChange;
-use crate::change::passed::Passed;
+use crate::change::passed::PassedRecords;
 use crate::change::prepared::Prepared;
 use crate::change::request::Options;
 use crate::decoding::{Decoder, Side};
@@ -28,23 +31,27 @@ use crate::pipeline::{Pipeline, resolve_group};
 use crate::session::Session;
 use crate::{Code, Remark};
 
+/// How long one fetch waits for records.
 const WAIT: Duration = Duration::from_millis(500);
 /// How much of a key, a value or a header a plan shows, and how many headers.
 const SHOWN_CHARS: usize = 400;
 const SHOWN_HEADERS: usize = 20;
 
+/// Plans the skip of the record at `offset`, or else of the one at the position, for a Kafka group or a reader in another system.
 pub(super) fn plan(
     session: &Session,
     name: &str,
     offset: Option<&str>,
     options: &Options,
 ) -> Result<Prepared, Error> {
+    // A script must name the record. Otherwise each of its runs would skip another one.
     if options.is_unattended && offset.is_none() {
-        // Otherwise each run of a script would skip another record.
         return Err(Error::Usage(
             "--yes needs --offset; --dry-run shows the record at the position".to_owned(),
         ));
     }
+
+    // A `kafka://` address is treated like the name of a group.
     let pipeline =
         Pipeline::of(session, &[name.to_owned()])?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
     let is_nats =
@@ -54,11 +61,12 @@ pub(super) fn plan(
     }
     match pipeline {
         Some(pipeline) => super::skip_message::plan(&pipeline, offset, options),
-        None => of_group(session, name, offset, options),
+        None => plan_for_group(session, name, offset, options),
     }
 }
 
-fn of_group(
+/// Finds the bad record of a Kafka group, reads it and the records before it, and plans the move to the offset after it.
+fn plan_for_group(
     session: &Session,
     name: &str,
     offset: Option<&str>,
@@ -69,11 +77,18 @@ fn of_group(
     let (session, name) = &resolve_group(session, name)?;
     let mut cluster = session.connect()?;
     let group = gather::group_to_write(&mut cluster, name)??;
-    session.fail(Vec::from_iter(group.absence()))?;
+    if let Some(absence) = group.absence() {
+        return Err(absence.into());
+    }
+
     let partition = stuck_partition::choose(session, &mut cluster, name, named, options)?;
     let facts = gather::reset(&mut cluster, &group, [partition.clone()].into())?;
-    session.fail(facts.left_out.get(&partition).cloned().into_iter().collect())?;
+    if let Some(why) = facts.left_out.get(&partition) {
+        return Err(why.clone().into());
+    }
     let log = facts.logs[&partition].clone()?;
+
+    // The search for the bad record begins at the group's position, or at the start of the log if that is later.
     let failed = |why: String| Error::Failed(format!("{} {partition}: {why}", shown_name(name)));
     let from = match (facts.committed.get(&partition).map(|old| old.offset), named) {
         (Some(old), Some(named)) if old > named => {
@@ -90,8 +105,10 @@ fn of_group(
         }
     };
 
-    let mut passed = Passed::default();
-    let end = if named >= Some(log.end.offset) { from } else { log.end.offset };
+    let mut passed = PassedRecords::default();
+    // An offset beyond the log has no record, so the search gets an empty range instead of reading to the end.
+    let is_beyond_log = named.is_some_and(|named| named >= log.end.offset);
+    let end = if is_beyond_log { from } else { log.end.offset };
     let Some(bad) = find_bad(session, &mut cluster, &partition, from..end, named, &mut passed)? else {
         return Err(failed(format!(
             "there is no record at offset {} (the log is {} to {}); `milepost group peek` shows the next ones",
@@ -104,30 +121,33 @@ fn of_group(
         session.note("consumers with isolation.level=read_committed do not get this record: a transaction was aborted, or is open");
     }
     let old = facts.committed.get(&partition);
-    collect_good(session, &mut cluster, &partition, from..bad.start, (old, &log), &mut passed)?;
+    collect_good(session, &mut cluster, &partition, from..bad.start, old, &log, &mut passed)?;
 
     let mut plan = reset::plan(&facts, &Destination::At(bad.end), Metadata::Cleared);
     plan.is_forward_only = true;
     plan.keeps_finished = true;
-    let mut prepared =
-        Prepared::new(session, options, Kind::Skip, GroupChange::new(session, cluster, vec![plan])?);
+    let change = GroupChange::new(session, cluster, vec![plan])?;
+    let mut prepared = Prepared::new(session, options, Kind::Skip, change);
     prepared.passed = Some(passed);
     Ok(prepared)
 }
 
-/// Reads up to the bad record, and shows it. Returns its offset, or those of the corrupt batch that has it.
+/// Finds the bad record among `offsets`: the `named` one, or else the first. It adds all records up to there to `passed`, and shows the
+/// bad one in a note.
+///
+/// Returns the offsets to skip: that of the record, or those of the corrupt batch that has it. Returns `None` if there is no such record.
 fn find_bad(
     session: &Session,
     cluster: &mut Cluster,
     partition: &TopicPartition,
     offsets: Range<Offset>,
     named: Option<Offset>,
-    passed: &mut Passed,
+    passed: &mut PassedRecords,
 ) -> Result<Option<Range<Offset>>, Error> {
     let mut found = None;
     let corrupt = read(cluster, partition, offsets.clone(), Isolation::ReadUncommitted, |record| {
         passed.push(&documents::record::Record::from(record))?;
-        if Some(record.offset) < named {
+        if named.is_some_and(|named| record.offset < named) {
             return Ok(ControlFlow::Continue(()));
         }
         found = Some((record.offset, describe(session, record)));
@@ -154,6 +174,7 @@ fn find_bad(
         return Ok(Some(bad));
     }
 
+    // The read has ended at the first record from the named offset on. That is a later one if the offset itself has no record.
     let Some((offset, description)) = found else { return Ok(None) };
     if offset >= offsets.end || named.is_some_and(|named| named != offset) {
         return Ok(None);
@@ -162,15 +183,17 @@ fn find_bad(
     Ok(Some(offset..offset.plus(1)))
 }
 
-/// Keeps the records before the bad one that the consumer may still need, and warns of them.
+/// Keeps the records before the bad one that the consumer may still need, and warns of them. `old` is the group's present commit.
 fn collect_good(
     session: &Session,
     cluster: &mut Cluster,
     partition: &TopicPartition,
     offsets: Range<Offset>,
-    (old, log): (Option<&Committed>, &LogFacts),
-    passed: &mut Passed,
+    old: Option<&Committed>,
+    log: &LogFacts,
+    passed: &mut PassedRecords,
 ) -> Result<(), Error> {
+    // Some consumers list the records that they have finished out of order in the metadata of their commit.
     let finished = match old.and_then(commit_metadata::decode) {
         Some(CommitMetadata::Done(map)) => map.ranges,
         _ => Vec::new(),
@@ -217,24 +240,29 @@ fn parse_offset(text: &str) -> Result<Offset, Error> {
     offset.ok_or_else(|| Error::Usage(format!("invalid offset {text:?}: expected a number from 0 on")))
 }
 
+/// Describes a record in one line, with its key and value decoded and shortened.
 fn describe(session: &Session, record: &Record<'_>) -> String {
     let time = record.timestamp.map(|time| format!(" of {}", write_time(time))).unwrap_or_default();
     let mut decoder = Decoder::new(session);
-    let [key, value] = [(Side::Key, record.key), (Side::Value, record.value)].map(|(side, bytes)| {
+    let mut show = |side: Side, bytes: Option<&[u8]>| {
         let decoded = decoder.decode(&record.partition.topic, side, bytes);
         bytes.map_or_else(|| "null".to_owned(), |bytes| Content::new(bytes).with(&decoded).line(SHOWN_CHARS))
-    });
-    let headers = record
+    };
+    let key = show(Side::Key, record.key);
+    let value = show(Side::Value, record.value);
+    let headers: Vec<String> = record
         .headers
         .take(SHOWN_HEADERS)
-        .map(|one| format!(", header {}", Header::from(one).line(SHOWN_CHARS)));
-    let headers = headers.collect::<Vec<_>>().concat();
+        .map(|header| format!(", header {}", Header::from(header).line(SHOWN_CHARS)))
+        .collect();
+    let headers = headers.concat();
     format!(
         "the record at offset {} in {}{time}: key {key}, value {value}{headers}",
         record.offset, record.partition
     )
 }
 
+/// Whether a consumer with `isolation.level=read_committed` does not get the record at this offset.
 fn is_hidden(
     cluster: &mut Cluster,
     partition: &TopicPartition,
@@ -256,7 +284,8 @@ struct CorruptBatch {
     bytes: Vec<u8>,
 }
 
-/// Passes on the records of the batches at these offsets, from the first offset on. It ends early at a corrupt batch.
+/// Calls `take` for each record from the first offset on, until it breaks or the batch with the last offset has ended. So `take` may get
+/// records beyond the range. If a corrupt batch comes first, the read ends there and returns that batch.
 fn read(
     cluster: &mut Cluster,
     partition: &TopicPartition,
@@ -284,6 +313,7 @@ fn read(
             )));
         }
         for fetched in polled.fetched {
+            // The callback of `each` can return only the client's errors, so an error of `take` is kept here.
             let mut failure = None;
             let taken = fetched.each(|record| {
                 Ok(take(record).unwrap_or_else(|error| {
@@ -294,7 +324,7 @@ fn read(
             match taken {
                 Ok(ControlFlow::Continue(())) => {}
                 Ok(ControlFlow::Break(())) => return failure.map_or(Ok(None), Err),
-                // Its checksum is right, but its producer has written something that cannot be decoded.
+                // The batch's checksum is right, but its producer has written records that cannot be decoded.
                 Err(ClientError::Records { offset, .. }) => {
                     let batch = fetched.batches().find(|batch| batch.base_offset().0 == offset);
                     return Ok(batch.map(|batch| CorruptBatch {

@@ -2,7 +2,7 @@
 
 use milepost_positions::Address;
 
-use crate::change::passed::{DeletedMessage, Passed};
+use crate::change::passed::{DeletedMessage, PassedRecords};
 use crate::change::readers::ReaderChange;
 use crate::change::{Options, Prepared};
 use crate::documents::positions::records::Record;
@@ -11,13 +11,17 @@ use crate::log::Kind;
 use crate::pipeline::Pipeline;
 use crate::quote;
 
-/// The server interprets headers with this prefix. With `Nats-Msg-Id`, for one, it would drop the message as a duplicate.
+/// The server interprets headers with this prefix. With `Nats-Msg-Id`, for example, it would drop the message as a duplicate.
 const SERVER_HEADER_PREFIX: &str = "Nats-";
 
 pub(super) fn plan(pipeline: &Pipeline, offset: Option<&str>, options: &Options) -> Result<Prepared, Error> {
     let change = ReaderChange::plan_skip(pipeline, options, offset.map(str::to_owned))?;
-    let mut passed = Passed::default();
-    change.skipped().try_for_each(|record| passed.push(&Record::from(record)))?;
+    let mut passed = PassedRecords::default();
+    for record in change.skipped() {
+        passed.push(&Record::from(record))?;
+    }
+
+    // No undo brings this message back, so the user gets a command that publishes it again.
     let address = &pipeline.addresses[0];
     if change.is_irreversible() && is_nats(address) {
         passed.deleted = change.skipped().next().map(|record| to_publish(address, record));
@@ -31,6 +35,7 @@ pub(super) fn is_nats(address: &Address) -> bool {
     address.scheme.starts_with("nats")
 }
 
+/// Builds the `nats pub` command that publishes a message again, with its subject and its own headers.
 fn to_publish(address: &Address, record: &milepost_positions::Record) -> DeletedMessage {
     // Without `--jetstream`, the command reports success also if no stream stores the message.
     let mut words = vec![

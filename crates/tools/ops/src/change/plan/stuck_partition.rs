@@ -15,7 +15,8 @@ use crate::{Error, Session, clock};
 /// A healthy partition shows a commit within this time, with Kafka's default for `auto.commit.interval.ms`.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The partition that the options name, or else the only one that stands still before a record.
+/// Returns the partition that the options name. If they name several or none, it watches the group for the only partition in which the
+/// group has a record to read and does not commit.
 pub(super) fn choose(
     session: &Session,
     cluster: &mut Cluster,
@@ -42,45 +43,55 @@ pub(super) fn choose(
         .filter(|facts| options.takes(&facts.partition) && has_record_ahead(facts, named_offset))
         .map(|facts| (facts.partition.clone(), facts.position.next()))
         .collect();
-    // A healthy group has no offset where nothing was written since it began.
+    // A healthy group has no offset where nothing was written since it began. So partitions with an offset are the better candidates.
     if standing.values().any(Option::is_some) && named_offset.is_none() {
         standing.retain(|_, offset| offset.is_some());
     }
 
-    // The offset alone may tell the partition. Otherwise even the only one with a lag may be healthy.
+    // A named offset that only one partition has ahead identifies it. Without one, even the only partition with a lag may be healthy.
     let needs_watch = standing.len() > 1 || (standing.len() == 1 && named_offset.is_none());
     if needs_watch {
         session.status(&format!("{}: looking for the partition that stands still", shown_name(group)));
-    }
-    let begun = Instant::now();
-    while needs_watch && !standing.is_empty() && begun.elapsed() < COMMIT_TIMEOUT {
-        cluster.pause(POLL_INTERVAL)?;
-        let now = committed(cluster, group)?;
-        standing.retain(|partition, offset| now.get(partition).map(|committed| committed.offset) == *offset);
+        let begun = Instant::now();
+        while !standing.is_empty() && begun.elapsed() < COMMIT_TIMEOUT {
+            cluster.pause(POLL_INTERVAL)?;
+            let now = committed(cluster, group)?;
+            standing
+                .retain(|partition, offset| now.get(partition).map(|committed| committed.offset) == *offset);
+        }
     }
 
-    let names: Vec<String> = standing.keys().map(ToString::to_string).collect();
-    match (standing.pop_first(), &names[..]) {
-        (Some((partition, _)), [_]) => Ok(partition),
-        (Some((first, _)), _) => Err(Error::Usage(format!(
-            "{} stands still in {}; name the partition of the bad record, as in --topic {first}",
-            shown_name(group),
-            few(names.iter().map(String::as_str))
-        ))),
-        (None, _) => Err(Error::Usage(format!(
+    let standing: Vec<TopicPartition> = standing.into_keys().collect();
+    match &standing[..] {
+        [only] => Ok(only.clone()),
+        [first, ..] => {
+            let names: Vec<String> = standing.iter().map(ToString::to_string).collect();
+            Err(Error::Usage(format!(
+                "{} stands still in {}; name the partition of the bad record, as in --topic {first}",
+                shown_name(group),
+                few(names.iter().map(String::as_str))
+            )))
+        }
+        [] => Err(Error::Usage(format!(
             "{} stands still in no partition; to skip a record anyway, name its partition with --topic TOPIC:PARTITION",
             shown_name(group)
         ))),
     }
 }
 
+/// Whether the group still has to read the named offset in this partition, or any record if no offset is named.
 fn has_record_ahead(facts: &PartitionFacts, named_offset: Option<Offset>) -> bool {
     let Ok(log) = &facts.log else { return false };
     let ahead = facts.position.next().unwrap_or(log.start.offset)..log.end.offset;
     if let Some(offset) = named_offset {
         return ahead.contains(&offset);
     }
-    // A single offset may be the marker of a transaction.
+    if ahead.is_empty() {
+        return false;
+    }
+
+    // A lag of one may be only the marker of a transaction. It counts if a fetch has found a record there.
+    let is_lag_of_one = facts.position.next().is_some() && ahead.start.plus(1) >= ahead.end;
     let is_fetched = facts.next_record.is_some_and(|record| record.timestamp.is_some());
-    !ahead.is_empty() && (is_fetched || ahead.start.plus(1) < ahead.end || facts.position.next().is_none())
+    !is_lag_of_one || is_fetched
 }

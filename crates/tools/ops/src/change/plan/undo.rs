@@ -1,10 +1,33 @@
-//! Plans an undo, and the part of it that `undelete` does.
+//! Plans `group undo`, which takes back one event of a history, and `group undelete`, which only restores offsets that are gone.
 //!
-//! An undo is an event too, so a second one takes back the first. Without a person who reads the plan, it must not skip records again.
+//! An undo is an ordinary reset whose targets are the positions before the event. So it can take back the move of any tool, not only
+//! ours. For a Kafka group, the plan takes these steps:
+//!
+//! 1. **Choose the event:** the one that `--event` names, or else the group's last. `recorded/undo.rs` in `kafka-admin` explains how it is
+//!    found, and how the history tells read records from skipped ones.
+//! 2. **Ask the log of operations** whether one of our commands has caused the event, and whether it has a later change that the history
+//!    lacks. In that case the undo would take back the wrong move, so it is refused.
+//! 3. **Plan the reset** from the group's present offsets to those before the event. A partition that had no offset loses its offset.
+//! 4. **Report the effects:** which records come back, which repeat, and which retention has deleted.
+//! 5. **Guard scripts.** An undo is an event too, so a second undo takes back the first. Without a person who reads the plan (`--yes`),
+//!    an undo that would skip records again is refused, unless `--event` names the very event that has brought them back.
+//!
+//! `prepared.rs` then applies the plan like any other: it saves a snapshot, commits, and logs an operation that names what it undoes.
+//!
+//! ```text
+//! event A   somebody resets orders:0 from 100 to 500     the group skips 100..500
+//!           the group reads on, and commits 620
+//! undo      takes back A, with the plan 620 -> 100       400 skipped records come back, and 500..620 repeat
+//!           this commit is event B, and the group reads on to 150
+//! undo      takes back B, with the plan 150 -> 620       150..500 would be skipped again: a person gets a warning, and --yes a refusal
+//! ```
+//!
+//! A reader in another system takes the same steps, but `recorded/readers.rs` finds its event, and its adapter plans the move. A share
+//! group has no history, so `undo_share.rs` restores the snapshot of its last operation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::Cluster;
+use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{Event, EventId, EventKind, Evidence, History};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Unchanged};
@@ -24,10 +47,11 @@ use crate::pipeline::{Pipeline, resolve_group};
 use crate::recorded::{past, readers};
 use crate::{Code, Error, Remark, Remedy, Session, clock, quote};
 
-/// The way past a refusal if another event has brought the records back.
+/// The remedy for a refused undo that would skip records which another event has brought back.
 const CONFIRM: &str = "to do it anyway, leave out --yes and confirm the plan, or use `milepost group reset`";
+/// The remedy for a warning that the undo skips records.
 const CHECK: &str = "check that nobody needs them";
-/// With more partitions, a plan has only the total of what comes back.
+/// The most partitions for which a plan says what comes back. With more, it has only the total.
 const REPLAYS_SHOWN_MAX: usize = 3;
 
 pub(super) fn plan(
@@ -36,51 +60,61 @@ pub(super) fn plan(
     id: Option<EventId>,
     options: &Options,
 ) -> Result<Prepared, Error> {
-    if let Some(pipeline) =
-        Pipeline::of(session, &[name.to_owned()])?.filter(|one| !is_kafka(&one.addresses[0]))
+    if let Some(pipeline) = Pipeline::of(session, &[name.to_owned()])?
+        && !is_kafka(&pipeline.addresses[0])
     {
-        return of_reader(&pipeline, id, options);
+        return plan_for_reader(&pipeline, id, options);
     }
     options.check_for_groups()?;
     let (session, name) = resolve_group(session, name)?;
-    of_group(&session, &name, id, options)
+    plan_for_group(&session, &name, id, options)
 }
 
-fn of_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) -> Result<Prepared, Error> {
-    let (session, address) = (&pipeline.session, &pipeline.addresses[0]);
+/// Plans the undo of a reader in another system than Kafka.
+fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) -> Result<Prepared, Error> {
+    let session = &pipeline.session;
+    let address = &pipeline.addresses[0];
     check_one(address)?;
-    let (event, unfinished) = readers::to_undo(session, address, id.map(|id| id.to_string()).as_deref())?;
-    note_repeated(session, &address.to_string(), event.operation.as_ref());
-    if let Some(skip) = event.operation.as_ref().filter(|operation| operation.kind == Kind::Skip)
-        && passed::was_deleted(session, skip)
+
+    let id_text = id.map(|id| id.to_string());
+    let (event, unfinished_attempts) = readers::to_undo(session, address, id_text.as_deref())?;
+    note_undo_of_undo(session, &address.to_string(), event.operation.as_ref());
+    if let Some(operation) = &event.operation
+        && operation.kind == Kind::Skip
+        && passed::was_deleted(session, operation)
     {
-        let remedy = format!("{}.records beside the snapshots has a copy", skip.id);
+        let remedy = format!("{}.records beside the snapshots has a copy", operation.id);
         session.warn(Remark::manual(
             Code::Irreversible,
             "no undo brings back a message that the skip has deleted",
             remedy,
         ));
     }
+
     let wanted = vec![(address.clone(), milepost_positions::Target::Saved(event.before.clone()))];
     let change = ReaderChange::plan(pipeline, options, wanted, Choice::Named)?;
-    let is_named = id.is_some() && !event.is_superseded;
-    if options.is_unattended && !is_named && change.steps().any(|step| event.is_skipped_again(step)) {
+
+    // A script may skip records again only if it names the event, and no command of ours has moved the reader since.
+    let is_deliberate = id.is_some() && !event.is_superseded;
+    if options.is_unattended && !is_deliberate && change.steps().any(|step| event.is_skipped_again(step)) {
         let remedy =
             if event.is_superseded { Remedy::Manual(CONFIRM.to_owned()) } else { Remedy::Event(event.id) };
         let message = format!("{address}: nothing was changed, because the undo may skip records again");
         return Err(Error::Refused(Remark::new(Code::SkipsAgain, message, remedy)));
     }
+
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     if let Some(unread) = prepared.unread() {
         let message = format!("the undo SKIPS {} in {}", unread.amount, unread.place);
         session.warn(Remark::manual(Code::SkipsRecords, message, CHECK));
     }
-    (prepared.undoes, prepared.finishes) =
-        (Some(event.operation.map_or(event.id, |operation| operation.id)), unfinished);
+    prepared.undoes = Some(event.operation.map_or(event.id, |operation| operation.id));
+    prepared.finishes = unfinished_attempts;
     Ok(prepared)
 }
 
-fn note_repeated(session: &Session, name: &str, undone: Option<&Operation>) {
+/// Tells a user who may expect a second undo to go further back that it takes back the first.
+fn note_undo_of_undo(session: &Session, name: &str, undone: Option<&Operation>) {
     if undone.is_some_and(Operation::is_undo) {
         session.note(&format!(
             "{name}: this takes back an undo; to go further back, choose an earlier event with --event"
@@ -88,40 +122,43 @@ fn note_repeated(session: &Session, name: &str, undone: Option<&Operation>) {
     }
 }
 
-/// The log may know of a change that no history has.
-/// Returns whether it has one since this time.
-fn note_last_change(
+/// Looks in the log of operations for the last change of a group since a time, which the history may lack. If that change has a snapshot,
+/// a note names the command that restores it. Returns whether the log has such a change.
+fn note_last_logged_change(
     session: &Session,
     cluster: &mut Cluster,
     group: &str,
     since: Option<Timestamp>,
 ) -> Result<bool, Error> {
+    // The names of files would tell a person with a login of other people's groups.
     if session.identity.login.is_some() {
         return Ok(false);
     }
-    let (log, cluster_id) = (Log::read_or_note(session, since), cluster.metadata(Some(&[]))?.cluster_id);
+
+    let log = Log::read_or_note(session, since);
+    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let last = events::changed(&log, cluster_id.as_deref())
         .filter(|(operation, subject)| {
-            subject.name == group
-                && operation.kind != Kind::Retention
-                && (operation.snapshot.is_some() || !subject.lanes.is_empty())
+            // A renewal moves nothing, and a pause has neither a snapshot nor lanes.
+            let has_positions = operation.snapshot.is_some() || !subject.lanes.is_empty();
+            subject.name == group && operation.kind != Kind::Retention && has_positions
         })
         .last();
-    if let Some(snapshot) = last.and_then(|(operation, _)| operation.snapshot.as_deref()) {
-        let command = quote::command(
-            "group snapshot restore",
-            [snapshot, group],
-            &(session.snapshots_flag() + &session.cluster_flags()),
-        );
+    let Some((operation, _)) = last else { return Ok(false) };
+
+    if let Some(snapshot) = operation.snapshot.as_deref() {
+        let flags = session.snapshots_flag() + &session.cluster_flags();
+        let command = quote::command("group snapshot restore", [snapshot, group], &flags);
         session.note(&format!(
             "{}: to take back the last change that milepost has logged here: {command}",
             shown_name(group)
         ));
     }
-    Ok(last.is_some())
+    Ok(true)
 }
 
-fn of_group(
+/// Plans the undo of the event `id` of a Kafka group, or else of its last event.
+fn plan_for_group(
     session: &Session,
     name: &str,
     id: Option<EventId>,
@@ -132,72 +169,130 @@ fn of_group(
     if let Some(prepared) = super::undo_share::plan(session, &mut cluster, &group, id, options)? {
         return Ok(prepared);
     }
-    session.fail(Vec::from_iter(group.keeps_no_offsets()))?;
-    let found = past::load(session, &mut cluster, &past::events_of(name));
-    let has_events = found.as_ref().is_ok_and(|found| {
-        found.history.events_of(name).any(|event| event.record.is_some() || event.kind != EventKind::Start)
-    });
-    if !has_events && matches!(found, Ok(_) | Err(Error::Failed(_))) {
-        note_last_change(session, &mut cluster, name, None)?;
+    if let Some(reason) = group.keeps_no_offsets() {
+        return Err(reason.into());
     }
-    let found = found?;
-    if id.is_none() {
-        past::require_last_event(&found, name)?;
-    }
-    let causes = Causes::read(session, &mut cluster, &found.history)?;
-    let chosen = undo::choose(&found.history, name, id, &options.topics, |event| {
-        event.is_own() || causes.of(event).is_some()
-    });
-    past::note_gap_after(session, &found.history, name, chosen.as_ref().ok().map(|event| event.time));
+
+    // Step 1: choose the event.
+    let history = load_history(session, &mut cluster, name, id)?;
+    let causes = Causes::read(session, &mut cluster, &history)?;
+    let is_ours = |event: &Event| event.is_own() || causes.of(event).is_some();
+    let chosen = undo::choose(&history, name, id, &options.topics, is_ours);
+    past::note_gap_after(session, &history, name, chosen.as_ref().ok().map(|event| event.time));
+    // If the group itself cannot be read, that explains more than a missing event.
     let event = chosen.map_err(|why| group.unknown.clone().unwrap_or(why))?;
-    // A recorder that polls takes a live move forward for progress.
-    if id.is_none()
-        && event.record.is_none()
-        && causes.of(event).is_none_or(|cause| cause.time_ms < event.time.0)
-        && note_last_change(session, &mut cluster, name, Some(event.time))?
-    {
-        return Err(Error::Failed(format!(
-            "{}: the history lacks the last change; to undo an earlier one, add --event",
-            shown_name(name)
-        )));
+
+    // Step 2: ask the log of operations.
+    let cause = causes.of(event);
+    if id.is_none() {
+        refuse_if_history_lacks_last_change(session, &mut cluster, name, event, cause)?;
     }
-    let mut earlier = undo::before(&found.history, event, &options.topics);
-    if let Some(operation) = causes
-        .of(event)
-        .filter(|_| id.is_none() && options.topics.is_empty() && event.kind == EventKind::Reset)
+
+    // Step 3: plan the reset.
+    let mut earlier = undo::before(&history, event, &options.topics);
+    if let Some(operation) = cause
+        && id.is_none()
+        && options.topics.is_empty()
+        && event.kind == EventKind::Reset
     {
-        // A recorder takes two commands within seconds for one event.
-        let subjects = operation.subjects.iter().filter(|subject| subject.name == name);
-        let own: BTreeSet<_> =
-            subjects.flat_map(|subject| &subject.lanes).filter_map(|lane| partition_of(&lane.lane)).collect();
-        earlier.positions.retain(|one, _| own.contains(one));
+        // A recorder takes two commands within seconds for one event. A plain undo takes back only the partitions of the last command.
+        let changed = partitions_changed_by(operation, name);
+        earlier.positions.retain(|partition, _| changed.contains(partition));
     }
     TopicFilter::check_used(&options.topics, &earlier.partitions().collect()).map_err(Error::Usage)?;
     earlier.check_topics(&mut cluster)?;
     let mut facts = gather::reset(&mut cluster, &group, earlier.partitions().cloned().collect())?;
     facts.left_out.extend(earlier.left_out);
     let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
-    let effects = settle_effects(session, &found.history, event, &mut plan, &facts.logs);
+
+    // Step 4: report the effects.
+    let effects = report_effects(session, &history, event, &mut plan, &facts.logs);
     let open_skip = if id.is_none() {
-        note_open_skip(session, &mut cluster, &found.history, event, &plan, options)?
+        note_open_skip(session, &mut cluster, &history, event, &plan, options)?
     } else {
         None
     };
+    note_undo_of_undo(session, &shown_name(name), cause);
 
-    note_repeated(session, &shown_name(name), causes.of(event));
+    // Step 5: guard scripts.
     if options.is_unattended {
-        refuse_unseen_skip(event, &effects, id.is_some())?;
+        refuse_repeated_skip(event, &effects, id.is_some())?;
     }
-    let mut prepared =
-        Prepared::new(session, options, Kind::Undo, GroupChange::new(session, cluster, vec![plan])?);
+
+    let change = GroupChange::new(session, cluster, vec![plan])?;
+    let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     prepared.open_skip = open_skip;
-    prepared.undoes =
-        Some(causes.of(event).map_or_else(|| event.id().to_string(), |operation| operation.id.clone()));
+    prepared.undoes = Some(match cause {
+        Some(operation) => operation.id.clone(),
+        None => event.id().to_string(),
+    });
     Ok(prepared)
 }
 
-/// Leaves out what needs no undo, and reports what the rest means for the consumers.
-fn settle_effects(
+/// Loads the history of a group. Without an `id`, it refuses a history that is behind, and so may lack the last event.
+fn load_history(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: &str,
+    id: Option<EventId>,
+) -> Result<History, Error> {
+    let found = past::load(session, cluster, &past::events_of(group));
+
+    // If there is no history, or it has only the start that a polling recorder has seen, a snapshot may still help the user.
+    let lacks_events = match &found {
+        Ok(found) => found
+            .history
+            .events_of(group)
+            .all(|event| event.record.is_none() && event.kind == EventKind::Start),
+        Err(error) => matches!(error, Error::Failed(_)),
+    };
+    if lacks_events {
+        note_last_logged_change(session, cluster, group, None)?;
+    }
+
+    let found = found?;
+    if id.is_none() {
+        past::require_last_event(&found, group)?;
+    }
+    Ok(found.history)
+}
+
+/// Refuses to undo the history's last event if the log of operations has a later change of the group.
+///
+/// That happens with a recorder that polls, which takes a live move forward for progress.
+fn refuse_if_history_lacks_last_change(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: &str,
+    last_event: &Event,
+    cause: Option<&Operation>,
+) -> Result<(), Error> {
+    // An event with a record was read from `__consumer_offsets`, where no move is missed.
+    if last_event.record.is_some() {
+        return Ok(());
+    }
+    // The search below would find the event's own operation, and take it for a later change.
+    if cause.is_some_and(|operation| operation.time_ms >= last_event.time.0) {
+        return Ok(());
+    }
+
+    let has_later_change = note_last_logged_change(session, cluster, group, Some(last_event.time))?;
+    if has_later_change {
+        return Err(Error::Failed(format!(
+            "{}: the history lacks the last change; to undo an earlier one, add --event",
+            shown_name(group)
+        )));
+    }
+    Ok(())
+}
+
+fn partitions_changed_by(operation: &Operation, group: &str) -> BTreeSet<TopicPartition> {
+    let subjects = operation.subjects.iter().filter(|subject| subject.name == group);
+    subjects.flat_map(|subject| &subject.lanes).filter_map(|change| partition_of(&change.lane)).collect()
+}
+
+/// Takes the partitions that need no undo out of the plan, and reports what the rest means for the consumers.
+fn report_effects(
     session: &Session,
     history: &History,
     event: &Event,
@@ -231,7 +326,7 @@ fn settle_effects(
     effects
 }
 
-/// Names the oldest open skip that the undo of the last event leaves.
+/// Names the oldest unconfirmed skip whose records the undo of the last event does not bring back. Returns the event of that skip.
 fn note_open_skip(
     session: &Session,
     cluster: &mut Cluster,
@@ -241,22 +336,27 @@ fn note_open_skip(
     options: &Options,
 ) -> Result<Option<EventId>, Error> {
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-    let targets: BTreeMap<_, _> = plan.moves.iter().map(|one| (&one.partition, one.new.offset)).collect();
-    // Without the log of operations it may name a confirmed reset, which does no harm.
+    let targets: BTreeMap<_, _> =
+        plan.moves.iter().map(|planned| (&planned.partition, planned.new.offset)).collect();
+
+    // If the log of operations cannot be read, the note may name a confirmed reset, which does no harm.
     let mut open = events::unconfirmed_skips(session, history, cluster_id.as_deref())
         .unwrap_or_else(|_| history.unconfirmed_skips(clock::now(), &[]));
     open.retain(|skip| {
-        let one = partition(skip.place);
+        let partition = partition(skip.place);
+        let is_brought_back = targets.get(&partition).is_some_and(|target| *target <= skip.offsets.start);
         skip.evidence != Evidence::Unverified
             && skips::is_undoable(skip)
             && skip.event.id() != last.id()
-            && (options.topics.is_empty() || options.topics.iter().any(|topic| topic.takes(&one)))
-            && targets.get(&one).is_none_or(|target| *target > skip.offsets.start)
+            && options.takes(&partition)
+            && !is_brought_back
     });
+
     let Some(event) = open.iter().map(|skip| skip.event).min_by_key(|event| event.time) else {
         return Ok(None);
     };
-    let (group, command) = (shown_name(&event.group), past::undo_command(session, event));
+    let group = shown_name(&event.group);
+    let command = past::undo_command(session, event);
     session.note(&format!(
         "{group}: this does not bring back the records that {} passed over; for those, run: {command}",
         words::headline(event)
@@ -264,15 +364,23 @@ fn note_open_skip(
     Ok(Some(event.id()))
 }
 
-/// A script that runs twice would undo its own undo, the undo of a later skip would repeat an earlier one, and nobody would see the warning.
-fn refuse_unseen_skip(event: &Event, effects: &Effects, is_named: bool) -> Result<(), Error> {
-    if effects.skipped_again == 0 || (is_named && effects.brought_back_by_others == 0) {
+/// Refuses an undo that would skip records again, for a caller who would not see the warning. `is_named` says that `--event` was given.
+///
+/// A script that runs twice would otherwise undo its own undo. And the undo of a later skip could repeat an earlier one.
+fn refuse_repeated_skip(event: &Event, effects: &Effects, is_named: bool) -> Result<(), Error> {
+    if effects.skipped_again == 0 {
         return Ok(());
     }
-    let remedy = if effects.brought_back_by_others == 0 {
-        Remedy::Event(event.id().to_string())
-    } else {
+    // Whoever names an event accepts losing what that event has brought back, but not what other events have.
+    let affects_other_events = effects.brought_back_by_others > 0;
+    if is_named && !affects_other_events {
+        return Ok(());
+    }
+
+    let remedy = if affects_other_events {
         Remedy::Manual(CONFIRM.to_owned())
+    } else {
+        Remedy::Event(event.id().to_string())
     };
     let message = format!(
         "{}: nothing was changed, because the undo would skip {} again",
@@ -282,6 +390,7 @@ fn refuse_unseen_skip(event: &Event, effects: &Effects, is_named: bool) -> Resul
     Err(Error::Refused(Remark::new(Code::SkipsAgain, message, remedy)))
 }
 
+/// Plans to restore the deleted or expired offsets of a group. It never overwrites an offset that the group has.
 pub(super) fn plan_undelete(
     session: &Session,
     name: &str,
@@ -293,10 +402,12 @@ pub(super) fn plan_undelete(
     let wanted = past::events_of(name);
     let found = past::load(session, &mut cluster, &wanted)?;
     past::require_last_event(&found, name)?;
-    let group = gather::group_to_write(&mut cluster, name)?.map_err(Error::from)?;
+    let group = gather::group_to_write(&mut cluster, name)??;
+
     let mut removed = removed::of_group(&found.history, &group, &options.topics);
     let name = shown_name(name);
     session.note_few(&removed.skipped);
+    // The group has committed again since the removal, and has skipped records with that. Only an undo moves it back.
     if let Some(event) = removed.to_undo {
         let command = past::undo_command(session, event);
         session.note(&format!(
@@ -312,16 +423,23 @@ pub(super) fn plan_undelete(
             None => format!("{name}: no deleted or expired offsets found"),
         }));
     }
+
     TopicFilter::check_used(&options.topics, &removed.earlier.partitions().collect())
         .map_err(Error::Usage)?;
     removed.earlier.check_topics(&mut cluster)?;
     session.note_few(&removed.times);
+
     let mut facts = gather::reset(&mut cluster, &group, removed.earlier.partitions().cloned().collect())?;
     facts.left_out.extend(removed.earlier.left_out);
-    let restored =
-        removed.earlier.positions.into_iter().filter_map(|(one, committed)| Some((one, committed?)));
-    let mut plan =
-        reset::plan(&facts, &Destination::Given(restored.collect(), EpochSource::AsGiven), Metadata::Kept);
+    let restored = removed
+        .earlier
+        .positions
+        .into_iter()
+        .filter_map(|(partition, committed)| Some((partition, committed?)));
+    let destination = Destination::Given(restored.collect(), EpochSource::AsGiven);
+    let mut plan = reset::plan(&facts, &destination, Metadata::Kept);
     plan.unchanged = unchanged;
-    Ok(Prepared::new(session, options, Kind::Undelete, GroupChange::new(session, cluster, vec![plan])?))
+
+    let change = GroupChange::new(session, cluster, vec![plan])?;
+    Ok(Prepared::new(session, options, Kind::Undelete, change))
 }

@@ -14,7 +14,7 @@ use crate::change::{Options, Prepared};
 use crate::log::{Kind, Log, Operation, State, Subject, events};
 use crate::{Code, Error, Remark, Session};
 
-/// `None` unless the group is a share group, or was one at its last operation and is gone.
+/// Plans the undo if the group is a share group, or was one at its last operation and is gone. Returns `None` for any other group.
 pub(super) fn plan(
     session: &Session,
     cluster: &mut Cluster,
@@ -22,32 +22,44 @@ pub(super) fn plan(
     id: Option<EventId>,
     options: &Options,
 ) -> Result<Option<Prepared>, Error> {
-    if !group.is_share() && (id.is_some() || group.absence().is_none()) {
+    let may_be_deleted_share = id.is_none() && group.absence().is_some();
+    if !group.is_share() && !may_be_deleted_share {
         return Ok(None);
     }
-    let (name, shown) = (&group.group, shown_name(&group.group));
     if let Some(id) = id {
         return Err(Error::Usage(format!(
             "--event {id}: a share group has no history; restore the snapshot of a change that `milepost group operations` lists"
         )));
     }
-    // The names of files would tell a person with a login of other people's groups.
+    let name = &group.group;
+    let shown = shown_name(name);
+
+    // Notes about unreadable files would tell a person with a login of other people's groups. They are also dropped while it is open
+    // whether this is a share group at all.
     let is_quiet = session.identity.login.is_some() || !group.is_share();
-    let log = Log::read_or_note(&if is_quiet { session.with_notes().0 } else { session.clone() }, None);
+    let log_session = if is_quiet { session.with_notes().0 } else { session.clone() };
+    let log = Log::read_or_note(&log_session, None);
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let mut changes: Vec<_> = events::changed(&log, cluster_id.as_deref())
         .filter(|(_, subject)| subject.name == *name && !subject.lanes.is_empty())
         .collect();
-    let mut unfinished = Vec::new();
-    while let Some((undo, _)) =
-        changes.pop_if(|(one, subject)| one.kind == Kind::Undo && subject.state != State::Done)
+
+    // An undo that has not finished is not taken back. This one repeats it, so it looks for the change before.
+    let mut unfinished_attempts = Vec::new();
+    while let Some((attempt, _)) =
+        changes.pop_if(|(operation, subject)| operation.kind == Kind::Undo && subject.state != State::Done)
     {
-        unfinished.push(undo.clone());
+        unfinished_attempts.push(attempt.clone());
     }
-    let found = with_snapshot(session, name, changes.pop().map(|(operation, _)| operation));
-    let was_share =
-        |snapshot: &Snapshot| snapshot.rows.iter().any(|row| row.group == *name && row.is_share());
-    if !group.is_share() && !found.as_ref().is_ok_and(|(_, snapshot)| was_share(snapshot)) {
+    let last = changes.pop().map(|(operation, _)| operation);
+    let before_last = changes.last().map(|(_, subject)| *subject);
+
+    // For a group that is gone, only the snapshot tells which kind it was.
+    let found = with_snapshot(session, name, last);
+    let was_share = found
+        .as_ref()
+        .is_ok_and(|(_, snapshot)| snapshot.rows.iter().any(|row| row.group == *name && row.is_share()));
+    if !group.is_share() && !was_share {
         return Ok(None);
     }
     let (last, snapshot) = found?;
@@ -56,8 +68,9 @@ pub(super) fn plan(
         last.kind.name(),
         write_time(Timestamp(last.time_ms))
     ));
-    let change = restore::of_groups(session, &snapshot, std::slice::from_ref(name), options)?;
-    if change.plans.iter().any(|plan| skips_again(plan, last, changes.last().map(|(_, subject)| *subject))) {
+
+    let change = restore::plan_for_groups(session, &snapshot, std::slice::from_ref(name), options)?;
+    if change.plans.iter().any(|plan| skips_again(plan, last, before_last)) {
         if options.is_unattended {
             let message = format!("{shown}: nothing was changed, because the undo may skip records again");
             let remedy = format!("to do it anyway, leave out --yes, or restore the snapshot {}", last.id);
@@ -67,11 +80,14 @@ pub(super) fn plan(
             format!("{shown}: this may skip records that the {} has brought back", last.kind.name());
         session.warn(Remark::manual(Code::SkipsRecords, message, "check that nobody needs them"));
     }
+
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
-    (prepared.undoes, prepared.finishes) = (Some(last.id.clone()), unfinished);
+    prepared.undoes = Some(last.id.clone());
+    prepared.finishes = unfinished_attempts;
     Ok(Some(prepared))
 }
 
+/// Returns the last operation of a group together with its snapshot. It fails if either is missing.
 fn with_snapshot<'a>(
     session: &Session,
     group: &str,
@@ -87,16 +103,25 @@ fn with_snapshot<'a>(
     Ok((last, session.store()?.load(name)?))
 }
 
-/// Whether the plan passes over records that the last operation has brought back.
+/// Whether the plan passes over records that the last operation has brought back. `before_last` is the change before that operation.
 fn skips_again(plan: &OffsetPlan, last: &Operation, before_last: Option<&Subject>) -> bool {
-    let mut forward = plan.moves.iter().filter(|one| matches!(plan.shift(one), Shift::Skips(1..)));
+    let mut forward = plan.moves.iter().filter(|planned| matches!(plan.shift(planned), Shift::Skips(1..)));
+
+    // An undo or a restore is meant to bring records back, so any move forward counts. So does the deletion of a start offset, after
+    // which a share group skips to the end by default.
     if last.is_undo() || last.kind == Kind::Restore {
         return forward.next().is_some() || !plan.forgets.is_empty();
     }
-    let earlier: Vec<_> =
-        before_last.iter().flat_map(|subject| &subject.lanes).filter_map(events::offsets).collect();
-    forward.any(|one| {
-        let now = one.old.as_ref().map(|old| old.offset);
-        earlier.iter().any(|(place, [from, to])| partition(place) == one.partition && from < to && now < *to)
+
+    // Any other operation has brought records back only if the change before it had skipped them.
+    let Some(before_last) = before_last else { return false };
+    forward.any(|planned| {
+        let present = planned.old.as_ref().map(|old| old.offset);
+        before_last.lanes.iter().filter_map(events::offsets).any(|(place, [from, to])| {
+            let Some(to) = to else { return false };
+            let was_forward = from.is_none_or(|from| from < to);
+            let is_back_before_target = present.is_none_or(|present| present < to);
+            partition(&place) == planned.partition && was_forward && is_back_before_target
+        })
     })
 }

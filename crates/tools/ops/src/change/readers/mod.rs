@@ -1,8 +1,8 @@
 //! The steps of a move of readers with addresses.
 
 mod live;
-mod one;
 mod planning;
+mod reader_move;
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use crate::log::{LaneChange, Operation, State, Subject};
 use crate::pipeline::Pipeline;
 use crate::{Code, Error, Remark, Remedy};
 use milepost_kafka_admin::plan::watch::Verdict;
-use one::{Move, Writer};
+use reader_move::{Move, Writer};
 
 pub(super) use planning::Choice;
 
@@ -30,40 +30,60 @@ pub(super) struct ReaderChange {
     pipeline: Pipeline,
     options: Options,
     moves: Vec<Move>,
-    /// The plans of the moves in Kafka, by server.
+    /// The plans of the moves in Kafka, by server. A move of a group has only a view of its plan.
     pub(super) clusters: BTreeMap<String, GroupChange>,
     /// What went wrong during the write; `None` until it begins.
     problems: Option<Vec<Problem>>,
 }
 
 impl ReaderChange {
+    /// Returns the planned step of each lane of each reader.
     pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
-        self.moves.iter().flat_map(|one| &one.plan.steps)
+        self.moves.iter().flat_map(|planned| &planned.plan.steps)
     }
 
-    /// The records that a skip passes.
+    /// Returns the records that a skip passes.
     pub(super) fn skipped(&self) -> impl Iterator<Item = &Record> {
-        self.moves.iter().flat_map(|one| &one.plan.skip).flat_map(|skip| &skip.records)
+        self.moves.iter().flat_map(|planned| &planned.plan.skip).flat_map(|skip| &skip.records)
     }
 
-    /// Whether no undo brings back what it skips.
+    /// Whether any of the moves cannot be undone.
     pub(super) fn is_irreversible(&self) -> bool {
         self.moves.iter().any(|planned| matches!(planned.plan.undo, Undo::Impossible(_)))
     }
 
-    /// The change of a Kafka cluster that has the plan of this move, and that plan.
-    fn group_of(&self, one: &Move) -> Option<(&GroupChange, &OffsetPlan)> {
-        let Writer::Group(index) = one.writer else { return None };
-        let cluster = &self.clusters[&one.reader.address.server()];
+    /// For the move of a Kafka group: returns the change of its cluster, and the group's plan in that change.
+    fn group_plan(&self, planned: &Move) -> Option<(&GroupChange, &OffsetPlan)> {
+        let Writer::Group(index) = planned.writer else { return None };
+        let cluster = &self.clusters[&planned.reader.address.server()];
         Some((cluster, &cluster.plans[index]))
     }
 
+    /// Describes a move and its state for the log of operations.
+    fn subject(&self, planned: &Move) -> Subject {
+        let is_written = self.problems.is_some();
+        let state = if is_written { planned.state() } else { State::Started };
+        let address = planned.reader.address.to_string();
+        if let Some((cluster, plan)) = self.group_plan(planned) {
+            return Subject { address: Some(address), state, ..cluster.subject(plan) };
+        }
+
+        let steps = planned.plan.changes();
+        let lanes = steps.map(|step| LaneChange::from_positions(&step.lane, &step.from, &step.to)).collect();
+        Subject { name: address.clone(), address: Some(address), cluster_id: None, state, lanes }
+    }
+
     /// Releases the keepers of restored positions, if the readers are known to hold their data themselves again.
-    fn release_used(&self, report: &mut Report) {
-        for one in self.moves.iter().filter(|_| self.options.lanes().is_all()) {
-            let Some(address) = one.saved_keeper() else { continue };
+    fn release_used_keepers(&self, report: &mut Report) {
+        // After the restore of some lanes, the keeper still holds the data of the others.
+        if !self.options.lanes().is_all() {
+            return;
+        }
+
+        for planned in &self.moves {
+            let Some(address) = planned.saved_keeper() else { continue };
             let command = keepers::command(&address, &self.pipeline);
-            if one.plan.keeper_stays.is_some() {
+            if planned.plan.keeper_stays.is_some() {
                 report
                     .keepers
                     .push(format!("the old keeper stays, and can fill the disk; to release it: {command}"));
@@ -78,38 +98,77 @@ impl ReaderChange {
             }
         }
     }
+
+    /// Reports a change whose read-back has found every lane at its target.
+    fn report_success(&self, report: &mut Report) {
+        // The read-back decides, so a problem of the write is only a note, unless it says that a part of the move is missing.
+        let (missing, harmless): (Vec<_>, Vec<_>) =
+            self.problems.iter().flatten().cloned().partition(|problem| problem.cause == Cause::Incomplete);
+        for problem in harmless {
+            report.notes.push(format!("the move has worked, although: {problem}"));
+        }
+        if missing.is_empty() {
+            self.release_used_keepers(report);
+        }
+
+        report.errors.extend(missing.into_iter().map(Error::from));
+        report.errors.extend(self.shortfalls());
+        report.errors.extend(self.clusters.values().filter_map(|cluster| cluster.interruption.clone()));
+    }
+
+    /// Reports a change that has moved nothing or only a part, with the commands that finish or undo it.
+    fn report_failure(&self, state: State, report: &mut Report) {
+        if state == State::Unchanged {
+            report.undo = None;
+            report.notes.push("nothing was moved".to_owned());
+        } else {
+            report.notes.push("the move is incomplete".to_owned());
+        }
+        if let Some(finish) = &report.finish {
+            report.notes.push(format!("to finish it: {finish}"));
+        }
+        if let Some(undo) = &report.undo {
+            report.notes.push(format!("to undo it: {undo}"));
+        }
+
+        report.errors.extend(self.problems.iter().flatten().cloned().map(Error::from));
+        if self.pipeline.session.stop.is_set() {
+            report.errors.push(Error::Stopped);
+        } else if report.errors.is_empty() {
+            report.errors.push(Error::Failed(
+                "the system accepted the move, but the read-back found other positions".to_owned(),
+            ));
+        }
+    }
+
+    /// Gives the move of each Kafka group the positions and the plan that its live move has now.
+    fn refresh_groups(&mut self) -> Result<(), Error> {
+        for planned in &mut self.moves {
+            live::refresh(planned, &mut self.clusters)?;
+        }
+        Ok(())
+    }
 }
 
 impl Steps for ReaderChange {
     fn document(&self, report: &Report) -> Document {
-        let of_one = |one: &Move| {
-            let mut shown = one.document(&self.pipeline);
-            shown.may_be_overwritten = self.group_of(one).is_some_and(|(_, plan)| may_be_overwritten(plan));
-            shown
-        };
-        let commands = [&report.snapshot, &report.undo, &report.finish].map(Option::clone);
-        Document::Moves(Moves::new(
-            self.moves.iter().map(of_one).collect(),
-            commands,
-            report.records.as_deref(),
-        ))
+        let mut moves = Vec::new();
+        for planned in &self.moves {
+            let mut shown = planned.document(&self.pipeline);
+            shown.may_be_overwritten =
+                self.group_plan(planned).is_some_and(|(_, plan)| may_be_overwritten(plan));
+            moves.push(shown);
+        }
+        let commands = [report.snapshot.clone(), report.undo.clone(), report.finish.clone()];
+        Document::Moves(Moves::new(moves, commands, report.records.as_deref()))
     }
 
     fn subjects(&self) -> Vec<Subject> {
-        let subject = |one: &Move| {
-            let state = if self.problems.is_some() { one.state() } else { State::Started };
-            let address = one.reader.address.to_string();
-            if let Some((cluster, plan)) = self.group_of(one) {
-                return Subject { address: Some(address), state, ..cluster.subject(plan) };
-            }
-            let lanes = one
-                .plan
-                .changes()
-                .map(|step| LaneChange::of_positions(&step.lane, &step.from, &step.to))
-                .collect();
-            Subject { name: address.clone(), address: Some(address), cluster_id: None, state, lanes }
-        };
-        self.moves.iter().filter(|one| !one.plan.is_noop()).map(subject).collect()
+        self.moves
+            .iter()
+            .filter(|planned| !planned.plan.is_noop())
+            .map(|planned| self.subject(planned))
+            .collect()
     }
 
     fn clusters(&self) -> Vec<ClusterName> {
@@ -133,12 +192,14 @@ impl Steps for ReaderChange {
     }
 
     fn shortfalls(&self) -> Vec<Error> {
-        let shortfall = |one: &Move| Some(one.plan.shortfall(&one.target)?.about(&one.reader.address).into());
-        self.moves
-            .iter()
-            .filter_map(shortfall)
-            .chain(self.clusters.values().flat_map(Steps::shortfalls))
-            .collect()
+        let mut errors = Vec::new();
+        for planned in &self.moves {
+            if let Some(problem) = planned.plan.shortfall(&planned.target) {
+                errors.push(problem.about(&planned.reader.address).into());
+            }
+        }
+        errors.extend(self.clusters.values().flat_map(Steps::shortfalls));
+        errors
     }
 
     fn forecasts(&mut self) -> Result<Vec<PlanForecast>, Error> {
@@ -150,19 +211,26 @@ impl Steps for ReaderChange {
     }
 
     fn allow_live(&mut self, live: Live) -> Result<(), Error> {
-        self.clusters.values_mut().try_for_each(|cluster| cluster.allow_live(live))?;
-        self.moves.iter_mut().try_for_each(|one| live::refresh(one, &mut self.clusters))
+        for cluster in self.clusters.values_mut() {
+            cluster.allow_live(live)?;
+        }
+        self.refresh_groups()
     }
 
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
-        let is_live = self.options.live.is_some();
-        for one in changed(&mut self.moves).filter(|one| !is_live || matches!(one.writer, Writer::Adapter(_)))
-        {
-            let checked = one.recheck(&mut self.clusters, &self.options);
-            checked
-                .map_err(|problem| problem.about(format!("nothing was changed: {}", one.reader.address)))?;
+        for planned in changed(&mut self.moves) {
+            // The offsets of a running group keep changing. The live move of its cluster checks them below.
+            if self.options.live.is_some() && matches!(planned.writer, Writer::Group(_)) {
+                continue;
+            }
+            if let Err(problem) = planned.recheck(&mut self.clusters, &self.options) {
+                return Err(problem.about(format!("nothing was changed: {}", planned.reader.address)).into());
+            }
         }
-        self.clusters.values_mut().try_for_each(|cluster| cluster.recheck(is_unattended))
+        for cluster in self.clusters.values_mut() {
+            cluster.recheck(is_unattended)?;
+        }
+        Ok(())
     }
 
     fn interrupts(&self) -> bool {
@@ -173,34 +241,45 @@ impl Steps for ReaderChange {
         if self.options.live.is_none() {
             return Ok(());
         }
-        self.clusters.values_mut().try_for_each(|cluster| cluster.pause(operation))?;
-        self.moves.iter_mut().try_for_each(|planned| live::refresh(planned, &mut self.clusters))
+        for cluster in self.clusters.values_mut() {
+            cluster.pause(operation)?;
+        }
+        self.refresh_groups()
     }
 
+    /// Also names the keepers, because the snapshot must have their names before they are made.
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
-        let (mut readers, mut targets) = (Vec::new(), Vec::new());
-        for (index, one) in changed(&mut self.moves).enumerate() {
-            one.keeper = one.plan.keeper.is_some().then(|| keeper::name(header.created, index));
+        let mut readers = Vec::new();
+        let mut targets = Vec::new();
+        for (index, planned) in changed(&mut self.moves).enumerate() {
+            let needs_keeper = planned.plan.keeper.is_some();
+            planned.keeper = needs_keeper.then(|| keeper::name(header.created, index));
             readers.push(Saved {
-                is_partial: one.is_partial,
-                is_before_skip: one.plan.skip.is_some(),
-                keeper: one.keeper.clone(),
-                ..Saved::of(&one.reader)
+                is_partial: planned.is_partial,
+                is_before_skip: planned.plan.skip.is_some(),
+                keeper: planned.keeper.clone(),
+                ..Saved::of(&planned.reader)
             });
-            targets.push(one.plan.targets(&one.reader));
+            targets.push(planned.plan.targets(&planned.reader));
         }
-        // A single lane moves wholly or not at all.
-        if targets.iter().map(|saved| saved.lanes.len()).sum::<usize>() == 1 {
+
+        // The targets serve to finish an incomplete move. A single lane moves wholly or not at all, so it needs none.
+        let lane_count: usize = targets.iter().map(|saved| saved.lanes.len()).sum();
+        if lane_count == 1 {
             targets.clear();
         }
-        let undo_recreates = self.moves.iter().any(|planned| planned.plan.undo_recreates);
-        let consents = [
-            (self.options.consent.recreate || undo_recreates, " --recreate"),
-            (self.options.consent.irreversible, " --irreversible"),
-        ];
+
         let mut restore_flags = self.pipeline.login_flags();
-        restore_flags.extend(consents.iter().filter(|(is_given, _)| *is_given).map(|(_, flag)| *flag));
-        let can_be_undone = changed(&mut self.moves).any(|one| !matches!(one.plan.undo, Undo::Impossible(_)));
+        let undo_recreates = self.moves.iter().any(|planned| planned.plan.undo_recreates);
+        if self.options.consent.recreate || undo_recreates {
+            restore_flags.push_str(" --recreate");
+        }
+        if self.options.consent.irreversible {
+            restore_flags.push_str(" --irreversible");
+        }
+
+        let can_be_undone =
+            changed(&mut self.moves).any(|planned| !matches!(planned.plan.undo, Undo::Impossible(_)));
         Ok(Some(Capture {
             snapshot: Snapshot { header, readers, rows: Vec::new() },
             targets,
@@ -209,71 +288,67 @@ impl Steps for ReaderChange {
         }))
     }
 
-    /// A problem or a stop ends it before the next reader.
+    /// Writes one reader after the other. A problem or a stop ends the write before the next reader.
     fn write(&mut self, notify: &mut dyn FnMut(Notice)) {
         let problems = self.problems.insert(Vec::new());
-        for one in changed(&mut self.moves) {
-            if problems.is_empty() && !self.pipeline.session.stop.is_set() {
-                let found = one.write(&self.pipeline, &mut self.clusters, notify);
-                problems.extend(found.into_iter().map(|problem| problem.about(&one.reader.address)));
+        for planned in changed(&mut self.moves) {
+            if !problems.is_empty() || self.pipeline.session.stop.is_set() {
+                break;
             }
+            let found = planned.write(&self.pipeline, &mut self.clusters, notify);
+            problems.extend(found.into_iter().map(|problem| problem.about(&planned.reader.address)));
         }
-        self.clusters.values_mut().for_each(GroupChange::resume);
+
+        for cluster in self.clusters.values_mut() {
+            cluster.resume();
+        }
     }
 
     fn follow(&mut self, operation: &Operation) {
-        self.clusters.values_mut().for_each(|cluster| cluster.follow(operation));
-        for one in self.moves.iter_mut().filter(|_| self.options.live.is_some()) {
-            self.problems.get_or_insert_default().extend(live::overwritten(one, &self.clusters));
+        for cluster in self.clusters.values_mut() {
+            cluster.follow(operation);
+        }
+        if self.options.live.is_none() {
+            return;
+        }
+        for planned in &mut self.moves {
+            let found = live::fail_overwritten(planned, &self.clusters);
+            self.problems.get_or_insert_default().extend(found);
         }
     }
 
     fn share(&mut self, operation: &Operation) -> Result<(), Error> {
-        self.clusters.values_mut().try_for_each(|cluster| cluster.share(operation))
+        for cluster in self.clusters.values_mut() {
+            cluster.share(operation)?;
+        }
+        Ok(())
     }
 
     fn conclude(&mut self, state: State, report: &mut Report) {
-        let problems = self.problems.iter().flatten().cloned();
         if state == State::Done {
-            let (missing, harmless): (Vec<_>, Vec<_>) =
-                problems.partition(|problem| problem.cause == Cause::Incomplete);
-            report
-                .notes
-                .extend(harmless.iter().map(|problem| format!("the move has worked, although: {problem}")));
-            if missing.is_empty() {
-                self.release_used(report);
-            }
-            report.errors.extend(missing.into_iter().map(Error::from).chain(self.shortfalls()));
-            report.errors.extend(self.clusters.values().filter_map(|cluster| cluster.interruption.clone()));
-            return;
-        }
-        report.undo.take_if(|_| state == State::Unchanged);
-        report.notes.push(
-            if state == State::Unchanged { "nothing was moved" } else { "the move is incomplete" }.to_owned(),
-        );
-        report.notes.extend(report.finish.iter().map(|finish| format!("to finish it: {finish}")));
-        report.notes.extend(report.undo.iter().map(|undo| format!("to undo it: {undo}")));
-        report.errors.extend(problems.map(Error::from));
-        if self.pipeline.session.stop.is_set() {
-            report.errors.push(Error::Stopped);
-        } else if report.errors.is_empty() {
-            report.errors.push(Error::Failed(
-                "the system accepted the move, but the read-back found other positions".to_owned(),
-            ));
+            self.report_success(report);
+        } else {
+            self.report_failure(state, report);
         }
     }
 }
 
+/// Whether a consumer may still overwrite the move of a Kafka group.
 fn may_be_overwritten(plan: &OffsetPlan) -> bool {
+    // A consumer without membership commits, or that could not be ruled out.
     if plan.outside != Outside::NotSeen {
         return true;
     }
+
+    // Only a live move has verdicts. It is safe once each partition has a commit beyond the target, or nothing to read.
     let Some(verdicts) = &plan.verdicts else { return false };
-    !plan.touched().iter().all(|partition| {
+    let is_settled = |partition| {
         matches!(verdicts.get(partition), Some(Verdict::Held(_) | Verdict::Passed(_) | Verdict::AtEnd))
-    })
+    };
+    !plan.touched().iter().all(is_settled)
 }
 
+/// Turns an obstacle to a move into a refusal with its remedy.
 fn refusal(planned: &Move, obstacle: Obstacle) -> Remark {
     let message = Problem::other(obstacle.message).about(&planned.reader.address).message;
     match obstacle.kind {
@@ -290,6 +365,7 @@ fn refusal(planned: &Move, obstacle: Obstacle) -> Remark {
     }
 }
 
-fn changed(all: &mut [Move]) -> impl Iterator<Item = &mut Move> {
-    all.iter_mut().filter(|one| !one.plan.is_noop())
+/// Returns the moves that write something.
+fn changed(moves: &mut [Move]) -> impl Iterator<Item = &mut Move> {
+    moves.iter_mut().filter(|planned| !planned.plan.is_noop())
 }

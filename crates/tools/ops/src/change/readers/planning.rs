@@ -11,7 +11,7 @@ use milepost_positions::{
 use milepost_systems::kafka;
 
 use super::ReaderChange;
-use super::one::{Move, Writer, only_reader};
+use super::reader_move::{Move, Writer, only_reader};
 use crate::Error;
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
@@ -20,16 +20,30 @@ use crate::change::{Options, kafka_view};
 use crate::pipeline::{Pipeline, waiting};
 use crate::select::Lanes;
 
-/// How the readers of a change were chosen. One that milepost only reads is an error only if the user has named it.
+/// How the readers of a change were chosen. A reader that milepost can only read is an error if the user has named it, and is skipped
+/// otherwise.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::change) enum Choice {
     Named,
     InSnapshot,
-    /// Each has some of the chosen lanes, but need not have all.
+    /// By filters. Each reader has some of the chosen lanes, but need not have all.
     Filtered,
 }
 
 impl ReaderChange {
+    fn without_moves(pipeline: &Pipeline, options: &Options) -> Self {
+        // Each adapter gets a copy of the pipeline, and none needs the thousands of Kafka groups that it may have.
+        let mut pipeline = pipeline.clone();
+        pipeline.keep(|address| !is_kafka(address));
+        Self {
+            pipeline,
+            options: options.clone(),
+            moves: Vec::new(),
+            clusters: BTreeMap::new(),
+            problems: None,
+        }
+    }
+
     /// Plans the move of each reader to its target.
     pub(in crate::change) fn plan(
         pipeline: &Pipeline,
@@ -38,34 +52,33 @@ impl ReaderChange {
         choice: Choice,
     ) -> Result<Self, Error> {
         let session = &pipeline.session;
-        let mut change = Self {
-            pipeline: pipeline.clone(),
-            options: options.clone(),
-            moves: Vec::new(),
-            clusters: BTreeMap::new(),
-            problems: None,
-        };
-        // Each adapter gets a copy of the pipeline, and none needs the thousands of groups that it may have.
-        change.pipeline.keep(|address| !is_kafka(address));
+        let mut change = Self::without_moves(pipeline, options);
+
         let mut problems = Vec::new();
         for (address, target) in wanted {
             check_movable(&address)?;
             let planned = if is_kafka(&address) {
-                change.plan_group(&address, target, choice)
+                change.plan_group(&address, target, choice)?
             } else {
                 change.plan_reader(&address, target, choice, |adapter, reader, target| {
                     adapter.plan(reader, target)
-                })
+                })?
             };
-            match planned? {
-                _ if session.stop.is_set() => return Err(Error::Stopped),
-                Ok(one) if options.no_snapshot => {
-                    change.moves.push(Move { plan: one.plan.without_snapshot(), ..one });
+            if session.stop.is_set() {
+                return Err(Error::Stopped);
+            }
+            match planned {
+                Ok(mut planned) => {
+                    if options.no_snapshot {
+                        planned.plan = planned.plan.without_snapshot();
+                    }
+                    change.moves.push(planned);
                 }
-                Ok(one) => change.moves.push(one),
                 Err(problem) => problems.push(problem.about(address)),
             }
         }
+
+        // Read-only readers that the user has not named must not prevent moving the others.
         if choice != Choice::Named && !change.moves.is_empty() {
             for problem in problems.extract_if(.., |problem| problem.cause == Cause::ReadOnly) {
                 session.note(&format!("skipped {problem}"));
@@ -75,7 +88,10 @@ impl ReaderChange {
             }
         }
         session.fail(problems)?;
-        change.clusters.values_mut().try_for_each(GroupChange::warn)?;
+
+        for cluster in change.clusters.values_mut() {
+            cluster.warn()?;
+        }
         Ok(change)
     }
 
@@ -87,27 +103,32 @@ impl ReaderChange {
     ) -> Result<Self, Error> {
         let address = &pipeline.addresses[0];
         check_movable(address)?;
-        let mut change = Self::plan(pipeline, options, Vec::new(), Choice::Named)?;
-        let mut one = change
+        let mut change = Self::without_moves(pipeline, options);
+        let mut planned = change
             .plan_reader(address, Target::Shift(1), Choice::Named, move |adapter, reader, _| {
                 adapter.plan_skip(reader, offset.as_deref())
             })?
             .map_err(|problem| problem.about(address))?;
+
         // The keeper and the undo must leave the other lanes alone.
-        one.is_partial |= one.reader.lanes.len() > 1;
-        one.reader.lanes.retain(|lane| one.plan.steps.iter().any(|step| step.lane == lane.name));
-        if options.no_snapshot {
-            one.plan = one.plan.without_snapshot();
+        if planned.reader.lanes.len() > 1 {
+            planned.is_partial = true;
         }
-        if options.no_keeper && one.plan.keeper.is_some() {
-            one.plan = one.plan.without_keeper();
+        planned.reader.lanes.retain(|lane| planned.plan.steps.iter().any(|step| step.lane == lane.name));
+
+        if options.no_snapshot {
+            planned.plan = planned.plan.without_snapshot();
+        }
+        // `--no-keeper` is itself the consent to a skip that cannot be undone.
+        if options.no_keeper && planned.plan.keeper.is_some() {
+            planned.plan = planned.plan.without_keeper();
             change.options.consent.irreversible = true;
         }
-        change.moves.push(one);
+        change.moves.push(planned);
         Ok(change)
     }
 
-    /// Plans a change of the pipeline's reader that no target describes.
+    /// Plans a change of the pipeline's reader that no target describes, such as a copy or a deletion. `plan_lanes` makes the plan.
     pub(in crate::change) fn plan_with(
         pipeline: &Pipeline,
         options: &Options,
@@ -115,8 +136,8 @@ impl ReaderChange {
     ) -> Result<Self, Error> {
         let address = &pipeline.addresses[0];
         check_movable(address)?;
-        let mut change = Self::plan(pipeline, options, Vec::new(), Choice::Named)?;
-        // As with a file, only the steps say where each lane goes.
+        let mut change = Self::without_moves(pipeline, options);
+        // An empty file stands in for the target, because with a file, too, only the steps say where each lane goes.
         let target = Target::File(String::new());
         let mut planned = change
             .plan_reader(address, target, Choice::Named, move |adapter, reader, _| {
@@ -130,6 +151,8 @@ impl ReaderChange {
         Ok(change)
     }
 
+    /// Reads a reader outside Kafka, and plans its move with `plan_lanes`. The outer error ends the whole change, and the inner problem
+    /// concerns only this reader.
     fn plan_reader(
         &self,
         address: &Address,
@@ -144,12 +167,14 @@ impl ReaderChange {
             Ok(reader) => reader,
             Err(problem) => return Ok(Err(problem)),
         };
-        let mut is_partial = narrow(&mut reader, &mut target, self.options.lanes(), choice)?;
+        let mut is_partial = keep_chosen_lanes(&mut reader, &mut target, self.options.lanes(), choice)?;
+
         let only_back = self.options.only_back;
         waiting(stop, move || {
             target.check(&reader)?;
             let mut plan = plan_lanes(&mut *adapter, &reader, &target)?;
-            if only_back && let Some(note) = leave_lanes_that_skip(&mut reader, &plan) {
+            // Only a first plan shows which lanes would skip records. The real one is then made without them.
+            if only_back && let Some(note) = remove_lanes_that_skip(&mut reader, &plan) {
                 is_partial = true;
                 plan = if reader.lanes.is_empty() {
                     Plan::new(Vec::new(), Undo::Exact)
@@ -170,7 +195,8 @@ impl ReaderChange {
         })
     }
 
-    /// All groups of a cluster share one connection.
+    /// Plans the move of a `kafka://` address, and adds it to the change of its cluster, whose groups share one connection. The errors
+    /// are as in [`Self::plan_reader`].
     fn plan_group(
         &mut self,
         address: &Address,
@@ -180,7 +206,7 @@ impl ReaderChange {
         let groups = match self.clusters.entry(address.server()) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
-                // The adapter refuses an invalid address.
+                // The adapter is opened only because it refuses an invalid address.
                 self.pipeline.open(address).map_err(|problem| problem.about(address))?;
                 let session = self.pipeline.kafka_session(address);
                 match session.connect().and_then(|cluster| GroupChange::empty(&session, cluster)) {
@@ -189,25 +215,24 @@ impl ReaderChange {
                 }
             }
         };
+
         let mut reader = match only_reader(kafka::read(&mut groups.cluster, address), address) {
             Ok(reader) => reader,
             Err(problem) => return Ok(Err(problem)),
         };
-        let mut is_partial = narrow(&mut reader, &mut target, self.options.lanes(), choice)?;
-        let planned = target
-            .check(&reader)
-            .and_then(|()| kafka_view::plan(&mut groups.cluster, &reader, &target, self.options.lanes()));
-        let mut offsets = match planned {
+        let mut is_partial = keep_chosen_lanes(&mut reader, &mut target, self.options.lanes(), choice)?;
+        if let Err(problem) = target.check(&reader) {
+            return Ok(Err(problem));
+        }
+        let mut offsets = match kafka_view::plan(&mut groups.cluster, &reader, &target, self.options.lanes())
+        {
             Ok(offsets) => offsets,
             Err(problem) => return Ok(Err(problem)),
         };
 
-        let mut notes = left_out_notes(
-            &reader,
-            &target,
-            &offsets,
-            self.options.topics.iter().filter(|_| choice == Choice::Named),
-        );
+        // Only a group that the user has named is expected to have each partition of `--topic`.
+        let expected_topics = if choice == Choice::Named { &self.options.topics[..] } else { &[] };
+        let mut notes = left_out_notes(&reader, &target, &offsets, expected_topics);
         let left_count = if self.options.only_back { offsets.keep_only_moves_back() } else { 0 };
         if left_count > 0 {
             is_partial = true;
@@ -216,27 +241,32 @@ impl ReaderChange {
             });
             notes.push(only_back_note(left_count, "partition"));
         }
-        Ok(groups.add(offsets).map_err(kafka::problem).map(|index| {
-            let mut plan = kafka_view::view(&groups.plans[index], matches!(target, Target::Place(_)));
-            plan.notes.append(&mut notes);
-            Move {
-                writer: Writer::Group(index),
-                reader,
-                is_partial,
-                target,
-                plan,
-                keeper: None,
-                results: BTreeMap::new(),
-            }
+
+        let index = match groups.add(offsets) {
+            Ok(index) => index,
+            Err(error) => return Ok(Err(kafka::problem(error))),
+        };
+        let mut plan = kafka_view::view(&groups.plans[index], matches!(target, Target::Place(_)));
+        plan.notes.append(&mut notes);
+        Ok(Ok(Move {
+            writer: Writer::Group(index),
+            reader,
+            is_partial,
+            target,
+            plan,
+            keeper: None,
+            results: BTreeMap::new(),
         }))
     }
 }
 
-fn left_out_notes<'a>(
+/// Returns notes about the partitions that the plan of a group does not move: those without an offset, and those of `topics` that the
+/// group lacks. A restore needs no such notes.
+fn left_out_notes(
     reader: &Reader,
     target: &Target,
     plan: &OffsetPlan,
-    topics: impl Iterator<Item = &'a TopicFilter>,
+    topics: &[TopicFilter],
 ) -> Vec<String> {
     let mut notes = Vec::new();
     if matches!(target, Target::Saved(_)) {
@@ -259,8 +289,8 @@ fn left_out_notes<'a>(
     notes
 }
 
-/// Takes the lanes from a reader that its plan does not certainly move back. Returns a note if there are any.
-fn leave_lanes_that_skip(reader: &mut Reader, plan: &Plan) -> Option<String> {
+/// Removes the lanes from a reader in which its plan may skip records. Returns a note if there were any.
+fn remove_lanes_that_skip(reader: &mut Reader, plan: &Plan) -> Option<String> {
     let may_skip = |name: &str| {
         plan.steps
             .iter()
@@ -270,6 +300,7 @@ fn leave_lanes_that_skip(reader: &mut Reader, plan: &Plan) -> Option<String> {
     (count > 0).then(|| only_back_note(count, "lane"))
 }
 
+/// Refuses an address that does not name exactly one reader, and that of a keeper.
 fn check_movable(address: &Address) -> Result<(), Error> {
     check_one(address)?;
     if keeper::made(address).is_some() {
@@ -281,7 +312,13 @@ fn check_movable(address: &Address) -> Result<(), Error> {
 }
 
 /// Keeps the chosen lanes of a reader and of its saved positions. Returns whether the move is of some lanes only.
-fn narrow(reader: &mut Reader, target: &mut Target, lanes: Lanes<'_>, choice: Choice) -> Result<bool, Error> {
+fn keep_chosen_lanes(
+    reader: &mut Reader,
+    target: &mut Target,
+    lanes: Lanes<'_>,
+    choice: Choice,
+) -> Result<bool, Error> {
+    // A restore may mean lanes, or a whole reader, that no longer exist. Any other move needs the reader.
     let mut names: Vec<&str> = reader.lanes.iter().map(|lane| lane.name.as_str()).collect();
     if let Target::Saved(saved) = &*target {
         names.extend(saved.lanes.iter().map(|lane| lane.name.as_str()));
@@ -292,10 +329,17 @@ fn narrow(reader: &mut Reader, target: &mut Target, lanes: Lanes<'_>, choice: Ch
     if choice != Choice::Filtered {
         lanes.check_used(&names)?;
     }
+
     reader.lanes.retain(|lane| lanes.takes(&lane.name));
     let Target::Saved(saved) = target else { return Ok(!lanes.is_all()) };
+
     saved.lanes.retain(|lane| lanes.takes(&lane.name));
-    reader.lanes.retain(|lane| !saved.is_partial || saved.lane(&lane.name).is_some());
-    saved.is_partial |= !lanes.is_all();
+    // Positions that were saved for some lanes say nothing about the others.
+    if saved.is_partial {
+        reader.lanes.retain(|lane| saved.lane(&lane.name).is_some());
+    }
+    if !lanes.is_all() {
+        saved.is_partial = true;
+    }
     Ok(saved.is_partial)
 }

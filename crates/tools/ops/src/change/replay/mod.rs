@@ -1,8 +1,11 @@
 //! The steps of a replay: a live rewind to the skipped records, and a live move forward wherever the group has committed them.
 //!
+//! Take a group at 90 that has skipped 10..20 and 40..50. The replay rewinds it to 10. Once it has committed 20 or more, the replay moves
+//! it to 40, and once it has committed 50 or more, back to 90. Whatever the group reads between such a commit and the move repeats.
+//!
 //! Each move is an operation of its own. If the command ends early, the group reads on from where it is, and loses nothing.
 
-mod journey;
+mod driver;
 mod route;
 
 use std::collections::BTreeMap;
@@ -25,9 +28,9 @@ use crate::pipeline::resolve_group;
 use crate::recorded::skipped::{self, Query, Skipped};
 use crate::session::Session;
 use crate::{Code, Error, Remark};
-use journey::Journey;
+use driver::ReplayDriver;
 
-/// While a move is watched, the group would read past the skipped records.
+/// Turns off the watch after a move that another one follows. During a watch, the group would read on past the skipped records.
 fn unwatched(live: Live) -> Live {
     Live { watch: Some(Duration::ZERO), ..live }
 }
@@ -36,7 +39,7 @@ pub(super) struct Replay {
     rewind: GroupChange,
     options: Options,
     skipped: Skipped,
-    /// What to say at the end.
+    /// The result of the moves after the rewind: a closing note, or the error that has ended them. It is `None` if they never began.
     end: Option<Result<String, Error>>,
 }
 
@@ -59,20 +62,28 @@ impl Replay {
             session.fail(skipped.missing.clone())?;
         }
         if !skipped.is_current {
-            return Err(Error::Failed("a replay needs a current history, to see whether others move the group; start `milepost record`, or wait until the history has caught up".to_owned()));
+            return Err(Error::Failed(
+                "a replay needs a current history, to see whether others move the group; \
+                 start `milepost record`, or wait until the history has caught up"
+                    .to_owned(),
+            ));
         }
+
         let at = |offset| Committed { offset, leader_epoch: None, metadata: String::new() };
-        let starts = skipped.ranges.iter().map(|(one, ranges)| (one.clone(), at(ranges[0].start)));
+        let starts =
+            skipped.ranges.iter().map(|(partition, ranges)| (partition.clone(), at(ranges[0].start)));
         let plan = plan_move(&mut cluster, group, starts.collect())?;
         let group = shown_name(group);
-        if let Some(one) =
-            plan.moves.iter().find(|one| one.old.as_ref().is_none_or(|old| old.offset <= one.new.offset))
-        {
-            return Err(Error::Failed(format!(
-                "{group} {}: the group has no offset after the skipped records; use `milepost group undo` or `milepost consume --skipped`",
-                one.partition
-            )));
+        for planned in &plan.moves {
+            let is_rewind = planned.old.as_ref().is_some_and(|old| old.offset > planned.new.offset);
+            if !is_rewind {
+                return Err(Error::Failed(format!(
+                    "{group} {}: the group has no offset after the skipped records; use `milepost group undo` or `milepost consume --skipped`",
+                    planned.partition
+                )));
+            }
         }
+
         let count: i64 = skipped.ranges.values().flatten().map(|range| range.end.0 - range.start.0).sum();
         session.note(&format!(
             "{group}: the group goes back, and returns to its position once it has committed the {}; what it reads beyond them until then repeats",
@@ -133,11 +144,12 @@ impl Steps for Replay {
     }
 
     fn allow_live(&mut self, live: Live) -> Result<(), Error> {
-        let mut moves = self.rewind.plans[0].moves.iter();
-        let returns = moves.any(|one| {
-            one.old.as_ref().is_some_and(|old| self.skipped.ranges[&one.partition][0].end < old.offset)
+        // A move forward follows if the first skipped range of some partition ends before the group's position.
+        let needs_further_move = self.rewind.plans[0].moves.iter().any(|planned| {
+            let Some(old) = &planned.old else { return false };
+            self.skipped.ranges[&planned.partition][0].end < old.offset
         });
-        self.rewind.allow_live(if returns { unwatched(live) } else { live })
+        self.rewind.allow_live(if needs_further_move { unwatched(live) } else { live })
     }
 
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
@@ -163,14 +175,17 @@ impl Steps for Replay {
     fn follow(&mut self, operation: &Operation) {
         self.rewind.follow(operation);
         if self.subjects().iter().all(|subject| subject.state == State::Done) {
-            self.end = Some(Journey::new(&mut self.rewind, &self.skipped, &self.options, operation).run());
+            let driver = ReplayDriver::new(&mut self.rewind, &self.skipped, &self.options, operation);
+            self.end = Some(driver.run());
         }
     }
 
     fn conclude(&mut self, state: State, report: &mut Report) {
-        // A replay goes on only after a complete rewind.
-        self.rewind.conclude(if self.end.is_some() { State::Done } else { state }, report);
+        // The later moves begin only after a complete rewind, so their failure must not be reported as one of the rewind.
+        let rewind_state = if self.end.is_some() { State::Done } else { state };
+        self.rewind.conclude(rewind_state, report);
         report.errors.append(&mut self.skipped.missing);
+
         match self.end.take() {
             Some(Ok(note)) => report.notes.push(note),
             Some(Err(error)) => {
@@ -178,11 +193,11 @@ impl Steps for Replay {
                     "the replay has ended early; the group reads on from where it is, so records may repeat"
                         .to_owned(),
                 );
-                report.notes.extend(report.undo.iter().map(|undo| {
-                    format!(
+                if let Some(undo) = &report.undo {
+                    report.notes.push(format!(
                         "to return to the old position, without the skipped records that are left: {undo}"
-                    )
-                }));
+                    ));
+                }
                 report.errors.push(error);
             }
             None => {}

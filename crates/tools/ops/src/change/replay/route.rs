@@ -1,45 +1,55 @@
-//! The way of a replay through one partition.
+//! Decides where a replay moves a group next in one partition.
 
 use std::ops::Range;
 
 use milepost_client::groups::Committed;
 use milepost_model::Offset;
 
+/// The way from the first skipped offset of a partition back to the group's position before the replay.
 pub(super) struct Route {
     /// The skipped offsets, in order.
     pub(super) ranges: Vec<Range<Offset>>,
     /// The position before the replay.
-    pub(super) home: Committed,
-    /// The committed offset at the last look.
-    pub(super) at: Offset,
+    pub(super) original: Committed,
+    /// The committed offset at the last poll.
+    pub(super) current: Offset,
 }
 
 impl Route {
-    /// The number of skipped offsets that lie ahead.
-    pub(super) fn left(&self) -> usize {
-        self.ranges
-            .iter()
-            .map(|range| usize::try_from(range.end.0 - range.start.max(self.at).0).unwrap_or(0))
-            .sum()
-    }
-
-    fn next_range(&self) -> Option<&Range<Offset>> {
-        self.ranges.iter().find(|range| self.at < range.end)
-    }
-
-    /// Whether only unread records lie ahead.
-    pub(super) fn is_done(&self) -> bool {
-        self.at >= self.home.offset
-            || self.next_range().is_some_and(|range| range.start <= self.at && range.end >= self.home.offset)
-    }
-
-    /// Where the group goes now, if it is among records that it has read before.
-    pub(super) fn jump(&self) -> Option<Committed> {
-        let target = match self.next_range().filter(|range| range.start < self.home.offset) {
-            Some(range) => Committed { offset: range.start, leader_epoch: None, metadata: String::new() },
-            None => self.home.clone(),
+    /// Counts the skipped offsets that the group has not committed yet.
+    pub(super) fn remaining(&self) -> usize {
+        let ahead = |range: &Range<Offset>| {
+            let start = range.start.max(self.current);
+            usize::try_from(range.end.0 - start.0).unwrap_or(0)
         };
-        (self.at < target.offset).then_some(target)
+        self.ranges.iter().map(ahead).sum()
+    }
+
+    /// Returns the skipped range that the group is in, or else the next one.
+    fn next_range(&self) -> Option<&Range<Offset>> {
+        self.ranges.iter().find(|range| self.current < range.end)
+    }
+
+    /// Whether only unread records lie ahead, so that the group needs no further move.
+    pub(super) fn is_done(&self) -> bool {
+        if self.current >= self.original.offset {
+            return true;
+        }
+        // The group is in a skipped range that reaches its original position, so it gets there by reading on.
+        self.next_range()
+            .is_some_and(|range| range.start <= self.current && range.end >= self.original.offset)
+    }
+
+    /// Returns where to move the group if it is among records that it has read before: to the next skipped range, or else to its
+    /// original position.
+    pub(super) fn jump_target(&self) -> Option<Committed> {
+        let target = match self.next_range() {
+            Some(range) if range.start < self.original.offset => {
+                Committed { offset: range.start, leader_epoch: None, metadata: String::new() }
+            }
+            _ => self.original.clone(),
+        };
+        if self.current < target.offset { Some(target) } else { None }
     }
 }
 
@@ -49,11 +59,12 @@ mod tests {
 
     #[test]
     fn no_jump_passes_a_skipped_offset_or_the_old_position() {
-        let step = |at, home| {
-            let home = Committed { offset: Offset(home), leader_epoch: None, metadata: String::new() };
-            let route =
-                Route { ranges: vec![Offset(10)..Offset(20), Offset(40)..Offset(50)], home, at: Offset(at) };
-            (route.jump().map(|target| target.offset.0), route.left(), route.is_done())
+        let step = |current, original| {
+            let original =
+                Committed { offset: Offset(original), leader_epoch: None, metadata: String::new() };
+            let ranges = vec![Offset(10)..Offset(20), Offset(40)..Offset(50)];
+            let route = Route { ranges, original, current: Offset(current) };
+            (route.jump_target().map(|target| target.offset.0), route.remaining(), route.is_done())
         };
         assert_eq!(step(19, 90), (None, 11, false));
         assert_eq!(step(20, 90), (Some(40), 10, false));

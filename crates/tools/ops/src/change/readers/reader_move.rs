@@ -1,0 +1,277 @@
+//! The move of one reader: the check, the keeper, the write and the read-back.
+
+use std::collections::BTreeMap;
+
+use milepost_client::Stop;
+use milepost_positions::{
+    Adapter, Address, Cause, Effort, Listing, Plan, Position, Problem, Reader, Step, Target,
+};
+use milepost_systems::kafka;
+
+use crate::change::groups::GroupChange;
+use crate::change::steps::Notice;
+use crate::change::{Options, kafka_view, keepers};
+use crate::documents::positions::changes::{self as documents, ReadBack};
+use crate::log::State;
+use crate::pipeline::Pipeline;
+
+/// What writes a move.
+pub(super) enum Writer {
+    Adapter(Box<dyn Adapter>),
+    /// The change of a Kafka cluster, in which the group's plan has this index.
+    Group(usize),
+}
+
+/// The planned move of one reader, and its results.
+pub(super) struct Move {
+    pub(super) writer: Writer,
+    /// The reader before the move, with only the chosen lanes.
+    pub(super) reader: Reader,
+    /// Whether the move is of some lanes only.
+    pub(super) is_partial: bool,
+    pub(super) target: Target,
+    pub(super) plan: Plan,
+    /// The name of the keeper that the move makes. A keeper is a second reader, which holds the data that an undo needs.
+    pub(super) keeper: Option<String>,
+    /// The result of each lane that changes, by name; empty unless the move was tried.
+    pub(super) results: BTreeMap<String, LaneResult>,
+}
+
+/// What the read-back has found in one lane.
+pub(super) struct LaneResult {
+    pub(super) read_back: ReadBack,
+    /// The position, if it could be read.
+    pub(super) found: Option<Position>,
+}
+
+/// Returns the one reader in the listing of an address. A reader that does not exist is no error, because a restore can create it.
+pub(super) fn only_reader(listing: Result<Listing, Problem>, address: &Address) -> Result<Reader, Problem> {
+    let mut listing = match listing {
+        Ok(listing) => listing,
+        Err(problem) if problem.cause == Cause::NotFound => return Ok(Reader::absent(address)),
+        Err(problem) => return Err(problem),
+    };
+    if let Some(problem) = listing.missing.pop() {
+        return Err(problem);
+    }
+    Ok(listing.readers.pop().unwrap_or_else(|| Reader::absent(address)))
+}
+
+pub(super) fn cluster_of<'a>(
+    clusters: &'a mut BTreeMap<String, GroupChange>,
+    address: &Address,
+) -> &'a mut GroupChange {
+    clusters.get_mut(&address.server()).expect("the plan of the group is there")
+}
+
+impl Move {
+    /// For a restore: returns the address of the keeper that was made with the saved positions.
+    pub(super) fn saved_keeper(&self) -> Option<Address> {
+        let Target::Saved(saved) = &self.target else { return None };
+        Some(saved.address.sibling(saved.keeper.as_ref()?))
+    }
+
+    /// Returns how far the move came, by the results of its lanes.
+    pub(super) fn state(&self) -> State {
+        State::combine(self.results.values().map(|result| match result.read_back {
+            ReadBack::Ok => State::Done,
+            ReadBack::Unmoved => State::Unchanged,
+            ReadBack::Elsewhere | ReadBack::Unknown => State::Incomplete,
+        }))
+    }
+
+    /// Removes the lanes that this move leaves alone from a fresh read of its reader.
+    pub(super) fn keep_own_lanes(&self, now: &mut Reader) {
+        if self.is_partial {
+            now.lanes.retain(|lane| self.reader.lane(&lane.name).is_some());
+        }
+    }
+
+    pub(super) fn document(&self, pipeline: &Pipeline) -> documents::Move {
+        let mut shown = documents::Move::new(&self.reader.address, &self.target, &self.plan);
+
+        // The move's own keeper exists only once the move was tried.
+        let own_keeper = match &self.keeper {
+            Some(name) if !self.results.is_empty() => Some(self.reader.address.sibling(name)),
+            _ => None,
+        };
+        if let Some(keeper) = &mut shown.keeper {
+            keeper.release = own_keeper.map(|address| keepers::command(&address, pipeline));
+        }
+        if let Some(keeper) = &mut shown.staying_keeper {
+            keeper.release = self.saved_keeper().map(|address| keepers::command(&address, pipeline));
+        }
+
+        for step in &mut shown.steps {
+            if let Some(result) = self.results.get(&step.lane) {
+                step.result = Some(result.read_back);
+                step.found = result.found.as_ref().map(Into::into);
+            }
+        }
+        shown
+    }
+
+    /// Reads the reader again, and refuses the plan if it is outdated. An unattended move follows its plan at once, so it checks only
+    /// the positions.
+    pub(super) fn recheck(
+        &mut self,
+        clusters: &mut BTreeMap<String, GroupChange>,
+        options: &Options,
+    ) -> Result<(), Problem> {
+        let address = &self.reader.address;
+        let listing = match &mut self.writer {
+            // The plan has just found that no program reads, which takes seconds in some systems.
+            Writer::Adapter(adapter) if options.is_unattended => adapter.read(Effort::Routine),
+            Writer::Adapter(adapter) => adapter.read(Effort::BeforeMove),
+            // The change of the group's cluster compares the offsets.
+            Writer::Group(_) if options.is_unattended => return Ok(()),
+            Writer::Group(_) => kafka::read(&mut cluster_of(clusters, address).cluster, address),
+        };
+        let mut now = only_reader(listing, address)?;
+        self.keep_own_lanes(&mut now);
+        if let Some(step) = self.plan.outdated_by(&now) {
+            return Err(Problem::other(format!(
+                "{} has moved since the plan; run the command again",
+                step.lane
+            )));
+        }
+        if options.is_unattended {
+            return Ok(());
+        }
+
+        self.target.check(&now)?;
+        self.plan.check(&now, options.consent).map_err(|obstacle| Problem::other(obstacle.message))?;
+
+        // The data that a restore needs may have gone meanwhile. A new plan then has other targets.
+        if let Target::Saved(_) = self.target {
+            let new_plan = match &mut self.writer {
+                Writer::Adapter(adapter) => adapter.plan(&now, &self.target)?,
+                Writer::Group(_) => {
+                    let cluster = &mut cluster_of(clusters, address).cluster;
+                    let offsets = kafka_view::plan(cluster, &now, &self.target, options.lanes())?;
+                    kafka_view::view(&offsets, false)
+                }
+            };
+            if !has_same_targets(&self.plan, &new_plan) {
+                return Err(Problem::other("its data has changed since the plan; run the command again"));
+            }
+        }
+        self.reader = now;
+        Ok(())
+    }
+
+    /// Makes the keeper, moves the reader, and reads its positions back. Returns the problems of these steps in their order.
+    pub(super) fn write(
+        &mut self,
+        pipeline: &Pipeline,
+        clusters: &mut BTreeMap<String, GroupChange>,
+        notify: &mut dyn FnMut(Notice),
+    ) -> Vec<Problem> {
+        // Without its keeper the move could not be undone, so it is not tried.
+        if let Err(problem) = self.make_keeper(pipeline, notify) {
+            let mut problems = vec![problem];
+            problems.extend(self.read_back(pipeline, false).err());
+            return problems;
+        }
+
+        let write_problem = self.apply(clusters).err();
+        let read_problem = self.read_back(pipeline, write_problem.is_some()).err();
+
+        let mut release_problem = None;
+        if let Some(name) = &self.keeper
+            && self.state() == State::Unchanged
+        {
+            // A request without an answer may still take effect, so only a refusal shows that the keeper protects nothing.
+            let has_refusal =
+                write_problem.as_ref().is_some_and(|problem| problem.cause != Cause::Unreachable);
+            // A skip can delete a message and leave the position, so its keeper may be needed even then.
+            let is_refused = has_refusal && self.plan.skip.is_none() && !pipeline.session.stop.is_set();
+            release_problem = release_unused(pipeline, &self.reader.address.sibling(name), is_refused).err();
+        }
+        [write_problem, read_problem, release_problem].into_iter().flatten().collect()
+    }
+
+    /// Makes the keeper, if the move has one. The user first gets the command that releases it, in case this program is killed.
+    fn make_keeper(&mut self, pipeline: &Pipeline, notify: &mut dyn FnMut(Notice)) -> Result<(), Problem> {
+        let Some(name) = &self.keeper else { return Ok(()) };
+        let Writer::Adapter(adapter) = &mut self.writer else { return Ok(()) };
+        notify(Notice::Keeper(keepers::command(&self.reader.address.sibling(name), pipeline)));
+        adapter.keep(&self.reader, &self.plan, name).map_err(|problem| Problem {
+            message: format!(
+                "cannot make the keeper: {problem}; --no-snapshot --irreversible moves without one"
+            ),
+            ..problem
+        })
+    }
+
+    fn apply(&mut self, clusters: &mut BTreeMap<String, GroupChange>) -> Result<(), Problem> {
+        match &mut self.writer {
+            Writer::Adapter(adapter) => adapter.apply(&self.reader, &self.target, &self.plan),
+            Writer::Group(index) => {
+                let outcomes =
+                    cluster_of(clusters, &self.reader.address).write_plan(*index).map_err(kafka::problem)?;
+                for outcome in outcomes {
+                    outcome.result.clone().map_err(kafka::problem)?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Reads the positions over a new connection, and stores the result of each lane. Only this decides what a move has done.
+    fn read_back(&mut self, pipeline: &Pipeline, has_write_failed: bool) -> Result<(), Problem> {
+        // The user must learn the result after a signal too, so this read has a stop of its own.
+        let mut pipeline = pipeline.clone();
+        pipeline.session.stop = Stop::default();
+        let address = &self.reader.address;
+        let now = pipeline
+            .open(address)
+            .and_then(|mut adapter| only_reader(adapter.read(Effort::Routine), address));
+
+        for step in self.plan.changes() {
+            let result = match &now {
+                Ok(now) => self.judge_lane(step, now, has_write_failed),
+                Err(_) => LaneResult { read_back: ReadBack::Unknown, found: None },
+            };
+            self.results.insert(step.lane.clone(), result);
+        }
+        now.map(drop).map_err(|problem| problem.about("cannot read the positions back"))
+    }
+
+    /// Compares the position that a lane has `now` with its planned step.
+    fn judge_lane(&self, step: &Step, now: &Reader, has_write_failed: bool) -> LaneResult {
+        let (position, is_at_target) = self.plan.read_back(step, now);
+        // A step that leaves a Kafka offset in place writes its leader epoch or metadata. A position does not show whether that has worked.
+        let is_invisible = matches!(self.writer, Writer::Group(_)) && step.from.is_same(&step.to);
+
+        let read_back = if matches!(position, Position::Unknown(_)) || (has_write_failed && is_invisible) {
+            ReadBack::Unknown
+        } else if is_at_target {
+            ReadBack::Ok
+        } else if position.is_same(&step.from) {
+            ReadBack::Unmoved
+        } else {
+            ReadBack::Elsewhere
+        };
+        LaneResult { read_back, found: Some(position.clone()) }
+    }
+}
+
+fn has_same_targets(old: &Plan, new: &Plan) -> bool {
+    old.steps.len() == new.steps.len()
+        && old.steps.iter().zip(&new.steps).all(|(old, new)| old.to.is_same(&new.to))
+}
+
+/// Releases the keeper of a reader that has not moved, unless the move may still take effect.
+fn release_unused(pipeline: &Pipeline, keeper: &Address, is_refused: bool) -> Result<(), Problem> {
+    if is_refused {
+        keepers::release(pipeline, keeper).map_err(|problem| problem.about("the keeper remains"))?;
+        pipeline.session.note(&format!("released the keeper {keeper}"));
+    } else {
+        pipeline.session.note(&format!(
+            "the keeper stays, because the move may still take effect; if the position does not change, release it: {}",
+            keepers::command(keeper, pipeline)
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,327 @@
+//! Follows a group after the rewind of a replay, and moves it over the records that it has read before.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use milepost_client::groups::{Committed, describe_one};
+use milepost_client::{Cluster, TopicPartition};
+use milepost_history::{EventId, EventKind};
+use milepost_kafka_admin::plan::OffsetPlan;
+use milepost_kafka_admin::plan::watch::Verdict;
+use milepost_kafka_admin::recorded::{partition, words};
+use milepost_kafka_admin::{counted, shown_name};
+use milepost_model::Offset;
+
+use super::route::Route;
+use super::{plan_move, unwatched};
+use crate::change::collector::Collector;
+use crate::change::groups::GroupChange;
+use crate::change::live::{POLL_INTERVAL, committed, in_words};
+use crate::change::prepared::{Approval, Prepared};
+use crate::change::request::Options;
+use crate::change::steps::Steps;
+use crate::error::Error;
+use crate::log::{Kind, Operation, Origin};
+use crate::quote;
+use crate::recorded::past;
+use crate::recorded::skipped::Skipped;
+use crate::session::Session;
+
+/// After this time without a commit, a replay reports a standstill. It reports again each time that the wait has doubled.
+const STANDSTILL: Duration = Duration::from_secs(30);
+
+/// Polls a rewound group, and moves it forward along the route of each partition.
+pub(super) struct ReplayDriver<'a> {
+    session: &'a Session,
+    cluster: &'a mut Cluster,
+    rewind: &'a mut OffsetPlan,
+    options: &'a Options,
+    approval: Approval,
+    routes: BTreeMap<TopicPartition, Route>,
+    /// The events that the history had before the replay.
+    earlier_events: &'a BTreeSet<EventId>,
+    /// The offsets that the replay itself has committed.
+    own_commits: BTreeSet<(TopicPartition, Offset)>,
+    /// The group's last commit before its original position, in each partition. Such a commit proves that the group follows the rewind.
+    proofs: BTreeMap<TopicPartition, Offset>,
+    /// The time of the last commit or move.
+    progressed_at: Instant,
+    /// The time without progress after which the replay next reports a standstill.
+    report_after: Duration,
+    /// Whether a member did not come back during the rewind.
+    lacks_member: bool,
+}
+
+impl<'a> ReplayDriver<'a> {
+    /// `change` is the rewind, which has been written, and `operation` its entry in the log.
+    pub(super) fn new(
+        change: &'a mut GroupChange,
+        skipped: &'a Skipped,
+        options: &'a Options,
+        operation: &Operation,
+    ) -> Self {
+        let lacks_member = change.lacks_member();
+        let rewind = &mut change.plans[0];
+
+        let mut routes = BTreeMap::new();
+        let mut own_commits = BTreeSet::new();
+        for planned in &rewind.moves {
+            own_commits.insert((planned.partition.clone(), planned.new.offset));
+            let ranges = skipped.ranges[&planned.partition].clone();
+            let Some(original) = planned.old.clone() else { continue };
+            routes.insert(planned.partition.clone(), Route { ranges, original, current: planned.new.offset });
+        }
+
+        Self {
+            session: &change.session,
+            cluster: &mut change.cluster,
+            options,
+            approval: Approval {
+                user: operation.user.clone(),
+                origin: operation.origin.unwrap_or(Origin::CommandLine),
+                reason: operation.reason.clone(),
+            },
+            routes,
+            earlier_events: &skipped.events,
+            own_commits,
+            proofs: BTreeMap::new(),
+            progressed_at: Instant::now(),
+            report_after: STANDSTILL,
+            lacks_member,
+            rewind,
+        }
+    }
+
+    /// Follows the group until it needs no further move. Returns the closing note of the replay.
+    pub(super) fn run(mut self) -> Result<String, Error> {
+        let group = shown_name(&self.rewind.group).to_string();
+        // Only the plan of a running group has verdicts.
+        if self.rewind.verdicts.is_none() {
+            self.session.note(&format!("{group}: the group has no members; start its consumers"));
+        }
+
+        let total = self.remaining();
+        let progress = self.session.reporter.progress("skipped offsets", total);
+        let mut remaining = total;
+        loop {
+            self.poll_offsets()?;
+            progress(remaining - self.remaining());
+            remaining = self.remaining();
+
+            let targets = self.jump_targets();
+            if !targets.is_empty() {
+                self.refuse_foreign_moves()?;
+                self.session.note(&format!(
+                    "{group}: {} of {total} skipped offsets are committed; moving forward in {}",
+                    total - remaining,
+                    counted(targets.len(), "partition")
+                ));
+                self.jump(targets)?;
+            }
+            if self.routes.values().all(Route::is_done) {
+                break;
+            }
+        }
+        self.refuse_foreign_moves()?;
+
+        let unproven_count = self.note_unproven();
+        if let Some(verdicts) = &mut self.rewind.verdicts {
+            for (partition, offset) in &self.proofs {
+                // A member that did not come back may still be working, so no commit proves that the rewind has held.
+                let verdict =
+                    if self.lacks_member { Verdict::Passed(*offset) } else { Verdict::Held(*offset) };
+                verdicts.insert(partition.clone(), verdict);
+            }
+        }
+        Ok(closing_note(&group, remaining, unproven_count))
+    }
+
+    /// Names the skipped ranges that the group has passed without a commit that proves the replay. Returns the number of their partitions.
+    ///
+    /// From now on the history counts these ranges as read, so this is the user's last chance to learn their offsets.
+    fn note_unproven(&self) -> usize {
+        let mut count = 0;
+        for (partition, route) in &self.routes {
+            if route.remaining() > 0 || self.proofs.contains_key(partition) {
+                continue;
+            }
+            count += 1;
+            for range in &route.ranges {
+                let flags = format!(
+                    " --partition {} --from {} --until {}{}",
+                    partition.partition,
+                    range.start,
+                    range.end,
+                    self.session.cluster_flags()
+                );
+                let command = quote::command("consume", [&*partition.topic], &flags);
+                self.session.note(&format!(
+                    "{partition}: no commit proves the replay, but the finding ends; if the consumer lacks the records: {command}"
+                ));
+            }
+        }
+        count
+    }
+
+    /// Counts the skipped offsets that the group has not committed yet.
+    fn remaining(&self) -> usize {
+        self.routes.values().map(Route::remaining).sum()
+    }
+
+    fn jump_targets(&self) -> BTreeMap<TopicPartition, Committed> {
+        self.routes
+            .iter()
+            .filter_map(|(partition, route)| Some((partition.clone(), route.jump_target()?)))
+            .collect()
+    }
+
+    /// Waits for one interval, and advances the routes to the committed offsets. It fails if somebody else seems to move the group.
+    fn poll_offsets(&mut self) -> Result<(), Error> {
+        if self.session.stop.is_set() {
+            return Err(Error::Stopped);
+        }
+        self.cluster.pause(POLL_INTERVAL)?;
+
+        let group = &self.rewind.group;
+        let offsets = committed(self.cluster, group)?;
+        // The history may lack another command's live move, because a recorder that polls misses it. So this looks for its guest.
+        if describe_one(self.cluster, group)?.guest().is_some() {
+            return Err(moved_by_others(group, "another command pauses it"));
+        }
+
+        for (partition, route) in &mut self.routes {
+            let offset = match offsets.get(partition) {
+                Some(committed) if committed.offset >= route.current => committed.offset,
+                _ => return Err(moved_by_others(group, &format!("its offset in {partition} has gone back"))),
+            };
+            if offset == route.current {
+                continue;
+            }
+            // A commit at or after the original position proves nothing: a program that keeps its own offsets commits there too.
+            if offset < route.original.offset {
+                self.proofs.insert(partition.clone(), offset);
+            }
+            route.current = offset;
+            self.progressed_at = Instant::now();
+            self.report_after = STANDSTILL;
+        }
+        self.report_standstill();
+        Ok(())
+    }
+
+    fn report_standstill(&mut self) {
+        if self.progressed_at.elapsed() < self.report_after {
+            return;
+        }
+        if let Some((partition, route)) = self.routes.iter().find(|(_, route)| !route.is_done()) {
+            self.session.status(&format!(
+                "{}: no progress for {}; {partition} is still at {}; if the consumer fails there, press Ctrl-C, and run the undo",
+                shown_name(&self.rewind.group),
+                in_words(self.report_after),
+                route.current
+            ));
+        }
+        self.report_after *= 2;
+    }
+
+    /// Fails if the history shows a move of the replayed partitions that the replay has not made.
+    ///
+    /// In the offsets alone, somebody's move forward looks like the group's own progress.
+    fn refuse_foreign_moves(&mut self) -> Result<(), Error> {
+        let group = &self.rewind.group;
+        // The plan has already reported what the history lacks, so the notes of this load are dropped.
+        let (quiet_session, _) = self.session.with_notes();
+        let found = past::load(&quiet_session, self.cluster, &past::events_of(group))?;
+        if !found.is_current {
+            return Err(moved_by_others(group, "the history is not current, so milepost cannot tell"));
+        }
+
+        // Each commit of the replay explains one move.
+        let mut unmatched = self.own_commits.clone();
+        for event in found.history.events_of(group) {
+            // A recorder that polls sees our rewind together with the progress after it, so the offset would not match.
+            let is_polled_rewind = event.record.is_none() && event.kind == EventKind::Rewind;
+            if self.earlier_events.contains(&event.id()) || is_polled_rewind {
+                continue;
+            }
+            for moved in &event.moves {
+                let partition = partition(&moved.place);
+                if !self.routes.contains_key(&partition) {
+                    continue;
+                }
+                let is_own = match &moved.after {
+                    Some(after) => unmatched.remove(&(partition, after.offset)),
+                    None => false,
+                };
+                if !is_own {
+                    return Err(moved_by_others(group, &words::headline(event)));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves the group forward to these targets, as a live move with its own snapshot and its own entry in the log.
+    fn jump(&mut self, targets: BTreeMap<TopicPartition, Committed>) -> Result<(), Error> {
+        let mut plan = plan_move(self.cluster, &self.rewind.group, targets)?;
+        for planned in &mut plan.moves {
+            let route = self.routes.get_mut(&planned.partition).expect("each target is from a route");
+            // The plan starts from the last poll. The live move then refuses an offset that has gone back since, and leaves one alone
+            // that has passed the target.
+            planned.old = Some(Committed { offset: route.current, ..planned.new.clone() });
+            route.current = route.current.max(planned.new.offset);
+            self.own_commits.insert((planned.partition.clone(), planned.new.offset));
+        }
+
+        let is_last = self.routes.values().all(Route::is_done);
+        let (session, collector) = Collector::wrap(self.session);
+        let mut change = GroupChange::empty(&session, self.session.connect()?)?;
+        change.add(plan)?;
+        let live = self.options.live.unwrap_or_default();
+        change.allow_live(if is_last { live } else { unwatched(live) })?;
+
+        // The remarks of this plan are not shown, because the plan of the rewind has made them all. `--strict` applies to the replay
+        // as a whole, so it must not refuse this move.
+        let options = Options { is_strict: false, ..self.options.clone() };
+        let prepared = Prepared::new(&session, &options, Kind::Replay, change).with_remarks(collector);
+        let report = prepared.apply(self.approval.clone(), &mut |_| {})?.report;
+        self.progressed_at = Instant::now();
+
+        for warning in report.warnings {
+            self.session.warn(warning);
+        }
+        // Without a snapshot, the notes say only that the group was at the target already.
+        if report.snapshot.is_some() {
+            for note in &report.notes {
+                self.session.note(note);
+            }
+        }
+        self.session.fail(report.errors)
+    }
+}
+
+fn closing_note(group: &str, remaining_offsets: usize, unproven_partitions: usize) -> String {
+    if remaining_offsets > 0 {
+        format!(
+            "{group}: the group needs no further move; it has not committed {} yet, which may be records or markers",
+            counted(remaining_offsets, "skipped offset")
+        )
+    } else if unproven_partitions > 0 {
+        format!(
+            "{group}: the group is back at its position; in {} its first commit was there already, so it has either read \
+             everything up to there, or keeps its own offsets",
+            counted(unproven_partitions, "partition")
+        )
+    } else {
+        format!(
+            "{group}: the group has committed the skipped offsets of this plan, and is back at its position"
+        )
+    }
+}
+
+fn moved_by_others(group: &str, evidence: &str) -> Error {
+    Error::Failed(format!(
+        "{}: something else may have moved the group ({evidence}); check it with `milepost group history`",
+        shown_name(group)
+    ))
+}
