@@ -79,7 +79,7 @@ impl PassedRecords {
         self.good.len()
     }
 
-    /// Words the passed records for the question before a skip. Returns `None` if the count of the plan should be used.
+    /// Describes the passed records for the question before a skip. Returns `None` if the count of the plan should be used.
     pub(super) fn amount(&self) -> Option<String> {
         if !self.good.is_empty() {
             let bad = if self.corrupt_batch.is_some() { "the corrupt batch" } else { "the bad record" };

@@ -142,7 +142,7 @@ impl Written {
     }
 }
 
-/// Words the error for a change that the commit has overwritten, with the command that makes that change again.
+/// Returns the error for a change that the commit has overwritten, with the command that makes that change again.
 fn overwrite_error(session: &Session, group: &str, partition: &TopicPartition, replaced: Replaced) -> Reason {
     let flags = quote::flag("--topic", &partition.to_string()) + &session.cluster_flags();
     let (change, fix) = match replaced {

@@ -46,7 +46,7 @@ impl Status {
         Some(Self::Verified)
     }
 
-    /// Words this status for the partitions that have it.
+    /// Describes this status for the partitions that have it.
     fn words(self, partitions: &[&Partition]) -> String {
         let past_target =
             |partition: &&Partition| Some(partition.seen_offset.0? - partition.offsets.new_offset?);
@@ -75,12 +75,12 @@ impl Status {
     }
 }
 
-/// Words the result of one partition. Returns `None` if it was not written.
+/// Describes the result of one partition. Returns `None` if it was not written.
 pub fn partition_result(group: &Group, partition: &Partition) -> Option<String> {
     Some(Status::new(group, partition)?.words(&[partition]))
 }
 
-/// Words the whole result in one line, with the partitions counted by their status. Returns `None` if nothing was written.
+/// Describes the whole result in one line, with the partitions counted by their status. Returns `None` if nothing was written.
 pub fn result_line(change: &OffsetChange) -> Option<String> {
     let mut by_status: BTreeMap<Status, Vec<&Partition>> = BTreeMap::new();
     let mut names = Vec::new();

@@ -94,7 +94,7 @@ fn sum_records(steps: &[&Step]) -> Option<u64> {
     Some(sum)
 }
 
-/// Words the note about the partitions or lanes that a reset leaves alone because it may only go back.
+/// Returns the note about the partitions or lanes that a reset leaves alone because it may only go back.
 pub(super) fn only_back_note(count: usize, noun: &str) -> String {
     format!("the plan leaves {} alone, because the move could skip records there", counted(count, noun))
 }

@@ -77,7 +77,8 @@ struct Connected {
 }
 
 impl Connected {
-    /// Remembers the present id of each topic in which a group has offsets.
+    /// Remembers the present id of each topic in which a group has offsets. If an offset expires later, the id shows whether the topic
+    /// is still the same, so that the offset can be restored. Brokers before Kafka 2.8 tell no ids, so nothing is remembered there.
     fn note_topic_ids(
         &mut self,
         topics_by_group: &BTreeMap<String, BTreeSet<Arc<str>>>,
@@ -152,7 +153,7 @@ impl Renewer {
         }
     }
 
-    /// Words the problem of the first group that has one, and counts the others.
+    /// Describes the problem of the first group that has one, and counts the others.
     fn problem_of_groups(&self) -> Option<String> {
         let mut problems = self.groups.iter().filter_map(|(name, seen)| Some((name, seen.problem.as_ref()?)));
         let (name, problem) = problems.next()?;
@@ -435,7 +436,7 @@ impl Renewer {
     }
 }
 
-/// Words why the expiry of a group is unknown: the first thing that could not be read, or else a missing commit.
+/// Says why the expiry of a group is unknown: the first thing that could not be read, or else a missing commit.
 fn unseen_error(checkup: &Checkup) -> Error {
     Error::Failed(match checkup.unseen().into_iter().next() {
         Some(reason) => reason.message,

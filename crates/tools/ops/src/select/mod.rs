@@ -223,7 +223,7 @@ impl Selection {
         Ok(errors)
     }
 
-    /// Words why a listing of the selected groups is empty.
+    /// Says why a listing of the selected groups is empty.
     pub fn why_empty(&self) -> &'static str {
         if self.filter.is_given() || self.unused_for_ms.is_some() {
             "no group matches the filters"

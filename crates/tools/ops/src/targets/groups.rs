@@ -100,7 +100,7 @@ impl Scope<'_> {
         self.topics.is_empty() && !self.wanted.topics.is_empty()
     }
 
-    /// Words why a group that a filter has selected is skipped. The words lack its name, so that one note can list all such groups.
+    /// Says why a group that a filter has selected is skipped. The words lack its name, so that one note can list all such groups.
     pub(crate) fn left_alone(&self, group: &GroupFacts, why: Reason) -> String {
         let lacking = self.wanted.source.and_then(|source| source.lacking(&group.group));
         if group.is_share() {

@@ -106,7 +106,7 @@ impl Source {
         Ok(Ok(offsets))
     }
 
-    /// Words the error for a group without offsets, and names the groups that have some.
+    /// Returns the error for a group without offsets, and names the groups that have some.
     fn no_offsets_error(&self, group: &str) -> Reason {
         let (name, groups): (&str, BTreeSet<&str>) = match self {
             Self::Group(_) => ("the other group", BTreeSet::new()),

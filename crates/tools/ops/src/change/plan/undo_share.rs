@@ -2,7 +2,7 @@
 
 use milepost_client::Cluster;
 use milepost_history::EventId;
-use milepost_kafka_admin::plan::{OffsetPlan, Shift};
+use milepost_kafka_admin::plan::{Move, OffsetPlan, Shift};
 use milepost_kafka_admin::recorded::partition;
 use milepost_kafka_admin::snapshot::Snapshot;
 use milepost_kafka_admin::time::write_time;
@@ -115,13 +115,23 @@ fn skips_again(plan: &OffsetPlan, last: &Operation, before_last: Option<&Subject
 
     // Any other operation has brought records back only if the change before it had skipped them.
     let Some(before_last) = before_last else { return false };
-    forward.any(|planned| {
-        let present = planned.old.as_ref().map(|old| old.offset);
-        before_last.lanes.iter().filter_map(events::offsets).any(|(place, [from, to])| {
-            let Some(to) = to else { return false };
-            let was_forward = from.is_none_or(|from| from < to);
-            let is_back_before_target = present.is_none_or(|present| present < to);
-            partition(&place) == planned.partition && was_forward && is_back_before_target
-        })
-    })
+    forward.any(|planned| is_before_earlier_target(planned, before_last))
+}
+
+/// Whether an `earlier` change has moved this partition forward, and the group is now back before the target of that move.
+fn is_before_earlier_target(planned: &Move, earlier: &Subject) -> bool {
+    for lane in &earlier.lanes {
+        let Some((place, [from, Some(to)])) = events::offsets(lane) else { continue };
+        if partition(&place) != planned.partition {
+            continue;
+        }
+
+        // Without a start offset, the group may not have read any record of the partition. So that counts as before every offset.
+        let was_forward = from.is_none_or(|from| from < to);
+        let is_back = planned.old.as_ref().is_none_or(|present| present.offset < to);
+        if was_forward && is_back {
+            return true;
+        }
+    }
+    false
 }

@@ -247,7 +247,10 @@ impl Steps for ReaderChange {
         self.refresh_groups()
     }
 
-    /// Also names the keepers, because the snapshot must have their names before they are made.
+    /// Collects the positions and the targets of the readers that change.
+    ///
+    /// It also names the keepers, which are extra readers that hold the data that an undo needs. The snapshot must have their names before
+    /// they are made.
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
         let mut readers = Vec::new();
         let mut targets = Vec::new();
@@ -269,6 +272,7 @@ impl Steps for ReaderChange {
             targets.clear();
         }
 
+        // The commands that undo or finish the move repeat its consents. The undo of a skip may need `--recreate` although the skip did not.
         let mut restore_flags = self.pipeline.login_flags();
         let undo_recreates = self.moves.iter().any(|planned| planned.plan.undo_recreates);
         if self.options.consent.recreate || undo_recreates {
