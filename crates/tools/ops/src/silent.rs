@@ -5,50 +5,71 @@ use std::collections::BTreeMap;
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::{Cause, GroupFacts, Reason, counted, shown_name};
 
-/// By error: the first group or partition that is not known because of it, and the number of others.
+/// Collects the brokers that did not answer, so that each gives one error, however many groups and partitions it hides.
 #[derive(Debug, Default)]
+#[deprecated(note = "RENAME SilentBrokers")]
 pub struct Silent {
-    by_words: BTreeMap<String, (String, usize)>,
+    by_message: BTreeMap<String, Hidden>,
+}
+
+/// The groups and partitions that are not known because of one error.
+#[derive(Debug)]
+struct Hidden {
+    first: String,
+    others: usize,
 }
 
 impl Silent {
-    /// Notes partitions of a group whose log ends are not known.
+    /// Notes the partitions of a group whose log ends are not known. It notes nothing if the group as a whole is not known.
     pub fn note(&mut self, group: &GroupFacts) {
-        for one in group.partitions.iter().filter(|_| group.unknown.is_none()) {
-            if let Err(reason) = &one.log {
-                self.add(reason, || format!("{}: {}", group.group, one.partition));
+        if group.unknown.is_some() {
+            return;
+        }
+        for facts in &group.partitions {
+            if let Err(reason) = &facts.log {
+                self.add(reason, || format!("{}: {}", group.group, facts.partition));
             }
         }
     }
 
-    /// The same, and the group itself if it is not known.
+    /// Notes the partitions like [`Silent::note`], and also the group itself if its offsets or its description are not known.
     pub fn note_whole(&mut self, group: &GroupFacts) {
         self.note(group);
-        let described = group.description.as_ref().and_then(|description| description.as_ref().err());
-        if let Some(reason) = group.unknown.as_ref().or(described) {
+        if let Some(reason) = group_error(group) {
             self.add(reason, || group.group.clone());
         }
     }
 
-    fn add(&mut self, reason: &Reason, what: impl FnOnce() -> String) {
-        if reason.cause == Cause::Unreachable {
-            match self.by_words.get_mut(&reason.message) {
-                Some((_, more)) => *more += 1,
-                None => drop(self.by_words.insert(reason.message.clone(), (what(), 0))),
-            }
+    fn add(&mut self, reason: &Reason, hidden_name: impl FnOnce() -> String) {
+        if reason.cause != Cause::Unreachable {
+            return;
+        }
+        if let Some(hidden) = self.by_message.get_mut(&reason.message) {
+            hidden.others += 1;
+        } else {
+            self.by_message.insert(reason.message.clone(), Hidden { first: hidden_name(), others: 0 });
         }
     }
 
-    /// An error for each broker.
+    /// Returns an error for each broker.
     pub fn reasons(self) -> impl Iterator<Item = Reason> {
-        self.by_words.into_iter().map(|(message, (first, more))| Reason {
-            message: match more {
+        self.by_message.into_iter().map(|(message, Hidden { first, others })| Reason {
+            message: match others {
                 0 => format!("{first}: {message}"),
-                _ => format!("{first} and {more} more: {message}"),
+                _ => format!("{first} and {others} more: {message}"),
             },
             cause: Cause::Unreachable,
         })
     }
+}
+
+/// Returns why the offsets of a group could not be read, or else why it could not be described.
+fn group_error(group: &GroupFacts) -> Option<&Reason> {
+    group.unknown.as_ref().or(description_error(group))
+}
+
+fn description_error(group: &GroupFacts) -> Option<&Reason> {
+    group.description.as_ref()?.as_ref().err()
 }
 
 /// The brokers that hide groups from a poll, for one finding each.
@@ -59,8 +80,9 @@ pub struct Outages {
 
 #[derive(Debug, Default)]
 struct Outage {
-    /// The first group that it hides wholly or in part, and their number.
+    /// The first group that the outage hides, wholly or in part.
     example: Option<String>,
+    /// The number of groups that it hides.
     groups: usize,
     has_failed_to_list: bool,
 }
@@ -78,18 +100,16 @@ impl Outages {
 
     /// Notes the groups that are not known, wholly or in part, because of a broker.
     pub fn note_groups(&mut self, cluster: &mut Cluster, groups: &[GroupFacts]) {
-        let of_whole_group =
-            |group: &GroupFacts| group.unknown.clone().or_else(|| group.description.clone()?.err());
-        let unready = groups.iter().filter(|group| group.known().is_none() || group.unknown.is_some());
-        let unready: Vec<&str> = unready
-            .filter(|group| of_whole_group(group).is_some_and(|reason| reason.is_of_absent_coordinator()))
+        let without_coordinator: Vec<&str> = groups
+            .iter()
+            .filter(|group| group_error(group).is_some_and(Reason::is_of_absent_coordinator))
             .map(|group| group.group.as_str())
             .collect();
-        // Without an answer, the finding only lacks the address.
-        let coordinators = cluster.coordinators(&unready, cluster.deadline()).unwrap_or_default();
+        // If this request fails too, the finding only lacks the address of the coordinator.
+        let coordinators = cluster.coordinators(&without_coordinator, cluster.deadline()).unwrap_or_default();
 
         for group in groups {
-            let cause = if unready.contains(&group.group.as_str()) {
+            let cause = if without_coordinator.contains(&group.group.as_str()) {
                 match coordinators.get(&group.group) {
                     Some(Ok(address)) => {
                         format!("the coordinator {address} is loading its groups, or has just lost them")
@@ -97,9 +117,8 @@ impl Outages {
                     _ => "a coordinator is not available".to_owned(),
                 }
             } else {
-                let described = group.description.as_ref().and_then(|description| description.as_ref().err());
-                let of_logs = group.partitions.iter().filter_map(|partition| partition.log.as_ref().err());
-                let mut reasons = group.unknown.iter().chain(described).chain(of_logs);
+                let log_errors = group.partitions.iter().filter_map(|partition| partition.log.as_ref().err());
+                let mut reasons = group.unknown.iter().chain(description_error(group)).chain(log_errors);
                 let Some(reason) = reasons.find(|reason| reason.cause == Cause::Unreachable) else {
                     continue;
                 };

@@ -1,7 +1,7 @@
 //! The files that the page and the exporter keep across restarts, in the folder `page` beside the snapshots.
 
 use std::fs::{self, File, TryLockError};
-use std::io::{self, ErrorKind};
+use std::io::{ErrorKind, Read as _};
 use std::path::PathBuf;
 
 use milepost_kafka_admin::snapshot::Store;
@@ -23,9 +23,9 @@ struct Versioned<T> {
 /// Why a file gives no value.
 #[derive(Debug)]
 pub enum Unread {
-    /// It is not what milepost has written.
+    /// The file is not what milepost has written.
     Damaged(String),
-    /// It is of a later release, or the system refuses. It must stay as it is.
+    /// The file is of a later release, or the operating system refuses to read it. It must stay as it is.
     Refused(String),
 }
 
@@ -37,7 +37,8 @@ pub struct Files {
 }
 
 impl Files {
-    /// The files in the folder of this session.
+    /// Returns the files with this extension in the folder of a session.
+    #[deprecated(note = "RENAME in_session")]
     pub fn of(session: &Session, extension: &'static str) -> Result<Self, Error> {
         Ok(Self::at(session.store()?.folder().join("page"), extension))
     }
@@ -51,11 +52,11 @@ impl Files {
         self.store.folder().join(format!("{name}.{}", self.extension))
     }
 
-    fn failed(&self, name: &str, error: &dyn std::fmt::Display) -> String {
+    fn error_text(&self, name: &str, error: &dyn std::fmt::Display) -> String {
         format!("{}: {error}", self.path(name).display())
     }
 
-    /// Their names, without the extension.
+    /// Returns the names of the files, without the extension.
     pub fn names(&self) -> Result<Vec<String>, String> {
         self.store.names_with(self.extension).map_err(|error| error.to_string())
     }
@@ -63,24 +64,28 @@ impl Files {
     /// The content of a file; `None` if it does not exist.
     pub fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Unread> {
         let mut bytes = Vec::new();
-        let read = File::open(self.path(name))
-            .and_then(|file| io::Read::read_to_end(&mut io::Read::take(file, FILE_BYTES_MAX), &mut bytes));
+        let read =
+            File::open(self.path(name)).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
         match read {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(Unread::Refused(self.failed(name, &error))),
+            Err(error) => return Err(Unread::Refused(self.error_text(name, &error))),
             Ok(_) => {}
         }
-        let damaged = |error: serde_json::Error| Unread::Damaged(self.failed(name, &error));
+
+        // The version is read first, because the content of another version may not parse.
+        let damaged = |error: serde_json::Error| Unread::Damaged(self.error_text(name, &error));
         let head: Versioned<serde::de::IgnoredAny> = serde_json::from_slice(&bytes).map_err(damaged)?;
         if head.version != FORMAT_VERSION {
             let why = format!("it has the format version {}; use the release that wrote it", head.version);
-            return Err(Unread::Refused(self.failed(name, &why)));
+            return Err(Unread::Refused(self.error_text(name, &why)));
         }
-        serde_json::from_slice(&bytes).map(|file: Versioned<T>| Some(file.content)).map_err(damaged)
+
+        let file: Versioned<T> = serde_json::from_slice(&bytes).map_err(damaged)?;
+        Ok(Some(file.content))
     }
 
-    /// Whether a file must stay as it is.
-    pub fn is_of_other_release(&self, name: &str) -> bool {
+    /// Whether a file must stay as it is, because it is of another release or cannot be read.
+    pub fn must_not_be_replaced(&self, name: &str) -> bool {
         matches!(self.read::<serde::de::IgnoredAny>(name), Err(Unread::Refused(_)))
     }
 
@@ -89,13 +94,13 @@ impl Files {
         let file = Versioned { version: FORMAT_VERSION, content };
         self.store
             .write(&self.path(name), true, |out| Ok(serde_json::to_writer(out, &file)?))
-            .map_err(|error| self.failed(name, &error))
+            .map_err(|error| self.error_text(name, &error))
     }
 
     /// Removes a file, if it exists.
     pub fn remove(&self, name: &str) -> Result<(), String> {
         match fs::remove_file(self.path(name)) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(self.failed(name, &error)),
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(self.error_text(name, &error)),
             _ => Ok(()),
         }
     }
@@ -109,7 +114,7 @@ impl Files {
         })?;
         match file.try_lock() {
             Ok(()) => Ok(file),
-            Err(TryLockError::WouldBlock) => Err(self.failed(
+            Err(TryLockError::WouldBlock) => Err(self.error_text(
                 name,
                 &"another `milepost ui` uses it; stop that one, or choose another folder with --snapshots",
             )),

@@ -18,34 +18,38 @@ const GAP_MS: i64 = 5 * MINUTE_MS;
 const HUNG_MS: i64 = 4 * MINUTE_MS;
 /// A reader without members counts as reading for this long after an advance.
 const RECENT_ADVANCE_MS: i64 = 10 * MINUTE_MS;
-/// A lane of such a reader is stuck only after the other lanes have advanced this many times.
+/// A lane of a reader without members is stuck only after the other lanes have advanced this many times.
 const ROUNDS_MIN: i64 = 3;
 
 /// The memory of one reader. Its size depends on the number of lanes, and not on time.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Behaviour {
+    /// The time of the last look.
     observed_ms: Option<i64>,
-    /// The first of the present row of looks.
+    /// The time of the first look since the start of this process, or since the last gap between looks.
     #[serde(skip)]
     pub(super) watched_since_ms: Option<i64>,
     presence: Presence,
-    /// Sorted.
+    /// The checksums of the member ids, in ascending order.
     member_ids: Vec<u32>,
     members_changed_ms: i64,
+    /// When any lane last advanced.
     advanced_ms: Option<i64>,
     /// Whether recorded commits have been added since the last gap.
     pub(super) has_past: bool,
     pub(super) sources: BTreeMap<String, Source>,
     pub(super) stops: Stops,
+    /// Since when the reader has been further behind than the team's lag limit.
     pub(super) over_limit_since_ms: Option<i64>,
     #[serde(skip)]
     pub(super) last_findings: Vec<Finding>,
 }
 
+/// A topic with its partitions, or a single lane of another system.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Source {
     pub(super) rhythm: Rhythm,
-    /// Whether the group has run without reading this topic. It keeps the offsets of a topic that it no longer needs.
+    /// Whether the group has run without reading this topic. A group keeps the offsets of a topic that it no longer needs.
     pub(super) is_dropped: bool,
     pub(super) lanes: BTreeMap<i32, LaneState>,
 }
@@ -53,33 +57,47 @@ pub(super) struct Source {
 /// What has happened to the reader as a whole between two looks.
 struct Change {
     now_ms: i64,
+    /// The time between the two looks.
     length_ms: i64,
-    /// It is `Running` only if the reader ran at both looks.
+    /// This is `Running` only if the reader ran at both looks.
     presence: Presence,
     has_member_come: bool,
     has_member_left: bool,
     /// If a lane has advanced: the time since the advance before.
     advance_gap_ms: Option<i64>,
-    /// The sum of the steps of all lanes.
+    /// The distance that all lanes together have advanced.
     passed: i64,
     /// The owners of the lanes that have advanced within a backlog; `None` stands for a lane without a named one.
     busy_owners: Vec<Option<u32>>,
 }
 
+impl Change {
+    /// Whether the member with this lane may have been working off a backlog. An unnamed owner may be any member.
+    fn may_be_busy(&self, owner: Option<u32>) -> bool {
+        self.busy_owners.iter().any(|busy| busy.is_none() || owner.is_none() || *busy == owner)
+    }
+}
+
 impl Behaviour {
-    /// Notes a look that has failed.
-    pub fn note_blind(&mut self, now_ms: i64) {
+    /// Notes a look that has failed. The time since the look before it counts on no clock.
+    pub fn note_failed_look(&mut self, now_ms: i64) {
         if self.observed_ms.is_some() {
             self.observed_ms = Some(now_ms);
         }
     }
 
-    /// When the reader was last looked at.
+    /// Returns when the reader was last looked at.
     pub const fn observed_ms(&self) -> Option<i64> {
         self.observed_ms
     }
 
-    /// The number of lanes that it remembers.
+    /// Whether this behaviour has a look that is later than all looks of `other`.
+    pub(crate) fn is_observed_later_than(&self, other: &Self) -> bool {
+        let Some(observed_ms) = self.observed_ms else { return false };
+        other.observed_ms.is_none_or(|other_ms| observed_ms > other_ms)
+    }
+
+    /// Returns the number of lanes that are remembered.
     pub fn lane_count(&self) -> usize {
         self.sources.values().map(|source| source.lanes.len()).sum()
     }
@@ -90,20 +108,23 @@ impl Behaviour {
         (has_gap || !self.has_past) && !self.waits().any(Wait::has_finding)
     }
 
-    /// After a replay that has ended before the last look, the time in between must not count again.
+    /// Makes this behaviour, which comes from a replay of recorded commits, go on from the real looks of `watched`.
     pub(super) fn continue_looks_of(&mut self, watched: &Self) {
         self.watched_since_ms = watched.watched_since_ms;
-        if watched.observed_ms > self.observed_ms {
+        // If the replay has ended before the last look, the time in between must not count again.
+        if watched.is_observed_later_than(self) {
             self.observed_ms = watched.observed_ms;
             self.presence = watched.presence;
             self.member_ids.clone_from(&watched.member_ids);
         }
     }
 
+    /// Returns the waits of all lanes in which a record waits.
     pub(super) fn waits(&self) -> impl Iterator<Item = &Wait> {
         self.sources.values().flat_map(|source| source.lanes.values()).filter_map(|lane| lane.wait.as_deref())
     }
 
+    /// Whether the reader has been watched for long enough that a running consumer would have committed.
     pub(super) fn has_second_look(&self, now_ms: i64) -> bool {
         self.watched_since_ms.is_some_and(|since_ms| now_ms - since_ms >= SECOND_LOOK_MS)
     }
@@ -115,12 +136,14 @@ impl Behaviour {
         self.presence == Presence::Running || (self.presence == Presence::Untold && has_just_advanced)
     }
 
+    /// Whether records wait in any lane for longer than they usually do.
     pub(super) fn is_behind(&self, now_ms: i64) -> bool {
         let is_behind =
             |source: &Source| source.lanes.values().any(|lane| lane.is_behind(&source.rhythm, now_ms));
         self.sources.values().any(is_behind)
     }
 
+    /// Adds a look: learns from the lanes that have advanced, and runs the clocks of the lanes in which a record waits.
     pub(super) fn note(&mut self, observation: &Observation<'_>) {
         let mut change = self.note_reader(observation);
         self.forget_absent_lanes(observation);
@@ -128,11 +151,11 @@ impl Behaviour {
         for lanes in observation.lanes.chunk_by(|lane, next| lane.source == next.source) {
             self.note_positions(lanes, &mut change);
         }
-        if change.advance_gap_ms.is_some() {
+        let has_advanced = change.advance_gap_ms.is_some();
+        if has_advanced {
             self.advanced_ms = Some(change.now_ms);
         }
-        if change.advance_gap_ms.is_some() && change.presence == Presence::Gone && self.member_ids.is_empty()
-        {
+        if has_advanced && change.presence == Presence::Gone && self.member_ids.is_empty() {
             // A member has come, committed and left between two looks.
             change.has_member_come = true;
             change.has_member_left = true;
@@ -144,6 +167,7 @@ impl Behaviour {
                 backlog = Some(lag.saturating_add(backlog.unwrap_or(0)));
             }
         }
+
         let Change { now_ms, length_ms, presence, advance_gap_ms, passed, .. } = change;
         let is_behind = self.is_behind(now_ms);
         self.stops.note(&Interval {
@@ -157,6 +181,7 @@ impl Behaviour {
         });
     }
 
+    /// Notes the time, the members and the presence of a look. Returns how they have changed, with nothing about the lanes yet.
     fn note_reader(&mut self, observation: &Observation<'_>) -> Change {
         let now_ms = observation.time_ms;
         let last_look_ms = self.observed_ms.replace(now_ms);
@@ -165,9 +190,10 @@ impl Behaviour {
         if length_ms > GAP_MS {
             self.has_past = false;
         }
-        // A caller whose looks are always far apart must get a second one too.
-        let begins_new_row = length_ms > GAP_MS && self.watched_since_ms != last_look_ms;
-        if begins_new_row || self.watched_since_ms.is_none_or(|since_ms| since_ms > now_ms) {
+        // After a gap, findings need a second look again. But two gaps in a row count as one, because a caller whose looks are
+        // always far apart would otherwise never have a second look.
+        let begins_after_gap = length_ms > GAP_MS && self.watched_since_ms != last_look_ms;
+        if begins_after_gap || self.watched_since_ms.is_none_or(|since_ms| since_ms > now_ms) {
             self.watched_since_ms = Some(now_ms);
         }
 
@@ -181,6 +207,7 @@ impl Behaviour {
         }
         self.member_ids = member_ids;
 
+        // A reader that runs at this look has run in between only if it ran at the look before too.
         let before = std::mem::replace(&mut self.presence, observation.presence);
         let presence = if observation.presence == Presence::Running { before } else { observation.presence };
         Change {
@@ -195,6 +222,7 @@ impl Behaviour {
         }
     }
 
+    /// Forgets the lanes in which the reader no longer has a position.
     fn forget_absent_lanes(&mut self, observation: &Observation<'_>) {
         if self.lane_count() <= observation.lanes.len() {
             return;
@@ -228,11 +256,11 @@ impl Behaviour {
 
             let advance = advance.get_or_insert_default();
             state.end_wait(advance, change.presence != Presence::Untold, now_ms);
-            advance.latency_ms = advance.latency_ms.max(state.pass_probe(lane, &source.rhythm, now_ms));
+            if let Some(latency_ms) = state.pass_probe(lane, &source.rhythm, now_ms) {
+                advance.note_latency(latency_ms);
+            }
             if let Some(step) = step.and_then(|step| i64::try_from(step).ok()) {
-                advance.smallest_step =
-                    Some(advance.smallest_step.map_or(step, |smallest| smallest.min(step)));
-                advance.total_step = Some(advance.total_step.unwrap_or(0).saturating_add(step));
+                advance.note_step(step);
             }
             if state.has_backlog {
                 change.busy_owners.push(lane.owner());
@@ -249,6 +277,7 @@ impl Behaviour {
         for wait in source.lanes.values_mut().filter_map(|state| state.wait.as_deref_mut()) {
             wait.is_overtaken = true;
         }
+        // The waits during an incident are not the reader's rhythm.
         if !has_finding {
             source.rhythm.learn(&advance, self.members_changed_ms, now_ms);
         }
@@ -257,6 +286,7 @@ impl Behaviour {
     /// Runs the clocks of the lanes of one source. Returns their lag, if records have waited for the reader since the last look.
     fn note_waits(&mut self, lanes: &[LaneObservation<'_>], change: &Change) -> Option<u64> {
         let Source { rhythm, is_dropped, lanes: states } = self.sources.get_mut(lanes[0].source)?;
+        // The topic is dropped if the group runs and no member has any of its partitions. Without members, the last answer stays.
         if lanes.iter().any(|lane| lane.owner().is_some()) {
             *is_dropped = false;
         } else if lanes.iter().any(|lane| lane.holder == Holder::Nobody) {
@@ -273,7 +303,7 @@ impl Behaviour {
 
             state.note_end(lane.end, change.now_ms);
             if !state.has_work(lane, rhythm) || *is_dropped {
-                state.catch_up(lane, rhythm, change.now_ms);
+                state.note_no_work(lane, rhythm, change.now_ms);
                 continue;
             }
             if lane.holder != Holder::Nobody {
@@ -292,49 +322,59 @@ impl Behaviour {
             let has_hung = rhythm.is_prompt() && wait.attended_ms >= HUNG_MS;
             run_clocks(wait, lane, change, Standstill { is_filling, has_hung, limit_ms });
 
-            let has_failed =
-                failures_before.zip(lane.failure_count).is_some_and(|(before, now)| now > before);
+            // An attempt at the record shows in the system's count of failures, or as a member that comes and leaves.
+            // A member that leaves while this lane keeps its owner has not failed here.
+            let has_failed = match (failures_before, lane.failure_count) {
+                (Some(before), Some(count)) => count > before,
+                _ => false,
+            };
             let has_kept_owner = owner_before.is_some() && owner_before == lane.owner();
+            let has_started = has_failed || change.has_member_come;
             let has_ended = has_failed || (change.has_member_left && !has_kept_owner);
-            wait.note_attempts(has_failed || change.has_member_come, has_ended, change.now_ms);
+            wait.note_attempts(has_started, has_ended, change.now_ms);
         }
-        has_waited.then_some(total_lag)
+
+        if has_waited { Some(total_lag) } else { None }
     }
 }
 
 /// What is known about a lane that has not moved.
 #[derive(Clone, Copy)]
 struct Standstill {
+    /// Whether the reader may be waiting for a full batch.
     is_filling: bool,
+    /// Whether a prompt reader has been at this record for so long that Kafka may remove it from its group.
     has_hung: bool,
+    /// The lane is stuck after this much attended time.
     limit_ms: i64,
 }
 
+/// Adds the time since the last look to the clock of `wait` that it belongs to: attended, filling or unattended.
 fn run_clocks(wait: &mut Wait, lane: &LaneObservation<'_>, change: &Change, standstill: Standstill) {
     wait.waited_ms += change.length_ms;
     if lane.holder == Holder::Nobody {
-        wait.leave(change.length_ms);
+        wait.count_unattended(change.length_ms);
         return;
     }
 
     if change.presence == Presence::Running {
-        wait.attend(change.length_ms, standstill.is_filling);
+        wait.count_attended(change.length_ms, standstill.is_filling);
     } else if let Some(gap_ms) = change.advance_gap_ms {
-        // No member shows, but the reader has been at work in another lane.
-        wait.attend(gap_ms.min(standstill.limit_ms / ROUNDS_MIN), standstill.is_filling);
+        // No member shows, but the reader has been at work in another lane. A single such advance must not make this lane stuck.
+        wait.count_attended(gap_ms.min(standstill.limit_ms / ROUNDS_MIN), standstill.is_filling);
     } else if change.presence == Presence::Gone && standstill.has_hung {
-        wait.attend(change.length_ms, false);
+        // The consumer has lost its membership because it hangs, so it is still at this record.
+        wait.count_attended(change.length_ms, false);
     } else if change.presence == Presence::Untold && standstill.is_filling {
         wait.filling_ms += change.length_ms;
     } else {
-        wait.leave(change.length_ms);
+        wait.count_unattended(change.length_ms);
     }
 
     if change.advance_gap_ms.is_some() {
         wait.end_stop();
     }
-    let owner = lane.owner();
-    if change.busy_owners.iter().any(|busy| busy.is_none() || owner.is_none() || *busy == owner) {
+    if change.may_be_busy(lane.owner()) {
         wait.yield_turn();
     }
 }

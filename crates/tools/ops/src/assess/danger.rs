@@ -8,7 +8,7 @@ use super::{DAY_MS, HOUR_MS, SECOND_LOOK_MS};
 
 /// A loss is near with this share of a limit left.
 const NEAR_SHARE: f64 = 0.25;
-/// With less than a day left, it is near a little earlier. A healthy reader has more than half left.
+/// With less than a day left, a loss is near a little earlier. A healthy reader has more than half left.
 const SHORT_NEAR_SHARE: f64 = 0.4;
 /// A loss by age is critical in its last hour. A size says nothing about time, so there it is the last tenth.
 const CRITICAL_MS: i64 = HOUR_MS;
@@ -20,9 +20,9 @@ const CHANGE_SHARE_MIN: f64 = 0.02;
 /// What the looks say about when the unread records of a lane arrived.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Arrival {
-    /// At most so many milliseconds ago.
+    /// They arrived at most so many milliseconds ago.
     Within(i64),
-    /// Before the first look. The reader is nearly done if it has moved lately, and needs only two more such steps.
+    /// They arrived before the first look. The reader is nearly done if it has moved lately, and needs only two more such steps.
     Unseen { is_nearly_done: bool },
 }
 
@@ -39,11 +39,13 @@ pub(super) struct Nearest {
 pub(super) struct Danger {
     /// The look at which the margin became small, or last stopped to shrink.
     entered_ms: i64,
+    /// The share of the limit that was left at `entered_ms`.
     entry_share: f64,
+    /// The lag at `entered_ms`.
     entry_lag: Option<u64>,
-    /// The largest share since then, or the smallest one while it is a finding.
+    /// The share from which a turn of the trend is measured: the largest since `entered_ms`, or the smallest while there is a finding.
     turning_share: f64,
-    /// Since when it is a finding.
+    /// Since when the lane has a finding.
     pub(super) since_ms: Option<i64>,
     pub(super) is_critical: bool,
 }
@@ -52,39 +54,46 @@ pub(super) struct Danger {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Risk {
     None,
+    /// A second look must show that the reader is not gaining.
     Unconfirmed,
-    Holds,
+    Confirmed,
 }
 
 impl Nearest {
-    pub(super) fn of(lane: &LaneObservation<'_>, arrival: Arrival) -> Option<Self> {
-        let with_share = |margin: &Margin| {
-            let mut used = margin.limit.saturating_sub(margin.left);
-            if margin.unit == Unit::Milliseconds && margin.left > 0 {
-                match arrival {
-                    // A backfilled record has less time than the limit, but its reader has used only the time since it arrived.
-                    Arrival::Within(waited_ms) => used = used.min(waited_ms),
-                    // With hours left, a reader that is nearly done needs no help, however old its records are.
-                    Arrival::Unseen { is_nearly_done: true } if margin.left > 4 * CRITICAL_MS => used = 0,
-                    Arrival::Unseen { .. } => {}
-                }
-            }
-            let whole = used.saturating_add(margin.left).max(1);
-            Self { margin: *margin, left_share: margin.left as f64 / whole as f64 }
-        };
-        let all = lane.margins.iter().map(with_share);
-        all.max_by(|one, other| {
-            one.is_near().cmp(&other.is_near()).then(other.left_share.total_cmp(&one.left_share))
+    /// Returns the most urgent margin of a lane. One that is near its limit comes before one that is not, and then the smaller share does.
+    pub(super) fn in_lane(lane: &LaneObservation<'_>, arrival: Arrival) -> Option<Self> {
+        let margins = lane.margins.iter().map(|margin| Self::new(*margin, arrival));
+        margins.max_by(|margin, other| {
+            let by_nearness = margin.is_near().cmp(&other.is_near());
+            by_nearness.then(other.left_share.total_cmp(&margin.left_share))
         })
     }
 
+    /// Works out which share is left of the room that the reader has really had.
+    fn new(margin: Margin, arrival: Arrival) -> Self {
+        let mut used = margin.limit.saturating_sub(margin.left);
+        if margin.unit == Unit::Milliseconds && margin.left > 0 {
+            match arrival {
+                // A backfilled record has less time than the limit, but its reader has used only the time since it arrived.
+                Arrival::Within(waited_ms) => used = used.min(waited_ms),
+                // With hours left, a reader that is nearly done needs no help, however old its records are.
+                Arrival::Unseen { is_nearly_done: true } if margin.left > 4 * CRITICAL_MS => used = 0,
+                Arrival::Unseen { .. } => {}
+            }
+        }
+        let whole = used.saturating_add(margin.left).max(1);
+        Self { margin, left_share: margin.left as f64 / whole as f64 }
+    }
+
+    /// Returns the time that is left, or `None` if the limit is not one of time.
     pub(super) fn left_ms(&self) -> Option<i64> {
-        (self.margin.unit == Unit::Milliseconds).then_some(self.margin.left)
+        if self.margin.unit == Unit::Milliseconds { Some(self.margin.left) } else { None }
     }
 
     fn is_near(&self) -> bool {
         let is_short = self.left_ms().is_some_and(|left_ms| left_ms <= DAY_MS);
-        self.left_share <= if is_short { SHORT_NEAR_SHARE } else { NEAR_SHARE }
+        let near_share = if is_short { SHORT_NEAR_SHARE } else { NEAR_SHARE };
+        self.left_share <= near_share
     }
 
     fn is_critical(&self) -> bool {
@@ -95,7 +104,10 @@ impl Nearest {
     }
 }
 
-/// Adds a look to the danger of a lane.
+/// Updates the danger of a lane with one look, and returns whether the lane is near a loss.
+///
+/// A finding begins when the margin is small and the reader is not gaining. It ends only when the reader has clearly gained, so it does
+/// not come and go with each commit.
 pub(super) fn note(
     slot: &mut Option<Box<Danger>>,
     nearest: Option<Nearest>,
@@ -103,22 +115,25 @@ pub(super) fn note(
     may_be_reading: bool,
     now_ms: i64,
 ) -> Risk {
-    let is_finding = slot.as_ref().is_some_and(|danger| danger.since_ms.is_some());
-    let Some(nearest) = nearest.filter(|nearest| is_finding || nearest.is_near()) else {
-        *slot = None;
-        return Risk::None;
+    let has_finding = slot.as_ref().is_some_and(|danger| danger.since_ms.is_some());
+    let nearest = match nearest {
+        Some(nearest) if has_finding || nearest.is_near() => nearest,
+        _ => {
+            *slot = None;
+            return Risk::None;
+        }
     };
     let share = nearest.left_share;
     let danger = slot.get_or_insert_with(|| Box::new(Danger::new(share, lag, now_ms)));
 
-    if is_finding {
+    if has_finding {
         danger.turning_share = danger.turning_share.min(share);
-        if share >= danger.turning_share + real_change(danger.turning_share) {
-            // The reader is gaining. The finding returns if it falls back to its worst.
+        if share >= danger.turning_share + least_real_change(danger.turning_share) {
+            // The reader is gaining. Its worst share becomes the entry, so the finding returns if it falls back to that.
             **danger = Danger { turning_share: share, ..Danger::new(danger.turning_share, lag, now_ms) };
             return Risk::None;
         }
-        if danger.has_much_less_lag(lag) && danger.drains_in_time(&nearest, lag, now_ms) {
+        if danger.has_lag_halved(lag) && danger.drains_in_time(&nearest, lag, now_ms) {
             // The entry stays, so the reader counts as gaining until it slows down.
             danger.since_ms = None;
             danger.is_critical = false;
@@ -126,7 +141,6 @@ pub(super) fn note(
         }
     } else {
         danger.turning_share = danger.turning_share.max(share);
-        // A reader that has gained may stop for a deployment.
         if danger.is_gaining(&nearest, lag, now_ms) {
             return Risk::None;
         }
@@ -138,11 +152,11 @@ pub(super) fn note(
     }
 
     danger.is_critical |= nearest.is_critical();
-    Risk::Holds
+    Risk::Confirmed
 }
 
-/// Adds a look while the lane has a finding about a loss. A reader that jumps to the start of the log has no margin at first, so only
-/// the time after that finding shows whether it gains.
+/// Updates the danger of a lane that has a finding about a loss, without a finding of its own.
+/// A reader that jumps to the start of the log has no margin at first, so only the time after the jump shows whether it gains.
 pub(super) fn note_during_loss(
     slot: &mut Option<Box<Danger>>,
     nearest: Option<Nearest>,
@@ -158,7 +172,8 @@ pub(super) fn note_during_loss(
     }
 }
 
-fn real_change(share: f64) -> f64 {
+/// Returns by how much a share must change, so that more than a single commit explains it.
+fn least_real_change(share: f64) -> f64 {
     (share.abs() * CHANGE_PART).max(CHANGE_SHARE_MIN)
 }
 
@@ -174,16 +189,20 @@ impl Danger {
         }
     }
 
+    /// Whether the margin has grown since the entry, or the lag shrinks fast enough.
     fn is_gaining(&self, nearest: &Nearest, lag: Option<u64>, now_ms: i64) -> bool {
-        let fallen_back_share = self.turning_share - real_change(self.turning_share);
+        // A reader that has gained may stop for a deployment, so it may fall back a little from its best share.
+        let fallen_back_share = self.turning_share - least_real_change(self.turning_share);
         nearest.left_share > self.entry_share.max(fallen_back_share)
             || self.drains_in_time(nearest, lag, now_ms)
     }
 
-    fn has_much_less_lag(&self, lag: Option<u64>) -> bool {
-        lag.zip(self.entry_lag).is_some_and(|(lag, entry_lag)| lag <= entry_lag / 2)
+    fn has_lag_halved(&self, lag: Option<u64>) -> bool {
+        let (Some(lag), Some(entry_lag)) = (lag, self.entry_lag) else { return false };
+        lag <= entry_lag / 2
     }
 
+    /// Whether the lag will be gone within half of the time that is left, at its pace since the entry.
     /// The records of a backfill may all have one age, so only the lag shows the progress of their reader.
     fn drains_in_time(&self, nearest: &Nearest, lag: Option<u64>, now_ms: i64) -> bool {
         let (Some(left_ms), Some(lag), Some(entry_lag)) = (nearest.left_ms(), lag, self.entry_lag) else {

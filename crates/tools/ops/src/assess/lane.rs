@@ -12,6 +12,7 @@ use super::{HOUR_MS, MINUTE_MS, SECOND_MS};
 /// A prompt reader that only stands still is stuck after this time. A slow record may take `max.poll.interval.ms`, by default five
 /// minutes, and the message must arrive within ten.
 const STANDSTILL_MS: i64 = 8 * MINUTE_MS;
+/// A reader whose rhythm is not known is stuck after this time, at the earliest.
 pub(super) const UNKNOWN_STANDSTILL_MS: i64 = HOUR_MS;
 /// A record that has waited for less than this never means that its reader is behind.
 const BEHIND_MIN_MS: i64 = MINUTE_MS;
@@ -22,39 +23,44 @@ const REST_MS: i64 = 10 * SECOND_MS;
 pub(super) struct LaneState {
     /// The number of the position, or a checksum of its text.
     mark: u64,
-    /// When it last advanced.
+    /// When the position last advanced.
     pub(super) advanced_ms: Option<i64>,
-    /// The distance of that advance.
+    /// The distance of the last advance.
     last_step: u64,
+    /// Whether the reader has stayed at the end of the log for [`REST_MS`] since the last advance.
     is_resting: bool,
     pub(super) pace: Pace,
+    /// A checksum of the id of the member that has the lane.
     pub(super) owner: Option<u32>,
+    /// The system's count of the reader's failures, as it was last seen.
     pub(super) failure_count: Option<i64>,
-    /// The count of offered work when the lane last advanced.
+    /// The system's count of the work that it has offered to the reader, as it was when the lane last advanced.
     offered_count: Option<i64>,
-    /// The end of the log, and the first look that has shown it.
+    /// The end of the log, and the time of the first look that has shown that end.
     end: Option<(u64, i64)>,
     probe: Option<Probe>,
-    /// Whether it has stood before something that may have been a record.
+    /// Whether the reader has stood before something that may or may not have been a record. Such a wait teaches nothing.
     has_stood_in_doubt: bool,
     /// All unread records arrived after this time, whatever their timestamps say.
     pub(super) arrived_after_ms: Option<i64>,
-    /// Whether its last commit has left old records.
+    /// Whether the last commit has left records that have waited for longer than usual.
     pub(super) has_backlog: bool,
+    /// The wait of the record at the position, if a record waits.
     pub(super) wait: Option<Box<Wait>>,
     pub(super) danger: Option<Box<Danger>>,
     pub(super) misplacement: Option<Box<Misplacement>>,
 }
 
-/// A sink commits a busy partition by size within seconds, and a quiet one of the same topic by time.
+/// How fast one lane has been read. The lanes of a topic can differ: a sink commits a busy partition by size within seconds, and a
+/// quiet one by time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Pace {
     #[default]
     Unknown,
-    /// Each of its waits was long.
+    /// Each wait in the lane was long.
     Slow,
-    /// One was short.
+    /// At least one wait was short.
     Prompt,
 }
 
@@ -63,7 +69,7 @@ pub(super) enum Pace {
 struct Probe {
     time_ms: i64,
     end: u64,
-    /// The last look at which the reader was still before it.
+    /// The last look at which the reader had not passed `end` yet.
     seen_ms: i64,
     /// The latency says nothing if the reader was stopped meanwhile, or out of sight.
     has_gap: bool,
@@ -73,27 +79,29 @@ struct Probe {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Movement {
     Stood,
-    /// With the distance, if the lane has a scale.
+    /// The value is the distance, if the places of the lane are numbers.
     Advanced(Option<u64>),
     WentBack,
 }
 
-fn mark_of(position: Place<'_>) -> u64 {
+/// Returns a number that changes when the position does: its own number, or a checksum of its text.
+fn position_mark(position: Place<'_>) -> u64 {
     position.number.unwrap_or_else(|| u64::from(short_id(position.text.unwrap_or_default())))
 }
 
-/// A record that has waited for longer shows that its reader is behind.
+/// Returns the time after which a waiting record shows that its reader is behind.
 fn behind_after_ms(rhythm: &Rhythm) -> i64 {
     BEHIND_MIN_MS.max(rhythm.delay_ms() * 3 / 2)
 }
 
-/// How long a lane may stand still while its reader is at work.
+/// Returns how long a lane may stand still while its reader is at work.
 pub(super) fn standstill_limit_ms(rhythm: &Rhythm, state: &LaneState) -> i64 {
     let least_ms = if is_rhythm_of_lane(rhythm, state) { STANDSTILL_MS } else { UNKNOWN_STANDSTILL_MS };
     least_ms.max(rhythm.limit_ms())
 }
 
-/// That the other lanes of a topic are prompt says nothing about one that has always been slow, or has waited since before.
+/// Whether the rhythm of a topic is known, and applies to this lane of it.
+/// That the other lanes are prompt says nothing about a lane that has always been slow, or that began to wait before the rhythm was known.
 pub(super) fn is_rhythm_of_lane(rhythm: &Rhythm, state: &LaneState) -> bool {
     if !rhythm.is_known() {
         return false;
@@ -110,11 +118,12 @@ pub(super) fn is_rhythm_of_lane(rhythm: &Rhythm, state: &LaneState) -> bool {
 
 impl LaneState {
     pub(super) fn new(position: Place<'_>) -> Self {
-        Self { mark: mark_of(position), ..Self::default() }
+        Self { mark: position_mark(position), ..Self::default() }
     }
 
-    /// Adds to a replayed lane what the looks have shown. Compaction may have left the replay with little.
+    /// Adds to a lane from a replay of recorded commits what the real looks have shown. Compaction may have left the replay with little.
     pub(super) fn add_watched(&mut self, watched: Self) {
+        // The later time wins, and any time wins over `None`.
         self.arrived_after_ms = self.arrived_after_ms.max(watched.arrived_after_ms);
         self.advanced_ms = self.advanced_ms.max(watched.advanced_ms);
         self.danger = watched.danger;
@@ -123,19 +132,25 @@ impl LaneState {
             self.pace = watched.pace;
         }
 
-        let Some(mut wait) = watched.wait.filter(|_| watched.mark == self.mark) else { return };
+        // A wait at another position is that of another record.
+        if watched.mark != self.mark {
+            return;
+        }
+        let Some(mut wait) = watched.wait else { return };
         if let Some(replayed) = self.wait.take() {
             wait.extend_by(&replayed);
         }
         self.wait = Some(wait);
     }
 
+    /// Notes the position of a look, and returns how it has moved. Any change of a position that is no number counts as an advance.
     pub(super) fn move_to(&mut self, position: Place<'_>) -> Movement {
-        let mark = mark_of(position);
+        let mark = position_mark(position);
         let before = std::mem::replace(&mut self.mark, mark);
         if mark == before {
             return Movement::Stood;
         }
+
         self.offered_count = None;
         if position.number.is_none() {
             return Movement::Advanced(None);
@@ -158,14 +173,18 @@ impl LaneState {
     pub(super) fn end_wait(&mut self, advance: &mut Advance, is_presence_told: bool, now_ms: i64) {
         self.advanced_ms = Some(now_ms);
         self.is_resting = false;
+        // If it is unclear whether a record has waited, the advance says nothing about the length of waits.
         if self.wait.is_none() && self.has_stood_in_doubt {
             return;
         }
+
         advance.has_wait = true;
         let Some(wait) = self.wait.take() else {
+            // The record has come and been committed between two looks.
             self.pace = Pace::Prompt;
             return;
         };
+        // A stall must not become a habit.
         if wait.has_finding() {
             return;
         }
@@ -186,7 +205,8 @@ impl LaneState {
         }
     }
 
-    /// Compares an advance with the probe. Returns the latency, if the reader has passed the probe and ran all the time.
+    /// Compares an advance with the probe, which is an earlier end of the log. Returns the time that the reader took to pass that end,
+    /// or `None` if it has not passed it yet, or has not run all the time.
     pub(super) fn pass_probe(
         &mut self,
         lane: &LaneObservation<'_>,
@@ -194,10 +214,12 @@ impl LaneState {
         now_ms: i64,
     ) -> Option<i64> {
         let has_stood_in_doubt = std::mem::take(&mut self.has_stood_in_doubt);
+        // Without a probe, no look has seen a record wait, so the latency is 0 as far as the looks can tell.
         let Some(probe) = self.probe else {
             self.has_backlog = false;
             return if has_stood_in_doubt { None } else { Some(0) };
         };
+
         let is_passed =
             lane.waiting == Waiting::Nothing || lane.number().is_some_and(|number| number >= probe.end);
         if !is_passed {
@@ -212,38 +234,50 @@ impl LaneState {
         if probe.has_gap { None } else { Some(latency_ms) }
     }
 
-    /// Call it at each look.
+    /// Remembers the end of the log, and since when it has been the end. It must be called at each look.
     pub(super) fn note_end(&mut self, end: Option<u64>, now_ms: i64) {
         if self.end.map(|(known, _)| known) != end {
             self.end = end.map(|end| (end, now_ms));
         }
     }
 
-    /// Whether the reader should move.
+    /// Whether a record waits that the reader should read. It also notes the count of offered work.
     pub(super) fn has_work(&mut self, lane: &LaneObservation<'_>, rhythm: &Rhythm) -> bool {
-        self.offered_count = self.offered_count.into_iter().chain(lane.offered_count).min();
+        // An advance clears the count, so the smallest count is the one at the last advance.
+        if let Some(offered) = lane.offered_count
+            && self.offered_count.is_none_or(|at_advance| offered < at_advance)
+        {
+            self.offered_count = Some(offered);
+        }
         if lane.waiting != Waiting::Perhaps {
             return lane.waiting == Waiting::Record;
         }
 
-        let has_failed_before = self.wait.as_ref().is_some_and(|wait| wait.failures.starts > 1);
-        match lane.offered_count.zip(self.offered_count) {
-            Some((offered, at_advance)) => offered > at_advance,
-            None => rhythm.has_reached_end || has_failed_before,
+        // The lag may have nothing for this reader. A system that counts its offers tells whether it has.
+        if let (Some(offered), Some(at_advance)) = (lane.offered_count, self.offered_count) {
+            return offered > at_advance;
         }
+        // Otherwise the lag counts only for a reader that is known to reach the end, or that keeps failing here.
+        let has_failed_before = self.wait.as_ref().is_some_and(|wait| wait.failures.starts > 1);
+        rhythm.has_reached_end || has_failed_before
     }
 
-    /// Notes a look at which no record waits.
-    pub(super) fn catch_up(&mut self, lane: &LaneObservation<'_>, rhythm: &mut Rhythm, now_ms: i64) {
+    /// Notes a look at which the reader has no work in this lane. The lane may still have a lag that the reader need not read.
+    pub(super) fn note_no_work(&mut self, lane: &LaneObservation<'_>, rhythm: &mut Rhythm, now_ms: i64) {
         self.wait = None;
-        // Just after a commit and a new record, even a record would have waited only briefly.
+
+        // Such a lag may be a record after all. That matters only if it has waited for long, which it has not just after a commit
+        // and a new end of the log.
         let is_recent = |time_ms: i64| now_ms - time_ms <= PROMPT_MS;
         let is_brief = self.advanced_ms.is_some_and(is_recent)
             && self.end.is_some_and(|(_, since_ms)| is_recent(since_ms));
         self.has_stood_in_doubt =
             lane.waiting != Waiting::Nothing && self.advanced_ms != Some(now_ms) && !is_brief;
-        if let (Some(probe), None) = (&mut self.probe, lane.end) {
-            // Nothing says that the reader has passed its backlog.
+
+        if lane.end.is_none()
+            && let Some(probe) = &mut self.probe
+        {
+            // Without the end of the log, nothing says that the reader has passed its backlog.
             probe.has_gap = true;
             return;
         }
@@ -264,7 +298,7 @@ impl LaneState {
         }
     }
 
-    /// Notes a look at which a record waits.
+    /// Notes a look at which a record waits. Unless the lane has a probe already, the present end of the log becomes its probe.
     pub(super) fn keep_probe(&mut self, lane: &LaneObservation<'_>, is_stopped: bool, now_ms: i64) {
         let Some(end) = lane.end else { return };
         // On a quiet topic, the newest record may have waited for most of its delay already.
@@ -279,19 +313,28 @@ impl LaneState {
         self.last_step > 1
     }
 
+    /// Whether records wait in this lane for longer than they usually do.
     pub(super) fn is_behind(&self, rhythm: &Rhythm, now_ms: i64) -> bool {
         self.has_backlog || self.probe.is_some_and(|probe| now_ms - probe.time_ms > behind_after_ms(rhythm))
     }
 
-    /// How long the next record has been in the log. A backfill has old timestamps, so the looks set a bound.
+    /// Returns how long the next record has been in the log: its age by its timestamp, kept within what the looks have seen.
     pub(super) fn time_lag_ms(&self, lane: &LaneObservation<'_>, now_ms: i64) -> i64 {
-        let seen_since_ms =
-            self.probe.map(|probe| probe.time_ms).or(self.wait.as_ref().map(|wait| wait.since_ms));
-        let at_least_ms = seen_since_ms.map_or(0, |since_ms| now_ms - since_ms);
-        let Some(age_ms) = lane.age_ms else { return at_least_ms };
-        self.bounded_ms(age_ms, now_ms).max(at_least_ms)
+        let seen_for_ms = match (self.probe, &self.wait) {
+            (Some(probe), _) => now_ms - probe.time_ms,
+            (None, Some(wait)) => now_ms - wait.since_ms,
+            (None, None) => 0,
+        };
+        let Some(mut age_ms) = lane.age_ms else { return seen_for_ms };
+
+        // A backfill has old timestamps, but its records cannot have waited since before they arrived.
+        if let Some(arrived_after_ms) = self.arrived_after_ms {
+            age_ms = age_ms.min(now_ms - arrived_after_ms);
+        }
+        age_ms.max(seen_for_ms)
     }
 
+    /// Returns what the looks say about when the unread records arrived.
     pub(super) fn arrival(&self, lane: &LaneObservation<'_>, now_ms: i64) -> Arrival {
         if let Some(after_ms) = self.arrived_after_ms {
             return Arrival::Within(now_ms - after_ms);
@@ -299,10 +342,5 @@ impl LaneState {
         let has_moved = self.advanced_ms.is_some_and(|advanced_ms| now_ms - advanced_ms <= HOUR_MS);
         let needs_two_steps_at_most = lane.distance().is_some_and(|lag| lag / 2 < self.last_step);
         Arrival::Unseen { is_nearly_done: has_moved && needs_two_steps_at_most }
-    }
-
-    /// An age by a timestamp, but no more than the record can have waited.
-    fn bounded_ms(&self, age_ms: i64, now_ms: i64) -> i64 {
-        self.arrived_after_ms.map_or(age_ms, |after_ms| age_ms.min(now_ms - after_ms))
     }
 }

@@ -36,8 +36,8 @@ impl FromStr for LagLimit {
 }
 
 impl LagLimits {
-    /// The limit of the first pattern that matches the name of a group, or the path of an address.
-    pub fn of(&self, name: &str) -> Option<i64> {
+    /// Returns the limit of the first pattern that matches `name`, which is the id of a group or the path of an address.
+    pub fn limit_ms_for(&self, name: &str) -> Option<i64> {
         self.0.iter().find(|limit| pattern::matches(&limit.pattern, name)).map(|limit| limit.limit_ms)
     }
 }

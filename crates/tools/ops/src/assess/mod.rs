@@ -1,8 +1,41 @@
 //! The one judgement of how a reader behaves, for every system. [`assess`] is pure.
 //!
-//! A look at a reader says little: a sink that commits every ten minutes looks like a consumer that hangs. So a [`Behaviour`] keeps what
-//! the earlier looks have shown, and learns from them how long records usually wait for this reader. `doctor`, the page, the webhooks
-//! and the metrics show the findings of this function beside those of the rules in `milepost_doctor`, and judge nothing themselves.
+//! `doctor`, the page, the webhooks and the metrics show the findings of this function beside those of the rules in `milepost_doctor`,
+//! and judge nothing themselves.
+//!
+//! # How a reader is assessed
+//!
+//! A *look* is one [`Observation`] of a reader, and a *lane* is one of its partitions. One look says little: a sink that commits every
+//! ten minutes looks like a consumer that hangs. So a [`Behaviour`] keeps what the earlier looks have shown. Each look takes three steps.
+//!
+//! 1. **Learn from the lanes that have advanced.** An advance ends the *wait* of the record at the old position. The last ten waits of a
+//!    topic are its *rhythm*, and a reader is *prompt* if most of them took 30 seconds at most. The reader as a whole also learns whether
+//!    it always runs, or how long it usually stops. A wait that had a finding teaches nothing, so a stall never becomes a habit.
+//! 2. **Run the clocks of the lanes that stand still before a record.** The time since the last look is *attended* if the reader was at
+//!    work, *filling* if it may have been waiting for a full batch, and *unattended* if nothing read the lane. Time in which milepost could
+//!    not see the reader counts as nothing.
+//! 3. **Compare the clocks with limits.** Too much attended time, or a row of failed attempts, is `stuck`. Too much unattended time is
+//!    `stopped`. The limits grow with the rhythm and the usual stops. Apart from the clocks, a lane is near a loss if most of a limit of
+//!    retention is used and the reader is not gaining, and a position outside its log is a finding of its own.
+//!
+//! A finding about a running reader needs two looks, because its commit may be on the way. A finding ends only on evidence, so a reader
+//! that cannot be read keeps its findings.
+//!
+//! For example, two groups hang at 12:00, while their members stay connected and records keep arriving:
+//!
+//! ```text
+//!                    billing                    sink
+//! last ten waits     a few seconds each         10 minutes each
+//! limit              8 minutes, the least one   30 minutes, three times the longest wait
+//! 12:08              stuck, a warning           no finding
+//! 12:30              stuck, a warning           stuck, a warning
+//! critical from      12:40                      14:30, each after five times its limit
+//! ```
+//!
+//! If milepost cannot reach the cluster from 12:05 to 13:05, `billing` gets its warning at 13:08. If the members of `billing` leave at 12:00
+//! instead, the time is unattended, and it is `stopped` at 12:15. A group whose rhythm is not known yet has a limit of at least an hour.
+//!
+//! # Files
 //!
 //! | file | job |
 //! | --- | --- |
@@ -48,7 +81,7 @@ pub const SECOND_LOOK_MS: i64 = 6 * SECOND_MS;
 /// What one look at a reader has shown.
 #[derive(Clone, Debug, Default)]
 pub struct Assessment {
-    /// The most severe first.
+    /// The findings that hold, the most severe first.
     pub findings: Vec<Finding>,
     /// Whether a further finding waits for another look.
     pub needs_second_look: bool,
@@ -61,11 +94,11 @@ pub struct Assessment {
 /// A lane that may be stuck.
 #[derive(Clone, Debug)]
 pub struct Undecided {
-    /// Its name.
+    /// The name of the lane.
     pub lane: String,
-    /// For how long it has stood still.
+    /// For how long the lane has stood still.
     pub stood_ms: i64,
-    /// After this much more, it counts as stuck.
+    /// The lane counts as stuck if it stands still for this much longer.
     pub left_ms: i64,
 }
 
@@ -76,8 +109,8 @@ pub fn assess(
     lag_limit_ms: Option<i64>,
 ) -> Assessment {
     if observation.presence == Presence::Unread {
-        // A finding ends only on evidence.
-        behaviour.note_blind(observation.time_ms);
+        // A finding ends only on evidence, so a reader that could not be read keeps its findings.
+        behaviour.note_failed_look(observation.time_ms);
         return Assessment { findings: behaviour.last_findings.clone(), ..Assessment::default() };
     }
 

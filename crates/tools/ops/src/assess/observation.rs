@@ -10,17 +10,17 @@ use serde::{Deserialize, Serialize};
 pub struct Observation<'a> {
     /// The id of a group, or the address of another reader.
     pub reader: &'a str,
-    /// Its system.
+    /// The reader's system.
     pub system: System,
-    /// When it was read.
+    /// When the reader was looked at.
     pub time_ms: i64,
     /// Whether a program reads.
     pub presence: Presence,
-    /// The ids of its members. A member that restarts has a new one.
+    /// The ids of the reader's members. A member that restarts has a new id.
     pub member_ids: Vec<&'a str>,
-    /// The lanes in which it has a position. Those of one source follow each other.
+    /// The lanes in which the reader has a position. The lanes of one source must follow each other.
     pub lanes: Vec<LaneObservation<'a>>,
-    /// What the rules about a position outside its log find in this look alone.
+    /// The findings about positions outside their logs, from this look alone.
     pub misplaced: Vec<Finding>,
 }
 
@@ -31,9 +31,9 @@ pub enum System {
     Kafka,
     /// The reader has an address.
     Other {
-        /// Whether `group peek` shows its records.
+        /// Whether `group peek` can show the reader's records.
         can_peek: bool,
-        /// Whether `group skip` passes one.
+        /// Whether `group skip` can move the reader past a record.
         can_skip: bool,
     },
 }
@@ -42,9 +42,9 @@ pub enum System {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Presence {
-    /// One does.
+    /// A program reads.
     Running,
-    /// The system says that none does.
+    /// The system says that no program reads.
     Gone,
     /// The system cannot tell, as for a consumer that uses `assign()`. Only a position that advances shows a reader.
     #[default]
@@ -64,7 +64,7 @@ pub struct LaneObservation<'a> {
     pub position: Option<Place<'a>>,
     /// The start of the log, on the scale of [`Place::number`].
     pub start: Option<u64>,
-    /// The end of the readable records, on that scale.
+    /// The end of the readable records, on the scale of [`Place::number`].
     pub end: Option<u64>,
     /// Whether the reader has work there.
     pub waiting: Waiting,
@@ -89,9 +89,9 @@ pub struct LaneObservation<'a> {
 /// A position.
 #[derive(Clone, Copy, Debug)]
 pub struct Place<'a> {
-    /// On the scale of its lane, if that has one.
+    /// The position as a number, if the places of its lane are numbers.
     pub number: Option<u64>,
-    /// In the notation of its system; `None` if that is the number.
+    /// The position in the notation of its system, or `None` if that notation is the number.
     pub text: Option<&'a str>,
 }
 
@@ -102,7 +102,7 @@ pub enum Waiting {
     Nothing,
     /// A readable record waits.
     Record,
-    /// Some readers never pass what is left, such as the WAL of other tables. It counts only for one that is known to reach the end.
+    /// There is a lag that some readers never pass, such as the WAL of other tables. It counts only for a reader that is known to reach the end.
     Perhaps,
     /// Records wait, but the reader cannot have them yet: it is paused, they are delayed, or their transaction is open.
     NotDue,
@@ -113,12 +113,12 @@ pub enum Waiting {
 pub enum Holder<'a> {
     /// This member of a group.
     Member {
-        /// Its member id.
+        /// The member id.
         id: &'a str,
-        /// The host from which it connects.
+        /// The host from which the member connects.
         host: &'a str,
     },
-    /// Whoever runs. The system names no member, or the group is rebalancing.
+    /// Any program that runs may have this lane. The system names no member, or the group is rebalancing.
     Unnamed,
     /// The reader runs, but none of its members has this lane.
     Nobody,
@@ -131,7 +131,7 @@ pub struct Margin {
     pub left: i64,
     /// The limit.
     pub limit: i64,
-    /// The unit of both.
+    /// The unit of `left` and `limit`.
     pub unit: Unit,
     /// The system's name for the limit.
     pub setting: &'static str,
@@ -158,7 +158,7 @@ impl<'a> LaneObservation<'a> {
         }
     }
 
-    /// Its name, as `--topic` or `--lane` takes it.
+    /// Returns the lane's name, as `--topic` or `--lane` takes it.
     pub(super) fn name(&self) -> String {
         match self.partition {
             Some(partition) => format!("{}:{partition}", self.source),
@@ -166,15 +166,17 @@ impl<'a> LaneObservation<'a> {
         }
     }
 
+    /// Whether a finding with this subject is about this lane.
     pub(super) fn is_subject(&self, subject: &Subject) -> bool {
         subject.topic.as_deref() == Some(self.source) && subject.partition == self.partition
     }
 
-    /// Tells it from the other lanes of its source.
+    /// Returns the number that tells this lane from the other lanes of its source.
     pub(super) fn index(&self) -> i32 {
         self.partition.map_or(0, |partition| partition.0)
     }
 
+    /// Returns the position as a number, if it is one.
     pub(super) fn number(&self) -> Option<u64> {
         self.position?.number
     }
@@ -184,6 +186,7 @@ impl<'a> LaneObservation<'a> {
         Some(self.end?.saturating_sub(self.number()?))
     }
 
+    /// Returns a checksum of the id of the member that has this lane.
     pub(super) fn owner(&self) -> Option<u32> {
         match self.holder {
             Holder::Member { id, .. } => Some(short_id(id)),
@@ -192,7 +195,7 @@ impl<'a> LaneObservation<'a> {
     }
 }
 
-/// Stands for a text in comparisons, in less memory.
+/// Returns a checksum that stands for a text in comparisons, and takes less memory.
 pub(super) fn short_id(text: &str) -> u32 {
     crc32c::crc32c(text.as_bytes())
 }

@@ -16,9 +16,9 @@ const SAMPLES_APART_MAX_MS: i64 = 90_000;
 /// What is recorded about a group. Every list is in the order of time.
 #[derive(Clone, Debug, Default)]
 pub struct Past {
-    /// In the order of their topics.
+    /// The partitions, in the order of their topics.
     pub lanes: Vec<LanePast>,
-    /// The latest changes of its members. Nothing is known about the time before.
+    /// The latest changes of the group's members. Nothing is known about the time before the first.
     pub memberships: Vec<Membership>,
     /// Until when the positions are known to have stayed at their last points.
     pub until_ms: Option<i64>,
@@ -33,7 +33,7 @@ pub struct LanePast {
     pub partition: PartitionIndex,
     /// Where the group was.
     pub positions: Vec<PastPosition>,
-    /// Times, each with the end of the log.
+    /// Samples of the end of the log, each as a time and an offset.
     pub ends: Vec<(i64, u64)>,
 }
 
@@ -44,7 +44,7 @@ pub struct PastPosition {
     pub time_ms: i64,
     /// The offset.
     pub offset: u64,
-    /// Whether the group stayed at the point before until this moment. Between two samples, it may have committed many times.
+    /// Whether the group stayed at its previous position until this time. Between two mere samples, it may have committed many times.
     pub is_next_commit: bool,
 }
 
@@ -53,31 +53,14 @@ pub struct PastPosition {
 pub struct Membership {
     /// The time.
     pub time_ms: i64,
-    /// Their ids.
+    /// The ids of the members.
     pub member_ids: Vec<Arc<str>>,
 }
 
 impl Behaviour {
-    /// Adds what the record of a group shows. What the looks have taught stays, where they know more.
+    /// Replays the recorded commits of a group as looks, and merges the result with this behaviour. Where the real looks know more, they win.
     pub fn add_past(&mut self, past: &Past) {
-        let mut replayed = Self::default();
-        for time_ms in past.times() {
-            let observation = past.observation(time_ms);
-            replayed.note(&observation);
-            // A recorded stall must not become a habit either.
-            replayed.watched_since_ms = Some(0);
-            verdict::judge(&observation, &mut replayed, None);
-        }
-        // The replay has guessed at some ends of the logs. A bound on the time until a loss must not rest on a guess.
-        for lane in &past.lanes {
-            let state = replayed
-                .sources
-                .get_mut(&lane.topic)
-                .and_then(|source| source.lanes.get_mut(&lane.partition.0));
-            if let Some(state) = state {
-                state.arrived_after_ms = lane.last_time_without_lag_ms();
-            }
-        }
+        let replayed = Self::replay(past);
         self.has_past = true;
         if replayed.observed_ms().is_none() {
             return;
@@ -93,23 +76,43 @@ impl Behaviour {
             self.stops.take_present(&replayed_stops);
         }
 
-        // The next look decides which findings hold, with all that is known by then.
-        let waits = self
-            .sources
-            .values_mut()
-            .flat_map(|source| source.lanes.values_mut())
-            .filter_map(|lane| lane.wait.as_deref_mut());
-        for wait in waits {
-            wait.is_stuck = false;
-            wait.is_stopped = false;
+        // The findings of the replay are dropped. The next look decides which findings hold, with all that is known by then.
+        for source in self.sources.values_mut() {
+            for wait in source.lanes.values_mut().filter_map(|lane| lane.wait.as_deref_mut()) {
+                wait.is_stuck = false;
+                wait.is_stopped = false;
+            }
         }
         for (name, watched_source) in watched.sources {
             self.sources.entry(name).or_default().add_watched(watched_source);
         }
     }
+
+    /// Returns the behaviour that a process would have learned if it had looked at the group at each recorded change.
+    fn replay(past: &Past) -> Self {
+        let mut replayed = Self::default();
+        for time_ms in past.look_times() {
+            let observation = past.observation(time_ms);
+            replayed.note(&observation);
+            // The verdict marks a recorded stall, which keeps the stall out of the rhythm. It needs no second look for that.
+            replayed.watched_since_ms = Some(0);
+            verdict::judge(&observation, &mut replayed, None);
+        }
+
+        // The replay has guessed at some ends of the logs. A bound on the time until a loss must not rest on a guess.
+        for lane in &past.lanes {
+            if let Some(source) = replayed.sources.get_mut(&lane.topic)
+                && let Some(state) = source.lanes.get_mut(&lane.partition.0)
+            {
+                state.arrived_after_ms = lane.last_time_without_lag_ms();
+            }
+        }
+        replayed
+    }
 }
 
 impl Source {
+    /// Adds to a replayed topic what the real looks have shown of it.
     fn add_watched(&mut self, watched: Self) {
         if watched.rhythm.is_known() || self.lanes.is_empty() {
             self.rhythm = watched.rhythm;
@@ -126,8 +129,8 @@ impl Source {
 }
 
 impl Past {
-    /// The times at which something is known to have changed, each with the moment before.
-    fn times(&self) -> Vec<i64> {
+    /// Returns the times of the looks to replay: each time at which something is known to have changed, and the moment before it.
+    fn look_times(&self) -> Vec<i64> {
         let mut times: Vec<i64> = self.until_ms.into_iter().collect();
         for membership in &self.memberships {
             times.extend([membership.time_ms - 1, membership.time_ms]);
@@ -139,17 +142,21 @@ impl Past {
             times.extend(lane.arrival_times());
         }
 
-        let first_ms =
-            self.lanes.iter().filter_map(|lane| lane.positions.first()).map(|first| first.time_ms).min();
-        times.retain(|time_ms| first_ms.is_some_and(|first_ms| *time_ms >= first_ms));
+        // Before the first recorded position, there is nothing to look at.
+        let first_positions = self.lanes.iter().filter_map(|lane| lane.positions.first());
+        let Some(first_ms) = first_positions.map(|position| position.time_ms).min() else {
+            return Vec::new();
+        };
+        times.retain(|time_ms| *time_ms >= first_ms);
         times.sort_unstable();
         times.dedup();
         times
     }
 
+    /// Returns what a look at the group would have shown at `time_ms`.
     fn observation(&self, time_ms: i64) -> Observation<'_> {
-        let earlier = self.memberships.partition_point(|membership| membership.time_ms <= time_ms);
-        let member_ids = self.memberships[..earlier].last().map(|membership| &membership.member_ids);
+        let first_later = self.memberships.partition_point(|membership| membership.time_ms <= time_ms);
+        let member_ids = self.memberships[..first_later].last().map(|membership| &membership.member_ids);
         let presence = match member_ids {
             None => Presence::Untold,
             Some(ids) if ids.is_empty() => Presence::Gone,
@@ -174,33 +181,36 @@ impl LanePast {
         self.ends.iter().rfind(|(_, end)| *end <= position).map(|(time_ms, _)| *time_ms)
     }
 
-    /// For each position, the samples of the end between which its record arrived.
+    /// Returns, for each position, the times of the three samples of the end around the arrival of the record at that position.
     fn arrival_times(&self) -> impl Iterator<Item = i64> {
         self.positions.iter().flat_map(|position| {
-            let first_with = self.ends.partition_point(|(_, end)| *end <= position.offset);
-            let around = self.ends.iter().skip(first_with.saturating_sub(1)).take(3);
+            let first_with_record = self.ends.partition_point(|(_, end)| *end <= position.offset);
+            let around = self.ends.iter().skip(first_with_record.saturating_sub(1)).take(3);
             around.map(|(time_ms, _)| *time_ms).filter(|time_ms| *time_ms > position.time_ms)
         })
     }
 
+    /// Returns what a look at this partition would have shown at `time_ms`. `until_ms` is [`Past::until_ms`].
     fn observation(&self, time_ms: i64, until_ms: Option<i64>) -> LaneObservation<'_> {
         let unread = LaneObservation::unread(&self.topic, Some(self.partition));
-        let (earlier, later) =
-            self.positions.split_at(self.positions.partition_point(|point| point.time_ms <= time_ms));
+        let first_later = self.positions.partition_point(|point| point.time_ms <= time_ms);
+        let (earlier, later) = self.positions.split_at(first_later);
         let Some(last) = earlier.last() else { return unread };
+        let position = Some(Place { number: Some(last.offset), text: None });
+
         let has_stayed = match later.first() {
             Some(next) => next.is_next_commit || next.offset == last.offset,
             None => until_ms.is_some(),
         };
-        let position = Some(Place { number: Some(last.offset), text: None });
         if last.time_ms < time_ms && !has_stayed {
+            // The group may have moved since the last sample. A long time between samples must not look like one long wait,
+            // so such a look ends the wait.
             let is_far_apart =
                 later.first().is_some_and(|next| next.time_ms - last.time_ms > SAMPLES_APART_MAX_MS);
-            return if is_far_apart {
-                LaneObservation { position, waiting: Waiting::NotDue, ..unread }
-            } else {
-                unread
-            };
+            if is_far_apart {
+                return LaneObservation { position, waiting: Waiting::NotDue, ..unread };
+            }
+            return unread;
         }
 
         let next_commit = later.iter().find(|point| point.offset != last.offset);
@@ -221,25 +231,36 @@ impl LanePast {
         }
     }
 
-    /// The end of the log, as far as it is safe to assume. A wait that has ended is taken to be long, so that the rhythm is not too
-    /// strict. The present wait is taken to be short, so that no finding comes too early. `None`: it is not known whether a record waited.
+    /// Estimates the end of the log at `time_ms`, when the group was at `position`. Returns `None` if it is not known whether a record waited.
+    ///
+    /// A wait that has ended with `next_commit` is taken to be long, so that the rhythm is not too strict. The present wait is taken
+    /// to be short, so that no finding comes too early.
     fn end_at(&self, time_ms: i64, position: u64, next_commit: Option<&PastPosition>) -> Option<u64> {
-        let before = self.ends[..self.ends.partition_point(|(sampled_ms, _)| *sampled_ms <= time_ms)].last();
-        let after = self.ends.get(self.ends.partition_point(|(sampled_ms, _)| *sampled_ms < time_ms));
-        if after.is_some_and(|(_, end)| *end <= position) {
+        let count_until = self.ends.partition_point(|(sampled_ms, _)| *sampled_ms <= time_ms);
+        let count_before = self.ends.partition_point(|(sampled_ms, _)| *sampled_ms < time_ms);
+        let sample_before = self.ends[..count_until].last();
+        let sample_after = self.ends.get(count_before);
+
+        // If even the next sample shows no record at the position, none has waited at this time.
+        if sample_after.is_some_and(|(_, end)| *end <= position) {
             return Some(position);
         }
 
+        // The present wait counts only from the first sample that shows its record.
         let Some(next_commit) = next_commit else {
-            return before.map(|(_, end)| *end).filter(|end| *end > position);
+            return sample_before.map(|(_, end)| *end).filter(|end| *end > position);
         };
-        let (Some((before_ms, before)), Some((after_ms, after))) = (before, after) else {
+        // Without samples on both sides, all records of the next commit are taken to have waited.
+        let (Some((before_ms, end_before)), Some((after_ms, end_after))) = (sample_before, sample_after)
+        else {
             return Some(next_commit.offset.max(position + 1));
         };
+
         let part = (time_ms - before_ms) as f64 / (after_ms - before_ms).max(1) as f64;
-        let between = before + (after.saturating_sub(*before) as f64 * part) as u64;
+        let interpolated = end_before + (end_after.saturating_sub(*end_before) as f64 * part) as u64;
+        // Just before a commit, all of its records are in the log. Earlier, two offsets are needed to count as a waiting record.
         let is_about_to_commit = next_commit.time_ms - time_ms <= 1;
-        let at_least = if is_about_to_commit { next_commit.offset } else { (position + 2).min(*after) };
-        Some(between.max(at_least).max(position + 1))
+        let at_least = if is_about_to_commit { next_commit.offset } else { (position + 2).min(*end_after) };
+        Some(interpolated.max(at_least).max(position + 1))
     }
 }

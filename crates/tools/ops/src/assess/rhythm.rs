@@ -31,20 +31,23 @@ const SLOW_FILLING_MS: i64 = 20 * SECOND_MS;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Rhythm {
-    /// The newest last.
+    /// The lengths of the latest waits, the newest last.
     waits_ms: VecDeque<i64>,
-    /// One hiccup makes all lanes wait. Long waits that began before this time are that same hiccup.
+    /// One hiccup makes all lanes wait. Long waits that began before this time are that same hiccup, and are not counted again.
     counted_until_ms: i64,
-    /// Multiples of the waits that the reader has all the time, and of those that it has now and then.
+    /// Limits that are multiples of the waits that the reader has all the time.
     regular_ms: Recent,
+    /// Limits that are multiples of the waits that the reader has now and then.
     occasional_ms: Recent,
-    /// From the arrival of a record until the commit that passes it.
+    /// The latest times from the arrival of a record until the commit that passes it.
     latencies_ms: VecDeque<i64>,
-    /// The steps of one lane, and of all lanes together.
+    /// How far one lane advances between two looks.
     lane_steps: Steps,
+    /// How far all lanes together advance between two looks.
     total_steps: Steps,
     /// The latest steps of one lane, the newest last.
     last_steps: VecDeque<i64>,
+    /// How often a lane has come to rest at the end of its log, since a batch last took long to fill.
     rests_in_a_row: u8,
     /// Whether a commit has ever left no lag at all.
     pub(super) has_reached_end: bool,
@@ -53,22 +56,41 @@ pub(super) struct Rhythm {
 /// What the lanes of a topic have done between two looks.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Advance {
-    /// Whether it is known for any of them how long its record has waited.
+    /// Whether it is known for any lane how long its record has waited.
     pub(super) has_wait: bool,
-    /// The longest wait that has ended, and when that began.
+    /// The longest wait that has ended.
     pub(super) wait_ms: i64,
+    /// When that longest wait began.
     pub(super) wait_began_ms: i64,
     /// The longest time that a batch was filling.
     pub(super) filling_ms: i64,
     /// The longest wait of a lane that has always been slow. The other lanes of a topic may be much faster.
     pub(super) slow_lane_wait_ms: i64,
-    pub(super) latency_ms: Option<i64>,
-    /// `None` if the positions are no numbers.
-    pub(super) smallest_step: Option<i64>,
+    /// The longest latency that a lane has measured.
+    latency_ms: Option<i64>,
+    /// The smallest distance that a lane has advanced, or `None` if the positions are no numbers.
+    smallest_step: Option<i64>,
+    /// The distance that all lanes together have advanced.
     pub(super) total_step: Option<i64>,
 }
 
+impl Advance {
+    pub(super) fn note_latency(&mut self, latency_ms: i64) {
+        if self.latency_ms.is_none_or(|longest_ms| latency_ms > longest_ms) {
+            self.latency_ms = Some(latency_ms);
+        }
+    }
+
+    pub(super) fn note_step(&mut self, step: i64) {
+        if self.smallest_step.is_none_or(|smallest| step < smallest) {
+            self.smallest_step = Some(step);
+        }
+        self.total_step = Some(self.total_step.unwrap_or(0).saturating_add(step));
+    }
+}
+
 impl Rhythm {
+    /// Learns from an advance how long records wait, and how large the reader's commits are.
     pub(super) fn learn(&mut self, advance: &Advance, members_changed_ms: i64, now_ms: i64) {
         if advance.has_wait {
             self.learn_wait(advance, now_ms);
@@ -87,23 +109,26 @@ impl Rhythm {
         }
     }
 
+    /// Adds the wait that an advance has ended, and derives from the latest waits how long a wait may be.
     fn learn_wait(&mut self, advance: &Advance, now_ms: i64) {
-        let is_long = advance.wait_ms > PROMPT_MS;
-
-        // A reader that commits by size has ended a long wait with a small batch. So it has a timer too, which the next night needs.
-        let is_small =
-            advance.smallest_step.zip(self.lane_steps.batch()).is_some_and(|(step, batch)| step < batch / 2);
-        if is_small && advance.filling_ms > PROMPT_MS {
+        // A reader that commits by size and ends a long wait with a small batch has a timer too. The limit must allow for that timer
+        // at once, because the next quiet night will need it.
+        let is_small_batch = match (advance.smallest_step, self.lane_steps.batch_size()) {
+            (Some(step), Some(batch_size)) => step < batch_size / 2,
+            _ => false,
+        };
+        if is_small_batch && advance.filling_ms > PROMPT_MS {
             self.regular_ms.note(advance.wait_ms * FAR_LONGER, now_ms);
         }
         if advance.slow_lane_wait_ms > 0 {
             self.regular_ms.note(advance.slow_lane_wait_ms * FAR_LONGER, now_ms);
         }
 
-        if is_long && advance.wait_began_ms < self.counted_until_ms {
-            return;
-        }
-        if is_long {
+        // Long waits that overlap in time have one cause, so only the first of them counts.
+        if advance.wait_ms > PROMPT_MS {
+            if advance.wait_began_ms < self.counted_until_ms {
+                return;
+            }
             self.counted_until_ms = now_ms;
         }
         push_within(&mut self.waits_ms, advance.wait_ms, WAITS_KEPT);
@@ -127,7 +152,7 @@ impl Rhythm {
         self.rests_in_a_row = self.rests_in_a_row.saturating_add(1);
     }
 
-    /// Call it at each look, before anything is learned.
+    /// Accepts or drops the steps that a change of members could have explained. It must be called at each look, before [`Rhythm::learn`].
     pub(super) fn settle_steps(&mut self, members_changed_ms: i64, now_ms: i64) {
         self.lane_steps.settle(members_changed_ms, now_ms);
         self.total_steps.settle(members_changed_ms, now_ms);
@@ -137,12 +162,13 @@ impl Rhythm {
         self.waits_ms.len() == WAITS_KEPT && !self.latencies_ms.is_empty()
     }
 
+    /// Whether most of the latest waits were short.
     pub(super) fn is_prompt(&self) -> bool {
         let long_waits = self.waits_ms.iter().filter(|wait_ms| **wait_ms > PROMPT_MS).count();
         long_waits * 2 < self.waits_ms.len()
     }
 
-    /// The time that every record waits.
+    /// Returns the time that every record waits, which is the median of the latest latencies.
     pub(super) fn delay_ms(&self) -> i64 {
         // Recorded commits may give only a few latencies, and each is a lower bound.
         if self.latencies_ms.len() < LATENCIES_KEPT {
@@ -156,18 +182,19 @@ impl Rhythm {
         sorted[LATENCIES_KEPT / 2]
     }
 
-    /// The longest wait that the reader's regular habits explain.
+    /// Returns the longest wait that the reader's regular habits explain.
     pub(super) fn regular_limit_ms(&self) -> i64 {
         let so_far_ms = if self.is_known() { 0 } else { self.longest_wait_ms() * FAR_LONGER };
         self.regular_ms.largest().max(so_far_ms).max(self.delay_ms() * 3 / 2)
     }
 
-    /// The same, with its occasional slow records.
+    /// Returns the longest wait that the reader's regular habits or its occasional slow records explain.
     pub(super) fn limit_ms(&self) -> i64 {
         self.regular_limit_ms().max(self.occasional_ms.largest())
     }
 
-    /// Whether the reader may wait for more records. `total_lag` is that of all lanes, if none of them has advanced during this wait.
+    /// Whether the reader may be waiting for enough records to fill a batch.
+    /// `total_lag` is the lag of all lanes, and is `None` if one of them has advanced during this wait.
     pub(super) fn is_filling(&self, lane_lag: u64, total_lag: Option<u64>) -> bool {
         if self.rests_in_a_row >= RESTS_NEEDED {
             return false;
@@ -176,7 +203,8 @@ impl Rhythm {
         is_below_batch(lane_lag, self.lane_steps.smallest()) || fills_total
     }
 
-    /// The same for a reader that also has a timer. Its smallest steps are those of the timer, and only its usual ones show its batch.
+    /// Whether a reader that commits by size or by time may be waiting for its timer, because the lag is below most of its steps.
+    /// The smallest steps of such a reader are those of the timer, so only its usual steps show the size of its batch.
     pub(super) fn may_await_timer(&self, lane_lag: u64) -> bool {
         let larger_steps =
             self.last_steps.iter().filter(|step| is_below_batch(lane_lag, Some(**step))).count();
@@ -198,11 +226,13 @@ impl Rhythm {
     }
 }
 
-/// Whether a lag may be too small for a reader that has never taken less than `smallest`. Batches that are counted in bytes vary.
+/// Whether a lag may be too small for a reader whose smallest step is `smallest`. Batches that are counted in bytes vary in their
+/// number of records, so a lag of up to twice that step may be too small.
 fn is_below_batch(lag: u64, smallest: Option<i64>) -> bool {
     smallest.is_some_and(|smallest| smallest >= BATCH_MIN && lag / 2 < smallest.unsigned_abs())
 }
 
+/// Appends a value, and drops the oldest values beyond `length_max`.
 pub(super) fn push_within(values: &mut VecDeque<i64>, value: i64, length_max: usize) {
     while values.len() >= length_max {
         values.pop_front();
@@ -219,6 +249,7 @@ struct Steps {
 }
 
 impl Steps {
+    /// Notes a step, unless the members have just changed. The smallest step stays unsettled, because they may change right after it.
     fn note(&mut self, step: i64, members_changed_ms: i64, now_ms: i64) {
         let is_near_change = now_ms - members_changed_ms < STEADY_MEMBERS_MS;
         if !is_near_change && self.unsettled.is_none_or(|(smallest, _)| step < smallest) {
@@ -226,6 +257,7 @@ impl Steps {
         }
     }
 
+    /// Drops the unsettled step if the members have changed after it, and accepts it if they have stayed for long enough.
     fn settle(&mut self, members_changed_ms: i64, now_ms: i64) {
         let Some((step, time_ms)) = self.unsettled else { return };
         if members_changed_ms > time_ms {
@@ -237,11 +269,12 @@ impl Steps {
     }
 
     fn smallest(&self) -> Option<i64> {
-        self.settled.smallest().into_iter().chain(self.unsettled.map(|(step, _)| step)).min()
+        let unsettled = self.unsettled.map(|(step, _)| step);
+        [self.settled.smallest(), unsettled].into_iter().flatten().min()
     }
 
-    /// The same, if the reader may commit by size.
-    fn batch(&self) -> Option<i64> {
+    /// Returns the smallest step, if it is so large that the reader may commit by size.
+    fn batch_size(&self) -> Option<i64> {
         self.smallest().filter(|smallest| *smallest >= BATCH_MIN)
     }
 }

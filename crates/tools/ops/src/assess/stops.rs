@@ -15,13 +15,13 @@ pub(super) const STOPPED_MS: i64 = 15 * MINUTE_MS;
 const RAN_MIN_MS: i64 = 10 * MINUTE_MS;
 const ADVANCES_MIN: u32 = 3;
 const RAN_PER_IDLE: i64 = 4;
-/// It no longer does after this many findings with only short runs in between.
+/// A reader no longer counts as always running after this many findings with only short runs in between.
 const FINDINGS_FOR_NEW_HABIT: u32 = 3;
-/// Older time counts half.
+/// When the running and the idle time add up to more than this, both are halved, so that old habits fade.
 const MEMORY_MS: i64 = 16 * DAY_MS;
 /// Where nothing tells whether a reader runs, a wait of this length counts as a stop.
 const UNTOLD_STOP_MS: i64 = 10 * MINUTE_MS;
-/// The stops of any other reader are known after this many, or after this much time in them.
+/// The stops of a reader that does not always run are known after this many, or after this much time in them.
 const STOPS_MIN: u32 = 8;
 const STOPS_MIN_MS: i64 = 2 * DAY_MS;
 /// A stop is far longer than usual from this many times the longest one.
@@ -30,31 +30,39 @@ const FAR_LONGER: i64 = 4;
 const NIGHT_MS: i64 = 6 * HOUR_MS;
 const LONG_WEEKEND_MS: i64 = 4 * DAY_MS + 6 * HOUR_MS;
 
+/// What a reader's past says about its stops.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Stops {
+    /// The time in which the reader has run and kept up.
     ran_ms: i64,
+    /// The time that the reader has spent in stops.
     idle_ms: i64,
     advances: u32,
-    /// The stops with a finding that have followed each other with only short runs in between, and `ran_ms` after the last one.
+    /// The number of stops with a finding that have followed each other with only short runs in between.
     findings_in_a_row: u32,
+    /// The value of `ran_ms` after the last stop with a finding.
     ran_at_finding_ms: i64,
-    /// The stops that were seen from their start, and how long records waited in them.
+    /// The number of stops that were seen from their start.
     count: u32,
+    /// How long records waited in those stops, in all.
     waited_ms: i64,
+    /// How long records waited in single stops.
     waits_ms: Recent,
     /// The lags with which the reader has last come back. An autoscaler may wait for a certain lag.
     backlogs: VecDeque<i64>,
     present: Stop,
 }
 
-/// The time since the last advance.
+/// The time since the last advance, which may turn out to be a stop.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 struct Stop {
-    /// The part in which the reader was gone, and the part in which records waited and it did not run.
+    /// The part of the time in which the reader was gone.
     gone_ms: i64,
+    /// The part in which records waited and the reader was not seen to run.
     waited_ms: i64,
-    /// The part of the latter in which the lag was large enough to start it.
+    /// The part of `waited_ms` in which the lag was large enough to start the reader.
     overdue_ms: i64,
+    /// The sum of the lags at the last look.
     backlog: i64,
     has_finding: bool,
 }
@@ -64,11 +72,11 @@ struct Stop {
 pub(super) struct Interval {
     pub(super) now_ms: i64,
     pub(super) length_ms: i64,
-    /// It is `Running` only if the reader ran at both looks.
+    /// This is `Running` only if the reader ran at both looks.
     pub(super) presence: Presence,
     /// If a lane has advanced: the time since the advance before.
     pub(super) advance_gap_ms: Option<i64>,
-    /// The records that it has passed.
+    /// The number of records that the reader has passed.
     pub(super) passed: i64,
     pub(super) is_behind: bool,
     /// The sum of the lags, if records have waited since the last look.
@@ -76,6 +84,7 @@ pub(super) struct Interval {
 }
 
 impl Stops {
+    /// Adds the time between two looks.
     pub(super) fn note(&mut self, interval: &Interval) {
         if interval.presence == Presence::Running && !interval.is_behind {
             self.ran_ms += interval.length_ms;
@@ -91,6 +100,7 @@ impl Stops {
         }
     }
 
+    /// Adds an interval without an advance to the present stop, unless the reader ran.
     fn extend_stop(&mut self, interval: &Interval) {
         if interval.presence == Presence::Running {
             return;
@@ -103,16 +113,20 @@ impl Stops {
         let Some(backlog) = interval.backlog else { return };
         stop.waited_ms += interval.length_ms;
         stop.backlog = backlog.try_into().unwrap_or(i64::MAX);
-        // One small backlog proves nothing, because a deployment starts the reader too.
-        let larger = self.backlogs.iter().filter(|usual| **usual > 1 && stop.backlog / 2 < **usual).count();
-        if larger * 2 <= self.backlogs.len() {
+
+        // An autoscaler may start the reader only at a certain lag. So the start is overdue unless most earlier starts had at least
+        // half of this lag. It takes a majority, because a deployment starts the reader at any lag.
+        let may_await_more = |lag_at_start: &&i64| **lag_at_start > 1 && stop.backlog / 2 < **lag_at_start;
+        let starts_at_such_lag = self.backlogs.iter().filter(may_await_more).count();
+        if starts_at_such_lag * 2 <= self.backlogs.len() {
             stop.overdue_ms += interval.length_ms;
         }
     }
 
+    /// Learns from the time that an advance has ended, `gap_ms` after the advance before it.
     fn end_stop(&mut self, interval: &Interval, gap_ms: i64) {
         let stop = std::mem::take(&mut self.present);
-        let is_whole = self.advances > 0;
+        let was_seen_from_start = self.advances > 0;
         self.advances = self.advances.saturating_add(1);
 
         if stop.has_finding {
@@ -122,6 +136,7 @@ impl Stops {
 
         let is_stop = stop.gone_ms > 0 || stop.waited_ms >= UNTOLD_STOP_MS;
         if !is_stop {
+            // Where no member shows, the time between two close advances is the evidence that the reader has run.
             if interval.presence != Presence::Running && !interval.is_behind {
                 self.ran_ms += gap_ms.min(UNTOLD_STOP_MS);
             }
@@ -132,18 +147,19 @@ impl Stops {
         self.waits_ms.note(stop.waited_ms, interval.now_ms);
         // The record that started the reader may have come after the last look.
         push_within(&mut self.backlogs, stop.backlog.max(interval.passed), STOPS_MIN as usize);
-        if is_whole {
+        if was_seen_from_start {
             self.count = self.count.saturating_add(1);
             self.waited_ms = self.waited_ms.saturating_add(stop.waited_ms);
         }
     }
 
-    /// Such a stop teaches no rhythm. But a reader that has begun to rest on purpose must not have a finding at each rest.
+    /// Ends a stop that had a finding. Its length is not learned as usual. But a reader that has begun to rest on purpose must not have
+    /// a finding at each rest, so a long stop, or several in a row, make it lose the reputation that it always runs.
     fn end_stop_with_finding(&mut self, stop: &Stop) {
         let has_run_briefly = self.ran_ms - self.ran_at_finding_ms < stop.waited_ms;
         self.findings_in_a_row = if has_run_briefly { self.findings_in_a_row + 1 } else { 1 };
 
-        // After a night, it must run for a day until it "always runs" again.
+        // With an idle time of a night, the reader must run for a day until `always_runs` is true again.
         if stop.waited_ms >= NIGHT_MS || self.findings_in_a_row >= FINDINGS_FOR_NEW_HABIT {
             self.ran_ms = 0;
             self.idle_ms = stop.waited_ms.min(NIGHT_MS);
@@ -162,7 +178,7 @@ impl Stops {
             && self.ran_ms >= self.idle_ms * RAN_PER_IDLE
     }
 
-    /// From when on a stop is a warning; `None` while the reader's habits are not known.
+    /// Returns the length from which a stop is a warning, or `None` while the reader's habits are not known.
     pub(super) fn limit_ms(&self) -> Option<i64> {
         if self.always_runs() {
             return Some(STOPPED_MS);
@@ -181,7 +197,7 @@ impl Stops {
         self.always_runs() || self.present.overdue_ms >= STOPPED_MS
     }
 
-    /// How much of the reader's past it has learned from.
+    /// Returns how much of the reader's past these figures cover.
     pub(super) const fn learned_ms(&self) -> i64 {
         self.ran_ms + self.idle_ms
     }

@@ -16,31 +16,48 @@ use super::{Assessment, MINUTE_MS, SECOND_MS, Undecided, wording};
 
 /// A prompt reader that fails again and again is stuck after this time, so that the message arrives within three minutes.
 const FAILING_MS: i64 = 100 * SECOND_MS;
-/// Its attempts must span this time. The pods of one deployment start closer together, or make progress in between.
+/// The attempts of a failing reader must span this time. The pods of one deployment start closer together, or make progress in between.
 const ATTEMPTS_SPAN_MS: i64 = MINUTE_MS;
-/// The attempts that have begun and ended during the wait. One more was under way when the record came.
+/// A reader is failing only if this many attempts have begun and ended during the wait. One more was under way when the record came.
 const RETRIES_MIN: u32 = 2;
-/// A reader of which less is known needs more attempts.
+/// A reader needs this many attempts instead if its rhythm is not known, or if it has been busy in other lanes.
 const UNKNOWN_RETRIES_MIN: u32 = 5;
 /// No deployment replaces the reader of one lane again and again for this long, whatever its rhythm is.
 const DEPLOYMENT_MAX_MS: i64 = 45 * MINUTE_MS;
 /// A reader is certainly stuck after this many times its limit.
 const CERTAIN_FACTOR: i64 = 5;
-/// A lane of a prompt reader is worth a word from this time on.
+/// A lane of a prompt reader may be stuck if it has stood still for this long.
 const SUSPECT_MS: i64 = MINUTE_MS;
 
-/// The findings of one look, while they are collected.
+/// Collects the findings of one look.
 struct Judge<'a> {
     observation: &'a Observation<'a>,
+    /// The team's own limit on how far this reader may be behind.
     lag_limit_ms: Option<i64>,
     has_second_look: bool,
+    /// Whether a commit may come at any moment.
     may_be_reading: bool,
     assessment: Assessment,
-    /// The lanes that one finding about the whole reader names. Each has its measure, and the worst is the largest.
-    in_danger: Vec<(f64, Finding)>,
-    furthest_behind: Option<(i64, &'a LaneObservation<'a>)>,
+    /// The lanes that are near a loss. Only the worst one is reported.
+    near_losses: Vec<NearLoss>,
+    furthest_behind: Option<TimeLag<'a>>,
 }
 
+/// The finding of one lane that is near a loss.
+struct NearLoss {
+    /// The share of the limit of retention that is left.
+    left_share: f64,
+    finding: Finding,
+}
+
+/// How long the next record of a lane has waited.
+#[derive(Clone, Copy)]
+struct TimeLag<'a> {
+    lane: &'a LaneObservation<'a>,
+    time_lag_ms: i64,
+}
+
+/// Returns the findings that hold after `observation`, which `behaviour` must have noted already. It marks them in `behaviour` too.
 pub(super) fn judge(
     observation: &Observation<'_>,
     behaviour: &mut Behaviour,
@@ -53,7 +70,7 @@ pub(super) fn judge(
         has_second_look: behaviour.has_second_look(now_ms),
         may_be_reading: behaviour.may_be_reading(now_ms),
         assessment: Assessment { is_behind: behaviour.is_behind(now_ms), ..Assessment::default() },
-        in_danger: Vec::new(),
+        near_losses: Vec::new(),
         furthest_behind: None,
     };
 
@@ -64,6 +81,7 @@ pub(super) fn judge(
         let Some(state) = lanes.get_mut(&lane.index()) else { continue };
         judge.check_stuck(lane, state, rhythm);
         judge.check_position(lane, state, *is_dropped);
+        // A group does not miss the records of a topic that it no longer reads.
         if !*is_dropped {
             judge.check_danger(lane, state);
         }
@@ -72,7 +90,7 @@ pub(super) fn judge(
     judge.assessment.findings.sort_by_key(|finding| finding.extent.since);
     judge.withhold_doubtful_skips(behaviour);
 
-    judge.report_danger();
+    judge.report_worst_near_loss();
     judge.check_stopped(behaviour);
     judge.check_lag_limit(behaviour);
     judge.keep_findings_of_unread_lanes(&behaviour.last_findings);
@@ -84,53 +102,56 @@ pub(super) fn judge(
 }
 
 impl<'a> Judge<'a> {
+    /// Adds the finding `stuck` if the reader has been at work for too long without moving this lane, or fails again and again.
     fn check_stuck(&mut self, lane: &LaneObservation<'_>, state: &mut LaneState, rhythm: &Rhythm) {
         let now_ms = self.observation.time_ms;
-        let is_known = is_rhythm_of_lane(rhythm, state);
+        let is_rhythm_known = is_rhythm_of_lane(rhythm, state);
         let mut limit_ms = standstill_limit_ms(rhythm, state).max(self.lag_limit_ms.unwrap_or(0));
-        let is_stuck = state.wait.as_ref().is_some_and(|wait| wait.is_stuck);
-        if !is_stuck && lane.distance().is_some_and(|lag| rhythm.may_await_timer(lag)) {
-            limit_ms = limit_ms.max(UNKNOWN_STANDSTILL_MS);
-        }
+        // A commit of several records does not show which of them the consumer hangs at.
         let may_be_later_record = self.observation.system == System::Kafka && state.commits_in_batches();
         let Some(wait) = state.wait.as_deref_mut() else { return };
 
+        // Less than a usual batch waits, so the reader may be waiting for a timer whose length is not known.
+        if !wait.is_stuck && lane.distance().is_some_and(|lag| rhythm.may_await_timer(lag)) {
+            limit_ms = limit_ms.max(UNKNOWN_STANDSTILL_MS);
+        }
         let failing_limit_ms = FAILING_MS.max(rhythm.regular_limit_ms());
         let is_failing = is_failing(wait, rhythm, failing_limit_ms, now_ms);
-        if (is_failing || wait.attended_ms >= limit_ms) && !wait.is_stuck {
-            wait.is_stuck = self.has_second_look;
-            self.assessment.needs_second_look |= !self.has_second_look;
+        if !wait.is_stuck && (is_failing || wait.attended_ms >= limit_ms) {
+            if self.has_second_look {
+                wait.is_stuck = true;
+            } else {
+                self.assessment.needs_second_look = true;
+            }
         }
-        // The finding may come from the file of a process that has no such limit.
+        // A wait within the team's lag limit is allowed. `is_stuck` may come from the file of a process that has no such limit.
         if !is_failing && self.lag_limit_ms.is_some_and(|limit_ms| wait.waited_ms < limit_ms) {
             wait.is_stuck = false;
         }
         if !wait.is_stuck {
-            self.note_undecided(
-                lane,
-                wait,
-                if is_known { SUSPECT_MS.max(rhythm.regular_limit_ms()) } else { 0 },
-                limit_ms,
-            );
+            let suspect_ms = if is_rhythm_known { SUSPECT_MS.max(rhythm.regular_limit_ms()) } else { 0 };
+            self.note_undecided(lane, wait, suspect_ms, limit_ms);
             return;
         }
 
         wait.is_stopped = false;
-        let has_failed_long =
-            is_failing && now_ms - wait.failures.first_ms >= failing_limit_ms * CERTAIN_FACTOR;
-        let is_certain = has_failed_long || wait.attended_ms >= limit_ms.saturating_mul(CERTAIN_FACTOR);
-        let mut finding =
-            wording::stuck(self.observation, lane, wait, is_failing, is_known && rhythm.is_prompt());
+        let is_prompt = is_rhythm_known && rhythm.is_prompt();
+        let mut finding = wording::stuck(self.observation, lane, wait, is_failing, is_prompt);
         if may_be_later_record {
             finding.message += "; the cause may be a later record, so check the consumer's log before a skip";
         }
-        if is_certain {
+
+        let has_failed_long =
+            is_failing && now_ms - wait.failures.first_ms >= failing_limit_ms * CERTAIN_FACTOR;
+        let has_stood_long = wait.attended_ms >= limit_ms.saturating_mul(CERTAIN_FACTOR);
+        if has_failed_long || has_stood_long {
             finding.severity = Severity::Critical;
         }
         self.assessment.findings.push(finding);
     }
 
-    /// A member that hangs at one record stands still in all its partitions. A skip in the wrong one would lose a good record.
+    /// Replaces the fix `group skip` by advice, in the stuck lanes of a member that stands still in several lanes.
+    /// A member that hangs at one record stands still in all its partitions, and a skip in the wrong one would lose a good record.
     fn withhold_doubtful_skips(&mut self, behaviour: &Behaviour) {
         let is_stuck = |finding: &&mut Finding| finding.rule == over_time::STUCK.id;
         let mut stuck: Vec<&mut Finding> = self.assessment.findings.iter_mut().filter(is_stuck).collect();
@@ -157,6 +178,7 @@ impl<'a> Judge<'a> {
         }
     }
 
+    /// Remembers the lane that has stood still for longest, among those that have stood for `suspect_ms` but are not stuck yet.
     fn note_undecided(&mut self, lane: &LaneObservation<'_>, wait: &Wait, suspect_ms: i64, limit_ms: i64) {
         let is_held = self.observation.presence == Presence::Running && lane.holder != Holder::Nobody;
         if !is_held || wait.attended_ms < suspect_ms || wait.has_yielded {
@@ -171,6 +193,7 @@ impl<'a> Judge<'a> {
         }
     }
 
+    /// Adds a finding if the position is confirmed to be outside its log, or was so a short time ago.
     fn check_position(&mut self, lane: &LaneObservation<'_>, state: &mut LaneState, is_dropped: bool) {
         let Observation { system, time_ms, presence, misplaced, .. } = self.observation;
         let found = misplaced.iter().find(|finding| lane.is_subject(&finding.subject));
@@ -195,6 +218,7 @@ impl<'a> Judge<'a> {
         self.assessment.findings.push(finding);
     }
 
+    /// Adds the lane to `near_losses` if retention is about to reach it.
     fn check_danger(&mut self, lane: &LaneObservation<'_>, state: &mut LaneState) {
         let now_ms = self.observation.time_ms;
         // A running consumer that has never reached the end may commit its last record instead of the next one.
@@ -207,52 +231,62 @@ impl<'a> Judge<'a> {
             return;
         }
 
-        let nearest = Nearest::of(lane, state.arrival(lane, now_ms));
-        // The loss has happened, and its finding says more.
-        if state.misplacement.as_ref().is_some_and(|known| known.is_confirmed) {
+        let nearest = Nearest::in_lane(lane, state.arrival(lane, now_ms));
+        // The loss has happened already, and `check_position` has reported it.
+        if state.misplacement.as_ref().is_some_and(|misplacement| misplacement.is_confirmed) {
             danger::note_during_loss(&mut state.danger, nearest, lane.distance(), now_ms);
             return;
         }
+        // A margin that could not be measured is no evidence that the danger is over.
         if nearest.is_none() && (lane.has_unknown_margin || state.misplacement.is_some()) {
             return;
         }
 
-        let risk = danger::note(&mut state.danger, nearest, lane.distance(), self.may_be_reading, now_ms);
-        self.assessment.needs_second_look |= risk == Risk::Unconfirmed;
-        if let (Risk::Holds, Some(nearest), Some(danger)) = (risk, nearest, state.danger.as_deref()) {
-            self.in_danger
-                .push((-nearest.left_share, wording::near_loss(self.observation, lane, &nearest, danger)));
+        match danger::note(&mut state.danger, nearest, lane.distance(), self.may_be_reading, now_ms) {
+            Risk::None => {}
+            Risk::Unconfirmed => self.assessment.needs_second_look = true,
+            Risk::Confirmed => {
+                let (Some(nearest), Some(danger)) = (nearest, state.danger.as_deref()) else { return };
+                let finding = wording::near_loss(self.observation, lane, &nearest, danger);
+                self.near_losses.push(NearLoss { left_share: nearest.left_share, finding });
+            }
         }
     }
 
-    /// One finding names the lane that loses records first.
-    fn report_danger(&mut self) {
+    /// Turns `near_losses` into one finding, which names the worst lane and counts the others.
+    fn report_worst_near_loss(&mut self) {
         // While retention overtakes the reader in a topic, the other partitions of that topic are the same incident.
-        let findings = &self.assessment.findings;
-        let losses = findings
-            .iter()
-            .filter(|found| found.severity == Severity::Critical && found.extent.missed_records.is_some());
-        self.in_danger
-            .retain(|(_, danger)| losses.clone().all(|loss| loss.subject.topic != danger.subject.topic));
+        for finding in &self.assessment.findings {
+            let is_loss = finding.severity == Severity::Critical && finding.extent.missed_records.is_some();
+            if is_loss {
+                self.near_losses.retain(|near| near.finding.subject.topic != finding.subject.topic);
+            }
+        }
 
-        let other_lanes = self.in_danger.len().saturating_sub(1);
-        let since = self.in_danger.iter().filter_map(|(_, finding)| finding.extent.since).min();
-        let worst = self.in_danger.drain(..).max_by(|(share, finding), (other_share, other)| {
-            finding.severity.cmp(&other.severity).then(share.total_cmp(other_share))
+        let other_lanes = self.near_losses.len().saturating_sub(1);
+        let since = self.near_losses.iter().filter_map(|near| near.finding.extent.since).min();
+        // The worst lane has the highest severity, and then the smallest share left.
+        let worst = self.near_losses.drain(..).max_by(|near, other| {
+            let by_severity = near.finding.severity.cmp(&other.finding.severity);
+            by_severity.then(other.left_share.total_cmp(&near.left_share))
         });
-        let Some((_, mut finding)) = worst else { return };
+        let Some(NearLoss { mut finding, .. }) = worst else { return };
 
         finding.message += &wording::other_lanes(self.observation, other_lanes);
         finding.extent.since = since;
         self.assessment.findings.push(finding);
     }
 
+    /// Adds one finding `stopped` if records wait in lanes that nothing has read for longer than the reader usually stops.
+    /// While the reader's usual stops are not known, the finding is only a notice.
     fn check_stopped(&mut self, behaviour: &mut Behaviour) {
         // A reader that somebody has stopped because it is stuck is one incident.
         if behaviour.waits().any(|wait| wait.is_stuck) {
             return;
         }
         let usual_limit_ms = behaviour.stops.limit_ms();
+        let are_stops_known = usual_limit_ms.is_some();
+        let always_runs = behaviour.stops.always_runs();
         let is_overdue = behaviour.stops.is_overdue();
         let presence = self.observation.presence;
 
@@ -264,70 +298,74 @@ impl<'a> Judge<'a> {
             };
 
             let mut limit_ms = usual_limit_ms.unwrap_or(STOPPED_MS).max(self.lag_limit_ms.unwrap_or(0));
-            if presence == Presence::Untold && usual_limit_ms.is_some() && behaviour.stops.always_runs() {
-                let least_ms = if rhythm.is_known() { 0 } else { UNKNOWN_STANDSTILL_MS };
-                limit_ms = limit_ms.max(least_ms).max(rhythm.regular_limit_ms());
+            // Where only commits show that a reader runs, the pause between two of them must not count as a stop.
+            if presence == Presence::Untold && are_stops_known && always_runs {
+                limit_ms = limit_ms.max(rhythm.regular_limit_ms());
+                if !rhythm.is_known() {
+                    limit_ms = limit_ms.max(UNKNOWN_STANDSTILL_MS);
+                }
             }
-            // The members may leave out one partition of a topic that they read.
-            let is_left_out =
-                lane.holder == Holder::Nobody && advanced_ms.is_some() && usual_limit_ms.is_some();
+            // Running members may leave out one partition of a topic that they read.
+            let is_left_out = lane.holder == Holder::Nobody && advanced_ms.is_some() && are_stops_known;
             let is_late = wait.unattended_ms >= limit_ms && (presence != Presence::Running || is_left_out);
 
-            wait.is_stopped |= is_late && usual_limit_ms.is_some() && is_overdue;
-            wait.is_stopped &= self.lag_limit_ms.is_none_or(|limit_ms| wait.waited_ms >= limit_ms);
-            if wait.is_stopped || (is_late && usual_limit_ms.is_none()) {
+            if is_late && are_stops_known && is_overdue {
+                wait.is_stopped = true;
+            }
+            // A wait within the team's lag limit is allowed.
+            if self.lag_limit_ms.is_some_and(|limit_ms| wait.waited_ms < limit_ms) {
+                wait.is_stopped = false;
+            }
+            if wait.is_stopped || (is_late && !are_stops_known) {
                 stopped.push((lane, Wait::clone(wait)));
             }
         }
 
-        let first = stopped.iter().max_by_key(|(_, wait)| (wait.is_stopped, wait.unattended_ms));
-        let Some((lane, wait)) = first else { return };
-        let mut finding =
-            wording::stopped(self.observation, lane, wait, stopped.len() - 1, behaviour.stops.always_runs());
+        let worst = stopped.iter().max_by_key(|(_, wait)| (wait.is_stopped, wait.unattended_ms));
+        let Some((lane, wait)) = worst else { return };
+        let mut finding = wording::stopped(self.observation, lane, wait, stopped.len() - 1, always_runs);
         if !wait.is_stopped {
             finding.severity = Severity::Notice;
         }
         self.assessment.findings.push(finding);
     }
 
+    /// Remembers the lane whose next record has waited longest. Only [`Judge::check_lag_limit`] needs that.
     fn measure_time_lag(&mut self, lane: &'a LaneObservation<'a>, state: &LaneState) {
         if self.lag_limit_ms.is_none() || state.wait.is_none() {
             return;
         }
         let time_lag_ms = state.time_lag_ms(lane, self.observation.time_ms);
-        if self.furthest_behind.is_none_or(|(longest_ms, _)| time_lag_ms > longest_ms) {
-            self.furthest_behind = Some((time_lag_ms, lane));
+        if self.furthest_behind.is_none_or(|furthest| time_lag_ms > furthest.time_lag_ms) {
+            self.furthest_behind = Some(TimeLag { lane, time_lag_ms });
         }
     }
 
+    /// Adds the finding `behind-limit` if a record has waited for longer than the team's lag limit.
     fn check_lag_limit(&mut self, behaviour: &mut Behaviour) {
+        // Each early return ends the finding, because the time is put back only at the end.
         let since_ms = behaviour.over_limit_since_ms.take();
-        let (Some(limit_ms), Some((time_lag_ms, lane))) = (self.lag_limit_ms, self.furthest_behind) else {
-            return;
-        };
+        let had_finding = since_ms.is_some();
+        let Some(limit_ms) = self.lag_limit_ms else { return };
+        let Some(TimeLag { lane, time_lag_ms }) = self.furthest_behind else { return };
 
-        // A reader at its limit would otherwise have a new finding after each commit.
-        let threshold_ms = if since_ms.is_some() { limit_ms / 4 * 3 } else { limit_ms };
+        // The finding ends only at three quarters of the limit. A reader at its limit would otherwise have a new one after each commit.
+        let threshold_ms = if had_finding { limit_ms / 4 * 3 } else { limit_ms };
         if time_lag_ms <= threshold_ms {
             return;
         }
-        if since_ms.is_none() && self.may_be_reading && !self.has_second_look {
+        if !had_finding && self.may_be_reading && !self.has_second_look {
             self.assessment.needs_second_look = true;
             return;
         }
 
         let since_ms = since_ms.unwrap_or(self.observation.time_ms - (time_lag_ms - limit_ms));
         behaviour.over_limit_since_ms = Some(since_ms);
-        self.assessment.findings.push(wording::behind_limit(
-            self.observation,
-            lane,
-            time_lag_ms,
-            limit_ms,
-            since_ms,
-        ));
+        let finding = wording::behind_limit(self.observation, lane, time_lag_ms, limit_ms, since_ms);
+        self.assessment.findings.push(finding);
     }
 
-    /// A finding ends only on evidence.
+    /// Repeats the findings of the last look for the lanes that this look could not read, because a finding ends only on evidence.
     fn keep_findings_of_unread_lanes(&mut self, last_findings: &[Finding]) {
         for last in last_findings {
             let Some(lane) = self.observation.lanes.iter().find(|lane| lane.is_subject(&last.subject)) else {
@@ -336,6 +374,7 @@ impl<'a> Judge<'a> {
             let lacks_margin = lane.margins.is_empty() && lane.has_unknown_margin;
             let is_unread = lane.position.is_none() || (lacks_margin && last.rule == over_time::NEAR_LOSS.id);
 
+            // The other rules give one finding for the whole reader, which this look may have made for another lane.
             let is_for_each_lane =
                 last.rule == over_time::STUCK.id || milepost_doctor::is_about_position(last.rule);
             let is_replaced =
@@ -347,20 +386,25 @@ impl<'a> Judge<'a> {
     }
 }
 
+/// Whether the reader has tried and failed at one record so often, and for so long, that no deployment explains it.
+/// `limit_ms` is [`FAILING_MS`], or the longer wait that the reader's rhythm explains.
 fn is_failing(wait: &Wait, rhythm: &Rhythm, limit_ms: i64, now_ms: i64) -> bool {
     let retries_min = if rhythm.is_known() && !wait.has_yielded { RETRIES_MIN } else { UNKNOWN_RETRIES_MIN };
-    let failures = &wait.failures;
-    if failures.starts.min(failures.ends) < retries_min || now_ms - failures.first_ms < ATTEMPTS_SPAN_MS {
+    let failing_for_ms = now_ms - wait.failures.first_ms;
+    if wait.failures.retries() < retries_min || failing_for_ms < ATTEMPTS_SPAN_MS {
         return false;
     }
+
     // A reader that crashes is away for most of the time. That must not look as if somebody had stopped it.
     if wait.unattended_ms >= STOPPED_MS {
         return true;
     }
-    if now_ms - failures.first_ms >= DEPLOYMENT_MAX_MS.max(rhythm.delay_ms() * 3 / 2) {
+    if failing_for_ms >= DEPLOYMENT_MAX_MS.max(rhythm.delay_ms() * 3 / 2) {
         return true;
     }
-    // A deployment of a slow reader falls into any of its waits, and longest into one in which a batch fills.
-    let waited_ms = if limit_ms == FAILING_MS { wait.waited_ms } else { wait.waited_ms - wait.filling_ms };
+
+    // A slow reader may be deployed during any of its normal waits. It waits longest while a batch fills, so that time does not count.
+    let is_slow_reader = limit_ms != FAILING_MS;
+    let waited_ms = if is_slow_reader { wait.waited_ms - wait.filling_ms } else { wait.waited_ms };
     waited_ms >= limit_ms
 }

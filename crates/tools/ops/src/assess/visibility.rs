@@ -7,7 +7,7 @@ use milepost_doctor::{Finding, RuleInfo, Subject, counted};
 use milepost_kafka_admin::shown_name;
 use milepost_positions::{Address, Problem};
 
-use crate::monitor::{Lag, ReaderStatus, Why};
+use crate::monitor::{Lag, Lane, ReaderStatus, Why};
 use crate::pipeline::Poll;
 
 /// What keeps milepost from seeing a cluster.
@@ -15,7 +15,7 @@ use crate::pipeline::Poll;
 pub struct Obstacles<'a> {
     /// Why the last poll has failed.
     pub poll_failure: Option<&'a str>,
-    /// Why it lacks readers or facts, one sentence for each cause.
+    /// Why the last poll lacks readers or facts, with one sentence for each cause.
     pub poll_gaps: &'a [String],
     /// The readers for which no warning can precede a loss.
     pub unguarded: Option<&'a Unguarded>,
@@ -33,22 +33,27 @@ pub struct Obstacles<'a> {
 #[derive(Clone, Debug, Default)]
 pub struct Unguarded {
     count: usize,
-    /// The first of them, with the reason.
+    /// The first such reader, with the reason.
     example: Option<String>,
 }
 
 impl Unguarded {
-    /// Adds a reader, if it is one of them.
+    /// Counts a reader if records wait for it in a lane whose limits or next record could not be read.
     pub fn add(&mut self, status: &ReaderStatus) {
+        // A lag of one may be only the marker of a transaction.
         let waiting = status.lanes.iter().filter(|lane| matches!(lane.lag, Lag::Behind { amount: 2.., .. }));
-        let mut reasons = waiting.filter_map(|lane| lane.loss.why().or(lane.unknown_limit));
+        let mut reasons = waiting.filter_map(Lane::unknown_loss);
         let Some(why) = reasons.find(|why| matches!(why, Why::NoLimits | Why::NoRecord)) else { return };
+
         self.count += 1;
-        self.example.get_or_insert_with(|| format!("{}: {}", shown_name(&status.name), why.texts().1));
+        if self.example.is_none() {
+            let (_, sentence) = why.texts();
+            self.example = Some(format!("{}: {sentence}", shown_name(&status.name)));
+        }
     }
 }
 
-/// The findings, the most severe first.
+/// Returns a finding for each obstacle that no other obstacle explains, the most severe first.
 pub fn findings(obstacles: &Obstacles<'_>) -> Vec<Finding> {
     let finding = |rule: RuleInfo, message: &str| rule.finding(Subject::default(), message.to_owned());
     // A cluster that does not answer explains all the rest.
@@ -56,39 +61,48 @@ pub fn findings(obstacles: &Obstacles<'_>) -> Vec<Finding> {
         return vec![finding(POLL_FAILED, failure)];
     }
 
-    let mut all: Vec<Finding> = obstacles.poll_gaps.iter().map(|gap| finding(POLL_INCOMPLETE, gap)).collect();
+    let mut findings: Vec<Finding> =
+        obstacles.poll_gaps.iter().map(|gap| finding(POLL_INCOMPLETE, gap)).collect();
     // A broker that hides readers from the poll fails the check and the recorder too.
-    let is_poll_whole = all.is_empty();
-    if is_poll_whole {
-        all.extend(obstacles.check_failure.map(|failure| finding(CHECK_FAILED, failure)));
+    let is_poll_whole = obstacles.poll_gaps.is_empty();
+    if is_poll_whole && let Some(failure) = obstacles.check_failure {
+        findings.push(finding(CHECK_FAILED, failure));
     }
-    all.extend(obstacles.check_refusal.map(|refusal| finding(CHECK_REFUSED, refusal)));
+    if let Some(refusal) = obstacles.check_refusal {
+        findings.push(finding(CHECK_REFUSED, refusal));
+    }
     if is_poll_whole && obstacles.is_recorder_behind {
-        all.push(finding(RECORDER_BEHIND, "the history lacks the newest changes"));
+        findings.push(finding(RECORDER_BEHIND, "the history lacks the newest changes"));
     }
-    all.extend(obstacles.renewal_failure.map(|failure| finding(RENEWAL_FAILED, failure)));
+    if let Some(failure) = obstacles.renewal_failure {
+        findings.push(finding(RENEWAL_FAILED, failure));
+    }
     if let Some(Unguarded { count, example: Some(example) }) = obstacles.unguarded {
         let message = format!(
             "milepost cannot tell when retention reaches {}, such as {example}",
             counted(count, "reader")
         );
-        all.push(finding(LOSS_UNKNOWN, &message));
+        findings.push(finding(LOSS_UNKNOWN, &message));
     }
-    all
+    findings
 }
 
-/// The findings of a poll of several addresses. Each is about the address that could not be read.
+/// Returns a finding for each address that a poll could not read, wholly or in part.
+#[deprecated(note = "RENAME address_findings")]
 pub fn of_addresses(poll: &Poll) -> Vec<Finding> {
     let finding = |rule: RuleInfo, address: &Address, problem: &Problem| {
-        rule.finding(
-            Subject { group: Some(address.to_string()), ..Subject::default() },
-            problem.message.clone(),
-        )
+        let subject = Subject { group: Some(address.to_string()), ..Subject::default() };
+        rule.finding(subject, problem.message.clone())
     };
-    let mut all: Vec<Finding> =
-        poll.failed.iter().map(|(address, problem)| finding(POLL_FAILED, address, problem)).collect();
-    for listing in &poll.listings {
-        all.extend(listing.missing.iter().map(|problem| finding(POLL_INCOMPLETE, &listing.address, problem)));
+
+    let mut findings = Vec::new();
+    for (address, problem) in &poll.failed {
+        findings.push(finding(POLL_FAILED, address, problem));
     }
-    all
+    for listing in &poll.listings {
+        for problem in &listing.missing {
+            findings.push(finding(POLL_INCOMPLETE, &listing.address, problem));
+        }
+    }
+    findings
 }

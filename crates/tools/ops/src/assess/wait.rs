@@ -18,23 +18,26 @@ const BACK_MS: i64 = 2 * MINUTE_MS;
 pub(super) struct Wait {
     /// The first look at which the record waited.
     pub(super) since_ms: i64,
+    /// The whole time of the wait.
     pub(super) waited_ms: i64,
-    /// The part of that in which the reader was at work, and had no reason to leave the record.
+    /// The part of the wait in which the reader was at work, and had no reason to leave the record unread.
     pub(super) attended_ms: i64,
     /// The part in which a batch may have been filling.
     pub(super) filling_ms: i64,
     /// The part in which nothing read the lane, since the reader was last at work.
     pub(super) unattended_ms: i64,
-    /// For how long the reader has been back since then.
+    /// For how long the reader has been at work since the lane was last unattended.
     back_ms: i64,
+    /// Whether the rhythm of the topic was known when the wait began.
     pub(super) began_with_rhythm: bool,
     /// Whether another lane of the topic has advanced meanwhile.
     pub(super) is_overtaken: bool,
-    /// Whether its member has worked off a backlog in another lane meanwhile.
+    /// Whether the lane's member has worked off a backlog in another lane meanwhile.
     pub(super) has_yielded: bool,
     pub(super) failures: Failures,
-    /// The finding that it has. That lasts until the position moves.
+    /// Whether the lane has the finding `stuck`, which lasts until the position moves.
     pub(super) is_stuck: bool,
+    /// Whether the lane has the finding `stopped` as a warning.
     pub(super) is_stopped: bool,
 }
 
@@ -45,8 +48,16 @@ pub(super) struct Failures {
     pub(super) starts: u32,
     /// How often an attempt has ended after the first of those starts. A reader that only scales up has starts without ends.
     pub(super) ends: u32,
+    /// The time of the first start.
     pub(super) first_ms: i64,
     last_start_ms: i64,
+}
+
+impl Failures {
+    /// Returns the number of attempts that have both begun and ended.
+    pub(super) fn retries(&self) -> u32 {
+        self.starts.min(self.ends)
+    }
 }
 
 impl Wait {
@@ -54,7 +65,7 @@ impl Wait {
         Self { since_ms: now_ms, began_with_rhythm, ..Self::default() }
     }
 
-    /// Takes each clock from a replay of the same wait, where that has seen more.
+    /// Merges this wait with the same wait from a replay of recorded commits. Each clock takes the larger of the two values.
     pub(super) fn extend_by(&mut self, replayed: &Self) {
         self.since_ms = self.since_ms.min(replayed.since_ms);
         self.waited_ms = self.waited_ms.max(replayed.waited_ms);
@@ -70,7 +81,7 @@ impl Wait {
     }
 
     /// Counts time in which the reader was at work.
-    pub(super) fn attend(&mut self, span_ms: i64, is_filling: bool) {
+    pub(super) fn count_attended(&mut self, span_ms: i64, is_filling: bool) {
         if is_filling {
             self.filling_ms += span_ms;
         } else {
@@ -83,7 +94,8 @@ impl Wait {
         }
     }
 
-    pub(super) fn leave(&mut self, span_ms: i64) {
+    /// Counts time in which nothing read the lane.
+    pub(super) fn count_unattended(&mut self, span_ms: i64) {
         self.unattended_ms += span_ms;
         self.back_ms = 0;
     }
@@ -93,7 +105,8 @@ impl Wait {
         self.is_stopped = false;
     }
 
-    /// A member with a backlog serves its partitions in turns, and a turn can take long.
+    /// Restarts the attended time, because the lane's member has been busy with a backlog.
+    /// Such a member serves its partitions in turns, and a turn can take long.
     pub(super) fn yield_turn(&mut self) {
         if !self.is_stuck {
             self.attended_ms = 0;
@@ -101,6 +114,7 @@ impl Wait {
         }
     }
 
+    /// Counts the start and the end of an attempt at the record, if either has happened since the last look.
     pub(super) fn note_attempts(&mut self, has_started: bool, has_ended: bool, now_ms: i64) {
         let failures = &mut self.failures;
         let is_over = failures.starts > 0 && now_ms - failures.last_start_ms > FAILURES_APART_MAX_MS;
@@ -120,7 +134,7 @@ impl Wait {
         }
     }
 
-    /// The length that the rhythm learns. Where nothing tells whether the reader runs, all of the wait belongs to its rhythm.
+    /// Returns the length of this wait for the rhythm to learn. Unattended time counts only where nothing tells whether the reader runs.
     pub(super) fn learned_ms(&self, is_presence_told: bool) -> i64 {
         let running_ms = self.attended_ms + self.filling_ms.min(FILLING_LEARNED_MAX_MS);
         if is_presence_told { running_ms } else { running_ms + self.unattended_ms }

@@ -10,7 +10,8 @@ use super::misplacement::Misplacement;
 use super::observation::{Holder, LaneObservation, Observation, Presence, System};
 use super::wait::Wait;
 
-fn finding(
+/// Makes a finding about one lane, which has held since `since_ms`.
+fn lane_finding(
     rule: &RuleInfo,
     observation: &Observation<'_>,
     lane: &LaneObservation<'_>,
@@ -27,7 +28,7 @@ fn finding(
     finding
 }
 
-fn position(lane: &LaneObservation<'_>) -> String {
+fn position_in_words(lane: &LaneObservation<'_>) -> String {
     match (lane.position.and_then(|position| position.text), lane.number()) {
         (Some(text), _) => format!("position {text}"),
         (None, Some(number)) => format!("offset {number}"),
@@ -35,8 +36,8 @@ fn position(lane: &LaneObservation<'_>) -> String {
     }
 }
 
-/// The end of a sentence: "; its lag is 90 records".
-fn lag(observation: &Observation<'_>, lane: &LaneObservation<'_>) -> String {
+/// Returns the end of a sentence, such as "; its lag is 90 records".
+fn lag_clause(observation: &Observation<'_>, lane: &LaneObservation<'_>) -> String {
     match (lane.lag, observation.system) {
         (None, _) => String::new(),
         (Some(lag), System::Kafka) => format!("; its lag is {}", counted(lag.amount, "record")),
@@ -60,10 +61,11 @@ pub(super) fn stuck(
     is_failing: bool,
     is_prompt: bool,
 ) -> Finding {
-    let mut message = format!("{} has stood at {} for {}", lane.name(), position(lane), span(wait.waited_ms));
+    let mut message =
+        format!("{} has stood at {} for {}", lane.name(), position_in_words(lane), span(wait.waited_ms));
     if is_failing {
-        message +=
-            &format!(", through at least {} attempts", wait.failures.starts.min(wait.failures.ends) + 1);
+        // One more attempt was under way when the record came.
+        message += &format!(", through at least {} attempts", wait.failures.retries() + 1);
     } else if is_prompt {
         message += ", but usually moves within seconds";
     }
@@ -72,9 +74,9 @@ pub(super) fn stuck(
     } else if observation.presence == Presence::Gone {
         message += "; nothing reads it now";
     }
-    message += &lag(observation, lane);
+    message += &lag_clause(observation, lane);
 
-    let mut finding = finding(&over_time::STUCK, observation, lane, message, wait.since_ms);
+    let mut finding = lane_finding(&over_time::STUCK, observation, lane, message, wait.since_ms);
     let command = |name| Command::new(name, &[observation.reader]);
     match observation.system {
         System::Kafka => {
@@ -113,15 +115,15 @@ pub(super) fn stopped(
         "nothing has read {} for {}, while records wait at {}",
         lane.name(),
         span(wait.unattended_ms),
-        position(lane)
+        position_in_words(lane)
     );
     if always_runs {
         message += "; the reader usually runs all the time";
     }
-    message += &lag(observation, lane);
+    message += &lag_clause(observation, lane);
     message += &other_lanes(observation, others);
 
-    let mut finding = finding(&over_time::STOPPED, observation, lane, message, wait.since_ms);
+    let mut finding = lane_finding(&over_time::STOPPED, observation, lane, message, wait.since_ms);
     if lane.holder == Holder::Nobody {
         let fix =
             "no member has this partition; restart a member, so that the group assigns its partitions again";
@@ -148,10 +150,10 @@ pub(super) fn near_loss(
         "retention may delete unread records of {} {when}, as {used_percent}% of {} is used{}",
         lane.name(),
         margin.setting,
-        lag(observation, lane)
+        lag_clause(observation, lane)
     );
 
-    let mut finding = finding(
+    let mut finding = lane_finding(
         &over_time::NEAR_LOSS,
         observation,
         lane,
@@ -180,12 +182,13 @@ pub(super) fn behind_limit(
         lane.name(),
         span(time_lag_ms),
         span(limit_ms),
-        lag(observation, lane)
+        lag_clause(observation, lane)
     );
-    finding(&over_time::BEHIND_LIMIT, observation, lane, message, since_ms)
+    lane_finding(&over_time::BEHIND_LIMIT, observation, lane, message, since_ms)
 }
 
-/// `found` is the finding of this look, if the position is still outside its log.
+/// Returns the finding about a position outside its log, with the total of a loss that has gone on over several looks.
+/// `found` is the finding of this look alone, or `None` if the position is back in its log.
 pub(super) fn misplaced(
     observation: &Observation<'_>,
     lane: &LaneObservation<'_>,
@@ -200,7 +203,7 @@ pub(super) fn misplaced(
         moment(Timestamp(known.since_ms))
     );
     let mut finding = match found {
-        None => finding(&BELOW_LOG_START.info, observation, lane, total, known.since_ms),
+        None => lane_finding(&BELOW_LOG_START.info, observation, lane, total, known.since_ms),
         Some(found) if known.ranges > 1 => {
             Finding { message: format!("{total}; now {}", found.message), ..found.clone() }
         }

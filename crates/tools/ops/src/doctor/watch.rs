@@ -63,7 +63,7 @@ impl Watch {
         if !self.has_second_check {
             self.monitor.forget_rates();
             for name in names {
-                self.monitor.memory_mut().forget_behaviour(name);
+                self.monitor.memory_mut().forget_if_healthy(name);
             }
         }
         Ok(())

@@ -12,12 +12,13 @@ use crate::assess::{Assessment, Behaviour, LagLimits, Observation, Past, assess}
 use crate::state::{Files, Unread, stable_hash};
 
 const EXTENSION: &str = "behaviour";
-/// The most lanes that it remembers, about 150 MB. Further readers are judged by each look alone.
+/// The most lanes that a memory holds, about 150 MB. Further readers are judged by each observation alone.
 const LANES_MAX: usize = 500_000;
-/// A broker that takes over a group lists it a moment later. A reader that is absent for this long is forgotten.
+/// A reader that is absent for this long is forgotten. A short absence is normal: a broker that takes over a group lists it a moment later.
 const ABSENT_MAX_MS: i64 = 3_600_000;
-/// The pauses between two writes double within this range.
-const SAVE_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
+/// The pause between two writes of the file doubles from the first value up to the second.
+const SAVE_PAUSE_MIN: Duration = Duration::from_secs(1);
+const SAVE_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// A large file is written less often: after so much time for each lane, or a tenth of it if the findings have changed.
 const SAVE_PAUSE_PER_LANE: Duration = Duration::from_millis(5);
 
@@ -46,14 +47,15 @@ impl Owner<'_> {
     }
 }
 
-/// What is known about the readers of one place.
+/// What is known about the readers of one cluster, or of one set of addresses.
 #[derive(Default)]
 pub struct Memory {
     limits: LagLimits,
     readers: BTreeMap<String, Remembered>,
-    lanes: usize,
-    /// The readers of this poll for which it has no room.
-    unremembered: usize,
+    /// The number of lanes in all of `readers`.
+    lane_count: usize,
+    /// The number of readers in this poll for which there was no room.
+    readers_without_room: usize,
     saving: Option<Saving>,
 }
 
@@ -65,31 +67,39 @@ struct Remembered {
     is_from_file: bool,
 }
 
+impl Remembered {
+    /// Whether the last observation has left neither a finding nor a suspicion.
+    fn is_healthy(&self) -> bool {
+        !self.last.needs_second_look && self.last.findings.is_empty()
+    }
+}
+
+/// The file in which a memory is saved, and the state of its writes.
 struct Saving {
     session: Session,
     files: Files,
     name: String,
-    saved: Instant,
+    saved_at: Instant,
     pause: Duration,
-    /// Stands for the findings at that time.
+    /// A hash of the warnings and critical findings at the last write.
     findings_hash: u64,
     has_failed: bool,
 }
 
 impl Memory {
-    /// It knows nothing, and saves nothing.
+    /// Makes an empty memory that is never saved.
     pub fn new(limits: LagLimits) -> Self {
         Self { limits, ..Self::default() }
     }
 
-    /// It begins with what a process on this machine has saved for these readers.
+    /// Loads what a process on this machine has saved for these readers. The returned memory is never saved.
     pub fn load(session: &Session, owner: Owner<'_>, limits: LagLimits) -> Self {
         let mut memory = Self::new(limits);
         // Without a home folder, nobody has saved anything.
         let Ok(files) = Files::of(session, EXTENSION) else { return memory };
         let names = match owner {
             Owner::Cluster(_) | Owner::Addresses(_) => vec![owner.file_name()],
-            // The name of such a reader is its whole address, so any of these files may have it.
+            // A reader with an address is saved under its whole address, so any file of addresses may have it.
             Owner::AllAddresses => {
                 let mut names = files.names().unwrap_or_default();
                 names.retain(|name| name.starts_with(Owner::ADDRESSES_PREFIX));
@@ -108,7 +118,8 @@ impl Memory {
         memory
     }
 
-    /// The same, and it saves what it learns.
+    /// Loads like [`Memory::load`], and returns a memory that saves what it learns at the end of polls.
+    #[deprecated(note = "RENAME load_and_keep_saving")]
     pub fn keep(session: &Session, owner: Owner<'_>, limits: LagLimits) -> Self {
         let mut memory = Self::load(session, owner, limits);
         let name = owner.file_name();
@@ -119,121 +130,128 @@ impl Memory {
                 return memory;
             }
         };
+
         // The file of a later release must stay as it is.
-        if !files.is_of_other_release(&name) {
-            let session = session.clone();
-            let pause = SAVE_PAUSES[0];
-            memory.saving = Some(Saving {
-                session,
-                files,
-                name,
-                saved: Instant::now(),
-                pause,
-                findings_hash: 0,
-                has_failed: false,
-            });
+        if files.must_not_be_replaced(&name) {
+            return memory;
         }
+
+        memory.saving = Some(Saving {
+            session: session.clone(),
+            files,
+            name,
+            saved_at: Instant::now(),
+            pause: SAVE_PAUSE_MIN,
+            findings_hash: 0,
+            has_failed: false,
+        });
         memory
     }
 
-    /// Takes behaviours that [`Memory::behaviours`] has given, unless it has newer ones.
+    /// Adds behaviours that [`Memory::behaviours`] has returned earlier. For each reader, the behaviour that was observed last wins.
     pub fn add_saved(&mut self, saved: BTreeMap<String, Behaviour>) {
         for (name, behaviour) in saved {
             let known = self.readers.entry(name).or_default();
-            if behaviour.observed_ms() > known.behaviour.observed_ms() {
+            if behaviour.is_observed_later_than(&known.behaviour) {
                 *known = Remembered { behaviour, is_from_file: true, ..Remembered::default() };
             }
         }
         self.count_lanes();
     }
 
-    /// What a restart needs.
+    /// Returns the behaviour of each reader, which is all that must survive a restart.
     pub fn behaviours(&self) -> BTreeMap<&str, &Behaviour> {
         self.readers.iter().map(|(name, known)| (name.as_str(), &known.behaviour)).collect()
     }
 
-    /// A memory with the same limits and folder for other readers.
-    pub(super) fn sibling(&self, owner: Owner<'_>) -> Self {
+    /// Makes a memory for other readers. It has the same limits, and is saved if this memory is.
+    pub(super) fn with_same_settings(&self, owner: Owner<'_>) -> Self {
         match &self.saving {
             Some(saving) => Self::keep(&saving.session, owner, self.limits.clone()),
             None => Self::new(self.limits.clone()),
         }
     }
 
-    /// Adds a look at a reader. Patterns know it by `short_name`.
+    /// Adds an observation of a reader, and returns its assessment. The patterns of the lag limits are matched against `short_name`.
     pub fn assess(&mut self, short_name: &str, observation: &Observation<'_>) -> &Assessment {
+        // `entry` would copy the name at every observation.
         if !self.readers.contains_key(observation.reader) {
             self.readers.insert(observation.reader.to_owned(), Remembered::default());
         }
         let known = self.readers.get_mut(observation.reader).expect("it is there or was put there");
         let lanes_before = known.behaviour.lane_count();
 
-        known.last = assess(observation, &mut known.behaviour, self.limits.of(short_name));
+        known.last = assess(observation, &mut known.behaviour, self.limits.limit_ms_for(short_name));
         known.is_in_this_poll = true;
 
-        let has_room = self.lanes + known.behaviour.lane_count() <= LANES_MAX;
-        if lanes_before == 0 && !has_room && !known.last.needs_second_look && known.last.findings.is_empty() {
+        // A full memory takes a new reader only if that reader has a finding, or may get one.
+        let has_room = self.lane_count + known.behaviour.lane_count() <= LANES_MAX;
+        if lanes_before == 0 && !has_room && known.is_healthy() {
             known.behaviour = Behaviour::default();
-            self.unremembered += 1;
+            self.readers_without_room += 1;
         }
-        self.lanes = self.lanes.saturating_sub(lanes_before) + known.behaviour.lane_count();
+        self.lane_count = self.lane_count.saturating_sub(lanes_before) + known.behaviour.lane_count();
         &known.last
     }
 
-    /// Ends a poll. After a partial one, the readers that it lacks keep their findings. Returns the number of those.
+    /// Ends a poll. The readers that a partial poll lacks keep their findings, and the result is the number of these readers.
     pub fn end_poll(&mut self, coverage: Coverage, now_ms: i64) -> usize {
-        let mut hidden = 0;
+        let mut hidden_readers = 0;
         self.readers.retain(|_, known| {
             if std::mem::take(&mut known.is_in_this_poll) {
                 return true;
             }
             if coverage == Coverage::Partial {
-                known.behaviour.note_blind(now_ms);
-                hidden += 1;
+                known.behaviour.note_failed_look(now_ms);
+                hidden_readers += 1;
                 return true;
             }
+
+            // A whole poll lacks the reader, so its findings end. Its behaviour stays for a while, in case it comes back.
             known.last = Assessment::default();
             known.behaviour.observed_ms().is_some_and(|observed_ms| now_ms - observed_ms < ABSENT_MAX_MS)
         });
+
         self.count_lanes();
         self.save_if_due();
-        hidden
+        hidden_readers
     }
 
-    /// Says how many readers since the last call were judged by one look alone.
+    /// Returns a sentence about the readers for which there was no room since the last call, if there are any.
     pub(super) fn take_lack_of_room(&mut self) -> Option<String> {
-        let count = std::mem::take(&mut self.unremembered);
+        let count = std::mem::take(&mut self.readers_without_room);
         if count == 0 {
             return None;
         }
         Some(format!(
-            "cannot tell whether {} are stuck or stopped, because one process remembers at most {LANES_MAX} positions; divide the groups among exporters with --match",
+            "cannot tell whether {} are stuck or stopped, because one process remembers at most {LANES_MAX} positions; \
+             divide the groups among exporters with --match",
             counted(count, "reader")
         ))
     }
 
-    /// The findings of all readers, by reader.
+    /// Returns the findings of all readers, in the order of the readers' names.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
         self.readers.values().flat_map(|known| &known.last.findings)
     }
 
-    /// What the last look at a reader has shown.
+    /// Returns the last assessment of a reader.
     pub fn last(&self, reader: &str) -> Option<&Assessment> {
         self.readers.get(reader).map(|known| &known.last)
     }
 
-    /// The readers with a finding that waits for a second look.
+    /// Returns the readers with a finding that waits for a second look.
     pub fn unconfirmed(&self) -> impl Iterator<Item = &str> {
         self.readers.iter().filter(|(_, known)| known.last.needs_second_look).map(|(name, _)| name.as_str())
     }
 
-    /// The groups about which their recorded commits would tell nothing new.
+    /// Returns the groups whose recorded commits would tell nothing new.
     pub fn well_known(&self, now_ms: i64) -> BTreeSet<String> {
         let known = self.readers.iter().filter(|(_, known)| !known.behaviour.wants_past(now_ms));
         known.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Adds the recorded commits of a group, unless it knows enough.
+    /// Adds the recorded commits of a group, unless they would tell nothing new.
     pub fn add_past(&mut self, group: &str, past: &Past, now_ms: i64) {
         let known = self.readers.entry(group.to_owned()).or_default();
         if known.behaviour.wants_past(now_ms) {
@@ -241,37 +259,42 @@ impl Memory {
         }
     }
 
-    /// For a single check of very many groups: keeps only the findings of a group that one look has settled.
-    pub fn forget_behaviour(&mut self, group: &str) {
+    /// Forgets a healthy group, unless its behaviour came from a file. This keeps a single check of very many groups small.
+    pub fn forget_if_healthy(&mut self, group: &str) {
         let Some(known) = self.readers.get_mut(group) else { return };
-        if !known.is_from_file && !known.last.needs_second_look && known.last.findings.is_empty() {
-            self.lanes = self.lanes.saturating_sub(known.behaviour.lane_count());
+        if !known.is_from_file && known.is_healthy() {
+            self.lane_count = self.lane_count.saturating_sub(known.behaviour.lane_count());
             self.readers.remove(group);
         }
     }
 
     fn count_lanes(&mut self) {
-        self.lanes = self.readers.values().map(|known| known.behaviour.lane_count()).sum();
+        self.lane_count = self.readers.values().map(|known| known.behaviour.lane_count()).sum();
     }
 
+    /// Writes the file, if this memory has one and the pause since the last write is over.
     fn save_if_due(&mut self) {
         let Some(mut saving) = self.saving.take() else { return };
+
         let serious = self.findings().filter(|finding| finding.severity > Severity::Notice);
         let findings_hash = stable_hash(
             serious.flat_map(|finding| [finding.rule, finding.subject.group.as_deref().unwrap_or_default()]),
         );
+        let have_findings_changed = findings_hash != saving.findings_hash;
+        let pause_by_size = SAVE_PAUSE_PER_LANE * u32::try_from(self.lane_count).unwrap_or(u32::MAX);
+        let pause = if have_findings_changed { pause_by_size / 10 } else { saving.pause.max(pause_by_size) };
 
-        let by_size = SAVE_PAUSE_PER_LANE * u32::try_from(self.lanes).unwrap_or(u32::MAX);
-        let pause =
-            if findings_hash == saving.findings_hash { saving.pause.max(by_size) } else { by_size / 10 };
-        if saving.saved.elapsed() >= pause {
+        if saving.saved_at.elapsed() >= pause {
             let result = saving.files.write(&saving.name, &self.behaviours());
-            if let (Err(why), false) = (&result, saving.has_failed) {
+            // Of several failures in a row, only the first is reported.
+            if let Err(why) = &result
+                && !saving.has_failed
+            {
                 saving.session.note(&format!("a restart loses the rhythms of the readers: {why}"));
             }
             saving.has_failed = result.is_err();
-            saving.saved = Instant::now();
-            saving.pause = (saving.pause * 2).min(SAVE_PAUSES[1]);
+            saving.saved_at = Instant::now();
+            saving.pause = (saving.pause * 2).min(SAVE_PAUSE_MAX);
             saving.findings_hash = findings_hash;
         }
         self.saving = Some(saving);

@@ -1,10 +1,13 @@
 //! The one measurement of how a reader is doing: lag, rates, catch-up, and the time until a loss.
 //!
 //! `watch`, `doctor`, `forecast`, the exporter and the page each give their facts to a [`Monitor`], and show the [`ReaderStatus`] that it
-//! returns. A monitor with a [`Memory`] also passes each look to [`crate::assess`], and has its findings. The findings about settings and
-//! skips take a pass over the history, so [`crate::doctor`] gives them at a slower pace.
+//! returns. A monitor with a [`Memory`] also passes each observation to [`crate::assess`], and keeps the findings. The findings about
+//! settings and skips take a pass over the history, so [`crate::doctor`] gives them at a slower pace.
+//!
+//! The module `loss` explains how the time until a loss is found.
 
 mod groups;
+mod loss;
 mod memory;
 mod observations;
 mod readers;
@@ -27,7 +30,7 @@ use milepost_doctor::Finding;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::Presence;
 use milepost_kafka_admin::watch::{Coverage, Watched};
-use milepost_kafka_admin::{GroupFacts, Reason, RecordTimes, TopicFilter};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Reason, RecordTimes, TopicFilter};
 use milepost_positions::rules::Survey;
 use milepost_positions::{Address, keeper};
 
@@ -44,47 +47,62 @@ pub use status::{
     Bound, CatchUp, Lag, Lane, Measured, Member, NEAR_MS, Point, ReaderStatus, When, Why, name_of, sums,
 };
 
-/// The most groups that are watched. Their history still fits into memory beside other programs.
+/// The most groups that are watched. The history of so many groups still fits into memory beside other programs.
 pub const READERS_MAX: usize = 50_000;
 
 /// The groups to poll.
 #[derive(Clone, Debug, Default)]
 pub struct Scope {
-    /// All groups if it selects nothing.
+    /// An empty selection stands for all groups.
     pub selection: Selection,
-    /// Only these topics or partitions.
+    /// If this is not empty, the poll covers only these topics or partitions.
     pub topics: Vec<TopicFilter>,
 }
 
-/// The end of a poll of groups.
+/// What a finished poll of groups lacks.
 #[derive(Debug)]
 pub struct Ended {
     /// Whether every group was listed.
     pub coverage: Coverage,
     /// Why groups or facts are missing, a sentence for each cause.
     pub gaps: Vec<String>,
-    /// The reasons behind those, named groups that do not exist, and brokers that did not answer.
+    /// The errors behind the gaps, the named groups that do not exist, and the brokers that did not answer.
     pub errors: Vec<Reason>,
 }
 
-/// Remembers between polls what rates and trends need: of the groups of one Kafka cluster, and of readers with addresses.
+/// Measures the groups of one Kafka cluster, and readers with addresses. Between polls, it remembers what rates and trends need.
 pub struct Monitor {
     begun: Instant,
     watched: Watched,
     times: RecordTimes,
     retentions: Retentions,
-    /// `None` until this poll has asked.
+    /// The holds by group. This is `None` until the present poll has asked the cluster for them.
     holds: Option<BTreeMap<String, Hold>>,
-    /// For each group, the largest unread part of a log with retention.
-    shares: BTreeMap<String, i64>,
-    earlier: EarlierPolls,
-    /// For the groups among readers with addresses, by server.
-    clusters: BTreeMap<String, (Option<Cluster>, Monitor)>,
+    /// For each group, the largest unread part of a log with retention, in thousandths.
+    unread_shares: BTreeMap<String, i64>,
+    earlier_polls: EarlierPolls,
+    /// The clusters that `kafka://` addresses have named, by server.
+    clusters: BTreeMap<String, AddressedCluster>,
     /// Why this poll lacks retentions or records.
     problem: Option<Reason>,
     keeps_lags: bool,
     memory: Memory,
     is_assessing: bool,
+}
+
+/// A Kafka cluster whose groups are watched through `kafka://` addresses.
+struct AddressedCluster {
+    /// This is `None` after a failure, so that the next poll connects again.
+    connection: Option<Cluster>,
+    monitor: Monitor,
+}
+
+/// The groups of one Kafka cluster among the readers of a poll.
+struct AddressedGroups<'a> {
+    /// The address of the first group, which tells how to connect.
+    address: &'a Address,
+    /// For the id of each group, its index in [`Poll::readers`].
+    indexes: BTreeMap<String, usize>,
 }
 
 impl Default for Monitor {
@@ -95,8 +113,8 @@ impl Default for Monitor {
             times: RecordTimes::watching(),
             retentions: Retentions::default(),
             holds: None,
-            shares: BTreeMap::new(),
-            earlier: EarlierPolls::default(),
+            unread_shares: BTreeMap::new(),
+            earlier_polls: EarlierPolls::default(),
             clusters: BTreeMap::new(),
             problem: None,
             keeps_lags: true,
@@ -112,26 +130,26 @@ impl Monitor {
         Self { keeps_lags: false, ..Self::default() }
     }
 
-    /// The same monitor, which also has findings.
+    /// Makes this monitor assess each reader, so that it has findings too.
     #[must_use]
     pub fn assessing(self, memory: Memory) -> Self {
         Self { memory, is_assessing: true, ..self }
     }
 
-    /// What it knows about the behaviour of its readers.
+    /// Returns what the monitor knows about the behaviour of its readers.
     pub const fn memory(&self) -> &Memory {
         &self.memory
     }
 
-    /// The same, to add to it.
+    /// Returns the monitor's memory of its readers, so that the caller can add to it.
     pub const fn memory_mut(&mut self) -> &mut Memory {
         &mut self.memory
     }
 
-    /// The findings of the last look at each reader.
+    /// Returns the findings of the last observation of each reader.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
-        let of_clusters = self.clusters.values().flat_map(|(_, monitor)| monitor.memory.findings());
-        self.memory.findings().chain(of_clusters)
+        let cluster_findings = self.clusters.values().flat_map(|cluster| cluster.monitor.memory.findings());
+        self.memory.findings().chain(cluster_findings)
     }
 
     /// Notes a poll that has failed as a whole. The findings stay, and the time does not count against any reader.
@@ -142,34 +160,35 @@ impl Monitor {
     /// Forgets the earlier polls, except for the behaviour of the readers.
     pub fn forget_rates(&mut self) {
         self.watched = Watched::default();
-        self.earlier = EarlierPolls::default();
+        self.earlier_polls = EarlierPolls::default();
     }
 
-    /// Polls groups, and passes their statuses on in parts of some hundred, with all that is known of groups so far.
+    /// Polls groups in parts of some hundred. `on_statuses` gets the statuses of each part, and all that is known of groups so far.
     pub fn poll_groups(
         &mut self,
         cluster: &mut Cluster,
         scope: &Scope,
-        each: impl FnMut(Vec<ReaderStatus>, &Watched),
+        on_statuses: impl FnMut(Vec<ReaderStatus>, &Watched),
     ) -> Result<Ended, ClientError> {
-        self.poll_groups_with(cluster, scope, |_| {}, each)
+        self.poll_groups_with(cluster, scope, |_| {}, on_statuses)
     }
 
-    /// The same. `on_facts` gets each part as the cluster has told it.
+    /// Polls like [`Monitor::poll_groups`], and also gives `on_facts` each part as the cluster has reported it.
     pub fn poll_groups_with(
         &mut self,
         cluster: &mut Cluster,
         scope: &Scope,
         mut on_facts: impl FnMut(&[GroupFacts]),
-        mut each: impl FnMut(Vec<ReaderStatus>, &Watched),
+        mut on_statuses: impl FnMut(Vec<ReaderStatus>, &Watched),
     ) -> Result<Ended, ClientError> {
-        let (mut names, refused) = scope.selection.names_or_all(cluster)?;
-        let coverage = if refused.is_empty() { Coverage::Whole } else { Coverage::Partial };
-        let mut errors: Vec<Reason> = refused.iter().map(Reason::from).collect();
+        let (mut names, listing_errors) = scope.selection.names_or_all(cluster)?;
+        let coverage = if listing_errors.is_empty() { Coverage::Whole } else { Coverage::Partial };
+        let mut errors: Vec<Reason> = listing_errors.iter().map(Reason::from).collect();
         let mut outages = Outages::default();
-        for error in &refused {
+        for error in &listing_errors {
             outages.note_unlisted(error);
         }
+
         if names.len() > READERS_MAX {
             let reason = Reason::other(format!(
                 "watching the first {READERS_MAX} of {} groups; group watch --match selects others",
@@ -179,36 +198,41 @@ impl Monitor {
             errors.push(reason);
             names.truncate(READERS_MAX);
         }
+
         // A poll looks up the age of only some records, so it begins with the groups that are nearest to retention.
-        names.sort_by_cached_key(|name| Reverse(self.shares.get(name).copied()));
+        names.sort_by_cached_key(|name| Reverse(self.unread_shares.get(name).copied()));
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let mut silent = Silent::default();
+
+        let mut silent_brokers = Silent::default();
         self.begin_poll();
         for part in names.chunks(GROUPS_AT_ONCE) {
             let mut groups = collect::groups(cluster, part, Detail::Members)?;
             on_facts(&groups);
             outages.note_groups(cluster, &groups);
+
             for group in &mut groups {
                 let is_absent = group.partitions.is_empty()
                     && Presence::of(group.description.as_ref()) == Presence::Absent;
-                errors.extend(
-                    (is_absent && scope.selection.is_by_name()).then(|| Reason::no_such_group(&group.group)),
-                );
-                silent.note_whole(group);
-                group.partitions.retain(|one| {
-                    scope.topics.is_empty() || scope.topics.iter().any(|topic| topic.takes(&one.partition))
-                });
+                if is_absent && scope.selection.is_by_name() {
+                    errors.push(Reason::no_such_group(&group.group));
+                }
+                silent_brokers.note_whole(group);
+
+                if !scope.topics.is_empty() {
+                    group
+                        .partitions
+                        .retain(|facts| scope.topics.iter().any(|topic| topic.takes(&facts.partition)));
+                }
+                self.unread_shares.insert(group.group.clone(), groups::unread_share(&self.retentions, group));
             }
-            self.shares.extend(
-                groups
-                    .iter()
-                    .map(|group| (group.group.clone(), groups::unread_share(&self.retentions, group))),
-            );
+
             let statuses = self.observe_groups(cluster, groups)?;
-            each(statuses, &self.watched);
+            on_statuses(statuses, &self.watched);
         }
+
         let gaps = self.end_poll(coverage, outages);
-        errors.extend(self.problem.take().into_iter().chain(silent.reasons()));
+        errors.extend(self.problem.take());
+        errors.extend(silent_brokers.reasons());
         Ok(Ended { coverage, gaps, errors })
     }
 
@@ -216,17 +240,18 @@ impl Monitor {
     pub fn begin_poll(&mut self) {
         self.renew_lookups();
         self.holds = None;
-        self.shares.clear();
+        self.unread_shares.clear();
         self.problem = None;
     }
 
-    /// Allows as many lookups as a poll has, for a further look at some groups.
+    /// Refills the budget that a poll has for lookups of times, so that the caller can observe some groups a second time.
     pub fn renew_lookups(&mut self) {
         self.times.begin_refresh(clock::now());
         self.retentions.begin_poll();
     }
 
-    /// The statuses of groups whose facts were just read, in any order. It adds the retention of their topics, and the age of some next records.
+    /// Returns the statuses of groups whose facts were just read, in any order.
+    /// It asks the cluster for the retention of their topics, and for the age of some next records.
     ///
     /// # Errors
     /// Only after a stop. If the cluster does not answer, the statuses say what is not known, and [`Monitor::problem`] why.
@@ -235,54 +260,67 @@ impl Monitor {
         cluster: &mut Cluster,
         mut groups: Vec<GroupFacts>,
     ) -> Result<Vec<ReaderStatus>, ClientError> {
-        let (at, now) = (self.begun.elapsed(), clock::now());
+        let elapsed = self.begun.elapsed();
+        let now = clock::now();
+
         self.place_protected(cluster, &mut groups);
-        let learned = self.retentions.learn(cluster, &groups, now);
+        let retentions_result = self.retentions.learn(cluster, &groups, now);
+        // Only some next records are fetched, so the groups that are nearest to retention come first.
         groups.sort_by_cached_key(|group| Reverse(groups::unread_share(&self.retentions, group)));
-        for error in
-            [learned, self.times.add_to(cluster, &mut groups, now)].into_iter().filter_map(Result::err)
-        {
-            match error {
-                ClientError::Stopped => return Err(error),
-                error => self.problem = Some(error.into()),
+        let times_result = self.times.add_to(cluster, &mut groups, now);
+        for result in [retentions_result, times_result] {
+            match result {
+                Ok(()) => {}
+                Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+                Err(error) => self.problem = Some(error.into()),
             }
         }
-        let status = |facts: &GroupFacts| {
-            let watched = self.watched.note(at, facts.clone());
+
+        let mut statuses = Vec::with_capacity(groups.len());
+        for facts in &groups {
+            let watched = self.watched.note(elapsed, facts.clone());
             let hold = self.holds.as_ref().and_then(|holds| holds.get(&facts.group));
-            let mut status = groups::status(&|one| self.retentions.of(one, now), hold, facts, watched, now);
+            let retention = |partition: &PartitionFacts| self.retentions.at_position(partition, now);
+            let mut status = groups::status(&retention, hold, facts, watched, now);
+
             if self.is_assessing {
-                let observation = observations::of_group(facts, &self.retentions, hold, now);
+                let observation = observations::observe_group(facts, &self.retentions, hold, now);
                 status.is_behind = self.memory.assess(&facts.group, &observation).is_behind;
             }
             watched.near_loss_ms = status.near_loss_ms();
             if !self.keeps_lags {
                 watched.lags.clear();
             }
-            status
-        };
-        Ok(groups.iter().map(status).collect())
+            statuses.push(status);
+        }
+        Ok(statuses)
     }
 
-    /// For a group without lag, or one for whose rates there is no room. Its rhythm is learned all the same.
+    /// Assesses a group that needs no status, because it has no lag or there is no room for its rates. Its rhythm is learned all the same.
     pub fn assess_without_status(&mut self, facts: &GroupFacts) {
-        let hold = self.holds.as_ref().and_then(|holds| holds.get(&facts.group));
-        self.memory
-            .assess(&facts.group, &observations::of_group(facts, &self.retentions, hold, clock::now()));
+        let hold = self.hold_of(&facts.group);
+        let observation = observations::observe_group(facts, &self.retentions, hold, clock::now());
+        self.memory.assess(&facts.group, &observation);
     }
 
     /// Puts protected groups at the start of the logs in which they have no offset, as the server does.
     pub fn place_protected(&mut self, cluster: &mut Cluster, groups: &mut [GroupFacts]) {
-        let holds = self.holds.get_or_insert_with(|| {
-            holds(cluster).map_err(|error| self.problem = Some(error.into())).unwrap_or_default()
+        let holds = self.holds.get_or_insert_with(|| match holds(cluster) {
+            Ok(holds) => holds,
+            Err(error) => {
+                self.problem = Some(error.into());
+                BTreeMap::new()
+            }
         });
+
         for group in groups {
             let Some(hold) = holds.get(&group.group) else { continue };
-            for one in
-                group.partitions.iter_mut().filter(|one| hold.topics.contains_key(&*one.partition.topic))
-            {
-                if let (Position::Never, Ok(log)) = (&one.position, &one.log) {
-                    one.position = Position::Committed(Committed {
+            for facts in &mut group.partitions {
+                if !hold.topics.contains_key(&*facts.partition.topic) {
+                    continue;
+                }
+                if let (Position::Never, Ok(log)) = (&facts.position, &facts.log) {
+                    facts.position = Position::Committed(Committed {
                         offset: log.start.offset,
                         leader_epoch: None,
                         metadata: String::new(),
@@ -292,48 +330,54 @@ impl Monitor {
         }
     }
 
-    /// The hold of a group in this poll.
+    /// Returns the hold that protects a group from retention, as this poll has read it.
     pub fn hold_of(&self, group: &str) -> Option<&Hold> {
         self.holds.as_ref()?.get(group)
     }
 
-    /// Why such a poll lacks retentions or records, beside a missing right.
+    /// Returns why the present poll lacks retentions or records. A missing permission does not count as a problem.
     pub fn problem(&self) -> Option<&Reason> {
         self.problem.as_ref()
     }
 
-    /// Ends such a poll. After a whole one, the monitor forgets the groups that it did not get. Returns why facts are missing.
+    /// Ends the poll that [`Monitor::begin_poll`] has begun, and returns a sentence for each cause of missing facts.
+    /// After a whole poll, the monitor forgets the groups that it did not get.
     pub fn end_poll(&mut self, coverage: Coverage, mut outages: Outages) -> Vec<String> {
         self.watched.end_poll(coverage);
-        let unlisted = self.memory.end_poll(coverage, clock::now().0);
+        let unlisted_groups = self.memory.end_poll(coverage, clock::now().0);
+
         if let Some(problem) = &self.problem {
             outages.note_other(problem);
         }
         if let Some(lack) = self.memory.take_lack_of_room() {
             outages.note_other(&Reason::other(lack));
         }
-        outages.sentences(unlisted)
+        outages.sentences(unlisted_groups)
     }
 
-    /// Kafka's own facts and figures behind the statuses of groups.
+    /// Returns Kafka's own facts and figures behind the statuses of groups.
     pub fn groups(&self) -> &Watched {
         &self.watched
     }
 
-    /// The statuses of readers with addresses, in the order of [`Poll::readers`].
+    /// Returns the statuses of readers with addresses, in the order of [`Poll::readers`].
     pub fn observe_readers(&mut self, poll: &Arc<Poll>) -> Vec<ReaderStatus> {
-        let mut statuses = self.earlier.statuses(poll);
+        let mut statuses = self.earlier_polls.statuses(poll);
         if self.is_assessing {
             self.assess_readers(poll, &mut statuses);
         }
         statuses
     }
 
+    /// Passes each reader of a poll to the assessment, and notes in its status whether it is behind.
     fn assess_readers(&mut self, poll: &Poll, statuses: &mut [ReaderStatus]) {
         let survey = Survey::new(poll.time, &poll.listings);
-        let mut losses: BTreeMap<String, Vec<Finding>> = BTreeMap::new();
-        for finding in poll.listings.iter().flat_map(|listing| observations::losses_in(listing, &survey)) {
-            losses.entry(finding.subject.group.clone().unwrap_or_default()).or_default().push(finding);
+        let mut losses_by_reader: BTreeMap<String, Vec<Finding>> = BTreeMap::new();
+        for listing in &poll.listings {
+            for finding in observations::losses_in(listing, &survey) {
+                let reader = finding.subject.group.clone().unwrap_or_default();
+                losses_by_reader.entry(reader).or_default().push(finding);
+            }
         }
 
         for ((system, reader), status) in poll.readers().zip(statuses) {
@@ -342,8 +386,8 @@ impl Monitor {
                 continue;
             }
             let name = reader.address.to_string();
-            let misplaced = losses.remove(&name).unwrap_or_default();
-            let observation = observations::of_reader(&name, system, reader, misplaced, poll.time);
+            let misplaced = losses_by_reader.remove(&name).unwrap_or_default();
+            let observation = observations::observe_reader(&name, system, reader, misplaced, poll.time);
             status.is_behind = self.memory.assess(&status.name, &observation).is_behind;
         }
 
@@ -351,8 +395,10 @@ impl Monitor {
         self.memory.end_poll(coverage, poll.time.0);
     }
 
-    /// The same for a poll that may have `kafka://` addresses. It reads those groups again, so that they have the status of their names.
-    /// If that fails, their loss stays unknown, and the next call connects again.
+    /// Works like [`Monitor::observe_readers`] for a poll that may have `kafka://` addresses.
+    ///
+    /// It reads those groups again, so that a group has the same status by its address as by its name. If that fails, the time until
+    /// their loss stays unknown, and the next call connects again.
     pub fn observe_addresses(
         &mut self,
         pipeline: &Pipeline,
@@ -360,50 +406,59 @@ impl Monitor {
         topics: &[TopicFilter],
     ) -> Vec<ReaderStatus> {
         let mut statuses = self.observe_readers(poll);
-        let mut servers: BTreeMap<String, (&Address, BTreeMap<String, usize>)> = BTreeMap::new();
-        for (index, address) in
-            poll.readers().map(|(_, reader)| &reader.address).enumerate().filter(|(_, one)| is_kafka(one))
-        {
-            servers
-                .entry(address.server())
-                .or_insert((address, BTreeMap::new()))
-                .1
-                .insert(address.name().to_owned(), index);
-        }
-        for (server, (address, indexes)) in servers {
-            let (kept, mut monitor) =
-                self.clusters.remove(&server).unwrap_or_else(|| (None, self.for_cluster(&server)));
-            let Some(mut cluster) =
-                kept.or_else(|| pipeline.kafka_session(address).connect_for_steps_of(pipeline.timeout).ok())
-            else {
-                monitor.fail_poll();
-                self.clusters.insert(server, (None, monitor));
-                continue;
+
+        for (server, AddressedGroups { address, indexes }) in kafka_groups_by_server(poll) {
+            let mut cluster = match self.clusters.remove(&server) {
+                Some(cluster) => cluster,
+                None => AddressedCluster { connection: None, monitor: self.monitor_for_cluster(&server) },
             };
-            let selection = Selection { names: indexes.keys().cloned().collect(), ..Selection::default() };
-            let polled = monitor.poll_groups(
-                &mut cluster,
-                &Scope { selection, topics: topics.to_vec() },
-                |part, _| {
+            if cluster.connection.is_none() {
+                cluster.connection =
+                    pipeline.kafka_session(address).connect_for_steps_of(pipeline.timeout).ok();
+            }
+
+            if let Some(connection) = &mut cluster.connection {
+                let selection =
+                    Selection { names: indexes.keys().cloned().collect(), ..Selection::default() };
+                let scope = Scope { selection, topics: topics.to_vec() };
+                let polled = cluster.monitor.poll_groups(connection, &scope, |part, _| {
                     for status in part {
                         let index = indexes[&status.name];
                         statuses[index] = status;
                     }
-                },
-            );
-            if polled.is_err() {
-                monitor.fail_poll();
+                });
+                if polled.is_err() {
+                    cluster.connection = None;
+                }
             }
-            self.clusters.insert(server, (polled.is_ok().then_some(cluster), monitor));
+
+            if cluster.connection.is_none() {
+                cluster.monitor.fail_poll();
+            }
+            self.clusters.insert(server, cluster);
         }
         statuses
     }
 
-    /// A monitor for the groups that addresses name in this cluster.
-    fn for_cluster(&self, server: &str) -> Self {
+    /// Makes a monitor for the groups that addresses name in the cluster at `server`.
+    fn monitor_for_cluster(&self, server: &str) -> Self {
         if !self.is_assessing {
             return Self::default();
         }
-        Self::default().assessing(self.memory.sibling(Owner::Cluster(server)))
+        Self::default().assessing(self.memory.with_same_settings(Owner::Cluster(server)))
     }
+}
+
+fn kafka_groups_by_server(poll: &Poll) -> BTreeMap<String, AddressedGroups<'_>> {
+    let mut by_server = BTreeMap::new();
+    for (index, (_, reader)) in poll.readers().enumerate() {
+        let address = &reader.address;
+        if is_kafka(address) {
+            let groups = by_server
+                .entry(address.server())
+                .or_insert(AddressedGroups { address, indexes: BTreeMap::new() });
+            groups.indexes.insert(address.name().to_owned(), index);
+        }
+    }
+    by_server
 }

@@ -1,4 +1,4 @@
-//! Turns the facts about a group, or about a reader with an address, into a look for [`crate::assess`].
+//! Turns the facts about a group, or about a reader with an address, into an [`Observation`] for [`crate::assess`].
 
 use milepost_client::groups::{GroupDescription, GroupKind, Hold};
 use milepost_doctor::Finding;
@@ -7,14 +7,15 @@ use milepost_model::{Offset, Timestamp};
 use milepost_positions::rules::{Survey, shared};
 use milepost_positions::{self as model, Activity, Due, Listing, Loss, Measure, Quality, Reader, Unit};
 
-use super::groups::{has_room, next_time};
+use super::loss::{hold_has_room, retention_start};
 use super::retentions::{Retention, Retentions};
 use crate::assess::{Holder, LaneObservation, Margin, Observation, Place, Presence, System, Waiting};
 
 /// The state in which all members of a group have their partitions.
 const STABLE: &str = "Stable";
 
-pub(super) fn of_group<'a>(
+/// Returns the observation of a group. Its presence is `Unread` if its description or its offsets could not be read.
+pub(super) fn observe_group<'a>(
     facts: &'a GroupFacts,
     retentions: &Retentions,
     hold: Option<&Hold>,
@@ -29,17 +30,20 @@ pub(super) fn of_group<'a>(
         lanes: Vec::new(),
         misplaced: Vec::new(),
     };
-    let Some(description) = facts.known().filter(|_| facts.unknown.is_none()) else { return observation };
+    let Some(description) = facts.known() else { return observation };
+    if facts.unknown.is_some() {
+        return observation;
+    }
 
     observation.presence = presence_of_group(description);
     if observation.presence == Presence::Running {
         observation.member_ids = description.members.iter().map(|member| member.member_id.as_str()).collect();
     }
     for partition in &facts.partitions {
-        let is_held =
-            hold.is_some_and(|hold| has_room(hold) && hold.topics.contains_key(&*partition.partition.topic));
-        let retention = if is_held { None } else { Some(retentions.of(partition, now)) };
-        observation.lanes.extend(lane_of_group(partition, description, retention, now));
+        let is_held = hold
+            .is_some_and(|hold| hold_has_room(hold) && hold.topics.contains_key(&*partition.partition.topic));
+        let retention = if is_held { None } else { Some(retentions.at_position(partition, now)) };
+        observation.lanes.extend(observe_partition(partition, description, retention, now));
     }
 
     let is_outside = |partition: &PartitionFacts| {
@@ -60,12 +64,14 @@ fn presence_of_group(description: &GroupDescription) -> Presence {
     if !description.members.is_empty() {
         return Presence::Running;
     }
+    // Consumers that use `assign()` commit without joining, so such a group may be read although it has no members.
     let never_had_members = description.kind == GroupKind::Classic && description.protocol_type.is_empty();
     if never_had_members { Presence::Untold } else { Presence::Gone }
 }
 
-/// `None` for a partition in which the group has no position. `retention` is `None` while a hold keeps the records.
-fn lane_of_group<'a>(
+/// Returns the observation of a group in one partition, or `None` if the group has no position there or the partition is gone.
+/// `retention` is `None` while a hold keeps the records.
+fn observe_partition<'a>(
     partition: &'a PartitionFacts,
     description: &'a GroupDescription,
     retention: Option<Retention>,
@@ -89,27 +95,35 @@ fn lane_of_group<'a>(
     lane.lag = partition.lag().behind().map(|lag| Measure::exact(lag.unsigned_abs(), Unit::Offsets));
     lane.age_ms = partition.next_record.map(|next| next.age_ms);
     lane.waiting = waiting_in_log(partition, offset, log);
-    lane.holder = match partition.member.and_then(|index| description.members.get(index)) {
-        Some(member) if description.guest().is_none() => {
-            Holder::Member { id: &member.member_id, host: &member.host }
-        }
-        None if description.state == STABLE
-            && description.kind != GroupKind::Share
-            && description.guest().is_none() =>
-        {
-            Holder::Nobody
-        }
-        _ => Holder::Unnamed,
-    };
+    lane.holder = holder(partition, description);
 
-    if let Some(retention) = retention
-        .filter(|_| lane.waiting != Waiting::Nothing && offset >= log.start.offset && offset < log.end.offset)
+    let is_within_log = (log.start.offset..log.end.offset).contains(&offset);
+    if is_within_log
+        && lane.waiting != Waiting::Nothing
+        && let Some(retention) = retention
     {
         add_margins(&mut lane, partition, retention, now);
     }
     Some(lane)
 }
 
+/// Returns who reads a partition.
+fn holder<'a>(partition: &PartitionFacts, description: &'a GroupDescription) -> Holder<'a> {
+    // While a command of milepost pauses the group, the assignment does not show who reads.
+    if description.guest().is_some() {
+        return Holder::Unnamed;
+    }
+    if let Some(member) = partition.member.and_then(|index| description.members.get(index)) {
+        return Holder::Member { id: &member.member_id, host: &member.host };
+    }
+    // Only a finished assignment shows that the members have left a partition out.
+    if description.state == STABLE && description.kind != GroupKind::Share {
+        return Holder::Nobody;
+    }
+    Holder::Unnamed
+}
+
+/// Returns whether a group at `offset` has a record that it should read.
 fn waiting_in_log(partition: &PartitionFacts, offset: Offset, log: &LogFacts) -> Waiting {
     let next = offset.max(log.start.offset);
     let has_only_markers = partition.next_record.is_some_and(|record| record.age_ms == 0);
@@ -122,7 +136,8 @@ fn waiting_in_log(partition: &PartitionFacts, offset: Offset, log: &LogFacts) ->
     }
 
     let is_fetched = partition.next_record.is_some_and(|record| record.timestamp.is_some());
-    match log.stable_end.unwrap_or(log.end.offset).0 - next.0 {
+    let readable_offsets = log.stable_end.unwrap_or(log.end.offset).0 - next.0;
+    match readable_offsets {
         2.. => Waiting::Record,
         // Some consumers commit the offset of their last record instead of the next one.
         1 if is_fetched => Waiting::Perhaps,
@@ -131,6 +146,7 @@ fn waiting_in_log(partition: &PartitionFacts, offset: Offset, log: &LogFacts) ->
     }
 }
 
+/// Adds to a lane how much is left of the limits by age and by size, or notes that a limit cannot be measured.
 fn add_margins(
     lane: &mut LaneObservation<'_>,
     partition: &PartitionFacts,
@@ -143,7 +159,7 @@ fn add_margins(
     };
 
     if let Some(limit) = deletion.after_ms {
-        match next_time(partition, retention, now) {
+        match retention_start(partition, retention, now) {
             Some(time) => {
                 let left = time.0.saturating_sub(now.0).saturating_add(limit);
                 lane.margins.push(Margin { left, limit, unit: Unit::Milliseconds, setting: "retention.ms" });
@@ -152,25 +168,27 @@ fn add_margins(
         }
     }
     if let Some(limit) = deletion.above_bytes {
-        match retention.bytes_per_offset.zip(lane.lag) {
-            Some((bytes_per_offset, lag)) => {
-                let left = limit.saturating_sub((bytes_per_offset * lag.amount as f64) as i64);
-                lane.margins.push(Margin { left, limit, unit: Unit::Bytes, setting: "retention.bytes" });
-            }
-            None => lane.has_unknown_margin = true,
+        if let (Some(bytes_per_offset), Some(lag)) = (retention.bytes_per_offset, lane.lag) {
+            let unread_bytes = (bytes_per_offset * lag.amount as f64) as i64;
+            let left = limit.saturating_sub(unread_bytes);
+            lane.margins.push(Margin { left, limit, unit: Unit::Bytes, setting: "retention.bytes" });
+        } else {
+            lane.has_unknown_margin = true;
         }
     }
 }
 
-/// The findings about positions before the start of their data, in all readers of a listing.
+/// Returns the findings about positions before the start of their data, in all readers of a listing.
 pub(super) fn losses_in(listing: &Listing, survey: &Survey<'_>) -> Vec<Finding> {
     let rules = milepost_systems::System::of(&listing.address).map_or(&[][..], |system| system.rules);
-    let rule = rules.iter().find(|rule| rule.info.id == shared::BELOW_LOG_START.info.id);
-    rule.map(|rule| rule.find(listing, survey)).unwrap_or_default()
+    match rules.iter().find(|rule| rule.info.id == shared::BELOW_LOG_START.info.id) {
+        Some(rule) => rule.find(listing, survey),
+        None => Vec::new(),
+    }
 }
 
-/// `name` is the whole address of the reader.
-pub(super) fn of_reader<'a>(
+/// Returns the observation of a reader with an address. `name` is that whole address.
+pub(super) fn observe_reader<'a>(
     name: &'a str,
     system: &str,
     reader: &'a Reader,
@@ -188,12 +206,13 @@ pub(super) fn of_reader<'a>(
             Activity::SeemsIdle | Activity::Unknown(_) => Presence::Untold,
         },
         member_ids: Vec::new(),
-        lanes: reader.lanes.iter().filter_map(lane_of_reader).collect(),
+        lanes: reader.lanes.iter().filter_map(observe_lane).collect(),
         misplaced,
     }
 }
 
-fn lane_of_reader(lane: &model::Lane) -> Option<LaneObservation<'_>> {
+/// Returns the observation of one lane of a reader with an address, or `None` if the reader has not begun the lane or has finished it.
+fn observe_lane(lane: &model::Lane) -> Option<LaneObservation<'_>> {
     let unread = LaneObservation::unread(&lane.name, None);
     let position = match &lane.position {
         model::Position::At(place) => Place { number: place.number(), text: Some(&place.text) },

@@ -13,214 +13,319 @@ use milepost_model::{Offset, Timestamp};
 
 use super::timeline::Timeline;
 
-/// For how long settings count. A refused request is repeated less often, because the cluster logs each one.
-const RENEWAL: Duration = Duration::from_secs(60);
-const RENEWAL_AFTER_REFUSAL: Duration = Duration::from_secs(900);
-/// For how long the sizes and times of a log count.
+/// The settings of a topic are read again after this time.
+const SETTINGS_RENEWAL: Duration = Duration::from_secs(60);
+/// A refused request for settings is repeated less often, because the cluster logs each refusal.
+const SETTINGS_RENEWAL_AFTER_REFUSAL: Duration = Duration::from_secs(900);
+/// The sizes and times of the records in a log are learned again after this time.
 const LOG_RENEWAL: Duration = Duration::from_secs(300);
 /// The most logs that one call samples for the size of their records.
 const SAMPLES_MAX: usize = 256;
-/// How long one poll looks up times. The next one continues.
+/// The longest time that one poll spends on lookups of times. The next poll continues them.
 const LOOKUPS_MAX: Duration = Duration::from_secs(3);
 
-/// When a log deletes the records at a position. `None` is unknown.
+/// What decides when a log deletes the record at a group's position. `None` means unknown.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Retention {
     pub(super) deletion: Option<Deletion>,
     pub(super) bytes_per_offset: Option<f64>,
-    /// The earliest time from which retention may count.
+    /// The earliest time from which retention may count for the next record.
     pub(super) since: Option<Timestamp>,
     /// The next record has waited at least so long.
     pub(super) waited_ms: Option<i64>,
 }
 
+impl Retention {
+    /// Whether the topic is known to delete segments by age or by size.
+    pub(super) fn has_limit(self) -> bool {
+        self.deletion.is_some_and(Deletion::has_limit)
+    }
+
+    pub(super) fn is_compacted(self) -> bool {
+        self.deletion.is_some_and(|deletion| deletion.tombstones_after_ms.is_some())
+    }
+}
+
+/// How long a group's next record has been in its log.
+#[derive(Clone, Copy)]
+struct RecordWait {
+    /// The earliest time from which retention may count.
+    since: Timestamp,
+    at_least_ms: i64,
+}
+
+/// What the settings of a topic say about deletion.
+#[derive(Clone, Copy)]
+struct Topic {
+    /// This is `None` if the cluster refuses to show the settings, or lacks one of them.
+    deletion: Option<Deletion>,
+    renew_at: Instant,
+}
+
 /// A log with retention, in which a group has had lag.
 struct Log {
-    until: Instant,
+    renew_at: Instant,
     offsets: Range<Offset>,
     timeline: Timeline,
-    /// The lowest position in this poll.
-    lowest: Option<Offset>,
+    /// The lowest position of any group in this poll.
+    lowest_position: Option<Offset>,
     is_sampled: bool,
     bytes_per_offset: Option<f64>,
 }
 
+/// What is known about the retention of the topics and logs of one cluster. All groups share it.
 #[derive(Default)]
 pub(super) struct Retentions {
-    /// Each with the time until which it counts.
-    topics: BTreeMap<Arc<str>, (Option<Deletion>, Instant)>,
+    topics: BTreeMap<Arc<str>, Topic>,
     logs: BTreeMap<TopicPartition, Log>,
-    looked_up_for: Duration,
+    /// The time that this poll has spent on lookups of times.
+    spent_on_lookups: Duration,
 }
 
+/// For each log, the positions of the groups that have lag in it.
 type Positions<'a> = BTreeMap<&'a TopicPartition, BTreeSet<Offset>>;
 
 impl Retentions {
-    pub(super) fn of(&self, one: &PartitionFacts, now: Timestamp) -> Retention {
-        let (deletion, log) = (self.deletion(&one.partition), self.logs.get(&one.partition));
-        // A single offset may be the marker of a transaction, which only a fetch shows.
-        let is_record = one.next_record.map_or(one.lag().behind() > Some(1), |next| next.age_ms > 0);
-        let timed = log.zip(one.position.next()).filter(|_| is_record);
-        let since = timed.and_then(|(log, offset)| log.timeline.time(offset, deletion?.after_ms?, now));
-        let waited_ms = since.and(timed).map(|(log, offset)| now.0 - log.timeline.bounds(offset, now).1);
+    /// Returns what has been learned about the retention of a group's next record in one partition.
+    pub(super) fn at_position(&self, facts: &PartitionFacts, now: Timestamp) -> Retention {
+        let wait = self.wait_of_next_record(facts, now);
         Retention {
-            deletion,
-            bytes_per_offset: log.and_then(|log| log.bytes_per_offset),
-            since,
-            waited_ms: waited_ms.filter(|ms| *ms > 0),
+            deletion: self.deletion(&facts.partition),
+            bytes_per_offset: self.logs.get(&facts.partition).and_then(|log| log.bytes_per_offset),
+            since: wait.map(|wait| wait.since),
+            waited_ms: wait.map(|wait| wait.at_least_ms).filter(|waited_ms| *waited_ms > 0),
         }
     }
 
-    pub(super) fn deletion(&self, partition: &TopicPartition) -> Option<Deletion> {
-        self.topics.get(&partition.topic)?.0
+    /// Returns how long the group's next record has waited, or `None` if the lookups do not tell.
+    fn wait_of_next_record(&self, facts: &PartitionFacts, now: Timestamp) -> Option<RecordWait> {
+        let log = self.logs.get(&facts.partition)?;
+        let offset = facts.position.next()?;
+        let retention_ms = self.deletion(&facts.partition)?.after_ms?;
+
+        let has_unread_record = match facts.next_record {
+            // An age of 0 means that a fetch has found only markers of transactions.
+            Some(next_record) => next_record.age_ms > 0,
+            // Without a fetch, a lag of one may be such a marker, whose loss loses no record.
+            None => facts.lag().behind().is_some_and(|lag| lag > 1),
+        };
+        if !has_unread_record {
+            return None;
+        }
+
+        let since = log.timeline.time(offset, retention_ms, now)?;
+        let latest_ms = log.timeline.bounds(offset, now).latest_ms;
+        Some(RecordWait { since, at_least_ms: now.0 - latest_ms })
     }
 
+    /// Returns the limits of a partition's topic, if they are known.
+    pub(super) fn deletion(&self, partition: &TopicPartition) -> Option<Deletion> {
+        self.topics.get(&partition.topic)?.deletion
+    }
+
+    /// Forgets what is outdated, and refills the budget for lookups.
     pub(super) fn begin_poll(&mut self) {
         let now = Instant::now();
-        // Old settings stay while their renewal fails. Those that nobody has tried to renew belong to topics without groups.
-        self.topics.retain(|_, (_, until)| now < *until + RENEWAL_AFTER_REFUSAL);
-        self.logs.retain(|_, log| now < log.until && !log.timeline.is_full());
-        self.logs.values_mut().for_each(|log| log.lowest = None);
-        self.looked_up_for = Duration::ZERO;
+        // Each attempt to renew settings moves `renew_at`, also one that fails. So settings that are long overdue belong to a topic
+        // that no group reads.
+        self.topics.retain(|_, topic| now < topic.renew_at + SETTINGS_RENEWAL_AFTER_REFUSAL);
+        self.logs.retain(|_, log| now < log.renew_at && !log.timeline.is_full());
+
+        for log in self.logs.values_mut() {
+            log.lowest_position = None;
+        }
+        self.spent_on_lookups = Duration::ZERO;
     }
 
+    /// Asks the cluster for what is missing about the logs that these groups read: settings, sizes of records, and times of positions.
     pub(super) fn learn(
         &mut self,
         cluster: &mut Cluster,
         groups: &[GroupFacts],
         now: Timestamp,
     ) -> Result<(), ClientError> {
-        let partitions = || groups.iter().flat_map(|group| &group.partitions).filter(|one| one.log.is_ok());
-        let renewed = self.renew(cluster, partitions().map(|one| &*one.partition.topic).collect());
+        let partitions = groups.iter().flat_map(|group| &group.partitions).filter(|facts| facts.log.is_ok());
+        let topics = partitions.clone().map(|facts| &*facts.partition.topic).collect();
+        // An error about the settings of one topic must not keep the other topics from being learned, so it is returned last.
+        let settings_result = self.renew_settings(cluster, topics);
+
         let mut positions = Positions::new();
-        for one in partitions() {
-            if let Some(offset) = self.note(one) {
-                positions.entry(&one.partition).or_default().insert(offset);
+        for facts in partitions {
+            if let Some(offset) = self.note_position(facts) {
+                positions.entry(&facts.partition).or_default().insert(offset);
             }
         }
-        self.sample(cluster, &positions)?;
-        self.look_up(cluster, positions, now)?;
-        renewed
+
+        self.sample_record_sizes(cluster, &positions)?;
+        self.look_up_times(cluster, positions, now)?;
+        settings_result
     }
 
-    /// Reads the settings that are missing or old. It fails only if a topic is left without any, for a reason that may pass.
-    fn renew(&mut self, cluster: &mut Cluster, mut due: BTreeSet<&str>) -> Result<(), ClientError> {
+    /// Reads the settings that are missing or old. It fails only after a stop, or if a topic is left without settings for a reason that may pass.
+    fn renew_settings(&mut self, cluster: &mut Cluster, topics: BTreeSet<&str>) -> Result<(), ClientError> {
         let now = Instant::now();
-        due.retain(|topic| self.topics.get(*topic).is_none_or(|(_, until)| now >= *until));
-        let due = Vec::from_iter(due);
+        let is_due = |name: &&str| self.topics.get(*name).is_none_or(|topic| now >= topic.renew_at);
+        let due: Vec<&str> = topics.into_iter().filter(is_due).collect();
         let answers = match topics::settings_of_topics(cluster, &due) {
             Ok(answers) => answers,
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
-            Err(error) => due.iter().map(|topic| ((*topic).to_owned(), Err(error.clone()))).collect(),
+            Err(error) => due.iter().map(|name| ((*name).to_owned(), Err(error.clone()))).collect(),
         };
 
         let mut result = Ok(());
-        for (topic, answer) in answers {
-            let entry = match answer {
-                Ok(settings) => (Deletion::of(&settings), now + RENEWAL),
+        for (name, answer) in answers {
+            let topic = match answer {
+                Ok(settings) => Topic { deletion: Deletion::of(&settings), renew_at: now + SETTINGS_RENEWAL },
+                // The broker has refused for good, as when a permission is missing.
                 Err(error) if error.code().is_some() && !error.is_transient() => {
-                    (None, now + RENEWAL_AFTER_REFUSAL)
+                    Topic { deletion: None, renew_at: now + SETTINGS_RENEWAL_AFTER_REFUSAL }
                 }
+                // The failure may pass, so the old settings stay in use.
                 Err(error) => {
-                    let Some((deletion, _)) = self.topics.get(topic.as_str()) else {
+                    let Some(old) = self.topics.get(name.as_str()) else {
                         result = Err(error);
                         continue;
                     };
-                    (*deletion, now + RENEWAL)
+                    Topic { deletion: old.deletion, renew_at: now + SETTINGS_RENEWAL }
                 }
             };
-            self.topics.insert(topic.into(), entry);
+            self.topics.insert(name.into(), topic);
         }
         result
     }
 
-    /// Returns the position if retention can reach records after it.
-    fn note(&mut self, one: &PartitionFacts) -> Option<Offset> {
-        let offsets = one.log.as_ref().ok().map(|log| log.start.offset..log.end.offset)?;
-        if self
-            .logs
-            .get(&one.partition)
-            .is_some_and(|log| offsets.start < log.offsets.start || offsets.end < log.offsets.end)
+    /// Notes a group's position in a log. Returns the position if the group has unread records there that retention can delete.
+    fn note_position(&mut self, facts: &PartitionFacts) -> Option<Offset> {
+        let bounds = facts.log.as_ref().ok()?;
+        let offsets = bounds.start.offset..bounds.end.offset;
+
+        // A log whose start or end has gone back was truncated or created again, so its offsets belong to other records.
+        if let Some(log) = self.logs.get(&facts.partition)
+            && (offsets.start < log.offsets.start || offsets.end < log.offsets.end)
         {
-            // It was truncated, or created again.
-            self.logs.remove(&one.partition);
+            self.logs.remove(&facts.partition);
         }
-        let offset = one.position.next().filter(|offset| offsets.contains(offset))?;
-        self.deletion(&one.partition).filter(|deletion| deletion.has_limit())?;
-        let log = self.logs.entry(one.partition.clone()).or_insert_with(|| Log {
-            until: Instant::now() + LOG_RENEWAL,
+
+        let position = facts.position.next()?;
+        let deletion = self.deletion(&facts.partition)?;
+        if !offsets.contains(&position) || !deletion.has_limit() {
+            return None;
+        }
+
+        let log = self.logs.entry(facts.partition.clone()).or_insert_with(|| Log {
+            renew_at: Instant::now() + LOG_RENEWAL,
             offsets: offsets.clone(),
             timeline: Timeline::default(),
-            lowest: None,
+            lowest_position: None,
             is_sampled: false,
             bytes_per_offset: None,
         });
-        (log.offsets, log.lowest) = (offsets, Some(log.lowest.map_or(offset, |lowest| lowest.min(offset))));
-        Some(offset)
+        log.offsets = offsets;
+        if log.lowest_position.is_none_or(|lowest| position < lowest) {
+            log.lowest_position = Some(position);
+        }
+        Some(position)
     }
 
-    /// Samples the middle of the largest backlog of each log with a limit on its size.
-    fn sample(&mut self, cluster: &mut Cluster, positions: &Positions<'_>) -> Result<(), ClientError> {
-        let middle = |one: &&TopicPartition| {
-            self.deletion(one)?.above_bytes?;
-            let log = self.logs.get(one).filter(|log| !log.is_sampled)?;
-            Some(((*one).clone(), Offset(log.lowest?.0.midpoint(log.offsets.end.0))))
-        };
-        let asked = positions.keys().filter_map(middle).take(SAMPLES_MAX).collect();
-        for (one, sample) in stamps::sizes_at(cluster, &asked)? {
-            let Some(log) = self.logs.get_mut(&one) else { continue };
+    /// Learns how many bytes an offset takes, in the logs that have a limit on their size.
+    fn sample_record_sizes(
+        &mut self,
+        cluster: &mut Cluster,
+        positions: &Positions<'_>,
+    ) -> Result<(), ClientError> {
+        let request = positions
+            .keys()
+            .filter_map(|&partition| Some((partition.clone(), self.offset_to_sample(partition)?)))
+            .take(SAMPLES_MAX)
+            .collect();
+
+        for (partition, sample) in stamps::sizes_at(cluster, &request)? {
+            let Some(log) = self.logs.get_mut(&partition) else { continue };
+            // After a failure that may pass, the next call tries again.
             log.is_sampled = !sample.as_ref().is_err_and(ClientError::is_transient);
-            if let Ok(Some((bytes, offsets @ 1..))) = sample {
-                log.bytes_per_offset = Some(bytes as f64 / offsets as f64);
+            if let Ok(Some((bytes, offset_count @ 1..))) = sample {
+                log.bytes_per_offset = Some(bytes as f64 / offset_count as f64);
             }
         }
         Ok(())
     }
 
-    /// Each round asks about the lowest open position of every log.
-    fn look_up(
+    /// Returns the middle of the largest backlog in a log, or `None` if the log needs no sample.
+    fn offset_to_sample(&self, partition: &TopicPartition) -> Option<Offset> {
+        let has_size_limit = self.deletion(partition)?.above_bytes.is_some();
+        let log = self.logs.get(partition)?;
+        if !has_size_limit || log.is_sampled {
+            return None;
+        }
+        let lowest = log.lowest_position?;
+        Some(Offset(lowest.0.midpoint(log.offsets.end.0)))
+    }
+
+    /// Looks up offsets by time, until the times of all `open` positions are precise enough, or this poll's budget is spent.
+    /// Each round is one request, with one time for each log.
+    fn look_up_times(
         &mut self,
         cluster: &mut Cluster,
         mut open: Positions<'_>,
         now: Timestamp,
     ) -> Result<(), ClientError> {
-        while self.looked_up_for < LOOKUPS_MAX {
-            let question = |(one, offsets): (&&TopicPartition, &mut BTreeSet<Offset>)| {
-                let (log, retention_ms) = (
-                    self.logs.get(one).filter(|log| !log.timeline.is_full())?,
-                    self.deletion(one)?.after_ms?,
-                );
-                loop {
-                    let offset = *offsets.first()?;
-                    if let Some(time) =
-                        log.timeline.question(offset, log.lowest == Some(offset), retention_ms, now)
-                    {
-                        return Some(((*one).clone(), Moment::Time(time)));
-                    }
-                    offsets.pop_first();
+        while self.spent_on_lookups < LOOKUPS_MAX {
+            let mut request = BTreeMap::new();
+            for (&partition, positions) in &mut open {
+                if let Some(time) = self.next_lookup(partition, positions, now) {
+                    request.insert(partition.clone(), Moment::Time(time));
                 }
-            };
-            let (asked, begun): (BTreeMap<_, _>, _) =
-                (open.iter_mut().filter_map(question).collect(), Instant::now());
-            if asked.is_empty() {
+            }
+            if request.is_empty() {
                 break;
             }
-            for (one, answer) in offsets::look_up(cluster, &asked)? {
-                match (answer, asked.get(&one), self.logs.get_mut(&one)) {
-                    (Ok(None), Some(Moment::Time(time)), Some(log)) => {
-                        log.timeline.note(*time, log.offsets.end, None);
+
+            let begun = Instant::now();
+            for (partition, answer) in offsets::look_up(cluster, &request)? {
+                let (Some(&Moment::Time(asked)), Some(log)) =
+                    (request.get(&partition), self.logs.get_mut(&partition))
+                else {
+                    open.remove(&partition);
+                    continue;
+                };
+                match answer {
+                    // All records of the log are older than the time.
+                    Ok(None) => log.timeline.note(asked, log.offsets.end, None),
+                    Ok(Some(found)) if found.timestamp.is_some_and(|time| time >= asked) => {
+                        log.timeline.note(asked, found.offset, found.timestamp);
                     }
-                    (Ok(Some(found)), Some(Moment::Time(time)), Some(log))
-                        if found.timestamp >= Some(*time) =>
-                    {
-                        log.timeline.note(*time, found.offset, found.timestamp);
+                    // The lookup has failed, or the service answers only roughly, so more lookups would not help.
+                    // The time of a position is then that of a fetched record, or unknown.
+                    Ok(Some(_)) | Err(_) => {
+                        open.remove(&partition);
                     }
-                    // Some services answer only roughly. The time is then that of a fetched record, or unknown.
-                    _ => drop(open.remove(&one)),
                 }
             }
-            self.looked_up_for += begun.elapsed();
+            self.spent_on_lookups += begun.elapsed();
         }
         Ok(())
+    }
+
+    /// Returns the time to look up for the lowest of `positions` that still needs a lookup. It removes the lower ones, which are settled.
+    fn next_lookup(
+        &self,
+        partition: &TopicPartition,
+        positions: &mut BTreeSet<Offset>,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let log = self.logs.get(partition)?;
+        let retention_ms = self.deletion(partition)?.after_ms?;
+        if log.timeline.is_full() {
+            return None;
+        }
+
+        while let Some(&position) = positions.first() {
+            let is_lowest = log.lowest_position == Some(position);
+            if let Some(time) = log.timeline.next_lookup(position, is_lowest, retention_ms, now) {
+                return Some(time);
+            }
+            positions.pop_first();
+        }
+        None
     }
 }

@@ -12,38 +12,38 @@ pub const NEAR_MS: i64 = 86_400_000;
 pub struct ReaderStatus {
     /// The id of a group, or the path of an address.
     pub name: String,
-    /// When it was read.
+    /// When the reader was observed.
     pub read_ms: i64,
-    /// Why it could not be read last time, wholly or in part.
+    /// Why the last poll could not read the reader, wholly or in part.
     pub unknown: Option<String>,
-    /// Its state, in its system's word.
+    /// The reader's state, in its system's word.
     pub state: Option<String>,
-    /// What waits for it.
+    /// How much waits for the reader.
     pub lag: Lag,
     /// How long the oldest unread record has waited.
     pub time_lag_ms: Measured<i64>,
-    /// Its recent lags, the oldest first.
+    /// The reader's recent lags, the oldest first.
     pub lags: Vec<Option<u64>>,
-    /// How fast it reads, in the unit of its lag.
+    /// How fast the reader reads, in the unit of its lag.
     pub consumed_per_second: Measured<f64>,
-    /// How fast its logs grow.
+    /// How fast the reader's logs grow.
     pub produced_per_second: Measured<f64>,
-    /// When it has read everything.
+    /// When the reader will have read everything.
     pub catch_up: CatchUp,
-    /// When the system may delete a record that it has not read, if it goes on as now.
+    /// When the system may delete an unread record, if the reader keeps its present pace.
     pub loss: When,
     /// Whether unread records are deleted already.
     pub has_lost: bool,
     /// Whether records wait for longer than they usually do for this reader.
     #[serde(skip)]
     pub is_behind: bool,
-    /// When its position expires, if the poll tells. Otherwise the check of `doctor` does.
+    /// When the reader's position expires. If a poll cannot tell, the check of `doctor` finds that time.
     #[serde(skip)]
     pub expiry: When,
-    /// Its partitions.
+    /// The reader's partitions, shards or streams.
     #[serde(skip)]
     pub lanes: Vec<Lane>,
-    /// Its members, if they are known.
+    /// The reader's members, if they are known.
     #[serde(skip)]
     pub members: Option<Vec<Member>>,
 }
@@ -72,23 +72,26 @@ impl ReaderStatus {
         }
     }
 
-    /// Why a lane may lose records sooner than [`ReaderStatus::loss`] says. A time there is then only a bound.
+    /// Returns why a lane may lose records sooner than [`ReaderStatus::loss`] says. With such a reason, a time in `loss` is only a bound.
     pub fn unknown_loss(&self) -> Option<Why> {
-        self.loss.why().or_else(|| self.lanes.iter().find_map(|lane| lane.loss.why().or(lane.unknown_limit)))
-    }
-
-    /// The time until a loss, if one is expected.
-    pub fn loss_in_ms(&self) -> Option<i64> {
-        if let When::At(time_ms) = self.loss {
-            Some(time_ms.saturating_sub(self.read_ms).max(0))
-        } else {
-            None
+        if let Some(why) = self.loss.why() {
+            return Some(why);
         }
+        self.lanes.iter().find_map(Lane::unknown_loss)
     }
 
-    /// The same, if that is near and records wait.
+    /// Returns the time until a loss, if one is expected.
+    pub fn loss_in_ms(&self) -> Option<i64> {
+        let When::At(time_ms) = self.loss else { return None };
+        Some(time_ms.saturating_sub(self.read_ms).max(0))
+    }
+
+    /// Returns the time until a loss, if that is at most [`NEAR_MS`] and the reader has not read everything.
     pub fn near_loss_ms(&self) -> Option<i64> {
-        self.loss_in_ms().filter(|ms| *ms <= NEAR_MS && self.lag.amount() != Some(0))
+        if self.lag.amount() == Some(0) {
+            return None;
+        }
+        self.loss_in_ms().filter(|left_ms| *left_ms <= NEAR_MS)
     }
 }
 
@@ -117,7 +120,7 @@ pub enum Why {
 }
 
 impl Why {
-    /// Its word in JSON and in labels, and a sentence for people.
+    /// Returns the reason as a word for JSON and labels, and as a sentence for people.
     pub const fn texts(self) -> (&'static str, &'static str) {
         match self {
             Self::NotRead => ("not-read", "a position or a log could not be read"),
@@ -137,23 +140,23 @@ impl Why {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum Measured<T> {
-    /// It is known.
+    /// The number is known.
     Is(T),
-    /// It is not. JSON has null.
+    /// The number is not known. JSON shows this as null.
     Unknown(#[serde(skip)] Why),
 }
 
 impl<T: Copy> Measured<T> {
-    pub(super) fn or(value: Option<T>, why: Why) -> Self {
+    pub(super) fn known_or(value: Option<T>, why: Why) -> Self {
         value.map_or(Self::Unknown(why), Self::Is)
     }
 
-    /// The number, if it is known.
+    /// Returns the number, if it is known.
     pub const fn get(self) -> Option<T> {
         if let Self::Is(value) = self { Some(value) } else { None }
     }
 
-    /// Why it is not.
+    /// Returns why the number is not known, or `None` if it is known.
     pub const fn why(self) -> Option<Why> {
         if let Self::Unknown(why) = self { Some(why) } else { None }
     }
@@ -169,24 +172,24 @@ pub enum Lag {
         amount: u64,
         /// `records`, `messages`, `entries`, `bytes` or `milliseconds`.
         unit: &'static str,
-        /// How it relates to the true number.
+        /// How `amount` relates to the true number.
         bound: Bound,
     },
     /// There is no position.
     NeverCommitted,
     /// The position is after the end of the log.
     BeyondEnd,
-    /// Nobody has told.
+    /// The lag is not known.
     Unknown(#[serde(skip)] Why),
 }
 
 impl Lag {
-    /// Why it is not known, if it is not.
+    /// Returns why the lag is not known, or `None` if it is known.
     pub const fn why(self) -> Option<Why> {
         if let Self::Unknown(why) = self { Some(why) } else { None }
     }
 
-    /// The most likely reason why a rate of such a lag is not known.
+    /// Returns the most likely reason why a reader with this lag has no rates.
     pub(super) const fn why_no_rate(self) -> Why {
         match self {
             Self::Behind { .. } => Why::NoRates,
@@ -206,11 +209,11 @@ impl Lag {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Bound {
-    /// It is the true one.
+    /// The number is exact.
     Exact,
-    /// The true one may be smaller.
+    /// The true number may be smaller.
     AtMost,
-    /// The true one may be larger.
+    /// The true number may be larger.
     AtLeast,
 }
 
@@ -227,7 +230,7 @@ pub enum When {
 }
 
 impl When {
-    /// Why it is not known, if it is not.
+    /// Returns why the time is not known, or `None` if it is known.
     pub const fn why(self) -> Option<Why> {
         if let Self::Unknown(why) = self { Some(why) } else { None }
     }
@@ -239,9 +242,9 @@ impl When {
 pub enum CatchUp {
     /// The rates do not tell yet.
     Unknown(#[serde(skip)] Why),
-    /// It is 0.
+    /// The lag is 0.
     Even,
-    /// It is small, and does not grow.
+    /// The lag is small, and does not grow.
     KeepsUp,
     /// After this many milliseconds.
     After(i64),
@@ -250,12 +253,12 @@ pub enum CatchUp {
 }
 
 impl CatchUp {
-    /// Why it is not known, if it is not.
+    /// Returns why there is no estimate, or `None` if there is one.
     pub const fn why(self) -> Option<Why> {
         if let Self::Unknown(why) = self { Some(why) } else { None }
     }
 
-    pub(super) fn or(estimate: Option<watch::CatchUp>, why: Why) -> Self {
+    pub(super) fn known_or(estimate: Option<watch::CatchUp>, why: Why) -> Self {
         match estimate {
             None => Self::Unknown(why),
             Some(watch::CatchUp::Even) => Self::Even,
@@ -271,7 +274,7 @@ impl CatchUp {
 /// A partition, a shard or a stream of a reader.
 #[derive(Clone, Debug, Serialize)]
 pub struct Lane {
-    /// Its name, as `--topic` or `--lane` takes it.
+    /// The lane's name, as `--topic` or `--lane` takes it.
     pub name: String,
     /// The place of the oldest record.
     pub start: Option<Point>,
@@ -279,55 +282,70 @@ pub struct Lane {
     pub position: Option<Point>,
     /// The place after the newest record.
     pub end: Option<Point>,
-    /// What waits.
+    /// How much waits in this lane.
     pub lag: Lag,
     /// See [`ReaderStatus::loss`].
     pub loss: When,
-    /// Why another limit may be reached sooner.
+    /// Why a limit of retention could not be measured. That limit may be reached sooner than `loss` says.
     pub unknown_limit: Option<Why>,
     /// See [`ReaderStatus::has_lost`].
     pub has_lost: bool,
     /// Whether the system deletes old records by itself.
     pub has_retention: bool,
-    /// The ranges after the position that are done, each without its end.
+    /// The ranges of offsets after the position that are done. The end of each range is exclusive.
     pub done: Vec<(u64, u64)>,
-    /// What else to know: holes in words, metadata, or why something is unknown.
+    /// A remark for people: the holes after the position, the metadata of the commit, or why something is unknown.
     pub note: Option<String>,
+}
+
+impl Lane {
+    /// Returns why the time of this lane's loss is unknown, or only a bound.
+    pub(crate) fn unknown_loss(&self) -> Option<Why> {
+        self.loss.why().or(self.unknown_limit)
+    }
 }
 
 /// A place in a lane.
 #[derive(Clone, Debug, Serialize)]
 pub struct Point {
-    /// In the notation of its system; `None` if that is the number.
+    /// The place in the notation of its system, or `None` if that notation is the number.
     pub text: Option<String>,
-    /// On the scale of its lane, if that has one.
+    /// The place as a number, if the places of its lane are numbers.
     pub number: Option<u64>,
 }
 
 /// A program that reads.
 #[derive(Clone, Debug, Serialize)]
 pub struct Member {
-    /// Its client id, or the system's words for it.
+    /// The member's client id, or the system's description of the member.
     pub client: String,
-    /// Its host.
+    /// The host from which the member connects.
     pub host: Option<String>,
-    /// The names of its lanes.
+    /// The names of the member's lanes.
     pub lanes: Vec<String>,
 }
 
-/// The sums of the positions and of the ends, over the lanes with a position.
+/// Returns the sum of the positions and the sum of the ends, over the lanes that have a position.
+#[deprecated(note = "RENAME position_and_end_sums")]
 pub fn sums(lanes: &[Lane]) -> (Option<u64>, Option<u64>) {
-    let sum = |of: fn(&Lane) -> Option<u64>| {
-        lanes
-            .iter()
-            .filter(|lane| lane.position.is_some())
-            .map(of)
-            .reduce(|sum, one| Some(sum?.saturating_add(one?)))?
-    };
-    (sum(|lane| lane.position.as_ref()?.number), sum(|lane| lane.end.as_ref()?.number))
+    let positions = sum_points(lanes, |lane| lane.position.as_ref());
+    let ends = sum_points(lanes, |lane| lane.end.as_ref());
+    (positions, ends)
 }
 
-/// The name of a reader on the page.
+/// Adds up one point of each lane that has a position. Returns `None` if there is no such lane, or if one of the points is no number.
+fn sum_points(lanes: &[Lane], point: fn(&Lane) -> Option<&Point>) -> Option<u64> {
+    let mut sum: Option<u64> = None;
+    for lane in lanes.iter().filter(|lane| lane.position.is_some()) {
+        let number = point(lane)?.number?;
+        sum = Some(sum.unwrap_or(0).saturating_add(number));
+    }
+    sum
+}
+
+/// Returns the name under which the page shows the reader with this address.
+#[deprecated(note = "RENAME reader_name")]
 pub fn name_of(address: &Address) -> String {
-    address.path.iter().map(|name| Address::encoded(name)).collect::<Vec<_>>().join("/")
+    let segments: Vec<_> = address.path.iter().map(|segment| Address::encoded(segment)).collect();
+    segments.join("/")
 }

@@ -20,7 +20,7 @@ const BEGIN_MS: i64 = 1_700_000_000_000;
 /// Answers the questions about an offset in a log with a record every 50 ms, and counts them.
 fn learn(timeline: &mut Timeline, offset: i64, is_lowest: bool, retention_ms: i64, now: Timestamp) -> usize {
     let mut count = 0;
-    while let Some(asked) = timeline.question(Offset(offset), is_lowest, retention_ms, now) {
+    while let Some(asked) = timeline.next_lookup(Offset(offset), is_lowest, retention_ms, now) {
         let first = ((asked.0 - BEGIN_MS).max(0) + 49) / 50;
         timeline.note(asked, Offset(first), Some(Timestamp(BEGIN_MS + first * 50)));
         count += 1;
@@ -30,7 +30,7 @@ fn learn(timeline: &mut Timeline, offset: i64, is_lowest: bool, retention_ms: i6
 
 fn facts(position: i64, start: i64, end: i64) -> GroupFacts {
     let found = |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: None };
-    let one = PartitionFacts {
+    let partition = PartitionFacts {
         partition: TopicPartition::new("t", PartitionIndex(0)),
         position: Position::Committed(Committed {
             offset: Offset(position),
@@ -41,7 +41,7 @@ fn facts(position: i64, start: i64, end: i64) -> GroupFacts {
         member: None,
         next_record: None,
     };
-    GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![one] }
+    GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![partition] }
 }
 
 #[test]
@@ -50,19 +50,24 @@ fn a_loss_is_announced_and_a_group_that_keeps_up_is_never_accused() {
     let mut losses = 0;
     for seed in 0..std::env::var("SKIP_SEEDS").map_or(200, |text| text.parse().unwrap()) {
         let pick = |all: &[i64]| all[KeyedHash::new(seed).hash_one(all) as usize % all.len()];
-        let (percent, commit_s, poll_s) =
-            (pick(&[0, 20, 50, 70, 100, 100]), pick(&[1, 5, 12, 20, 30, 60, 120]), pick(&[2, 5, 15, 60]));
-        let (retention_s, phase_s, has_members, by_size) =
-            (pick(&[1_500, 1_800]), pick(&[0, 1, 7, 19]), pick(&[0, 1]) > 0, pick(&[0, 0, 1]) > 0);
+        let percent = pick(&[0, 20, 50, 70, 100, 100]);
+        let commit_s = pick(&[1, 5, 12, 20, 30, 60, 120]);
+        let poll_s = pick(&[2, 5, 15, 60]);
+        let retention_s = pick(&[1_500, 1_800]);
+        let phase_s = pick(&[0, 1, 7, 19]);
+        let has_members = pick(&[0, 1]) > 0;
+        let by_size = pick(&[0, 0, 1]) > 0;
         let deletion = Deletion {
             after_ms: (!by_size).then_some(retention_s * 1000),
             above_bytes: by_size.then_some(retention_s * 20),
             tombstones_after_ms: None,
         };
-        let (mut watched, mut timeline, mut said) = (Watched::default(), Timeline::default(), Vec::new());
+        let mut watched = Watched::default();
+        let mut timeline = Timeline::default();
+        let mut said = Vec::new();
         for second in (phase_s..if percent == 100 { 900 } else { 7_000 }).step_by(poll_s as usize) {
-            let (now, position) =
-                (Timestamp(BEGIN_MS + second * 1000), second / commit_s * commit_s * 20 * percent / 100);
+            let now = Timestamp(BEGIN_MS + second * 1000);
+            let position = second / commit_s * commit_s * 20 * percent / 100;
             let facts = facts(position, (second - retention_s).max(0) * 20, second * 20);
             learn(&mut timeline, position, false, retention_s * 1000, now);
             let since = timeline.time(Offset(position), retention_s * 1000, now);
@@ -108,7 +113,7 @@ fn lookups_do_not_grow_with_groups() {
 #[test]
 fn a_log_without_timestamps_has_no_time() {
     let (mut timeline, now) = (Timeline::default(), Timestamp(BEGIN_MS));
-    while let Some(asked) = timeline.question(Offset(3), true, 60_000, now) {
+    while let Some(asked) = timeline.next_lookup(Offset(3), true, 60_000, now) {
         timeline.note(asked, Offset(9), None);
     }
     assert_eq!(timeline.time(Offset(3), 60_000, now), None);

@@ -1,81 +1,119 @@
 //! When the offsets of one log pass their retention, from lookups by time that all groups share.
 //!
 //! Brokers delete from the start of a log, and by the newest timestamp. So the *time* of an offset is the newest timestamp up to it, which is
-//! also what a lookup compares. A lookup needs no right to read records.
+//! also what a lookup compares. Kafka can only find the offset for a time, so the time of an offset takes a binary search.
+//! A lookup needs no permission to read records.
 
 use milepost_model::{Offset, Timestamp};
 
 use super::NEAR_MS;
 
-/// The finest precision. Otherwise it is a tenth of the time that is left, so some hundred lookups serve any number of groups.
+/// The finest precision of a time. The usual precision is a tenth of the time that is left, so some hundred lookups serve any number of groups.
 const PRECISION_MS: i64 = 1_000;
-const MARKS_MAX: usize = 512;
+const LOOKUPS_KEPT_MAX: usize = 512;
 
-/// The answer to a lookup.
-struct Mark {
+/// A lookup by time, with its answer.
+struct Lookup {
+    /// The offset that the broker has found.
     offset: Offset,
-    /// All earlier offsets are older than this.
+    /// The time that was looked up. All earlier offsets are older than this.
     asked_ms: i64,
-    /// The time of the offset; `None` if it was the end of the log.
+    /// The time of the offset, or `None` if the offset was the end of the log.
     found_ms: Option<i64>,
 }
 
-/// The marks of a log, by their offsets and then their times.
+/// The range in which the time of an offset lies.
+#[derive(Clone, Copy)]
+pub(super) struct TimeBounds {
+    /// This is `None` until a lookup has found a record at or before the offset.
+    earliest_ms: Option<i64>,
+    pub(super) latest_ms: i64,
+}
+
+/// What the lookups in one log have shown.
 #[derive(Default)]
-pub(super) struct Timeline(Vec<Mark>);
+pub(super) struct Timeline {
+    /// These are sorted by their offsets, and then by the times that were asked.
+    lookups: Vec<Lookup>,
+}
 
 impl Timeline {
+    /// Notes that a lookup of the time `asked` has returned `offset`, whose timestamp is `found`.
     pub(super) fn note(&mut self, asked: Timestamp, offset: Offset, found: Option<Timestamp>) {
-        let index = self.0.partition_point(|mark| (mark.offset, mark.asked_ms) < (offset, asked.0));
-        self.0.insert(index, Mark { offset, asked_ms: asked.0, found_ms: found.map(|time| time.0) });
+        let index =
+            self.lookups.partition_point(|lookup| (lookup.offset, lookup.asked_ms) < (offset, asked.0));
+        self.lookups.insert(index, Lookup { offset, asked_ms: asked.0, found_ms: found.map(|time| time.0) });
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.0.len() >= MARKS_MAX
+        self.lookups.len() >= LOOKUPS_KEPT_MAX
     }
 
-    /// The earliest and the latest time that an offset can have.
-    pub(super) fn bounds(&self, offset: Offset, now: Timestamp) -> (Option<i64>, i64) {
-        let (before, after) = self.0.split_at(self.0.partition_point(|mark| mark.offset <= offset));
-        match before.iter().rfind(|mark| mark.found_ms.is_some()) {
-            Some(Mark { offset: at, found_ms: Some(time), .. }) if *at == offset => (Some(*time), *time),
-            mark => (mark.and_then(|mark| mark.found_ms), after.first().map_or(now.0, |mark| mark.asked_ms)),
+    /// Returns the earliest and the latest time that an offset can have, by the nearest lookups on both sides of it.
+    pub(super) fn bounds(&self, offset: Offset, now: Timestamp) -> TimeBounds {
+        let first_after = self.lookups.partition_point(|lookup| lookup.offset <= offset);
+        let before = self.lookups[..first_after].iter().rfind(|lookup| lookup.found_ms.is_some());
+        let earliest_ms = before.and_then(|lookup| lookup.found_ms);
+
+        // A lookup that has found this very offset gives its exact time.
+        if let Some(found_ms) = earliest_ms
+            && before.is_some_and(|lookup| lookup.offset == offset)
+        {
+            return TimeBounds { earliest_ms, latest_ms: found_ms };
         }
+
+        let latest_ms = self.lookups.get(first_after).map_or(now.0, |lookup| lookup.asked_ms);
+        TimeBounds { earliest_ms, latest_ms }
     }
 
-    /// The earliest time of an offset, if that is precise enough.
+    /// Returns the earliest time that an offset can have, or `None` while the lookups are not precise enough.
     pub(super) fn time(&self, offset: Offset, retention_ms: i64, now: Timestamp) -> Option<Timestamp> {
-        self.bounds(offset, now)
-            .0
-            .filter(|_| self.question(offset, false, retention_ms, now).is_none())
-            .map(Timestamp)
+        let earliest_ms = self.bounds(offset, now).earliest_ms?;
+        if self.next_lookup(offset, false, retention_ms, now).is_some() {
+            return None;
+        }
+        Some(Timestamp(earliest_ms))
     }
 
-    /// The time to look up next for an offset. The lowest one of a log gets the finest precision when its loss is near, so that it ranks right.
-    pub(super) fn question(
+    /// Returns the time to look up next in the search for the time of `offset`, or `None` if the search is over.
+    /// `is_lowest` says that no group has a lower position in this log.
+    pub(super) fn next_lookup(
         &self,
         offset: Offset,
         is_lowest: bool,
         retention_ms: i64,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        let ((earliest, latest), expired) =
-            (self.bounds(offset, now), now.0.saturating_sub(retention_ms).max(0));
-        // One lookup settles all groups that keep up.
-        let recent = now.0 - (now.0 - expired) / 20;
-        let Some(earliest) = earliest else {
+        let TimeBounds { earliest_ms, latest_ms } = self.bounds(offset, now);
+        // Retention may delete the records that are older than this.
+        let expired_ms = now.0.saturating_sub(retention_ms).max(0);
+        // The groups that keep up are in the newest twentieth of the retention, so one lookup of this time settles them all.
+        let recent_ms = now.0 - (now.0 - expired_ms) / 20;
+
+        let Some(earliest_ms) = earliest_ms else {
+            if recent_ms < latest_ms {
+                return Some(Timestamp(recent_ms));
+            }
+            // The time 0 finds the first record of the log.
+            if 0 < latest_ms {
+                return Some(Timestamp(0));
+            }
             // A log in which not even the time 0 finds a record has no timestamps.
-            return [recent, 0].into_iter().find(|time| *time < latest).map(Timestamp);
+            return None;
         };
-        let (least_ms, most_ms) = ((earliest - expired).max(0), latest - expired);
-        let is_urgent = is_lowest && least_ms < NEAR_MS.min(retention_ms / 2);
-        if most_ms - least_ms <= PRECISION_MS.max(if is_urgent { 0 } else { least_ms / 10 }) {
+
+        let least_left_ms = (earliest_ms - expired_ms).max(0);
+        let most_left_ms = latest_ms - expired_ms;
+        // The lowest position gets the finest precision when its loss is near, so that its group has the right rank among all groups.
+        let is_urgent = is_lowest && least_left_ms < NEAR_MS.min(retention_ms / 2);
+        let precision_ms = if is_urgent { PRECISION_MS } else { PRECISION_MS.max(least_left_ms / 10) };
+        if most_left_ms - least_left_ms <= precision_ms {
             return None;
         }
-        Some(Timestamp(if earliest < recent && recent < latest {
-            recent
-        } else {
-            expired + least_ms.midpoint(most_ms)
-        }))
+
+        if earliest_ms < recent_ms && recent_ms < latest_ms {
+            return Some(Timestamp(recent_ms));
+        }
+        Some(Timestamp(expired_ms + least_left_ms.midpoint(most_left_ms)))
     }
 }
