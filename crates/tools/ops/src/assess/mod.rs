@@ -91,6 +91,13 @@ pub struct Assessment {
     pub is_behind: bool,
 }
 
+impl Assessment {
+    /// Whether another look may bring a further finding.
+    pub(crate) const fn is_open(&self) -> bool {
+        self.needs_second_look || self.undecided.is_some()
+    }
+}
+
 /// A lane that may be stuck.
 #[derive(Clone, Debug)]
 pub struct Undecided {

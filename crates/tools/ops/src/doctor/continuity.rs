@@ -1,4 +1,4 @@
-//! What a process that checks again and again carries from one check to the next. Pure.
+//! What a process that checks again and again carries from one check to the next. This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,19 +8,21 @@ use milepost_kafka_admin::{Cause, Reason};
 use milepost_model::Timestamp;
 
 use super::Examined;
+use super::suspects::is_running;
 use crate::pipeline::Poll;
 use crate::state::stable_hash;
 
-/// The last check of one place.
+/// What remains of the last check of one cluster, or of one set of addresses.
 #[derive(Default)]
 pub struct Continuity {
-    /// When each of its findings was first seen.
+    /// When each finding of the last check was first seen, by [`key`].
     first_seen: BTreeMap<u64, Timestamp>,
-    /// Its warnings and critical findings.
+    /// The warnings and critical findings of the last check.
     serious: Vec<Finding>,
     poll: Option<Arc<Poll>>,
 }
 
+/// Returns a hash of the rule and the subject, which identifies a finding across checks.
 fn key(finding: &Finding) -> u64 {
     let subject = &finding.subject;
     let partition = subject.partition.map(|partition| partition.to_string()).unwrap_or_default();
@@ -33,18 +35,19 @@ fn key(finding: &Finding) -> u64 {
 }
 
 impl Continuity {
-    /// The last look at other systems, for the rules that compare two.
+    /// Returns the last poll of systems other than Kafka, for the rules that compare two polls.
     pub fn earlier(&self) -> Option<Arc<Poll>> {
         self.poll.clone()
     }
 
-    /// Gives each finding the time since when it holds. A finding stays if this check lacks the facts to find it again.
+    /// Carries the last check over to a new one. A serious finding stays if the new check lacks the facts to find it again, and each
+    /// finding gets the time since when it holds.
     pub fn apply(&mut self, examined: &mut Examined, now: Timestamp) {
         let present: BTreeSet<u64> = examined.found.iter().map(key).collect();
         let groups: BTreeMap<&str, &GroupFacts> =
             examined.facts.groups.iter().map(|group| (group.group.as_str(), group)).collect();
         let mut unjudged = std::mem::take(&mut self.serious);
-        unjudged.retain(|last| !present.contains(&key(last)) && !examined.can_tell(last, &groups));
+        unjudged.retain(|last| !present.contains(&key(last)) && !examined.would_have_found(last, &groups));
         examined.found.append(&mut unjudged);
         examined.found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
 
@@ -62,41 +65,47 @@ impl Continuity {
 }
 
 impl Examined {
-    /// The first server that has not answered.
+    /// Returns the error of the first server that has not answered.
     pub fn unreachable(&self) -> Option<&Reason> {
         self.unseen.iter().find(|reason| reason.cause == Cause::Unreachable)
     }
 
-    /// The first thing that a Kafka cluster has refused to tell for lack of a right.
+    /// Returns the first thing that a Kafka cluster has refused to tell for lack of a permission.
     pub fn refusal(&self) -> Option<&Reason> {
         self.unseen.iter().find(|reason| reason.code().is_some_and(|code| code.contains("AUTHORIZATION")))
     }
 
-    /// Whether this check would have had the finding, if it still held.
-    fn can_tell(&self, finding: &Finding, groups: &BTreeMap<&str, &GroupFacts>) -> bool {
+    /// Whether this check had the facts to make `finding` again. Only then does its absence show that the finding has ended.
+    fn would_have_found(&self, finding: &Finding, groups: &BTreeMap<&str, &GroupFacts>) -> bool {
         let reader = finding.subject.group.as_deref();
-        if self.poll.is_some() {
-            let is_read = self.readers.iter().any(|address| Some(address.to_string().as_str()) == reader);
+        let is_kafka = self.poll.is_none();
+        if !is_kafka {
+            // If all servers have answered, a reader that was not read is gone.
+            let is_read =
+                reader.is_some_and(|reader| self.readers.iter().any(|address| address.to_string() == reader));
             return is_read || self.unreachable().is_none();
         }
 
-        let group = reader.and_then(|name| groups.get(name)).filter(|group| group.state.is_some());
-        if group.is_none() && self.unreachable().is_some() {
+        // A broker that has not answered may hide the group.
+        let described_group = reader.and_then(|name| groups.get(name)).filter(|group| group.state.is_some());
+        if described_group.is_none() && self.unreachable().is_some() {
             return false;
         }
-        match RULES.iter().find(|rule| rule.info.id == finding.rule).and_then(|rule| rule.info.needs) {
+
+        let rule = RULES.iter().find(|rule| rule.info.id == finding.rule);
+        match rule.and_then(|rule| rule.info.needs) {
             Some(Need::History) => !self.lacks_history,
             Some(Need::OffsetsTopic) if reader.is_none() => self.has_read_offsets_topic,
-            // Such a warning is about the expiry of offsets, which a member ends.
+            // Such a finding of a group is about the expiry of its offsets. It needs the times of the commits, unless a member has ended it.
             Some(Need::OffsetsTopic) => {
-                group.is_none_or(|group| has_commits(group) || group.members > Some(0))
+                described_group.is_none_or(|group| knows_all_commit_times(group) || is_running(group))
             }
             _ => true,
         }
     }
 }
 
-fn has_commits(group: &GroupFacts) -> bool {
+fn knows_all_commit_times(group: &GroupFacts) -> bool {
     group
         .partitions
         .iter()

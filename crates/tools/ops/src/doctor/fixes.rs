@@ -8,22 +8,24 @@ use crate::{Session, quote};
 /// The flags that lead a command to the same cluster, login and history.
 #[derive(Clone, Debug, Default)]
 pub struct FixFlags {
-    of_cluster: String,
-    of_history: String,
+    cluster_flags: String,
+    history_flag: String,
 }
 
 impl FixFlags {
-    /// For the groups of the session's cluster.
+    /// Returns the flags for the groups of the session's cluster.
+    #[deprecated(note = "RENAME for_cluster")]
     pub fn of_cluster(session: &Session) -> Self {
-        Self { of_cluster: session.cluster_flags(), of_history: session.history_flag() }
+        Self { cluster_flags: session.cluster_flags(), history_flag: session.history_flag() }
     }
 
-    /// For readers with addresses.
+    /// Returns the flags for readers with addresses.
+    #[deprecated(note = "RENAME for_addresses")]
     pub fn of_addresses(pipeline: &Pipeline) -> Self {
-        Self { of_cluster: pipeline.login_flags(), of_history: pipeline.session.history_flag() }
+        Self { cluster_flags: pipeline.login_flags(), history_flag: pipeline.session.history_flag() }
     }
 
-    /// The fix as a command line, or in words.
+    /// Returns a fix as a command line, or in words if milepost has no command for it.
     pub fn fix(&self, fix: &Fix) -> String {
         match fix {
             Fix::Milepost(command) => self.command(command),
@@ -31,7 +33,7 @@ impl FixFlags {
         }
     }
 
-    /// The command line.
+    /// Returns a command with these flags, quoted for a shell. If no shell can pass its arguments, it returns advice instead.
     pub fn command(&self, command: &Command) -> String {
         let values = command.flags.iter().filter_map(|(_, value)| value.as_ref());
         if !command.operands.iter().chain(values).all(|word| quote::can_be_passed(word)) {
@@ -44,10 +46,11 @@ impl FixFlags {
             None => format!(" {name}"),
         };
         let mut flags: String = command.flags.iter().map(flag).collect();
+        // Only these commands read the history.
         if matches!(command.name, "group undo" | "group undelete") {
-            flags += &self.of_history;
+            flags += &self.history_flag;
         }
-        flags += &self.of_cluster;
+        flags += &self.cluster_flags;
         quote::command(command.name, command.operands.iter().map(String::as_str), &flags)
     }
 }

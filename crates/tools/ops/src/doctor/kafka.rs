@@ -33,29 +33,32 @@ const MANY_GROUPS: usize = 10_000;
 /// The most groups with a line about offsets that they may not have read.
 const UNVERIFIED_MAX: usize = 5;
 
-/// The groups to check in one Kafka cluster; without names, all.
+/// The groups to check in one Kafka cluster. If `groups` is empty, all groups that pass the query's filter are checked.
 pub(super) struct Scope<'a> {
     pub(super) query: &'a Query,
     pub(super) session: &'a Session,
     pub(super) groups: &'a [String],
 }
 
+/// Collects the facts about the groups of one cluster, watches the suspect ones, and applies the rules.
 pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
     let Scope { query, groups, session } = *scope;
     let mut cluster = session.connect()?;
-    let (names, refused) = if groups.is_empty() {
+    let mut names = groups.to_vec();
+    let mut listing_errors = Vec::new();
+    if groups.is_empty() {
         let listed = query.selection.filter.list(&mut cluster)?;
-        (listed.groups.into_keys().collect(), listed.refused)
-    } else {
-        (groups.to_vec(), Vec::new())
-    };
+        names = listed.groups.into_keys().collect();
+        listing_errors = listed.refused;
+    }
 
     let begun = Instant::now();
     let mut watch = begin_watch(scope)?;
     let (mut checkup, mut outages) = gather(scope, &mut cluster, &names, watch.as_mut())?;
-    let (history, recorded) = read_logs(scope, &mut cluster, &checkup)?;
-    checkup.note(&history.ledger, &history.whole);
-    let (suspects, pasts) = find_suspects(scope, &mut cluster, &mut checkup, &history.ledger, &recorded)?;
+    let (offsets_topic, recorded) = read_logs(scope, &mut cluster, &checkup)?;
+    checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
+    let (suspects, pasts) =
+        find_suspects(scope, &mut cluster, &mut checkup, &offsets_topic.ledger, &recorded)?;
 
     if let Some(watch) = &mut watch {
         watch.add_suspects(&mut cluster, suspects, &pasts)?;
@@ -65,11 +68,11 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
             session.note(&format!("first check done; checking again in {} s", left.as_secs_f32().ceil()));
             watch.follow_until(&mut cluster, begun + between)?;
 
-            let ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
-            let before = checkup;
+            let elapsed_ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
+            let first_checkup = checkup;
             (checkup, outages) = gather(scope, &mut cluster, &names, Some(watch))?;
-            checkup.note_earlier(before, ms);
-            checkup.note(&history.ledger, &history.whole);
+            checkup.note_earlier(first_checkup, elapsed_ms);
+            checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
         }
         watch.confirm(&mut cluster, first_look)?;
     }
@@ -78,18 +81,22 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
     let truncated = truncation::find(&mut cluster, &mut checkup.facts.groups);
     checkup.or_missed("leader epochs", truncated)?;
     checkup.facts.now = Some(clock::now());
-    note_history(scope, &mut cluster, &recorded, &mut checkup)?;
+    note_history_problems(scope, &recorded, &mut checkup);
+    note_skips(scope, &mut cluster, &recorded, &mut checkup)?;
     note_lost_offsets(scope, &mut cluster, &recorded, &mut checkup)?;
     note_unchecked(&recorded, &mut checkup);
-    for error in refused {
+
+    for error in listing_errors {
         outages.note_unlisted(&error);
         checkup.miss("some groups", error.into());
     }
-    let lacks_history = match &recorded.sources[..] {
-        [] => !history.unseen.is_empty() || query.history.is_zero(),
-        _ => !recorded.is_current || !recorded.damage.is_empty(),
+    let lacks_history = if recorded.sources.is_empty() {
+        // Without a recorded history, only `__consumer_offsets` shows skips.
+        !offsets_topic.unseen.is_empty() || query.history.is_zero()
+    } else {
+        !recorded.is_current || !recorded.damage.is_empty()
     };
-    for (what, reason) in history.unseen {
+    for (what, reason) in offsets_topic.unseen {
         checkup.miss(&what, reason);
     }
 
@@ -111,8 +118,9 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
     })
 }
 
-/// A group that has lost all its offsets does not exist either, but its finding shows that the name is right.
+/// Returns the first of the user's names that no group has.
 fn first_unknown_group<'a>(names: &'a [String], checkup: &Checkup, found: &[Finding]) -> Option<&'a String> {
+    // A group that has lost all its offsets does not exist either, but its finding shows that the name is right.
     let has_lost_offsets = |name: &String| {
         found
             .iter()
@@ -121,7 +129,7 @@ fn first_unknown_group<'a>(names: &'a [String], checkup: &Checkup, found: &[Find
     names.iter().find(|name| checkup.absent.contains(*name) && !has_lost_offsets(name))
 }
 
-/// `None` if the caller watches the groups itself.
+/// Begins to watch the groups, with what a monitor on this machine has saved about them. Returns `None` if the caller watches them itself.
 fn begin_watch(scope: &Scope<'_>) -> Result<Option<Watch>, Error> {
     if !matches!(scope.query.judge, Judge::Check) {
         return Ok(None);
@@ -129,36 +137,40 @@ fn begin_watch(scope: &Scope<'_>) -> Result<Option<Watch>, Error> {
     let session = scope.session;
     let brokers = session.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
     let memory = Memory::load(session, Owner::Cluster(&brokers), session.lag_limits()?);
-    Ok(Some(Watch::new(memory, !scope.groups.is_empty(), scope.query.between.is_some())))
+    let are_groups_named = !scope.groups.is_empty();
+    let has_second_check = scope.query.between.is_some();
+    Ok(Some(Watch::new(memory, are_groups_named, has_second_check)))
 }
 
-/// The most severe first.
+/// Returns the findings of the rules, the most severe first. With a watch, it adds those of the assessment, and those about outages.
 fn findings(session: &Session, checkup: &Checkup, watch: Option<&Watch>, outages: Outages) -> Vec<Finding> {
-    let mut of_rules = examine(&checkup.facts);
-    // A monitor reports these, once it has confirmed them.
-    of_rules.retain(|finding| !is_about_position(finding.rule));
+    let mut rule_findings = examine(&checkup.facts);
+    // The assessment reports a position outside its log, once a second look has confirmed it.
+    rule_findings.retain(|finding| !is_about_position(finding.rule));
+
     let is_kept = |finding: &Finding| {
         finding.subject.group.as_deref().is_some_and(|group| session.keeps_offsets_of(group))
     };
-    // This process renews such a group as soon as it stops.
-    of_rules.retain(|finding| finding.rule != EXPIRES_AT_STOP || !is_kept(finding));
-    // A kept group is meant to return, and no renewal protects the records of a partition without an offset.
-    for finding in of_rules.iter_mut().filter(|finding| finding.rule == PARTLY_COMMITTED && is_kept(finding))
-    {
-        finding.severity = Severity::Warning;
+    // This process renews the offsets of a kept group as soon as the group stops.
+    rule_findings.retain(|finding| finding.rule != EXPIRES_AT_STOP || !is_kept(finding));
+    for finding in &mut rule_findings {
+        // A kept group is meant to return, and no renewal protects the records of a partition without an offset.
+        if finding.rule == PARTLY_COMMITTED && is_kept(finding) {
+            finding.severity = Severity::Warning;
+        }
     }
-    of_rules.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    let Some(watch) = watch else { return of_rules };
+    rule_findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+    let Some(watch) = watch else { return rule_findings };
 
     let mut found =
         visibility::findings(&Obstacles { poll_gaps: &outages.sentences(0), ..Obstacles::default() });
     found.extend(watch.monitor.findings().cloned());
-    found.append(&mut of_rules);
+    found.append(&mut rule_findings);
     found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     found
 }
 
-/// The facts for the rules, and the brokers that have hidden some.
+/// Reads the facts that the rules need, and shows each part of the groups to the watch. Also returns the brokers that have hidden facts.
 fn gather(
     scope: &Scope<'_>,
     cluster: &mut Cluster,
@@ -188,7 +200,7 @@ fn gather(
     Ok((checkup, outages))
 }
 
-/// The groups that need a closer look, and what is recorded about their past.
+/// Returns the names of the groups that need a closer look, and the recorded past of those that may be stuck or stopped.
 fn find_suspects(
     scope: &Scope<'_>,
     cluster: &mut Cluster,
@@ -202,8 +214,7 @@ fn find_suspects(
         suspects.retain(|group| !well_known.contains(&group.group));
     }
     let left_out = suspects.split_off(suspects.len().min(SUSPECTS_MAX));
-    let running_left_out =
-        left_out.iter().filter(|group| group.members.is_some_and(|members| members > 0)).count();
+    let running_left_out = left_out.iter().filter(|group| suspects::is_running(group)).count();
 
     let mut names: BTreeSet<String> = suspects.iter().map(|group| group.group.clone()).collect();
     if scope.query.between.is_some() {
@@ -212,7 +223,7 @@ fn find_suspects(
         names.extend(checkup.facts.groups.iter().take(room).map(|group| group.group.clone()));
     }
 
-    let sources = Sources { ledger, read: now, has_history: !recorded.sources.is_empty() };
+    let sources = Sources { ledger, read_at: now, has_history: !recorded.sources.is_empty() };
     let pasts = match suspects::pasts(scope.session, cluster, &suspects, &sources) {
         Ok(pasts) => pasts,
         Err(Error::Stopped) => return Err(Error::Stopped),
@@ -239,33 +250,33 @@ fn is_seen(group: &GroupFacts) -> bool {
     group.state.is_some() || !group.partitions.is_empty()
 }
 
-/// Reads the history, and `__consumer_offsets`. Without a kept history, one pass over that topic serves both.
+/// Reads `__consumer_offsets` and the recorded history, and returns them in this order.
+/// If nobody records a history, the same pass over `__consumer_offsets` yields one.
 fn read_logs(scope: &Scope<'_>, cluster: &mut Cluster, checkup: &Checkup) -> Result<(History, Found), Error> {
     let query = scope.query;
-    let wanted = Wanted {
-        groups: (!scope.groups.is_empty()).then(|| scope.groups.iter().cloned().collect()),
-        offsets_log: if query.history.is_zero() {
-            OffsetsLog::Never
-        } else {
-            OffsetsLog::AfterKept(query.history)
-        },
-        ..Wanted::default()
-    };
-    let mut found = recorded::load(scope.session, cluster, &wanted)?;
+    let groups = if scope.groups.is_empty() { None } else { Some(scope.groups.iter().cloned().collect()) };
+    let offsets_log =
+        if query.history.is_zero() { OffsetsLog::Never } else { OffsetsLog::AfterKept(query.history) };
+    let wanted = Wanted { groups, offsets_log, ..Wanted::default() };
+    let mut recorded = recorded::load(scope.session, cluster, &wanted)?;
     if query.history.is_zero() {
-        return Ok((History::default(), found));
+        return Ok((History::default(), recorded));
     }
-    let retention_ms = checkup.facts.cluster.offsets_retention_ms;
-    let mut witness =
-        found.sources.is_empty().then(|| Witness::new(retention_ms, clock::now(), recorded::seed()));
+
+    // The witness derives the events of a history from the records of `__consumer_offsets`.
+    let mut witness = None;
+    if recorded.sources.is_empty() {
+        let retention_ms = checkup.facts.cluster.offsets_retention_ms;
+        witness = Some(Witness::new(retention_ms, clock::now(), recorded::seed()));
+    }
     let behind = checkup.facts.groups.iter().filter(|group| group.partitions.iter().any(suspects::has_lag));
     let ledger = Ledger::tracing(behind.map(|group| group.group.clone()));
-    // Without a kept history, only the log tells of the groups that are gone, and those may be in any partition.
+    // Without a recorded history, only the topic tells of the groups that are gone, and those may be in any of its partitions.
     let partitions = match checkup.offsets_topic() {
         Some(topic) if witness.is_some() && scope.groups.is_empty() => topic.partitions().collect(),
         _ => checkup.homes(),
     };
-    let read = ledger::read_with(
+    let offsets_topic = ledger::read_with(
         scope.session,
         cluster,
         &partitions,
@@ -273,38 +284,38 @@ fn read_logs(scope: &Scope<'_>, cluster: &mut Cluster, checkup: &Checkup) -> Res
         ledger,
         witness.as_mut(),
     )?;
+
     if let Some(witness) = witness {
-        found.history.acknowledgements =
-            std::mem::replace(&mut found.history, witness.finish(&read.whole)).acknowledgements;
+        // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.
+        let acknowledgements = std::mem::take(&mut recorded.history.acknowledgements);
+        recorded.history = witness.finish(&offsets_topic.whole);
+        recorded.history.acknowledgements = acknowledgements;
     }
-    Ok((read, found))
+    Ok((offsets_topic, recorded))
 }
 
-/// Adds the skips to the facts. Says what the history lacks, and what became of named groups that do not exist.
-fn note_history(
-    scope: &Scope<'_>,
-    cluster: &mut Cluster,
-    found: &Found,
-    checkup: &mut Checkup,
-) -> Result<(), Error> {
-    let query = scope.query;
-    found.notes.iter().filter(|note| !found.damage.contains(note)).for_each(|note| scope.session.note(note));
+/// Says what the history lacks, and what became of named groups that do not exist.
+fn note_history_problems(scope: &Scope<'_>, found: &Found, checkup: &mut Checkup) {
+    for note in &found.notes {
+        // Damage is reported below, as something that could not be checked.
+        if !found.damage.contains(note) {
+            scope.session.note(note);
+        }
+    }
     for damage in &found.damage {
         checkup.miss("the history", Reason::other(damage.clone()));
     }
-    let is_lack_of_memory =
-        |gap: &&Gap| gap.reason == GapReason::Memory && gap.until.plus_ms(SKIP_LASTS_MS) > clock::now();
+
+    let is_lack_of_memory = |gap: &&Gap| gap.reason == GapReason::Memory && may_hide_open_skip(gap);
     if let Some(gap) = found.history.gaps.iter().find(is_lack_of_memory) {
         checkup.miss("the history", Reason::other(format!("the history has a gap; {}", words::gap(gap))));
     }
     if !found.sources.is_empty() && !found.is_current {
         checkup.miss("the history", Reason::other("the history may lack the newest skips and undos"));
     }
-    if found.sources.is_empty()
-        && found.damage.is_empty()
-        && !checkup.facts.groups.is_empty()
-        && query.is_for_people
-    {
+
+    let is_unrecorded = found.sources.is_empty() && found.damage.is_empty();
+    if is_unrecorded && !checkup.facts.groups.is_empty() && scope.query.is_for_people {
         scope.session.note(
             "found no recorded history, so skipped records show only until compaction; `milepost record` keeps one",
         );
@@ -312,24 +323,43 @@ fn note_history(
     if !scope.groups.is_empty() {
         past::note_departures(scope.session, &found.history, &checkup.absent);
     }
-    let (now, cluster_id) = (clock::now(), cluster.metadata(Some(&[]))?.cluster_id);
+}
+
+/// Whether a gap is so recent that a skip within it would still be a finding.
+fn may_hide_open_skip(gap: &Gap) -> bool {
+    gap.until.plus_ms(SKIP_LASTS_MS) > clock::now()
+}
+
+/// Adds to the facts the skips that nobody has confirmed, and the times in which the history could not see skips.
+fn note_skips(
+    scope: &Scope<'_>,
+    cluster: &mut Cluster,
+    found: &Found,
+    checkup: &mut Checkup,
+) -> Result<(), Error> {
+    let now = clock::now();
+    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let skips = match events::unconfirmed_skips(scope.session, &found.history, cluster_id.as_deref()) {
         Ok(skips) => skips,
         Err(error) => {
+            // Without the log of operations, our own resets count as skips too.
             checkup.miss("snapshots", Reason::other(format!("which resets were confirmed: {error}")));
             found.history.unconfirmed_skips(now, &[])
         }
     };
+
     let names: Vec<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
     checkup.facts.cluster.blindness = found.blindness(&names, now);
     checkup.facts.cluster.is_disk_full = found.is_disk_full;
-    let (unverified, skips): (Vec<_>, Vec<_>) =
+
+    let (unverified, verified): (Vec<_>, Vec<_>) =
         skips.into_iter().partition(|skip| skip.evidence == Evidence::Unverified);
     note_unverified(found, &unverified, &FixFlags::of_cluster(scope.session), checkup);
-    if query.is_for_people && matches!(found.sources.first(), Some(Source::Folder(_) | Source::Topic(_))) {
+    let is_from_recorder = matches!(found.sources.first(), Some(Source::Folder(_) | Source::Topic(_)));
+    if scope.query.is_for_people && is_from_recorder {
         scope.session.note("a recorder sees no fetches, so a consumer that seeks forward leaves no finding");
     }
-    Ok(checkup.note_skips(cluster, &skips)?)
+    Ok(checkup.note_skips(cluster, &verified)?)
 }
 
 /// Adds the offsets that groups have lost, also for groups that no longer exist, and the moves that a renewal has overwritten.
@@ -371,18 +401,15 @@ fn note_unchecked(found: &Found, checkup: &mut Checkup) {
         return;
     }
 
-    let remedies = [
-        (Doubt::SharedClient, "give the consumers of each group a client.id of their own"),
-        (
-            Doubt::ReaderWithoutGroup,
-            "give a group.id to the client that reads the same partitions without one",
-        ),
-    ];
-    let remedies: Vec<&str> = remedies
-        .into_iter()
-        .filter(|(doubt, _)| unchecked.iter().any(|(_, other)| other == doubt))
-        .map(|(_, remedy)| remedy)
-        .collect();
+    let has_doubt = |doubt: Doubt| unchecked.iter().any(|(_, other)| *other == doubt);
+    let mut remedies = Vec::new();
+    if has_doubt(Doubt::SharedClient) {
+        remedies.push("give the consumers of each group a client.id of their own");
+    }
+    if has_doubt(Doubt::ReaderWithoutGroup) {
+        remedies.push("give a group.id to the client that reads the same partitions without one");
+    }
+
     let message = format!(
         "skips of {}, because the server cannot tell who was given the records; {}",
         few(unchecked.iter().map(|(group, _)| group.as_str())),
@@ -391,52 +418,57 @@ fn note_unchecked(found: &Found, checkup: &mut Checkup) {
     checkup.miss("the history", Reason::other(message));
 }
 
-/// Names what may be a skip, but looks like ordinary use.
+/// Reports as unchecked the moves that may be skips but look like ordinary use, and the groups with too many events to keep.
 fn note_unverified(found: &Found, skips: &[Skip<'_>], flags: &FixFlags, checkup: &mut Checkup) {
     let names: BTreeSet<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
-    let noisy = found
-        .history
-        .gaps
-        .iter()
-        .filter(|gap| gap.until.plus_ms(SKIP_LASTS_MS) > clock::now())
-        .filter_map(|gap| gap.group.as_deref());
-    let noisy: BTreeSet<&str> = noisy.filter(|group| names.contains(group)).collect();
+    // A gap of a single group means that the group had too many events.
+    let recent_gaps = found.history.gaps.iter().filter(|gap| may_hide_open_skip(gap));
+    let noisy_groups: BTreeSet<&str> =
+        recent_gaps.filter_map(|gap| gap.group.as_deref()).filter(|group| names.contains(group)).collect();
     // A single offset is most likely the marker of a transaction.
-    let skips: Vec<_> =
+    let skips: Vec<&Skip<'_>> =
         skips.iter().filter(|skip| names.contains(&*skip.event.group) && skip.count() > 1).collect();
-    if !noisy.is_empty() {
-        checkup.miss(
-            "the history",
-            Reason::other(format!("some events of {}: there were too many to keep", few(noisy))),
-        );
+
+    if !noisy_groups.is_empty() {
+        let message = format!("some events of {}: there were too many to keep", few(noisy_groups));
+        checkup.miss("the history", Reason::other(message));
     }
-    for of_group in skips.chunk_by(|one, next| one.event.group == next.event.group).take(UNVERIFIED_MAX) {
-        let Some(Skip { event, place, offsets, .. }) = of_group.iter().rev().max_by_key(|skip| skip.count())
-        else {
-            continue;
-        };
-        let more = match of_group.len() - 1 {
-            0 => String::new(),
-            more => format!(" and {}", counted(more, "other range")),
-        };
-        let (group, first, last) = (shown_name(&event.group), offsets.start, offsets.end.plus(-1));
-        let read = Command::new("consume", &[&place.topic]).with("--partition", place.partition.to_string());
-        let read = read.with("--from", first.to_string()).with("--until", offsets.end.to_string());
+
+    let skips_by_group: Vec<_> = skips.chunk_by(|skip, next| skip.event.group == next.event.group).collect();
+    for group_skips in skips_by_group.iter().take(UNVERIFIED_MAX) {
+        // Of several skips with the largest size, this takes the first.
+        let Some(largest) = group_skips.iter().rev().max_by_key(|skip| skip.count()) else { continue };
+        let message = unverified_message(largest, group_skips.len() - 1, flags);
+        checkup.miss(&largest.event.group, Reason::other(message));
+    }
+    if skips_by_group.len() > UNVERIFIED_MAX {
         let message = format!(
-            "whether {group} has read the offsets {first} to {last} of {place}{more}; see {}; `{}` prints them",
-            words::headline(event),
-            flags.command(&read)
+            "the same for {}; name one to see its offsets",
+            counted(skips_by_group.len() - UNVERIFIED_MAX, "other group")
         );
-        checkup.miss(&event.group, Reason::other(message));
+        checkup.miss("the history", Reason::other(message));
     }
-    let groups = skips.chunk_by(|one, next| one.event.group == next.event.group).count();
-    if groups > UNVERIFIED_MAX {
-        checkup.miss(
-            "the history",
-            Reason::other(format!(
-                "the same for {}; name one to see its offsets",
-                counted(groups - UNVERIFIED_MAX, "other group")
-            )),
-        );
-    }
+}
+
+/// Describes offsets that a group may not have read, with the command that prints them.
+fn unverified_message(skip: &Skip<'_>, other_ranges: usize, flags: &FixFlags) -> String {
+    let Skip { event, place, offsets, .. } = skip;
+    let group = shown_name(&event.group);
+    let first = offsets.start;
+    let last = offsets.end.plus(-1);
+    let more = if other_ranges == 0 {
+        String::new()
+    } else {
+        format!(" and {}", counted(other_ranges, "other range"))
+    };
+    let consume = Command::new("consume", &[&place.topic])
+        .with("--partition", place.partition.to_string())
+        .with("--from", first.to_string())
+        .with("--until", offsets.end.to_string());
+
+    format!(
+        "whether {group} has read the offsets {first} to {last} of {place}{more}; see {}; `{}` prints them",
+        words::headline(event),
+        flags.command(&consume)
+    )
 }

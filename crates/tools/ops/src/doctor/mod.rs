@@ -28,24 +28,24 @@ pub use fixes::FixFlags;
 pub use ignored::Ignored;
 pub use pipeline::examine_readers;
 
-/// Who has the findings of [`crate::assess`].
+/// Who runs [`crate::assess`], and so has the findings about readers that are stuck, stopped or near a loss.
 pub enum Judge {
-    /// The check itself. It also gets the statuses of the readers.
+    /// The check itself judges. Its result then has the statuses of the readers too.
     Check,
-    /// A monitor of the caller. The check adds the findings of the other rules, and what it has read about the past of suspects.
+    /// A monitor of the caller judges. The check adds the findings of the other rules, and the recorded past of suspect groups.
     Monitor {
         /// The groups whose past that monitor does not need.
         well_known: BTreeSet<String>,
-        /// The look of the caller's last check at other systems.
+        /// The poll that the caller's last check has made of systems other than Kafka.
         earlier: Option<Arc<Poll>>,
     },
 }
 
 /// What to check.
 pub struct Query {
-    /// All groups and readers if it has no names.
+    /// A selection without names stands for all groups and readers.
     pub selection: Selection,
-    /// How long to read `__consumer_offsets`; zero for not at all.
+    /// How long the check may read `__consumer_offsets`. With zero, it does not read that topic.
     pub history: Duration,
     /// The time until a second check, for the rules about what is stuck.
     pub between: Option<Duration>,
@@ -53,7 +53,7 @@ pub struct Query {
     pub ignored: Vec<Ignored>,
     /// Who judges the behaviour of the readers.
     pub judge: Judge,
-    /// Whether a note says that nothing records the cluster.
+    /// Whether a person reads the output. A person gets notes about what the history cannot show, such as that nothing records one.
     pub is_for_people: bool,
 }
 
@@ -75,13 +75,13 @@ impl Default for Query {
 pub struct Examined {
     /// The findings.
     pub found: Vec<Finding>,
-    /// The flags for the commands that solve them.
+    /// The flags for the commands that fix the findings.
     pub flags: FixFlags,
     /// The readers of which it is too early to tell whether they are stuck.
     pub undecided: Vec<Undecided>,
     /// For [`Judge::Monitor`]: the recorded past of the groups that may be stuck or stopped.
     pub pasts: BTreeMap<String, Past>,
-    /// The last look at other systems; `None` for a Kafka cluster.
+    /// The last poll of other systems. It is `None` for a Kafka cluster.
     pub poll: Option<Arc<Poll>>,
     /// What could not be checked.
     pub unseen: Vec<Reason>,
@@ -89,9 +89,9 @@ pub struct Examined {
     pub has_read_offsets_topic: bool,
     /// Whether the history may lack skips that a later check finds again.
     pub lacks_history: bool,
-    /// Why a named group or reader is not there.
+    /// An error of the command itself, such as a named group or reader that does not exist.
     pub missed: Option<Reason>,
-    /// The number of groups or readers.
+    /// The number of groups or readers that were checked.
     pub checked: usize,
     /// The readers that were checked in systems other than Kafka.
     pub readers: Vec<Address>,
@@ -105,19 +105,21 @@ pub struct Examined {
 pub struct Undecided {
     /// The id of a group, or an address.
     pub reader: String,
-    /// Where it stands.
+    /// The lane in which the reader stands still.
     pub lane: String,
-    /// For how long it has stood there.
+    /// For how long the reader has stood there.
     pub stood_ms: i64,
-    /// After this much more, it counts as stuck.
+    /// The reader counts as stuck if it stands still for this much longer.
     pub left_ms: i64,
 }
 
 impl Undecided {
+    /// Returns the undecided lane of an assessment, unless it has stood for less than the usual time between two commits.
     fn new(reader: &str, assessment: &Assessment) -> Option<Self> {
-        let undecided =
-            assessment.undecided.as_ref().filter(|undecided| undecided.stood_ms >= SECOND_LOOK_MS)?;
-        let crate::assess::Undecided { lane, stood_ms, left_ms } = undecided.clone();
+        let crate::assess::Undecided { lane, stood_ms, left_ms } = assessment.undecided.clone()?;
+        if stood_ms < SECOND_LOOK_MS {
+            return None;
+        }
         Some(Self { reader: reader.to_owned(), lane, stood_ms, left_ms })
     }
 }
@@ -129,47 +131,54 @@ impl From<&Undecided> for documents::Undecided {
     }
 }
 
-/// What the monitor says.
+/// What a check keeps of the monitor's statuses.
 #[derive(Default)]
 struct Statuses {
     /// The groups and readers that were named or are near a loss, each with its name or its whole address.
     shown: Vec<ReaderStatus>,
-    /// Why the time until a loss is not known, for each one with lag.
-    unknown: Vec<Why>,
+    /// For each reader with lag whose time until a loss is not known, the reason.
+    unknown_losses: Vec<Why>,
 }
 
 impl Statuses {
+    /// Keeps a status if the user has named its reader or a loss is near, and counts it if the time until its loss is unknown.
     fn add(&mut self, status: ReaderStatus, is_named: bool) {
-        self.unknown.extend(status.unknown_loss().filter(|_| status.lag.amount() > Some(0)));
-        self.shown.extend((is_named || status.near_loss_ms().is_some()).then_some(status));
+        let has_lag = status.lag.amount().is_some_and(|lag| lag > 0);
+        if has_lag && let Some(why) = status.unknown_loss() {
+            self.unknown_losses.push(why);
+        }
+        if is_named || status.near_loss_ms().is_some() {
+            self.shown.push(status);
+        }
     }
 }
 
 /// All that a check has found.
 pub struct Examination {
-    /// One for each Kafka cluster, and one for all other systems.
+    /// There is one part for each Kafka cluster, and one for all other systems.
     pub parts: Vec<Examined>,
-    /// Whether addresses have named them.
+    /// Whether the readers were selected by addresses.
     pub has_addresses: bool,
     /// The number of findings that were left out.
     pub ignored: usize,
 }
 
-/// Checks groups and addresses.
+/// Checks the groups or addresses that the query selects, and leaves out the findings that it ignores.
 pub fn examine(session: &Session, query: &Query) -> Result<Examination, Error> {
     let pipeline = query.selection.pipeline(session)?;
     let mut parts = match &pipeline {
         Some(pipeline) => pipeline::examine_pipeline(query, pipeline)?,
         None => vec![examine_cluster(session, query)?],
     };
-    let mut ignored = 0;
+
+    let mut ignored_count = 0;
     for part in &mut parts {
         let is_kafka = part.poll.is_none();
-        let is_ignored =
-            |finding: &mut Finding| query.ignored.iter().any(|ignored| ignored.covers(finding, is_kafka));
-        ignored += part.found.extract_if(.., is_ignored).count();
+        let count_before = part.found.len();
+        part.found.retain(|finding| !query.ignored.iter().any(|ignored| ignored.covers(finding, is_kafka)));
+        ignored_count += count_before - part.found.len();
     }
-    Ok(Examination { parts, has_addresses: pipeline.is_some(), ignored })
+    Ok(Examination { parts, has_addresses: pipeline.is_some(), ignored: ignored_count })
 }
 
 /// Checks groups of the session's cluster.
@@ -178,37 +187,39 @@ pub fn examine_cluster(session: &Session, query: &Query) -> Result<Examined, Err
 }
 
 impl Examination {
-    /// The highest severity. A broker that does not answer has an exit code of its own, so it does not count.
+    /// Returns the highest severity of the findings. Those about milepost's own view do not count, because a broker that does not
+    /// answer has an exit code of its own.
     pub fn worst(&self) -> Option<Severity> {
         let found = self.parts.iter().flat_map(|part| &part.found);
         found.filter(|finding| !visibility::includes(finding.rule)).map(|finding| finding.severity).max()
     }
 
-    /// Says for how many readers the time until a loss is unknown, for another reason than their rates.
+    /// Returns a sentence about the readers whose time until a loss is unknown because a record or a limit could not be read.
     pub fn unknown_losses(&self) -> Option<String> {
-        let mut all = self
+        let reasons: Vec<&Why> = self
             .parts
             .iter()
-            .flat_map(|part| &part.statuses.unknown)
-            .filter(|why| matches!(why, Why::NoRecord | Why::NoLimits));
-        let why = all.next()?.texts().1;
+            .flat_map(|part| &part.statuses.unknown_losses)
+            .filter(|why| matches!(why, Why::NoRecord | Why::NoLimits))
+            .collect();
+        let (_, first_reason) = reasons.first()?.texts();
         Some(format!(
-            "the time until a loss is unknown for {} with lag: {why}",
-            counted(1 + all.count(), "reader")
+            "the time until a loss is unknown for {} with lag: {first_reason}",
+            counted(reasons.len(), "reader")
         ))
     }
 
-    /// The readers of which it is too early to tell, the one that has stood longest first.
+    /// Returns the readers of which it is too early to tell whether they are stuck. The one that has stood longest is first.
     pub fn undecided(&self) -> Vec<&Undecided> {
-        let mut all: Vec<&Undecided> = self.parts.iter().flat_map(|part| &part.undecided).collect();
-        all.sort_by_key(|undecided| std::cmp::Reverse(undecided.stood_ms));
-        all
+        let mut readers: Vec<&Undecided> = self.parts.iter().flat_map(|part| &part.undecided).collect();
+        readers.sort_by_key(|undecided| std::cmp::Reverse(undecided.stood_ms));
+        readers
     }
 
-    /// One sentence about all of them.
+    /// Returns one sentence about all undecided readers, with the value of `--for` that would settle the first.
     pub fn undecided_sentence(&self) -> Option<String> {
-        let all = self.undecided();
-        let (first, others) = all.split_first()?;
+        let readers = self.undecided();
+        let (first, others) = readers.split_first()?;
         let mut sentence = format!(
             "cannot tell yet whether {} is stuck: {} has stood still for {} while records wait; --for {} watches it until it counts as stuck",
             shown_name(&first.reader),
@@ -223,37 +234,36 @@ impl Examination {
         Some(sentence)
     }
 
-    /// What could not be checked.
+    /// Returns what could not be checked, in all parts.
     pub fn unseen(&self) -> Vec<Reason> {
         self.parts.iter().flat_map(|part| part.unseen.clone()).collect()
     }
 
-    /// All findings, as a document.
+    /// Returns the JSON document of `doctor`, with all findings.
     pub fn document(&self) -> documents::Doctor {
         let findings = self.findings(<[Finding]>::to_vec);
         let mut document =
             documents::Doctor::new(self.worst().map(Into::into), findings, self.ignored, &self.unseen());
-        let statuses = self.parts.iter().flat_map(|part| &part.statuses.shown);
-        document.unknown_losses = self.parts.iter().map(|part| part.statuses.unknown.len()).sum();
+        document.unknown_losses = self.parts.iter().map(|part| part.statuses.unknown_losses.len()).sum();
         document.undecided = self.undecided().into_iter().map(documents::Undecided::from).collect();
-        document
-            .readers
-            .extend(statuses.map(|one| documents::Reader { group: one.name.clone(), status: one.into() }));
+        for status in self.parts.iter().flat_map(|part| &part.statuses.shown) {
+            document.readers.push(documents::Reader { group: status.name.clone(), status: status.into() });
+        }
         document
     }
 
-    /// What `choose` makes of the findings of each part, the most severe first.
+    /// Returns findings with their command lines, the most severe first. `choose` gets the findings of each part, and returns those to show.
     pub fn findings(&self, choose: impl Fn(&[Finding]) -> Vec<Finding>) -> Vec<documents::Finding> {
-        let mut all: Vec<_> = self
-            .parts
-            .iter()
-            .flat_map(|part| choose(&part.found).into_iter().map(move |found| (part, found)))
-            .collect();
-        all.sort_by_key(|(_, found)| std::cmp::Reverse(found.severity));
-        let described = all.into_iter().map(|(part, found)| {
-            let read = found.read.as_ref().map(|read| part.flags.command(read));
-            documents::Finding::new(&found, part.flags.fix(&found.fix), read)
+        let mut chosen: Vec<(Finding, &FixFlags)> = Vec::new();
+        for part in &self.parts {
+            chosen.extend(choose(&part.found).into_iter().map(|finding| (finding, &part.flags)));
+        }
+        chosen.sort_by_key(|(finding, _)| std::cmp::Reverse(finding.severity));
+
+        let with_commands = chosen.into_iter().map(|(finding, flags)| {
+            let read_command = finding.read.as_ref().map(|read| flags.command(read));
+            documents::Finding::new(&finding, flags.fix(&finding.fix), read_command)
         });
-        described.collect()
+        with_commands.collect()
     }
 }

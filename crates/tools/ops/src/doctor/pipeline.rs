@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use milepost_doctor::Finding;
 use milepost_kafka_admin::{Cause, Reason};
@@ -13,146 +13,201 @@ use super::kafka::{Scope, examine_cluster};
 use super::watch::{LOOK_INTERVAL, SECOND_LOOK};
 use super::{Examined, FixFlags, Judge, Query, Statuses, Undecided};
 use crate::addresses::is_kafka;
+use crate::assess::Assessment;
 use crate::monitor::{Memory, Monitor, Owner, ReaderStatus};
 use crate::pipeline::{Pipeline, Poll, Poller};
 use crate::recorded::readers;
-use crate::{Error, clock};
+use crate::{Error, Session, clock};
 
 /// The rule whose notice becomes a warning if a second look shows more errors.
 const SUBSCRIPTION_FAILING: &str = "subscription-failing";
 
-/// Kafka clusters get all of Kafka's rules, and the other systems their own. All are checked at the same time.
+/// Checks each Kafka cluster of a pipeline with all of Kafka's rules, and the other systems with their own. All checks run at the same time.
 pub(super) fn examine_pipeline(query: &Query, pipeline: &Pipeline) -> Result<Vec<Examined>, Error> {
     let mut clusters: BTreeMap<String, Vec<&Address>> = BTreeMap::new();
     for address in pipeline.addresses.iter().filter(|address| is_kafka(address)) {
         clusters.entry(address.server()).or_default().push(address);
     }
-    let of_cluster = |addresses: &[&Address]| {
-        let groups: Option<Vec<String>> =
-            addresses.iter().map(|address| address.path.first().cloned()).collect();
-        let (session, groups) = (pipeline.kafka_session(addresses[0]), groups.unwrap_or_default());
-        match examine_cluster(&Scope { query, session: &session, groups: &groups }) {
-            Err(failure @ (Error::Unreachable(_) | Error::Failed(_))) => {
-                let mut examined = Examined::default();
-                examined.fail(failure.into_problem().about(addresses[0]));
-                Ok(examined)
-            }
-            examined => examined,
-        }
-    };
+    let has_other_systems = !pipeline.addresses.iter().all(is_kafka);
+
     std::thread::scope(|scope| {
-        let threads: Vec<_> =
-            clusters.values().map(|addresses| scope.spawn(|| of_cluster(addresses))).collect();
-        let others = (!pipeline.addresses.iter().all(is_kafka)).then(|| examine_readers(query, pipeline));
-        let failed = |_| Err(Error::Failed("a thread has failed".to_owned()));
-        threads.into_iter().map(|thread| thread.join().unwrap_or_else(failed)).chain(others).collect()
+        let threads: Vec<_> = clusters
+            .values()
+            .map(|addresses| scope.spawn(|| examine_kafka_addresses(query, pipeline, addresses)))
+            .collect();
+        let other_systems = has_other_systems.then(|| examine_readers(query, pipeline));
+
+        let mut parts = Vec::new();
+        for thread in threads {
+            let Ok(examined) = thread.join() else {
+                return Err(Error::Failed("a thread has failed".to_owned()));
+            };
+            parts.push(examined?);
+        }
+        if let Some(examined) = other_systems {
+            parts.push(examined?);
+        }
+        Ok(parts)
     })
 }
 
-impl Examined {
-    fn miss(&mut self, problem: Problem) {
-        let cause = if problem.cause == milepost_positions::Cause::Unreachable {
-            Cause::Unreachable
-        } else {
-            Cause::Other
-        };
-        self.unseen.push(Reason { message: problem.message, cause });
-    }
+/// Checks the groups that these addresses name in one Kafka cluster.
+fn examine_kafka_addresses(
+    query: &Query,
+    pipeline: &Pipeline,
+    addresses: &[&Address],
+) -> Result<Examined, Error> {
+    // An address without a group names the whole cluster, for which the scope has an empty list.
+    let named_groups: Option<Vec<String>> =
+        addresses.iter().map(|address| address.path.first().cloned()).collect();
+    let groups = named_groups.unwrap_or_default();
+    let session = pipeline.kafka_session(addresses[0]);
 
-    /// Kafka's clusters have a check of their own.
-    fn note_problems(&mut self, poll: &Poll) {
-        for (address, problem) in poll.failed.iter().filter(|(address, _)| !is_kafka(address)) {
-            self.fail(problem.clone().about(address));
+    match examine_cluster(&Scope { query, session: &session, groups: &groups }) {
+        // One cluster that fails must not hide the findings of the others.
+        Err(failure @ (Error::Unreachable(_) | Error::Failed(_))) => {
+            let mut examined = Examined::default();
+            examined.note_failed_address(failure.into_problem().about(addresses[0]));
+            Ok(examined)
         }
-        for listing in poll.listings.iter().filter(|listing| !is_kafka(&listing.address)) {
-            listing
-                .missing
-                .iter()
-                .chain(&listing.unseen)
-                .for_each(|problem| self.miss(problem.clone().about(&listing.address)));
-        }
-    }
-
-    /// Nothing is known about an address. Unless it is only unreachable, that is an error of the command.
-    fn fail(&mut self, problem: Problem) {
-        self.miss(problem);
-        self.missed = self.missed.take().or(self
-            .unseen
-            .last()
-            .filter(|reason| reason.cause != Cause::Unreachable)
-            .cloned());
+        examined => examined,
     }
 }
 
-/// Checks all readers but Kafka's groups. It reads those too, for the rules that compare.
+fn to_reason(problem: Problem) -> Reason {
+    let is_unreachable = problem.cause == milepost_positions::Cause::Unreachable;
+    let cause = if is_unreachable { Cause::Unreachable } else { Cause::Other };
+    Reason { message: problem.message, cause }
+}
+
+impl Examined {
+    /// Notes something that could not be checked.
+    fn note_unseen(&mut self, problem: Problem) {
+        self.unseen.push(to_reason(problem));
+    }
+
+    /// Notes what a poll could not read. It leaves out Kafka's clusters, because those have a check of their own.
+    fn note_problems(&mut self, poll: &Poll) {
+        for (address, problem) in poll.failed.iter().filter(|(address, _)| !is_kafka(address)) {
+            self.note_failed_address(problem.clone().about(address));
+        }
+        for listing in poll.listings.iter().filter(|listing| !is_kafka(&listing.address)) {
+            for problem in listing.missing.iter().chain(&listing.unseen) {
+                self.note_unseen(problem.clone().about(&listing.address));
+            }
+        }
+    }
+
+    /// Notes an address of which nothing is known. Unless its server is only unreachable, the first such problem is the command's error.
+    fn note_failed_address(&mut self, problem: Problem) {
+        let reason = to_reason(problem);
+        if self.missed.is_none() && reason.cause != Cause::Unreachable {
+            self.missed = Some(reason.clone());
+        }
+        self.unseen.push(reason);
+    }
+
+    /// Adds the losses that a recorder has seen at an address, except for those that the present findings show already.
+    fn add_recorded_losses(&mut self, session: &Session, address: &Address, rule_findings: &[Finding]) {
+        let losses = match readers::losses(session, address) {
+            Ok(losses) => losses,
+            Err(failure) => {
+                self.note_unseen(failure.into_problem().about(format!("the history of {address}")));
+                return;
+            }
+        };
+        if losses.is_damaged {
+            self.note_unseen(Problem::other(format!(
+                "the history of {address} is damaged, and may lack a loss"
+            )));
+        }
+
+        let mut past_losses = losses.found;
+        past_losses.retain(|loss| {
+            let mut present = rule_findings.iter().chain(&self.found);
+            !present
+                .any(|finding| finding.rule == loss.recorded_rule && finding.subject == loss.finding.subject)
+        });
+        self.found.extend(past_losses.into_iter().map(|loss| loss.finding));
+    }
+
+    /// Lists the readers of a poll that pass the query's filter, and removes all that was found about the others.
+    fn keep_selected_readers(&mut self, query: &Query, poll: &Poll) {
+        let mut hidden: BTreeSet<String> = BTreeSet::new();
+        for (_, reader) in poll.readers() {
+            if !query.selection.filter.takes_reader(reader) {
+                hidden.insert(reader.address.to_string());
+            } else if !is_kafka(&reader.address) {
+                self.readers.push(reader.address.clone());
+            }
+        }
+        self.checked = self.readers.len();
+
+        self.found
+            .retain(|finding| finding.subject.group.as_ref().is_none_or(|reader| !hidden.contains(reader)));
+        self.undecided.retain(|undecided| !hidden.contains(&undecided.reader));
+    }
+
+    fn remove_repeated_findings(&mut self) {
+        let mut seen = BTreeSet::new();
+        self.found.retain(|finding| {
+            seen.insert((finding.rule, finding.subject.group.clone(), finding.message.clone()))
+        });
+    }
+}
+
+/// The polls to which the rules are applied.
+struct Polls {
+    /// An earlier poll, for the rules that compare two.
+    earlier: Option<Arc<Poll>>,
+    last: Arc<Poll>,
+}
+
+/// Checks all readers of a pipeline except Kafka's groups. It reads those groups too, for the rules that compare readers.
 pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, Error> {
     let mut poller = Poller::new(pipeline)?;
     let mut examined = Examined { flags: FixFlags::of_addresses(pipeline), ..Examined::default() };
-    let (earlier, poll) = match &query.judge {
+    let Polls { earlier, last: poll } = match &query.judge {
         Judge::Check => watch(query, pipeline, &mut poller, &mut examined)?,
-        Judge::Monitor { earlier, .. } => (earlier.clone(), Arc::new(poller.poll(Effort::Thorough)?)),
+        Judge::Monitor { earlier, .. } => {
+            Polls { earlier: earlier.clone(), last: Arc::new(poller.poll(Effort::Thorough)?) }
+        }
     };
-    let found =
-        poll.findings(earlier.as_deref()).into_iter().filter(|(listing, ..)| !is_kafka(&listing.address));
-    let mut of_rules: Vec<Finding> = found.map(|(.., finding)| finding).collect();
+
+    let mut rule_findings: Vec<Finding> = poll
+        .findings(earlier.as_deref())
+        .into_iter()
+        .filter(|(listing, ..)| !is_kafka(&listing.address))
+        .map(|(.., finding)| finding)
+        .collect();
     if query.between.is_none() {
-        // Nobody has chosen the time between these looks, and most healthy readers stand still for some seconds.
-        of_rules.retain(|finding| finding.rule != UNMOVED_BETWEEN_LOOKS.info.id);
+        // Nobody has chosen the time between these polls, and most healthy readers stand still for some seconds.
+        rule_findings.retain(|finding| finding.rule != UNMOVED_BETWEEN_LOOKS.info.id);
     }
-    // A monitor reports that rule, and adds up a loss that goes on.
-    examined.found.extend(of_rules.iter().filter(|finding| finding.rule != BELOW_LOG_START.info.id).cloned());
+    // The assessment reports a position below the start of its log, and adds up a loss that goes on.
+    examined
+        .found
+        .extend(rule_findings.iter().filter(|finding| finding.rule != BELOW_LOG_START.info.id).cloned());
 
     for address in pipeline.addresses.iter().filter(|address| !is_kafka(address)) {
-        match readers::losses(&pipeline.session, address) {
-            Ok(losses) => {
-                if losses.is_damaged {
-                    examined.miss(Problem::other(format!(
-                        "the history of {address} is damaged, and may lack a loss"
-                    )));
-                }
-                let is_shown = |(rule, past): &(String, Finding)| {
-                    of_rules
-                        .iter()
-                        .chain(&examined.found)
-                        .any(|now| now.rule == rule && now.subject == past.subject)
-                };
-                let losses: Vec<Finding> = losses
-                    .found
-                    .into_iter()
-                    .filter(|loss| !is_shown(loss))
-                    .map(|(_, finding)| finding)
-                    .collect();
-                examined.found.extend(losses);
-            }
-            Err(failure) => examined.miss(failure.into_problem().about(format!("the history of {address}"))),
-        }
+        examined.add_recorded_losses(&pipeline.session, address, &rule_findings);
     }
-    let (taken, hidden): (Vec<_>, Vec<_>) = poll
-        .readers()
-        .map(|(_, reader)| reader)
-        .partition(|reader| query.selection.filter.takes_reader(reader));
-    let hidden: BTreeSet<String> = hidden.iter().map(|reader| reader.address.to_string()).collect();
-    examined.readers = taken.iter().map(|one| one.address.clone()).filter(|one| !is_kafka(one)).collect();
-    examined.checked = examined.readers.len();
-    let mut seen = BTreeSet::new();
-    examined.found.retain(|one| {
-        one.subject.group.as_ref().is_none_or(|reader| !hidden.contains(reader))
-            && seen.insert((one.rule, one.subject.group.clone(), one.message.clone()))
-    });
-    examined.undecided.retain(|undecided| !hidden.contains(&undecided.reader));
+
+    examined.keep_selected_readers(query, &poll);
+    examined.remove_repeated_findings();
     examined.note_problems(&poll);
     examined.poll = Some(poll);
     Ok(examined)
 }
 
-/// Looks at the readers until each finding is confirmed, or for as long as the query says. Returns the first look if there was a later
-/// one, and the last.
+/// Polls the readers until each finding has had its second look, or for as long as the query says.
+/// Adds what the assessment has found to `examined`.
 fn watch(
     query: &Query,
     pipeline: &Pipeline,
     poller: &mut Poller,
     examined: &mut Examined,
-) -> Result<(Option<Arc<Poll>>, Arc<Poll>), Error> {
+) -> Result<Polls, Error> {
     let session = &pipeline.session;
     let memory = Memory::load(session, Owner::AllAddresses, session.lag_limits()?);
     let mut monitor = Monitor::default().assessing(memory);
@@ -167,12 +222,15 @@ fn watch(
     let mut last = Arc::clone(&first);
     let mut last_look = begun;
     loop {
-        let is_open = has_open_question(&monitor, &last);
-        let until =
-            begun + query.between.unwrap_or_default().max(if is_open { SECOND_LOOK } else { Duration::ZERO });
+        let mut watch_for = query.between.unwrap_or_default();
+        if has_open_question(&monitor, &last) {
+            watch_for = watch_for.max(SECOND_LOOK);
+        }
+        let until = begun + watch_for;
         if last_look >= until {
             break;
         }
+
         clock::pause_until(until.min(Instant::now() + LOOK_INTERVAL), &session.stop);
         last_look = Instant::now();
         last = Arc::new(poller.poll(Effort::Thorough)?);
@@ -181,29 +239,31 @@ fn watch(
 
     examined.found.extend(monitor.findings().cloned());
     examined.statuses = shown_statuses(query, pipeline, &last, statuses);
-    for name in last.readers().map(|(_, reader)| reader.address.to_string()) {
-        examined
-            .undecided
-            .extend(monitor.memory().last(&name).and_then(|assessment| Undecided::new(&name, assessment)));
+    for (_, reader) in last.readers() {
+        let name = reader.address.to_string();
+        if let Some(assessment) = monitor.memory().last(&name) {
+            examined.undecided.extend(Undecided::new(&name, assessment));
+        }
     }
-    Ok((if last_look > begun { Some(first) } else { None }, last))
+
+    let has_polled_again = last_look > begun;
+    Ok(Polls { earlier: if has_polled_again { Some(first) } else { None }, last })
 }
 
-/// Whether another look may turn what this one has shown into a finding.
+/// Whether another poll may turn what this one has shown into a finding.
 fn has_open_question(monitor: &Monitor, poll: &Poll) -> bool {
-    let is_open = |name: String| {
-        monitor.memory().last(&name).is_some_and(|last| last.needs_second_look || last.undecided.is_some())
-    };
     let may_fail_again = poll.findings(None).iter().any(|(.., finding)| finding.rule == SUBSCRIPTION_FAILING);
-    may_fail_again || poll.readers().map(|(_, reader)| reader.address.to_string()).any(is_open)
+    let is_open =
+        |address: &Address| monitor.memory().last(&address.to_string()).is_some_and(Assessment::is_open);
+    may_fail_again || poll.readers().any(|(_, reader)| is_open(&reader.address))
 }
 
-/// The statuses of the readers that were named or are near a loss.
+/// Keeps the statuses of the readers that were named or are near a loss. `all` must be in the order of the poll's readers.
 fn shown_statuses(query: &Query, pipeline: &Pipeline, poll: &Poll, all: Vec<ReaderStatus>) -> Statuses {
     let mut statuses = Statuses::default();
     for ((_, reader), status) in poll.readers().zip(all) {
         if !is_kafka(&reader.address) && query.selection.filter.takes_reader(reader) {
-            let is_named = pipeline.addresses.iter().any(|one| one.is_same(&reader.address));
+            let is_named = pipeline.addresses.iter().any(|address| address.is_same(&reader.address));
             statuses.add(ReaderStatus { name: reader.address.to_string(), ..status }, is_named);
         }
     }

@@ -1,7 +1,7 @@
 //! Finds the groups that may be stuck or stopped, and collects what is recorded about their past.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use milepost_client::offsets::{self, Moment};
@@ -18,40 +18,52 @@ use crate::{Error, Session};
 
 /// A partition that has moved within this time is not stuck.
 const MOVED_RECENTLY_MS: i64 = 30_000;
-/// The most groups that get a closer look, and the most of those whose samples are read from the history.
+/// The most groups that get a closer look.
 pub(super) const SUSPECTS_MAX: usize = 2_000;
+/// The most groups whose samples are read from the history.
 const SAMPLED_MAX: usize = 200;
 /// The most partitions of one group whose past is replayed.
 const LANES_MAX: usize = 32;
-/// The most logs whose past ends are looked up, and the time for that.
+/// The most logs whose past ends are looked up.
 const LOOKED_UP_MAX: usize = 2_000;
 const LOOKUPS_TIMEOUT: Duration = Duration::from_secs(3);
-/// Those lookups go back minute by minute, and then by this part of their age.
+/// The lookups of past ends go back in time by at least this step.
 const LOOKUP_STEP_MIN_MS: i64 = 60_000;
+/// Further back, each step is this part of the distance from the present.
 const LOOKUP_STEP_PART: i64 = 8;
 
-/// By log: times, each with the end of the log.
+/// For each log, samples of its end, each as a time and an offset.
 type Ends = BTreeMap<TopicPartition, Vec<(i64, u64)>>;
 
-fn committed(partition: &PartitionFacts) -> Option<Offset> {
+/// The time in which a group's positions in a log are recorded, but the ends of that log are not.
+struct UnsampledTime {
+    from_ms: i64,
+    until_ms: i64,
+    present_end: u64,
+}
+
+fn committed_offset(partition: &PartitionFacts) -> Option<Offset> {
     if let Position::Committed { offset, .. } = partition.position { Some(offset) } else { None }
 }
 
-fn end(partition: &PartitionFacts) -> Option<Offset> {
+fn end_offset(partition: &PartitionFacts) -> Option<Offset> {
     if let Log::Ends { end, .. } = partition.log { Some(end) } else { None }
 }
 
 pub(super) fn has_lag(partition: &PartitionFacts) -> bool {
-    committed(partition).zip(end(partition)).is_some_and(|(offset, end)| offset < end)
+    match (committed_offset(partition), end_offset(partition)) {
+        (Some(offset), Some(end)) => offset < end,
+        _ => false,
+    }
 }
 
-fn is_running(group: &GroupFacts) -> bool {
+pub(super) fn is_running(group: &GroupFacts) -> bool {
     group.members.is_some_and(|members| members > 0)
 }
 
-/// The groups with a partition that has lag and has not just moved. The running ones come first, and then those that ran last.
+/// Returns the groups with a partition that has lag and has not just moved. The running ones come first, and then those that ran last.
 pub(super) fn find(facts: &Facts, now: Timestamp) -> Vec<&GroupFacts> {
-    let stands = |partition: &PartitionFacts| {
+    let stands_still = |partition: &PartitionFacts| {
         let has_just_moved =
             partition.commits.is_some_and(|commits| now.0 - commits.reached.0 < MOVED_RECENTLY_MS);
         has_lag(partition) && !has_just_moved
@@ -61,20 +73,22 @@ pub(super) fn find(facts: &Facts, now: Timestamp) -> Vec<&GroupFacts> {
     };
 
     let mut suspects: Vec<&GroupFacts> =
-        facts.groups.iter().filter(|group| group.partitions.iter().any(stands)).collect();
+        facts.groups.iter().filter(|group| group.partitions.iter().any(stands_still)).collect();
     suspects.sort_by_cached_key(|group| Reverse((is_running(group), last_commit(group))));
     suspects
 }
 
 /// What a check has read already.
 pub(super) struct Sources<'a> {
+    /// The commits and members that `__consumer_offsets` still has.
     pub(super) ledger: &'a Ledger,
     /// When the ledger was complete.
-    pub(super) read: Timestamp,
+    pub(super) read_at: Timestamp,
+    /// Whether a server or a recorder keeps a history.
     pub(super) has_history: bool,
 }
 
-/// The past of each of these groups of which anything is recorded.
+/// Returns the past of each of these groups of which any position is recorded.
 pub(super) fn pasts(
     session: &Session,
     cluster: &mut Cluster,
@@ -85,33 +99,39 @@ pub(super) fn pasts(
         return Ok(BTreeMap::new());
     }
     let history = if sources.has_history {
-        samples(session, cluster, groups, sources.read)?
+        load_samples(session, cluster, groups, sources.read_at)?
     } else {
         History::default()
     };
     let mut pasts: BTreeMap<String, Past> =
-        groups.iter().map(|group| (group.group.clone(), past(group, &history, sources))).collect();
+        groups.iter().map(|group| (group.group.clone(), group_past(group, &history, sources))).collect();
     pasts.retain(|_, past| !past.lanes.is_empty());
 
-    // The history knows when records arrived. Timestamps only say when they were made, so they fill in the time before it.
-    let looked_up = look_up_ends(cluster, &pasts, sources.read)?;
+    let looked_up = look_up_ends(cluster, &pasts, sources.read_at)?;
     for lane in pasts.values_mut().flat_map(|past| &mut past.lanes) {
-        let first_sample_ms = lane.ends.first().map_or(i64::MAX, |(time_ms, _)| *time_ms);
-        let ends =
-            looked_up.get(&TopicPartition::new(lane.topic.as_str(), lane.partition)).into_iter().flatten();
-        lane.ends.extend(ends.filter(|(time_ms, _)| *time_ms < first_sample_ms));
-        lane.ends.sort_unstable();
-
-        let mut later_end = u64::MAX;
-        for (_, end) in lane.ends.iter_mut().rev() {
-            later_end = later_end.min(*end);
-            *end = later_end;
-        }
+        let log = TopicPartition::new(lane.topic.as_str(), lane.partition);
+        add_earlier_ends(lane, looked_up.get(&log).map_or(&[], Vec::as_slice));
     }
     Ok(pasts)
 }
 
-fn samples(
+/// Adds to a lane the looked-up ends from before its first sample, and makes sure that its ends never fall.
+fn add_earlier_ends(lane: &mut LanePast, looked_up: &[(i64, u64)]) {
+    // The samples show when records arrived. Lookups go by timestamps, which only say when records were made, so the samples win.
+    let first_sample_ms = lane.ends.first().map_or(i64::MAX, |(time_ms, _)| *time_ms);
+    lane.ends.extend(looked_up.iter().filter(|(time_ms, _)| *time_ms < first_sample_ms));
+    lane.ends.sort_unstable();
+
+    // The replay searches the ends by offset too, so no end may be greater than a later one.
+    let mut later_end = u64::MAX;
+    for (_, end) in lane.ends.iter_mut().rev() {
+        later_end = later_end.min(*end);
+        *end = later_end;
+    }
+}
+
+/// Reads from the history the fine samples of the first groups, and of the logs that they read.
+fn load_samples(
     session: &Session,
     cluster: &mut Cluster,
     groups: &[&GroupFacts],
@@ -131,127 +151,144 @@ fn samples(
     Ok(recorded::load(session, cluster, &wanted)?.history)
 }
 
-fn past(group: &GroupFacts, history: &History, sources: &Sources<'_>) -> Past {
+/// Puts together the past of one group, from its samples in the history and its records in `__consumer_offsets`.
+fn group_past(group: &GroupFacts, history: &History, sources: &Sources<'_>) -> Past {
     let is_in_ledger = group.partitions.iter().any(|partition| partition.commits.is_some());
-    let trace = sources.ledger.trace(&group.group).filter(|_| is_in_ledger);
+    let trace = if is_in_ledger { sources.ledger.trace(&group.group) } else { None };
 
-    // The partitions that have stood longest show the stall, and the others show the rhythm.
+    let mut past = Past::default();
+    for partition in partitions_to_replay(group) {
+        let lane = lane_past(&group.group, partition, trace, history, sources.read_at);
+        if !lane.positions.is_empty() {
+            past.lanes.push(lane);
+        }
+    }
+    let Some(trace) = trace else { return past };
+
+    past.until_ms = Some(sources.read_at.0);
+    // A group that only stores offsets never has members, so their absence does not show that it was stopped.
+    if group.kind != Some(GroupKind::OffsetsOnly) {
+        for (time, member_ids) in trace.memberships.iter().filter(|(time, _)| *time <= sources.read_at) {
+            past.memberships
+                .push(Membership { time_ms: time.0, member_ids: member_ids.iter().cloned().collect() });
+        }
+    }
+    past
+}
+
+/// Chooses at most [`LANES_MAX`] of a group's partitions with an offset, and returns them in the order of their topics.
+fn partitions_to_replay(group: &GroupFacts) -> Vec<&PartitionFacts> {
     let mut partitions: Vec<&PartitionFacts> =
-        group.partitions.iter().filter(|partition| committed(partition).is_some()).collect();
+        group.partitions.iter().filter(|partition| committed_offset(partition).is_some()).collect();
+
+    // The partitions that have stood longest with lag come first, and show the stall. Those at the other end show the rhythm.
     partitions
         .sort_by_key(|partition| (!has_lag(partition), partition.commits.map(|commits| commits.reached)));
     if partitions.len() > LANES_MAX {
         let left_out = LANES_MAX * 3 / 4..partitions.len() - LANES_MAX / 4;
         partitions.drain(left_out);
     }
+
     partitions.sort_by_key(|partition| (&partition.topic, partition.partition));
-
-    let lanes = partitions
-        .into_iter()
-        .map(|partition| lane_past(&group.group, partition, trace, history, sources.read));
-    let mut past =
-        Past { lanes: lanes.filter(|lane| !lane.positions.is_empty()).collect(), ..Past::default() };
-    let Some(trace) = trace else { return past };
-
-    past.until_ms = Some(sources.read.0);
-    if group.kind != Some(GroupKind::OffsetsOnly) {
-        let memberships = trace.memberships.iter().filter(|(time, _)| *time <= sources.read);
-        let membership = |(time, ids): &(Timestamp, BTreeSet<_>)| Membership {
-            time_ms: time.0,
-            member_ids: ids.iter().cloned().collect(),
-        };
-        past.memberships = memberships.map(membership).collect();
-    }
-    past
+    partitions
 }
 
+/// Returns the recorded positions of a group in one partition, and the recorded ends of that log, up to `read_at`.
 fn lane_past(
     group: &str,
     partition: &PartitionFacts,
     trace: Option<&Trace>,
     history: &History,
-    read: Timestamp,
+    read_at: Timestamp,
 ) -> LanePast {
     let position = |time: Timestamp, offset: Offset, is_next_commit| {
         Some(PastPosition { time_ms: time.0, offset: u64::try_from(offset.0).ok()?, is_next_commit })
     };
-    let moves = trace.and_then(|trace| {
-        trace.moves.get(&TopicPartition::new(partition.topic.as_str(), partition.partition))
-    });
-    let moves = moves.map_or(&[][..], Vec::as_slice);
-    let first_move = moves.first().map_or(read, |first| first.time);
-
+    let log = TopicPartition::new(partition.topic.as_str(), partition.partition);
     let place = Place::new(partition.topic.as_str(), partition.partition);
-    let points = history
+    let commits = trace.and_then(|trace| trace.moves.get(&log)).map_or(&[][..], Vec::as_slice);
+    let samples = history
         .points_of(group)
         .find(|(sampled, _)| **sampled == place)
-        .map_or(&[][..], |(_, points)| points);
-    let sampled = points.iter().filter(|point| point.time < first_move);
-    let sampled = sampled.filter_map(|point| position(point.time, point.position.as_ref()?.offset, false));
-    let traced = moves
-        .iter()
-        .filter(|moved| moved.time <= read)
-        .filter_map(|moved| position(moved.time, moved.offset, moved.follows_last));
+        .map_or(&[][..], |(_, samples)| samples);
 
-    let sampled_ends = history
-        .log_points(&place)
-        .iter()
-        .filter(|point| point.time < read)
-        .map(|point| (point.time, point.ends.end));
-    let ends = sampled_ends.chain(end(partition).map(|end| (read, end)));
-    LanePast {
-        topic: partition.topic.clone(),
-        partition: partition.partition,
-        positions: sampled.chain(traced).collect(),
-        ends: ends.map(|(time, end)| (time.0, end.0.unsigned_abs())).collect(),
+    // The commits in `__consumer_offsets` are exact, so the samples only fill in the time before the first of them.
+    let first_commit_time = commits.first().map_or(read_at, |commit| commit.time);
+    let mut positions = Vec::new();
+    for sample in samples.iter().filter(|sample| sample.time < first_commit_time) {
+        if let Some(sampled) = &sample.position {
+            positions.extend(position(sample.time, sampled.offset, false));
+        }
     }
+    for commit in commits.iter().filter(|commit| commit.time <= read_at) {
+        positions.extend(position(commit.time, commit.offset, commit.follows_last));
+    }
+
+    let mut ends = Vec::new();
+    for sample in history.log_points(&place).iter().filter(|sample| sample.time < read_at) {
+        ends.push((sample.time.0, sample.ends.end.0.unsigned_abs()));
+    }
+    if let Some(present_end) = end_offset(partition) {
+        ends.push((read_at.0, present_end.0.unsigned_abs()));
+    }
+
+    LanePast { topic: partition.topic.clone(), partition: partition.partition, positions, ends }
 }
 
-/// Asks the brokers where the logs ended at earlier times. That needs no right to read records.
+/// Returns, for each log, the time from the first recorded position of any group until the first sample of the log's end.
+fn unsampled_times(pasts: &BTreeMap<String, Past>) -> BTreeMap<TopicPartition, UnsampledTime> {
+    let mut by_log = BTreeMap::new();
+    for lane in pasts.values().flat_map(|past| &past.lanes) {
+        let Some(first_position) = lane.positions.first() else { continue };
+        let (Some(&(until_ms, _)), Some(&(_, present_end))) = (lane.ends.first(), lane.ends.last()) else {
+            continue;
+        };
+        let from_ms = first_position.time_ms;
+
+        if from_ms < until_ms && by_log.len() < LOOKED_UP_MAX {
+            let log = TopicPartition::new(lane.topic.as_str(), lane.partition);
+            let unsampled = by_log.entry(log).or_insert(UnsampledTime { from_ms, until_ms, present_end });
+            unsampled.from_ms = unsampled.from_ms.min(from_ms);
+        }
+    }
+    by_log
+}
+
+/// Asks the brokers where the logs ended at the times for which the pasts have no samples. That needs no permission to read records.
+/// It goes back from the present in growing steps, until all those times are covered or [`LOOKUPS_TIMEOUT`] is over.
 fn look_up_ends(
     cluster: &mut Cluster,
     pasts: &BTreeMap<String, Past>,
     now: Timestamp,
 ) -> Result<Ends, ClientError> {
-    // By log: from when until when its ends are missing, and its present end.
-    let mut missing: BTreeMap<TopicPartition, (i64, i64, u64)> = BTreeMap::new();
-    for lane in pasts.values().flat_map(|past| &past.lanes) {
-        let (Some(first), Some((sampled_ms, _)), Some((_, end))) =
-            (lane.positions.first(), lane.ends.first(), lane.ends.last())
-        else {
-            continue;
-        };
-        if first.time_ms < *sampled_ms && missing.len() < LOOKED_UP_MAX {
-            let log = TopicPartition::new(lane.topic.as_str(), lane.partition);
-            let (from_ms, ..) = missing.entry(log).or_insert((first.time_ms, *sampled_ms, *end));
-            *from_ms = first.time_ms.min(*from_ms);
-        }
-    }
-
+    let mut open = unsampled_times(pasts);
     let begun = Instant::now();
     let mut ends = Ends::new();
     let mut time_ms = now.0;
     while begun.elapsed() < LOOKUPS_TIMEOUT {
-        missing.retain(|_, (from_ms, ..)| *from_ms < time_ms);
-        if missing.is_empty() {
+        open.retain(|_, unsampled| unsampled.from_ms < time_ms);
+        if open.is_empty() {
             break;
         }
         time_ms -= LOOKUP_STEP_MIN_MS.max((now.0 - time_ms) / LOOKUP_STEP_PART);
 
-        let asked =
-            missing.iter().filter(|(_, (_, until_ms, _))| time_ms < *until_ms).map(|(log, _)| log.clone());
-        for (log, answer) in offsets::look_up_all(cluster, asked, Moment::Time(Timestamp(time_ms)))? {
+        let logs =
+            open.iter().filter(|(_, unsampled)| time_ms < unsampled.until_ms).map(|(log, _)| log.clone());
+        for (log, answer) in offsets::look_up_all(cluster, logs, Moment::Time(Timestamp(time_ms)))? {
             // Without an answer, the past of that log is only less exact.
-            let (Ok(found), Some((.., present_end))) = (answer, missing.get(&log)) else { continue };
-            let points = ends.entry(log).or_default();
+            let (Ok(found), Some(unsampled)) = (answer, open.get(&log)) else { continue };
+            let samples = ends.entry(log).or_default();
             let Some(found) = found else {
-                points.push((time_ms, *present_end));
+                // No record has been written since that time.
+                samples.push((time_ms, unsampled.present_end));
                 continue;
             };
+
+            // The first record after that time was the end of the log then. Its timestamp also shows when the end moved on.
             let offset = found.offset.0.unsigned_abs();
-            points.push((time_ms, offset));
+            samples.push((time_ms, offset));
             if let Some(written) = found.timestamp.filter(|written| time_ms < written.0 && *written < now) {
-                points.extend([(written.0 - 1, offset), (written.0, offset + 1)]);
+                samples.extend([(written.0 - 1, offset), (written.0, offset + 1)]);
             }
         }
     }

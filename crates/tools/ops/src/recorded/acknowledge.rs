@@ -14,11 +14,12 @@ use milepost_kafka_admin::{TopicFilter, gather};
 use milepost_model::Timestamp;
 
 use super::{Source, is_server_recording, overwritten, past, removed};
+use crate::log::Operation;
 use crate::log::events::unconfirmed_skips;
 use crate::pipeline::resolve_group;
 use crate::{Error, Session, clock};
 
-/// Something that an acknowledgement ends.
+/// A skip, a lost offset or an overwritten move, whose finding an acknowledgement ends.
 struct Accepted {
     range: AcknowledgedRange,
     time: Timestamp,
@@ -62,7 +63,8 @@ impl Accepted {
     }
 }
 
-/// Ends the open skips, lost offsets and gaps of a group, and moves nothing. Returns a sentence for each.
+/// Ends the findings about the skips, lost offsets, overwritten moves and gaps of a group, and moves nothing.
+/// Returns a sentence for each thing that was acknowledged.
 pub fn acknowledge(
     session: &Session,
     name: &str,
@@ -81,34 +83,44 @@ pub fn acknowledge(
     let removed = removed::find(session, &mut cluster, &found.history, |other| other == group)?;
     session.fail(removed.unseen.into_iter().map(|(_, reason)| reason).collect())?;
     let mut accepted: Vec<Accepted> = removed.by_group.values().flatten().map(Accepted::removed).collect();
-    if let Some(absence) = absence.filter(|_| accepted.is_empty()) {
+    // A group that has lost all its offsets does not exist any more, but that loss can still be acknowledged.
+    if accepted.is_empty()
+        && let Some(absence) = absence
+    {
         return Err(absence.into());
     }
+
     let skips = unconfirmed_skips(session, &found.history, metadata.cluster_id.as_deref())?;
     accepted.extend(skips.iter().map(Accepted::skip));
     let overwritten = overwritten::find(session, &mut cluster, &found.history, |other| other == group)?;
     accepted.extend(overwritten.iter().map(Accepted::overwritten));
-    accepted.retain(|accepted| {
-        topics.is_empty() || topics.iter().any(|topic| topic.takes(&partition(&accepted.range.place)))
-    });
 
-    let newest_gap = found.open_gaps(group, now).map(|gap| gap.until).max().filter(|_| topics.is_empty());
-    let Some(until) = accepted.iter().map(|accepted| accepted.time).max().max(newest_gap) else {
-        return Ok(Vec::new());
-    };
-    let ranges = accepted.iter().map(|accepted| accepted.range.clone()).collect();
+    // A gap may hide a skip in any topic, so only an acknowledgement of all topics covers it.
+    let mut gaps = Vec::new();
+    if topics.is_empty() {
+        gaps.extend(found.open_gaps(group, now));
+    } else {
+        accepted.retain(|accepted| topics.iter().any(|topic| topic.takes(&partition(&accepted.range.place))));
+    }
+
+    let times = accepted.iter().map(|accepted| accepted.time).chain(gaps.iter().map(|gap| gap.until));
+    let Some(until) = times.max() else { return Ok(Vec::new()) };
     let whole = Acknowledgement {
         group: group.as_str().into(),
         time: now,
         until: Some(until),
         user: user.to_owned(),
         reason: reason.to_owned(),
-        ranges,
+        ranges: accepted.iter().map(|accepted| accepted.range.clone()).collect(),
     };
-    let of_gaps = newest_gap.map(|_| Acknowledgement { ranges: Vec::new(), ..whole.clone() });
-    let parts: Vec<_> = in_parts(whole).into_iter().chain(of_gaps).collect();
-    match &found.home {
-        // No right of the cluster guards a folder.
+    let mut parts = in_parts(whole.clone());
+    if !gaps.is_empty() {
+        // An acknowledgement without ranges is the one that covers gaps.
+        parts.push(Acknowledgement { ranges: Vec::new(), ..whole });
+    }
+
+    match &found.acknowledgements_location {
+        // The cluster's permissions do not guard a folder, so anybody who has logged in could acknowledge for any group.
         Some(Location::Folder(_)) if session.identity.login.is_some() => {
             return Err(Error::Usage(
                 "a page with --login stores no acknowledgement in a folder; record into a topic, or use `milepost group acknowledge`"
@@ -118,13 +130,8 @@ pub fn acknowledge(
         Some(location) => location.acknowledge(&mut cluster, offsets_log::cluster_id(&metadata), &parts)?,
         None if found.sources.contains(&Source::Server) => {
             for part in &parts {
-                history::acknowledge(
-                    &mut cluster,
-                    group,
-                    until,
-                    (user, reason),
-                    part.ranges.iter().map(to_wire).collect(),
-                )?;
+                let ranges = part.ranges.iter().map(to_wire).collect();
+                history::acknowledge(&mut cluster, group, until, (user, reason), ranges)?;
             }
         }
         None => {
@@ -133,82 +140,107 @@ pub fn acknowledge(
             ));
         }
     }
-    let gaps = found.open_gaps(group, now).filter(|_| newest_gap.is_some()).map(words::gap);
-    Ok(accepted.into_iter().map(|accepted| accepted.sentence).chain(gaps).collect())
+
+    let mut sentences: Vec<String> = accepted.into_iter().map(|accepted| accepted.sentence).collect();
+    sentences.extend(gaps.into_iter().map(words::gap));
+    Ok(sentences)
 }
 
-fn to_wire(AcknowledgedRange { place, from, to }: &AcknowledgedRange) -> SkippedRange<'_> {
+fn to_wire(range: &AcknowledgedRange) -> SkippedRange<'_> {
     SkippedRange {
-        topic: &place.topic,
-        partition: place.partition.0,
-        first_offset: from.unwrap_or_default().0,
-        end_offset: to.0,
+        topic: &range.place.topic,
+        partition: range.place.partition.0,
+        first_offset: range.from.unwrap_or_default().0,
+        end_offset: range.to.0,
     }
 }
 
+/// Splits an acknowledgement into parts with no more ranges than one may have. One without ranges gives no part.
 fn in_parts(mut whole: Acknowledgement) -> Vec<Acknowledgement> {
     let ranges = std::mem::take(&mut whole.ranges);
-
     ranges
         .chunks(Acknowledgement::RANGES_MAX)
         .map(|part| Acknowledgement { ranges: part.to_vec(), ..whole.clone() })
         .collect()
 }
 
-/// Tells a recorder's history of the plans that have moved groups forward. A milepost server recognises them itself.
+/// Acknowledges in a recorder's history the forward moves that these plans have made, so that nobody who reads that history takes
+/// them for accidental skips. A milepost server recognises such moves itself.
+#[deprecated(note = "RENAME acknowledge_own_moves")]
 pub(crate) fn share(
     session: &Session,
     cluster: &mut Cluster,
     plans: &[&OffsetPlan],
-    operation: &crate::log::Operation,
+    operation: &Operation,
 ) -> Result<(), Error> {
-    let of_plan = |plan: &&OffsetPlan| {
-        let ranges = plan.written().map(|one| AcknowledgedRange {
-            place: Place::new(one.partition.topic.clone(), one.partition.partition),
-            from: one.old.as_ref().map(|old| old.offset),
-            to: one.new.offset,
-        });
-        Acknowledgement {
-            group: plan.group.as_str().into(),
-            time: Timestamp(operation.time_ms),
-            until: None,
-            user: operation.user.clone().unwrap_or_default(),
-            reason: operation.reason.clone().unwrap_or_default(),
-            ranges: ranges.filter(|range| range.from < Some(range.to)).collect(),
+    let mut parts = Vec::new();
+    for plan in plans {
+        let is_share_group = plan.share.is_some();
+        if !is_share_group {
+            parts.extend(in_parts(forward_moves(plan, operation)));
         }
-    };
-    let all: Vec<_> =
-        plans.iter().filter(|plan| plan.share.is_none()).map(of_plan).flat_map(in_parts).collect();
-    if all.is_empty() {
+    }
+    if parts.is_empty() {
         return Ok(());
     }
+
     let named = session.named_history()?;
     if named.is_none() && is_server_recording(cluster)? {
         return Ok(());
     }
     let metadata = cluster.metadata(Some(if named.is_none() { &[DEFAULT_TOPIC] } else { &[] }))?;
     let cluster_id = offsets_log::cluster_id(&metadata);
-    let locations = match named {
-        Some(named) => vec![named],
-        None => {
-            let topic = metadata
-                .existing_topic(DEFAULT_TOPIC)
-                .ok()
-                .map(|_| Location::Topic(DEFAULT_TOPIC.to_owned()));
-            session.history_folder(cluster_id).map(Location::Folder).into_iter().chain(topic).collect()
+
+    let mut locations = Vec::new();
+    if let Some(named) = named {
+        locations.push(named);
+    } else {
+        locations.extend(session.history_folder(cluster_id).map(Location::Folder));
+        if metadata.existing_topic(DEFAULT_TOPIC).is_ok() {
+            locations.push(Location::Topic(DEFAULT_TOPIC.to_owned()));
         }
-    };
+    }
+
     for location in locations {
-        // A chunk of another cluster would make the history unusable.
-        let Some(mut logs) = location.open(cluster)? else { continue };
-        let (newest, mut is_of_cluster) = (logs.newest(Tier::Events), false);
-        logs.read(Tier::Events, newest, &mut |_, chunk| {
-            is_of_cluster |= ChunkHeader::verify(chunk)?.1 == cluster_id;
-            Ok(ControlFlow::Continue(()))
-        })?;
-        if is_of_cluster {
-            location.acknowledge(cluster, cluster_id, &all)?;
+        // A chunk of this cluster would make the history of another cluster unusable.
+        if has_history_of_cluster(&location, cluster, cluster_id)? {
+            location.acknowledge(cluster, cluster_id, &parts)?;
         }
     }
     Ok(())
+}
+
+/// Returns an acknowledgement of the partitions that a plan has moved forward, or given their first offset.
+fn forward_moves(plan: &OffsetPlan, operation: &Operation) -> Acknowledgement {
+    let ranges = plan.written().map(|change| AcknowledgedRange {
+        place: Place::new(change.partition.topic.clone(), change.partition.partition),
+        from: change.old.as_ref().map(|old| old.offset),
+        to: change.new.offset,
+    });
+    Acknowledgement {
+        group: plan.group.as_str().into(),
+        time: Timestamp(operation.time_ms),
+        until: None,
+        user: operation.user.clone().unwrap_or_default(),
+        reason: operation.reason.clone().unwrap_or_default(),
+        ranges: ranges.filter(|range| range.from.is_none_or(|from| from < range.to)).collect(),
+    }
+}
+
+/// Whether a location has a history whose newest events belong to the cluster with this id.
+fn has_history_of_cluster(
+    location: &Location,
+    cluster: &mut Cluster,
+    cluster_id: &str,
+) -> Result<bool, Error> {
+    let Some(mut logs) = location.open(cluster)? else { return Ok(false) };
+    let newest = logs.newest(Tier::Events);
+
+    let mut has_chunk_of_cluster = false;
+    logs.read(Tier::Events, newest, &mut |_, chunk| {
+        let chunk_cluster_id = ChunkHeader::verify(chunk)?.1;
+        has_chunk_of_cluster |= chunk_cluster_id == cluster_id;
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok(has_chunk_of_cluster)
 }

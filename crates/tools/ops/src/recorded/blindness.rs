@@ -1,7 +1,7 @@
 //! Where a recorded history may lack skips. `doctor` and the exporter both get it here.
 
 use milepost_doctor::Blindness;
-use milepost_history::{Gap, GapReason, SKIP_LASTS_MS, Tier};
+use milepost_history::{Damage, Gap, GapReason, SKIP_LASTS_MS, Tier};
 use milepost_kafka_admin::few;
 use milepost_kafka_admin::recorded::words;
 use milepost_model::Timestamp;
@@ -12,47 +12,64 @@ use super::{Found, Source};
 const SHORT_PAUSE_MS: i64 = 5 * 60_000;
 
 impl Found {
-    /// What is wrong with the history of these groups. Nothing is, if nobody records one.
+    /// Returns why the history may lack skips of these groups: its recorder has stopped, it is damaged, or it has gaps.
+    /// The list is empty if nobody records a history.
     pub fn blindness(&self, groups: &[&str], now: Timestamp) -> Vec<Blindness> {
-        let mut all = Vec::from_iter(self.stopped.map(Blindness::Stale));
-        // Damaged samples hide no event.
-        let harmless = self
-            .history
-            .damage
-            .iter()
-            .filter(|one| one.tier != Tier::Events || one.until < now.plus_ms(-SKIP_LASTS_MS));
-        let harmless: Vec<String> = harmless.copied().map(words::damage).collect();
-        all.extend(
-            self.damage.iter().filter(|words| !harmless.contains(words)).cloned().map(Blindness::Damaged),
-        );
-        let gaps = || groups.iter().flat_map(|group| self.open_gaps(group, now));
-        if let Some((from, last)) =
-            gaps().filter_map(|gap| gap.from).min().zip(gaps().max_by_key(|gap| gap.until))
-        {
-            let groups =
-                few(groups.iter().copied().filter(|group| self.open_gaps(group, now).next().is_some()));
-            all.push(Blindness::Gap { from, words: words::gap(last), groups });
+        let mut reasons = Vec::new();
+        if let Some(stopped) = self.stopped {
+            reasons.push(Blindness::Stale(stopped));
         }
-        all
+
+        // Damaged samples hide no event, and old damage hides no skip that would still be a finding.
+        let is_harmless =
+            |damage: &&Damage| damage.tier != Tier::Events || damage.until < now.plus_ms(-SKIP_LASTS_MS);
+        let harmless: Vec<String> =
+            self.history.damage.iter().filter(is_harmless).copied().map(words::damage).collect();
+        for sentence in &self.damage {
+            if !harmless.contains(sentence) {
+                reasons.push(Blindness::Damaged(sentence.clone()));
+            }
+        }
+
+        let gaps = || groups.iter().flat_map(|group| self.open_gaps(group, now));
+        if let Some(from) = gaps().filter_map(|gap| gap.from).min()
+            && let Some(last_gap) = gaps().max_by_key(|gap| gap.until)
+        {
+            let has_gap = |group: &&str| self.open_gaps(group, now).next().is_some();
+            let groups = few(groups.iter().copied().filter(has_gap));
+            reasons.push(Blindness::Gap { from, words: words::gap(last_gap), groups });
+        }
+        reasons
     }
 
-    /// The recent gaps of a group that nobody has acknowledged. The time before the recording is none, and a mirror is a noisy group.
+    /// Returns the recent gaps in the recorded history of a group that may hide a skip, and that nobody has acknowledged.
     pub(super) fn open_gaps<'a>(&'a self, group: &'a str, now: Timestamp) -> impl Iterator<Item = &'a Gap> {
-        let history = &self.history;
         let is_recorded = self.sources.iter().any(|source| *source != Source::OffsetsLog);
-        history.gaps_of(group).filter(move |gap| {
-            let counts = gap.from.is_some_and(|from| match gap.reason {
-                GapReason::NotPolled => gap.until > from.plus_ms(SHORT_PAUSE_MS),
-                GapReason::Compacted => Some(gap.until) > history.oldest,
-                reason => reason != GapReason::NoisyGroup,
-            });
-            is_recorded
-                && counts
-                && now < gap.until.plus_ms(SKIP_LASTS_MS)
-                && !history
-                    .acknowledgements
-                    .iter()
-                    .any(|one| *one.group == *group && one.ranges.is_empty() && one.until >= Some(gap.until))
+        self.history.gaps_of(group).filter(move |gap| {
+            let is_recent = now < gap.until.plus_ms(SKIP_LASTS_MS);
+            is_recorded && is_recent && self.is_worth_reporting(gap) && !self.is_acknowledged(gap, group)
+        })
+    }
+
+    fn is_worth_reporting(&self, gap: &Gap) -> bool {
+        // A gap without a start is the time before the recording began.
+        let Some(from) = gap.from else { return false };
+        match gap.reason {
+            GapReason::NotPolled => gap.until > from.plus_ms(SHORT_PAUSE_MS),
+            // What compaction has removed before the history begins belongs to that time too.
+            GapReason::Compacted => self.history.oldest.is_none_or(|oldest| gap.until > oldest),
+            // A healthy group can have too many events all the time, as that of a mirror does.
+            GapReason::NoisyGroup => false,
+            _ => true,
+        }
+    }
+
+    fn is_acknowledged(&self, gap: &Gap, group: &str) -> bool {
+        self.history.acknowledgements.iter().any(|acknowledgement| {
+            // Only an acknowledgement without ranges is about gaps.
+            *acknowledgement.group == *group
+                && acknowledgement.ranges.is_empty()
+                && acknowledgement.until.is_some_and(|until| until >= gap.until)
         })
     }
 }
@@ -65,8 +82,8 @@ mod tests {
 
     #[test]
     fn a_gap_of_a_recorded_history_counts_until_it_is_acknowledged_or_old() {
-        let (mut found, now) =
-            (Found { sources: vec![Source::OffsetsLog], ..Found::default() }, Timestamp(9));
+        let mut found = Found { sources: vec![Source::OffsetsLog], ..Found::default() };
+        let now = Timestamp(9);
         found.history.gaps = vec![Gap {
             reason: GapReason::Compacted,
             from: Some(Timestamp(1)),

@@ -16,7 +16,7 @@ const BEHIND_MS_MAX: i64 = 60_000;
 pub struct Freshness(Arc<AtomicI64>);
 
 impl Freshness {
-    /// Notes until when the history is complete; `None` if that is unknown.
+    /// Notes until when the history is complete. `None` means that this is unknown, and the history then does not count as current.
     pub fn note(&self, through: Option<Timestamp>, poll_interval: Duration) {
         let slack_ms = BEHIND_MS_MAX + i64::try_from(poll_interval.as_millis()).unwrap_or_default();
         self.0.store(through.map_or(0, |time| time.0.saturating_add(slack_ms)), Ordering::Relaxed);

@@ -68,24 +68,24 @@ impl fmt::Display for Source {
 pub struct Found {
     /// The events and samples.
     pub history: History,
-    /// Empty if there is no history.
+    /// Where the history comes from. This is empty if there is no history.
     pub sources: Vec<Source>,
-    /// Whether it has each event until the command began, or a gap. Otherwise nobody may call it complete.
+    /// Whether the history has each event until the command began, or a gap in its place. Otherwise nobody may call it complete.
     pub is_current: bool,
     /// Whether the server records, but has not read the newest commits yet.
     is_server_behind: bool,
     /// Sentences for standard error.
     pub notes: Vec<String>,
-    /// Those of the notes that are about damage.
+    /// The sentences about damage. `notes` has them too.
     pub damage: Vec<String>,
-    /// When its recorder stopped, if it has.
+    /// When the recorder stopped, if it has.
     pub stopped: Option<Timestamp>,
     /// Whether the server has no space, and so refuses commits.
     pub is_disk_full: bool,
     /// The groups that the server has lately been unable to check for skips.
     pub unchecked_groups: Vec<(String, Doubt)>,
-    /// Where its acknowledgements are, unless the server has them.
-    home: Option<Location>,
+    /// Where acknowledgements are stored. This is `None` if the server stores them, or if there is no place for them.
+    acknowledgements_location: Option<Location>,
 }
 
 /// A history in a folder or topic.
@@ -108,108 +108,144 @@ struct Loading<'a> {
     found: Found,
 }
 
-/// Reads the history that the user has named, or the best one that there is. A missing history or right is a note.
+/// Reads the history that the user has named, or the best one that there is. A missing history or permission is only a note.
+///
+/// It tries the sources in this order, until the history is current: a milepost server, a recorder's folder or topic, and then
+/// `__consumer_offsets` if `wanted` allows that.
 pub fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
     let named = session.named_history()?;
     let cluster_id = offsets_log::cluster_id(&cluster.metadata(Some(&[]))?).to_owned();
-    let (reader, began) = (wanted.reader(&cluster_id), clock::now());
-    let (extent, found) = Default::default();
+    let reader = wanted.reader(&cluster_id);
     let mut loading = Loading {
         session,
         cluster,
         cluster_id,
         wanted,
-        began,
+        began: clock::now(),
         reader,
-        extent,
+        extent: Extent::default(),
         is_server_recording: false,
-        found,
+        found: Found::default(),
     };
+
     if named.is_none() {
         loading.read_server()?;
     }
-    let mut kept = if loading.found.is_current { None } else { loading.find(named.clone())? };
+
+    let mut kept = if loading.found.is_current { None } else { loading.open_best_kept(named.clone())? };
     if let Some(kept) = &mut kept {
         loading.read_kept(kept)?;
     }
+
     if !loading.is_server_recording {
-        let unrecorded = || {
-            named
-                .filter(|one| matches!(one, Location::Folder(_)))
-                .or(session.history_folder(&loading.cluster_id).map(Location::Folder))
+        // Without a recorded history, acknowledgements go to the folder that a recorder would use.
+        loading.found.acknowledgements_location = match (&kept, named) {
+            (Some(kept), _) => Some(kept.location.clone()),
+            (None, Some(folder @ Location::Folder(_))) => Some(folder),
+            (None, _) => session.history_folder(&loading.cluster_id).map(Location::Folder),
         };
-        loading.found.home = kept.as_ref().map(|kept| kept.location.clone()).or_else(unrecorded);
         loading.read_acknowledgements()?;
     }
-    if let OffsetsLog::IfNeeded(time) = wanted.offsets_log
-        && !loading.found.is_current
-    {
-        loading.read_offsets_log(kept.as_mut(), time)?;
-    }
-    if let (OffsetsLog::AfterKept(time), Some(kept)) = (wanted.offsets_log, &mut kept)
-        && !loading.found.is_current
-    {
-        loading.read_offsets_log(Some(kept), Some(time))?;
-    }
-    if let OffsetsLog::IfNeeded(time) = wanted.offsets_log
-        && wanted.groups.is_some()
-        && loading.reader.has_fillable_gap()
-    {
-        loading.fill_gaps(time)?;
+
+    match wanted.offsets_log {
+        OffsetsLog::Never => {}
+        OffsetsLog::AfterKept(time_limit) => {
+            if kept.is_some() && !loading.found.is_current {
+                loading.read_offsets_log(kept.as_mut(), Some(time_limit))?;
+            }
+        }
+        OffsetsLog::IfNeeded(time_limit) => {
+            if !loading.found.is_current {
+                loading.read_offsets_log(kept.as_mut(), time_limit)?;
+            }
+            if wanted.groups.is_some() && loading.reader.has_fillable_gap() {
+                loading.fill_gaps(time_limit)?;
+            }
+        }
     }
     Ok(loading.finish())
 }
 
 impl Loading<'_> {
     /// Opens the named history. Otherwise it prefers one whose recorder runs, and then the topic, which the whole team reads.
-    fn find(&mut self, named: Option<Location>) -> Result<Option<Kept>, Error> {
+    fn open_best_kept(&mut self, named: Option<Location>) -> Result<Option<Kept>, Error> {
         let is_named = named.is_some();
-        let mut locations: Vec<Location> = named.into_iter().collect();
-        if !is_named {
-            locations.extend(self.session.history_folder(&self.cluster_id).map(Location::Folder));
-            // Without the right to describe the topic, nothing suggests that it exists.
-            let has_topic =
-                self.cluster.metadata(Some(&[DEFAULT_TOPIC]))?.existing_topic(DEFAULT_TOPIC).is_ok();
-            locations.extend(has_topic.then(|| Location::Topic(DEFAULT_TOPIC.to_owned())));
-        }
-        let mut all = Vec::new();
+        let locations = match named {
+            Some(location) => vec![location],
+            None => self.default_locations()?,
+        };
+
+        let mut candidates = Vec::new();
         for location in locations {
-            // A folder knows no rights, and has the topics that this person may not see too.
-            if matches!(location, Location::Folder(_)) && self.session.identity.login.is_some() {
-                if is_named {
-                    self.note(
-                        "a page with --login reads no history from a folder; record into a topic".to_owned(),
-                    );
-                }
-                continue;
-            }
-            match location.open(self.cluster) {
-                Ok(logs) => match logs.and_then(|logs| Some((kept::last_written(&*logs)?, logs))) {
-                    Some((last_written, logs)) => all.push(Kept { location, logs, last_written }),
-                    None if is_named => {
-                        self.note(format!("{location} has no history; `milepost record` writes one"));
-                    }
-                    None => {}
-                },
-                Err(error) => self.excuse(&location.to_string(), error)?,
-            }
+            candidates.extend(self.open_kept(location, is_named)?);
         }
-        all.sort_by_key(|kept| kept.last_written.min(self.began.plus_ms(-STOPPED_AFTER_MS)));
-        let best = all.pop();
-        for Kept { location, .. } in all {
+
+        // All recorders that still run get the same key. The sort is stable, so the topic then stays last and wins.
+        let stopped_before = self.began.plus_ms(-STOPPED_AFTER_MS);
+        candidates.sort_by_key(|kept| kept.last_written.min(stopped_before));
+        let best = candidates.pop();
+        for Kept { location, .. } in candidates {
             self.note(format!("{location} has another history of this cluster; select it with --recorded"));
         }
         Ok(best)
     }
 
-    fn read_kept(&mut self, Kept { location, logs, last_written }: &mut Kept) -> Result<(), Error> {
+    /// Returns where a recorder writes by default: the folder of this cluster, and then the topic if it exists.
+    fn default_locations(&mut self) -> Result<Vec<Location>, Error> {
+        let mut locations = Vec::new();
+        if let Some(folder) = self.session.history_folder(&self.cluster_id) {
+            locations.push(Location::Folder(folder));
+        }
+        // Without the permission to describe the topic, nothing suggests that it exists.
+        if self.cluster.metadata(Some(&[DEFAULT_TOPIC]))?.existing_topic(DEFAULT_TOPIC).is_ok() {
+            locations.push(Location::Topic(DEFAULT_TOPIC.to_owned()));
+        }
+        Ok(locations)
+    }
+
+    /// Opens the history at a location, or returns `None` if there is none that this session may read.
+    fn open_kept(&mut self, location: Location, is_named: bool) -> Result<Option<Kept>, Error> {
+        // The cluster's permissions do not guard a folder, so it would show topics that a person who has logged in may not see.
+        if matches!(location, Location::Folder(_)) && self.session.identity.login.is_some() {
+            if is_named {
+                self.note(
+                    "a page with --login reads no history from a folder; record into a topic".to_owned(),
+                );
+            }
+            return Ok(None);
+        }
+
+        let logs = match location.open(self.cluster) {
+            Ok(logs) => logs,
+            Err(error) => {
+                self.note_or_fail(&location.to_string(), error)?;
+                return Ok(None);
+            }
+        };
+        if let Some(logs) = logs
+            && let Some(last_written) = kept::last_written(&*logs)
+        {
+            return Ok(Some(Kept { location, logs, last_written }));
+        }
+
+        if is_named {
+            self.note(format!("{location} has no history; `milepost record` writes one"));
+        }
+        Ok(None)
+    }
+
+    /// Reads the wanted parts of a recorder's history, and notes whether that recorder has stopped or only polls.
+    fn read_kept(&mut self, kept: &mut Kept) -> Result<(), Error> {
+        let Kept { location, logs, last_written } = kept;
         self.extent = load::read_kept(&mut **logs, &self.cluster_id, self.wanted, &mut self.reader)?;
         self.found.sources.push(match location.clone() {
             Location::Folder(path) => Source::Folder(path),
             Location::Topic(name) => Source::Topic(name),
         });
-        // Other programs write acknowledgements, so only samples show that the recorder runs.
-        let end = logs.newest(Tier::Fine).max(logs.newest(Tier::Coarse)).unwrap_or(*last_written);
+
+        // Other programs write acknowledgements among the events, so only samples show that the recorder runs.
+        let newest_sample = [Tier::Fine, Tier::Coarse].into_iter().filter_map(|tier| logs.newest(tier)).max();
+        let end = newest_sample.unwrap_or(*last_written);
         if end.plus_ms(STOPPED_AFTER_MS) < self.began {
             self.found.stopped = Some(end);
             let time = write_time(end);
@@ -223,75 +259,88 @@ impl Loading<'_> {
         Ok(())
     }
 
-    /// Reads those of a folder. A topic has them among its events.
+    /// Reads the acknowledgements of a history in a folder. A topic has them among its events, so it needs no further read.
     fn read_acknowledgements(&mut self) -> Result<(), Error> {
-        let (Some(Location::Folder(folder)), None) = (&self.found.home, &self.session.identity.login) else {
+        let Some(Location::Folder(folder)) = &self.found.acknowledgements_location else { return Ok(()) };
+        // A person who has logged in reads nothing from a folder, because the cluster's permissions do not guard it.
+        if self.session.identity.login.is_some() {
             return Ok(());
-        };
+        }
+
         let location = Location::Folder(kept::acknowledgements_folder(folder));
-        let read = location.open(self.cluster).and_then(|logs| {
-            logs.map_or(Ok(()), |mut logs| {
-                logs.read(Tier::Events, None, &mut |_, chunk| {
-                    self.reader.take(chunk).map(ControlFlow::Continue)
-                })
-            })
-        });
-        read.or_else(|error| self.excuse(&location.to_string(), error))
+        let result = match location.open(self.cluster) {
+            Ok(Some(mut logs)) => logs
+                .read(Tier::Events, None, &mut |_, chunk| self.reader.take(chunk).map(ControlFlow::Continue)),
+            Ok(None) => Ok(()),
+            Err(error) => Err(error),
+        };
+        result.or_else(|error| self.note_or_fail(&location.to_string(), error))
     }
 
-    fn read_offsets_log(&mut self, kept: Option<&mut Kept>, time: Option<Duration>) -> Result<(), Error> {
+    /// Continues the history with the records of `__consumer_offsets` that follow `kept`, or with all of them if nothing is kept.
+    fn read_offsets_log(
+        &mut self,
+        kept: Option<&mut Kept>,
+        time_limit: Option<Duration>,
+    ) -> Result<(), Error> {
         let logs = kept.map(|kept| &mut *kept.logs);
         let mut sequel = match Sequel::open(self.cluster, logs, self.wanted, self.began, seed()) {
             Ok(sequel) => sequel,
-            Err(error) => return self.excuse(TOPIC, error),
+            Err(error) => return self.note_or_fail(TOPIC, error),
         };
-        self.found.sources.extend(sequel.has_log().then_some(Source::OffsetsLog));
+        if sequel.has_log() {
+            self.found.sources.push(Source::OffsetsLog);
+        }
+
         let progress = self.session.reporter.progress("reading __consumer_offsets", sequel.left());
-        match sequel.read(self.cluster, &mut self.reader, time, &progress) {
-            Ok(true) => {
-                let unseen = sequel.unseen_groups();
-                if unseen.is_empty() {
-                    self.found.is_current = true;
-                    self.extent.through = Some(self.began);
-                } else {
-                    self.note(words::unseen_history(&few(unseen.iter().map(String::as_str))));
-                    if self.found.sources == [Source::OffsetsLog]
-                        && self.wanted.groups.as_ref().is_some_and(|all| all.len() == unseen.len())
-                    {
-                        self.found.sources.clear();
-                    }
-                }
-            }
-            Ok(false) => {
-                let seconds = time.unwrap_or_default().as_secs_f64();
-                self.note(format!("{TOPIC} was not read to its end within {seconds} s"));
-            }
-            Err(error) => self.excuse(TOPIC, error)?,
+        let has_reached_end = match sequel.read(self.cluster, &mut self.reader, time_limit, &progress) {
+            Ok(has_reached_end) => has_reached_end,
+            Err(error) => return self.note_or_fail(TOPIC, error),
+        };
+        if !has_reached_end {
+            let seconds = time_limit.unwrap_or_default().as_secs_f64();
+            self.note(format!("{TOPIC} was not read to its end within {seconds} s"));
+            return Ok(());
+        }
+
+        let unseen = sequel.unseen_groups();
+        if unseen.is_empty() {
+            self.found.is_current = true;
+            self.extent.through = Some(self.began);
+            return Ok(());
+        }
+
+        self.note(words::unseen_history(&few(unseen.iter().map(String::as_str))));
+        // If the only source shows none of the wanted groups, there is no history.
+        let are_all_unseen = self.wanted.groups.as_ref().is_some_and(|groups| groups.len() == unseen.len());
+        if are_all_unseen && self.found.sources == [Source::OffsetsLog] {
+            self.found.sources.clear();
         }
         Ok(())
     }
 
     /// Reads `__consumer_offsets` from its start, for the events that the history has missed.
-    fn fill_gaps(&mut self, time: Option<Duration>) -> Result<(), Error> {
+    fn fill_gaps(&mut self, time_limit: Option<Duration>) -> Result<(), Error> {
         let wanted = Wanted { groups: self.wanted.groups.clone(), ..Wanted::default() };
-        let mut other = wanted.reader(&self.cluster_id);
-        let read = Sequel::open(self.cluster, None, &wanted, self.began, seed()).and_then(|mut sequel| {
+        let mut filling = wanted.reader(&self.cluster_id);
+        let result = Sequel::open(self.cluster, None, &wanted, self.began, seed()).and_then(|mut sequel| {
             let progress = self.session.reporter.progress("reading __consumer_offsets", sequel.left());
-            sequel.read(self.cluster, &mut other, time, &progress)
+            sequel.read(self.cluster, &mut filling, time_limit, &progress)
         });
-        match read {
-            // Each event is a fact, also if the time has not sufficed for later ones.
-            Ok(_) => self.reader.fill_gaps(other),
-            Err(error) => return self.excuse(TOPIC, error),
+        if let Err(error) = result {
+            return self.note_or_fail(TOPIC, error);
         }
+
+        // Each event that was read is a fact, even if the time has not sufficed for later ones.
+        self.reader.fill_gaps(filling);
         if !self.found.sources.contains(&Source::OffsetsLog) {
             self.found.sources.push(Source::OffsetsLog);
         }
         Ok(())
     }
 
-    /// Turns an error into a note, unless it is about the content of a history.
-    fn excuse(&mut self, what: &str, error: HistoryError) -> Result<(), Error> {
+    /// Turns an error of the cluster, or a missing permission for a file, into a note. It returns a stop and any other error.
+    fn note_or_fail(&mut self, what: &str, error: HistoryError) -> Result<(), Error> {
         match &error {
             HistoryError::Cluster(ClientError::Stopped) => return Err(Error::Stopped),
             HistoryError::Cluster(_) => {}
@@ -306,15 +355,20 @@ impl Loading<'_> {
         self.found.notes.push(note);
     }
 
+    /// Returns all that was read as one history, with notes about damage and about parts that were left out.
     fn finish(mut self) -> Found {
         let mut history = self.reader.finish();
+        // The later time wins, and any time wins over `None`.
         history.through = history.through.max(self.extent.through);
         history.is_polled |= self.extent.is_polled;
+
         self.found.damage.extend(history.damage.iter().copied().map(words::damage));
         self.found.notes.extend_from_slice(&self.found.damage);
+        // A gap from damage that nothing follows lasts until the present.
         for gap in history.gaps.iter_mut().filter(|gap| gap.until == Damage::OPEN) {
             gap.until = self.began;
         }
+
         if history.is_cut {
             let note =
                 "the history is too large, so parts are left out; ask for fewer groups or a shorter time";
@@ -324,8 +378,9 @@ impl Loading<'_> {
     }
 }
 
-/// A random number for a recorder.
+/// Returns a random number, with which a recorder is seeded.
 pub fn seed() -> u128 {
+    // The standard library gives each `RandomState` random keys.
     let state = RandomState::new();
     u128::from(state.hash_one(0)) << 64 | u128::from(state.hash_one(1))
 }

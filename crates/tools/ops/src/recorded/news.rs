@@ -8,12 +8,16 @@ use super::{Wanted, load};
 use crate::state::stable_hash;
 use crate::{Error, Session, clock};
 
-/// The skips of each group at the last look, as a hash.
+/// Remembers the skips and lost offsets of each group, to tell which groups have changed since the last call.
 #[derive(Default)]
-pub struct SkipNews(Option<BTreeMap<String, u64>>);
+pub struct SkipNews {
+    /// A hash for each group with a skip or a lost offset. This is `None` before the first call.
+    last_hashes: Option<BTreeMap<String, u64>>,
+}
 
 impl SkipNews {
-    /// Reads the events of the history, and returns the groups with other skips than last time. `None` if nobody keeps a history.
+    /// Reads the events of the history, and returns the groups whose skips or lost offsets differ from those at the last call.
+    /// The first call returns no groups. The result is `None` if nobody keeps a history.
     pub fn changed_groups(
         &mut self,
         session: &Session,
@@ -22,35 +26,34 @@ impl SkipNews {
         let found = load(session, cluster, &Wanted::default())?;
         if found.sources.is_empty() {
             // All skips of a history that begins later are news.
-            self.0 = Some(BTreeMap::new());
+            self.last_hashes = Some(BTreeMap::new());
             return Ok(None);
         }
 
-        let mut present: BTreeMap<String, u64> = BTreeMap::new();
+        let mut hashes: BTreeMap<String, u64> = BTreeMap::new();
         for skip in found.history.unconfirmed_skips(clock::now(), &[]) {
-            let hash = present.entry(skip.event.group.to_string()).or_default();
-            *hash = stable_hash([
-                format!("{hash} {} {:?} {:?}", skip.place, skip.offsets, skip.evidence).as_str()
-            ]);
+            let hash = hashes.entry(skip.event.group.to_string()).or_default();
+            let text = format!("{hash} {} {:?} {:?}", skip.place, skip.offsets, skip.evidence);
+            *hash = stable_hash([text.as_str()]);
         }
-
         for removed in found.history.removed_offsets() {
             if !session.is_throw_away(&removed.event.group) {
-                let hash = present.entry(removed.event.group.to_string()).or_default();
-                *hash = stable_hash([format!("{hash} {} {}", removed.place, removed.event.id()).as_str()]);
+                let hash = hashes.entry(removed.event.group.to_string()).or_default();
+                let text = format!("{hash} {} {}", removed.place, removed.event.id());
+                *hash = stable_hash([text.as_str()]);
             }
         }
 
         let mut changed = Vec::new();
-        if let Some(before) = &self.0 {
-            let ended = before.keys().filter(|group| !present.contains_key(*group));
-            let other = present
-                .iter()
-                .filter(|(group, hash)| before.get(*group) != Some(hash))
-                .map(|(group, _)| group);
-            changed.extend(ended.chain(other).cloned());
+        if let Some(last_hashes) = &self.last_hashes {
+            changed.extend(last_hashes.keys().filter(|group| !hashes.contains_key(*group)).cloned());
+            for (group, hash) in &hashes {
+                if last_hashes.get(group) != Some(hash) {
+                    changed.push(group.clone());
+                }
+            }
         }
-        self.0 = Some(present);
+        self.last_hashes = Some(hashes);
         Ok(Some(changed))
     }
 }

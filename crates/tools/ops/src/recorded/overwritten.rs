@@ -10,7 +10,7 @@ use milepost_model::{Offset, Timestamp};
 use crate::log::{Log, events};
 use crate::{Error, Session, clock};
 
-/// Those of the wanted groups in the last seven days.
+/// Returns the moves of the wanted groups that a renewal has overwritten in the last seven days, and that still need attention.
 pub fn find(
     session: &Session,
     cluster: &mut Cluster,
@@ -26,27 +26,16 @@ pub fn find(
         }
         let committed = gather::committed(&gather::group(cluster, &subject.name)?);
         for lane in &subject.lanes {
-            let (Some(overwrote), Some((place, [_, Some(renewed)]))) =
-                (lane.overwrote, events::offsets(lane))
-            else {
-                continue;
-            };
+            let Some(overwrote) = lane.overwrote else { continue };
+            let Some((place, [_, Some(renewed)])) = events::offsets(lane) else { continue };
+            // This is `None` if the overwritten move was a removal of the offset.
             let wanted = overwrote.offset.map(Offset);
             let time = Timestamp(operation.time_ms);
             let last_event = last_event(history, &subject.name, &place, time);
-            let offset_after = |event: &Event| {
-                event.move_in(&place).and_then(|moved| {
-                    moved
-                        .resumed
-                        .as_ref()
-                        .map(|resumed| &resumed.position)
-                        .or(moved.after.as_ref())
-                        .map(|position| position.offset)
-                })
-            };
 
             let is_made_again = committed.get(&partition(&place)).map(|committed| committed.offset) == wanted;
-            let is_superseded = last_event.is_some_and(|event| offset_after(event) != Some(renewed));
+            // The last event is not the renewal itself, so somebody has moved the group since.
+            let is_superseded = last_event.is_some_and(|event| offset_after(event, &place) != Some(renewed));
             // A renewal that comes just after the expiry has rescued the offset.
             let is_rescue =
                 wanted.is_none() && last_event.is_some_and(|event| event.kind == EventKind::Expiry);
@@ -57,6 +46,7 @@ pub fn find(
             {
                 continue;
             }
+
             let renewal = last_event.filter(|event| !event.kind.is_removal());
             found.push(OverwrittenFacts {
                 group: subject.name.clone(),
@@ -72,7 +62,16 @@ pub fn find(
     Ok(found)
 }
 
-/// The last event that has moved the partition, unless that was long before the renewal.
+/// Returns the offset at which an event has left a partition. After a removal, that is where the group has resumed.
+fn offset_after(event: &Event, place: &Place) -> Option<Offset> {
+    let moved = event.move_in(place)?;
+    match &moved.resumed {
+        Some(resumed) => Some(resumed.position.offset),
+        None => moved.after.as_ref().map(|position| position.offset),
+    }
+}
+
+/// Returns the last event that has moved the group in a partition, unless that was long before the renewal.
 fn last_event<'a>(
     history: &'a History,
     group: &'a str,
@@ -85,6 +84,7 @@ fn last_event<'a>(
     history.events_of(group).rfind(moves).filter(|event| event.time >= renewal.plus_ms(-CONFIRMED_WITHIN_MS))
 }
 
+/// Whether somebody has acknowledged this partition of the group for a time that includes the renewal.
 fn is_acknowledged(history: &History, group: &str, place: &Place, renewal: Timestamp) -> bool {
     history.acknowledgements.iter().any(|acknowledgement| {
         let has_place = acknowledgement.ranges.iter().any(|range| range.place == *place);

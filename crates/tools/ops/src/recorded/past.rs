@@ -17,10 +17,11 @@ use crate::{Code, Error, Remark, Session, clock, quote};
 /// For how long after a time samples are read. The next sample tells how exact a position is.
 const COARSE_AFTER_MS: i64 = 2 * 3_600_000;
 const FINE_AFTER_MS: i64 = 15 * 60_000;
-/// For how long a command reads `__consumer_offsets` only to explain a missing group.
-const EXPLAINING: Duration = Duration::from_secs(2);
+/// The longest time that a command reads `__consumer_offsets` only to explain a missing group.
+const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// All events of a group.
+/// Returns the request for all events of one group.
+#[deprecated(note = "RENAME want_events")]
 pub(crate) fn events_of(group: &str) -> Wanted {
     let groups = Some([group.to_owned()].into());
     Wanted { groups, offsets_log: OffsetsLog::IfNeeded(None), ..Wanted::default() }
@@ -29,20 +30,23 @@ pub(crate) fn events_of(group: &str) -> Wanted {
 /// Reads the history for a command that cannot work without one, and says what it lacks.
 pub(crate) fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
     let found = super::load(session, cluster, wanted)?;
-    found.notes.iter().for_each(|note| session.note(note));
-    match (found.is_current, found.sources.is_empty()) {
-        (true, _) => {}
-        (false, true) => {
+    for note in &found.notes {
+        session.note(note);
+    }
+
+    if !found.is_current {
+        if found.sources.is_empty() {
             return Err(Error::Failed(
                 "found no history of this cluster; `milepost record` keeps one".to_owned(),
             ));
         }
-        (false, false) => session.note("the history may lack the newest events"),
+        session.note("the history may lack the newest events");
     }
     Ok(found)
 }
 
-/// For a change that takes the last event: an earlier one in its place would leave the newest skip as it is.
+/// Fails if the server has not recorded the newest commits yet, and no other source has them.
+/// A change that acts on the last event would otherwise take an earlier one, and leave the newest skip as it is.
 pub(crate) fn require_last_event(found: &Found, group: &str) -> Result<(), Error> {
     if found.is_current || !found.is_server_behind {
         return Ok(());
@@ -53,12 +57,15 @@ pub(crate) fn require_last_event(found: &Found, group: &str) -> Result<(), Error
     )))
 }
 
-/// Says the last gap of a group, if it ends after this time. It may hide the event that the user means.
+/// Reports the last gap in the history of a group that ends after `time`, or any last gap without a time.
+/// The gap may hide the event that the user means.
 pub(crate) fn note_gap_after(session: &Session, history: &History, group: &str, time: Option<Timestamp>) {
-    if let Some(gap) = history.gaps_of(group).filter(|gap| Some(gap.until) > time).last() {
-        let (group, until) = (shown_name(group), write_time(gap.until));
-        session.note(&format!("{group}: the history has a gap until {until}; {}", words::gap(gap)));
-    }
+    let later_gaps = history.gaps_of(group).filter(|gap| time.is_none_or(|time| gap.until > time));
+    let Some(gap) = later_gaps.last() else { return };
+
+    let group = shown_name(group);
+    let until = write_time(gap.until);
+    session.note(&format!("{group}: the history has a gap until {until}; {}", words::gap(gap)));
 }
 
 /// The target `position@TIME`, with the history that it needs.
@@ -80,9 +87,12 @@ impl Past {
         if time > clock::now() {
             return Err(Error::Usage(format!("{} is in the future; use an earlier time", write_time(time))));
         }
-        let groups: BTreeSet<String> =
-            target.group.as_ref().map_or(moved, std::slice::from_ref).iter().cloned().collect();
-        let is_one = groups.len() == 1;
+
+        let groups: BTreeSet<String> = match &target.group {
+            Some(group) => BTreeSet::from([group.clone()]),
+            None => moved.iter().cloned().collect(),
+        };
+        let is_single_group = groups.len() == 1;
         let wanted = Wanted {
             groups: Some(groups),
             coarse: Some(time..time.plus_ms(COARSE_AFTER_MS)),
@@ -91,16 +101,19 @@ impl Past {
             ..Wanted::default()
         };
         let found = load(session, cluster, &wanted)?;
-        if !found.is_current && found.history.through < Some(time) {
+        let reaches_time = found.is_current || found.history.through.is_some_and(|through| through >= time);
+        if !reaches_time {
             let time = write_time(time);
             return Err(Error::Failed(format!("the history ends before {time}; use an earlier time")));
         }
-        let has_all = is_one && found.sources == [Source::OffsetsLog];
-        let density = if has_all { Density::EveryCommit } else { Density::Sampled };
+
+        let has_every_commit = is_single_group && found.sources == [Source::OffsetsLog];
+        let density = if has_every_commit { Density::EveryCommit } else { Density::Sampled };
         Ok(Self { target: target.clone(), history: found.history, density })
     }
 
-    /// The positions for a group that is moved, or the reason if there are none. Says how exact they are.
+    /// Returns the positions to which the group `moved` goes, and says in notes how exact they are.
+    /// The inner error means that the history has no position for this group, and leaves the other groups of the command alone.
     pub fn positions(
         &self,
         session: &Session,
@@ -112,13 +125,16 @@ impl Past {
         let (mut earlier, exactness) =
             past::positions(&self.history, self.density, (&group, self.target.time), topics);
         if earlier.partitions().next().is_none() {
-            let of_these = if topics.is_empty() { "" } else { " in these topics" };
+            let in_topics = if topics.is_empty() { "" } else { " in these topics" };
             let group = shown_name(&group.group);
             return Ok(Err(Reason::other(format!(
-                "{group}: the history has no position of this group{of_these}"
+                "{group}: the history has no position of this group{in_topics}"
             ))));
         }
-        exactness.notes.iter().for_each(|note| session.note(note));
+
+        for note in &exactness.notes {
+            session.note(note);
+        }
         if let Some(gap) = exactness.gap {
             session.warn(Remark::manual(Code::HistoryGap, gap, "choose an earlier time to be sure"));
         }
@@ -127,7 +143,7 @@ impl Past {
     }
 }
 
-/// Says when groups that do not exist have gone, if a history knows. Only a person waits for `__consumer_offsets`.
+/// Says when groups that do not exist have gone, if a history knows. It reads `__consumer_offsets` for that only if a person reads the output.
 pub(crate) fn explain_absence(
     session: &Session,
     cluster: &mut Cluster,
@@ -137,11 +153,12 @@ pub(crate) fn explain_absence(
     if groups.is_empty() {
         return Ok(());
     }
-    let offsets_log = if is_for_people { OffsetsLog::IfNeeded(Some(EXPLAINING)) } else { OffsetsLog::Never };
+    let offsets_log =
+        if is_for_people { OffsetsLog::IfNeeded(Some(EXPLANATION_TIMEOUT)) } else { OffsetsLog::Never };
     let wanted = Wanted { groups: Some(groups.clone()), offsets_log, ..Wanted::default() };
     match super::load(session, cluster, &wanted) {
         Ok(found) => note_departures(session, &found.history, groups),
-        // The command has its own result.
+        // The explanation is only an extra, so its failure must not replace the command's own result.
         Err(Error::Failed(why) | Error::Unreachable(why)) => session.note(&why),
         Err(other) => return Err(other),
     }
@@ -150,20 +167,26 @@ pub(crate) fn explain_absence(
 
 /// Says when these groups lost their offsets, and how to get them back.
 pub(crate) fn note_departures(session: &Session, history: &History, groups: &BTreeSet<String>) {
-    let sentence = |group: &String| {
-        let event = removed::departure(history, group)?;
-        let has_offsets = event.moves.iter().any(|one| one.before.is_some());
-        let back = if has_offsets && event.kind != EventKind::TopicDeletion {
+    let mut sentences = Vec::new();
+    for group in groups {
+        let Some(event) = removed::departure(history, group) else { continue };
+        let had_offsets = event.moves.iter().any(|moved| moved.before.is_some());
+        // The offsets of a deleted topic cannot be restored.
+        let advice = if had_offsets && event.kind != EventKind::TopicDeletion {
             format!("; to get its offsets back: {}", undo_command(session, event))
         } else {
             String::new()
         };
-        Some(format!("{}: the group went with {}{back}", shown_name(group), words::headline(event)))
-    };
-    session.note_few(&groups.iter().filter_map(sentence).collect::<Vec<_>>());
+        sentences.push(format!(
+            "{}: the group went with {}{advice}",
+            shown_name(group),
+            words::headline(event)
+        ));
+    }
+    session.note_few(&sentences);
 }
 
-/// The command that undoes an event.
+/// Returns the command line that undoes an event.
 pub(crate) fn undo_command(session: &Session, event: &Event) -> String {
     let flags = format!(" --event {}{}{}", event.id(), session.history_flag(), session.cluster_flags());
     quote::command("group undo", [&*event.group], &flags)

@@ -1,11 +1,10 @@
 //! What happened to readers with addresses. The log of operations has milepost's own moves, and the recorder the rest.
 
-use milepost_doctor::Severity;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milepost_doctor::{Finding, RuleInfo, Subject};
+use milepost_doctor::{Finding, RuleInfo, Severity, Subject};
 use milepost_history::SKIP_LASTS_MS;
 use milepost_kafka_admin::few;
 use milepost_kafka_admin::history::polled::Past;
@@ -30,109 +29,141 @@ const PROGRESS_ROWS_MAX: usize = 12;
 /// A move is logged before it is written, so a poll may still see the old reader this much later.
 const MOVE_MS: i64 = 2000;
 
-/// A move that milepost has made.
+/// A move of one reader that milepost has made, from the log of operations.
 struct OwnMove {
     operation: Arc<Operation>,
     address: Address,
     state: State,
-    /// `None` without a snapshot.
+    /// The reader before the move, or `None` if the move has no snapshot.
     before: Option<Saved>,
 }
 
 impl OwnMove {
+    /// Returns the id by which `group undo --event` names this move.
     fn id(&self) -> String {
         id_of(&format!("{} {}", self.operation.id, self.address.key()))
     }
 
-    /// The position cannot tell this: after a finished undo, a reader often reads up to its old position again.
+    fn time_ms(&self) -> i64 {
+        self.operation.time_ms
+    }
+
+    /// Whether this is an undo that was not completed. Only the log can tell that, because after a completed undo a reader often reads
+    /// up to its old position again.
     fn is_unfinished_undo(&self) -> bool {
         self.operation.kind == Kind::Undo && self.state != State::Done
     }
 
-    /// Those of some readers, the oldest first.
-    fn all(
+    /// Reads the moves of the wanted readers from the log, the oldest first.
+    fn read_all(
         session: &Session,
         since: Option<Timestamp>,
-        takes: impl Fn(&Address) -> bool,
+        is_wanted: impl Fn(&Address) -> bool,
     ) -> Result<Vec<Self>, Error> {
-        let (log, mut moves) = (Log::read(session, since)?, Vec::new());
+        let log = Log::read(session, since)?;
         log.note_unreadable(session);
-        for operation in log.operations.into_iter().filter(|one| one.kind != Kind::Delete).map(Arc::new) {
-            let moved = operation.subjects.iter().filter(|one| one.state != State::Unchanged);
-            let moved: Vec<(Address, State)> = moved
-                .filter_map(|one| {
-                    Some((Address::parse(one.address.as_ref()?).ok().filter(&takes)?, one.state))
-                })
-                .collect();
-            let mut saved = BTreeMap::new();
-            if let Some(name) = operation.snapshot.as_ref().filter(|_| !moved.is_empty()) {
-                match session.store()?.load(name) {
-                    Ok(snapshot) => {
-                        saved.extend(snapshot.readers.into_iter().map(|one| (one.address.key(), one)));
-                    }
-                    Err(StoreError::Missing(_)) => {}
-                    Err(error) => session.note(&format!("skipped a snapshot: {error}")),
+
+        let mut moves = Vec::new();
+        for operation in log.operations.into_iter().filter(|operation| operation.kind != Kind::Delete) {
+            let mut moved_readers: Vec<(Address, State)> = Vec::new();
+            for subject in operation.subjects.iter().filter(|subject| subject.state != State::Unchanged) {
+                if let Some(text) = &subject.address
+                    && let Ok(address) = Address::parse(text)
+                    && is_wanted(&address)
+                {
+                    moved_readers.push((address, subject.state));
                 }
             }
-            for (address, state) in moved {
-                moves.push(Self {
-                    operation: Arc::clone(&operation),
-                    before: saved.remove(&address.key()),
-                    address,
-                    state,
-                });
+            if moved_readers.is_empty() {
+                continue;
+            }
+
+            let mut saved_by_key = BTreeMap::new();
+            for saved in saved_readers(session, &operation)? {
+                saved_by_key.insert(saved.address.key(), saved);
+            }
+            let operation = Arc::new(operation);
+            for (address, state) in moved_readers {
+                let before = saved_by_key.remove(&address.key());
+                moves.push(Self { operation: Arc::clone(&operation), address, state, before });
             }
         }
         Ok(moves)
     }
 
-    /// Whether it leaves a change taken back: it is an undo or a restore, and not the undo of such a one.
-    fn is_taking_back(&self, earlier: &[Self]) -> bool {
+    /// Whether this move leaves some change taken back. An undo does, but the undo of an undo makes the change again.
+    fn is_taking_back(&self, moves: &[Self]) -> bool {
         // The restore of a named snapshot may take back anything, or nothing.
         if self.operation.kind == Kind::Restore {
             return true;
         }
-        let (mut undone, mut count) = (Some(&self.operation.id), 0);
-        for one in earlier.iter().rev().filter(|one| one.operation.is_undo()) {
-            if undone == Some(&one.operation.id) {
-                (undone, count) = (one.operation.undoes.as_ref(), count + 1);
+
+        // This follows the chain from this move to the operation that it undoes, and on while that is an undo too.
+        let mut next_id = Some(&self.operation.id);
+        let mut undos_in_chain = 0;
+        for undo in moves.iter().rev().filter(|own| own.operation.is_undo()) {
+            if next_id == Some(&undo.operation.id) {
+                next_id = undo.operation.undoes.as_ref();
+                undos_in_chain += 1;
             }
         }
-        count % 2 == 1
+        undos_in_chain % 2 == 1
     }
 
-    /// The positions to which it has skipped, by lane. An undo only returns to where the reader was.
-    fn skips(&self) -> BTreeMap<String, Position> {
-        let address = Some(self.address.to_string());
-        let own =
-            self.operation.subjects.iter().filter(|one| one.address == address && !self.operation.is_undo());
-        own.flat_map(|one| &one.lanes)
-            .filter_map(|one| Some((one.lane.clone(), one.skips_to.clone()?)))
+    /// Returns, by lane, the positions to which this move has skipped.
+    fn skip_targets(&self) -> BTreeMap<String, Position> {
+        // An undo skips nothing, because it only returns to where the reader was.
+        if self.operation.is_undo() {
+            return BTreeMap::new();
+        }
+
+        let address = self.address.to_string();
+        let subjects =
+            self.operation.subjects.iter().filter(|subject| subject.address.as_ref() == Some(&address));
+        subjects
+            .flat_map(|subject| &subject.lanes)
+            .filter_map(|lane| Some((lane.lane.clone(), lane.skips_to.clone()?)))
             .collect()
     }
 
+    /// Returns this move as an event of `group history`. Without a snapshot it cannot be undone, so it has no id.
     fn event(&self) -> Event {
-        let from = self.before.as_ref().map_or_else(
-            || "without a snapshot".to_owned(),
-            |before| {
+        let origin = match &self.before {
+            Some(before) => {
                 let positions: Vec<String> =
                     before.lanes.iter().map(|lane| format!("{} {}", lane.name, lane.position)).collect();
                 format!("from {} (snapshot {})", few(positions.iter().map(String::as_str)), self.operation.id)
-            },
-        );
+            }
+            None => "without a snapshot".to_owned(),
+        };
         Event {
-            id: self.before.as_ref().map(|_| self.id()),
-            time_ms: self.operation.time_ms,
+            id: self.before.is_some().then(|| self.id()),
+            time_ms: self.time_ms(),
             address: self.address.to_string(),
             kind: "move",
-            message: Some(from + &self.operation.explanation()),
+            message: Some(origin + &self.operation.explanation()),
             lanes: Vec::new(),
         }
     }
 }
 
+/// Returns the readers in the snapshot of an operation. There are none if the snapshot is missing or cannot be read.
+fn saved_readers(session: &Session, operation: &Operation) -> Result<Vec<Saved>, Error> {
+    let Some(name) = &operation.snapshot else { return Ok(Vec::new()) };
+    match session.store()?.load(name) {
+        Ok(snapshot) => Ok(snapshot.readers),
+        Err(StoreError::Missing(_)) => Ok(Vec::new()),
+        Err(error) => {
+            session.note(&format!("skipped a snapshot: {error}"));
+            Ok(Vec::new())
+        }
+    }
+}
+
+/// Opens the recorded history of an address, or returns `None` if there is none.
 pub(crate) fn open(session: &Session, address: &Address) -> Result<Option<Past>, Error> {
-    Ok(session.history_root()?.map(|root| Past::open(&root, address)).transpose()?.flatten())
+    let Some(root) = session.history_root()? else { return Ok(None) };
+    Ok(Past::open(&root, address)?)
 }
 
 /// Says which of the logs that were read are damaged.
@@ -142,20 +173,20 @@ pub(crate) fn note_damage(session: &Session, address: &Address, past: &Past) {
     }
 }
 
-/// The recorded history of an address, and its events.
-fn recorded(
+/// Opens the recorded history of an address, and reads its events since a time. It reports damage in a note.
+fn read_recorded(
     session: &Session,
     address: &Address,
     since: Option<Timestamp>,
 ) -> Result<(Option<Past>, Vec<Note>), Error> {
-    let mut past = open(session, address)?;
-    let mut notes = past.as_mut().map(|past| past.events(since)).transpose()?.unwrap_or_default();
-    past.iter().for_each(|past| note_damage(session, address, past));
+    let Some(mut past) = open(session, address)? else { return Ok((None, Vec::new())) };
+    let mut notes = past.events(since)?;
+    note_damage(session, address, &past);
     notes.retain(|note| since.is_none_or(|since| note.time_ms >= since.0));
-    Ok((past, notes))
+    Ok((Some(past), notes))
 }
 
-/// The newest events and progress of these addresses, up to a limit.
+/// Returns the document of `group history` for these addresses: their newest `limit` events and samples of progress, the oldest first.
 pub fn history(
     session: &Session,
     addresses: &[Address],
@@ -164,85 +195,113 @@ pub fn history(
 ) -> Result<Events, Error> {
     let mut events = Vec::new();
     for address in addresses {
-        events.extend(events_of(session, address, since)?);
+        events.extend(address_events(session, address, since)?);
     }
     events.sort_by_key(|event| event.time_ms);
     events.drain(..events.len().saturating_sub(limit));
     Ok(Events { version: VERSION, events })
 }
 
-/// What a recorder has seen of an address.
-pub(crate) struct Losses {
-    /// Each with the rule that the recorder applied.
-    pub(crate) found: Vec<(String, Finding)>,
-    /// Whether damage may hide further ones.
-    pub(crate) is_damaged: bool,
-}
-
-/// The events of `group history`, in no order.
-fn events_of(session: &Session, address: &Address, since: Option<Timestamp>) -> Result<Vec<Event>, Error> {
+/// Returns the events of `group history` for one address, in no order.
+fn address_events(
+    session: &Session,
+    address: &Address,
+    since: Option<Timestamp>,
+) -> Result<Vec<Event>, Error> {
     let mut events = Vec::new();
-    let (past, notes) = recorded(session, address, since)?;
-    match past {
-            None if is_kafka(address) => session.note(&format!(
-                "{address}: a Kafka cluster has a history of its own; name only this address to see it"
-            )),
-            None => session.note(&format!(
-                "{address}: found no recorded history, so only milepost's own moves show; `milepost record` keeps one"
-            )),
-            Some(mut past) if System::of(address)?.names_one(address) => {
-                events.extend(progress(&mut past, since.unwrap_or(clock::now().plus_ms(-RECENT_MS)))?);
-            }
-            Some(_) => {}
+    let (past, notes) = read_recorded(session, address, since)?;
+    if let Some(mut past) = past {
+        // Progress is shown only for an address that names a single reader.
+        if System::of(address)?.names_one(address) {
+            events.extend(progress(&mut past, since.unwrap_or(clock::now().plus_ms(-RECENT_MS)))?);
         }
+    } else if is_kafka(address) {
+        session.note(&format!(
+            "{address}: a Kafka cluster has a history of its own; name only this address to see it"
+        ));
+    } else {
+        session.note(&format!(
+            "{address}: found no recorded history, so only milepost's own moves show; `milepost record` keeps one"
+        ));
+    }
+
     events.extend(notes.iter().map(Event::from));
-    events.extend(OwnMove::all(session, since, |moved| moved.is_within(address))?.iter().map(OwnMove::event));
+    let moves = OwnMove::read_all(session, since, |moved| moved.is_within(address))?;
+    events.extend(moves.iter().map(OwnMove::event));
     Ok(events)
 }
 
-/// The recent losses that the recorder has seen, unless somebody has moved the reader with milepost since.
+/// The losses that a recorder has seen at an address.
+pub(crate) struct Losses {
+    pub(crate) found: Vec<RecordedLoss>,
+    /// Whether damage to the history may hide further losses.
+    pub(crate) is_damaged: bool,
+}
+
+/// A loss in the past.
+pub(crate) struct RecordedLoss {
+    /// The rule that the recorder applied when it saw the loss.
+    pub(crate) recorded_rule: String,
+    pub(crate) finding: Finding,
+}
+
+/// Returns the recent losses that the recorder has seen, except in readers that somebody has moved with milepost since.
 pub(crate) fn losses(session: &Session, address: &Address) -> Result<Losses, Error> {
     let since = Some(clock::now().plus_ms(-SKIP_LASTS_MS));
-    let (past, notes) = recorded(session, address, since)?;
-    let moves = OwnMove::all(session, since, |moved| moved.is_within(address))?;
-    let times: BTreeMap<String, i64> = notes.iter().map(|note| (note.id(), note.time_ms)).collect();
-    let is_handled = |note: &Note| {
-        // The undo of a later event does not reach back to this one.
-        let reaches = |one: &&OwnMove| {
-            one.operation.undoes.as_ref().and_then(|id| times.get(id)).is_none_or(|ms| *ms <= note.time_ms)
-        };
-        moves
-            .iter()
-            .filter(reaches)
-            .any(|one| one.operation.time_ms > earliest_cause_ms(note) && one.address.is_same(&note.address))
-    };
-    let key = |note: &Note| (note.address.key(), note.time_ms);
-    let mut replaced: BTreeMap<_, _> = notes
-        .iter()
-        .filter(|note| !is_handled(note))
-        .filter_map(|note| Some((key(note), replacement(note)?)))
-        .collect();
-    let mut found = Vec::new();
-    for note in notes.iter().filter(|note| !is_handled(note)) {
-        let What::Loss(loss) = &note.what else { continue };
-        // The loss of a replacement takes the place of its notice, and ends with it.
-        if loss.rule != READER_REPLACED.id || replaced.remove(&key(note)).is_some() {
-            let time = write_time(Timestamp(note.time_ms));
-            let message = format!("the recorder found {} at {time}: {}", loss.rule, loss.message);
-            let severity =
-                if loss.rule == READER_REPLACED.id { Severity::Warning } else { RECORDED_LOSS.severity };
-            found.push((
-                loss.rule.clone(),
-                finding(&RuleInfo { severity, ..RECORDED_LOSS }, note, loss.lane.clone(), message),
-            ));
+    let (past, notes) = read_recorded(session, address, since)?;
+    let moves = OwnMove::read_all(session, since, |moved| moved.is_within(address))?;
+    let open_notes = unhandled_notes(&notes, &moves);
+
+    // A reader that was replaced gets a notice. If the same poll has recorded a loss through that, a warning takes the notice's place.
+    let reader_and_time = |note: &Note| (note.address.key(), note.time_ms);
+    let mut replacement_notices = BTreeMap::new();
+    for note in &open_notes {
+        if let Some(notice) = replacement_notice(note) {
+            replacement_notices.insert(reader_and_time(note), notice);
         }
     }
-    let newest: BTreeMap<_, _> = replaced.into_iter().map(|((reader, _), notice)| (reader, notice)).collect();
-    found.extend(newest.into_values().map(|notice| (notice.rule.to_owned(), notice)));
+
+    let mut found = Vec::new();
+    for note in &open_notes {
+        let What::Loss(loss) = &note.what else { continue };
+        let mut severity = RECORDED_LOSS.severity;
+        if loss.rule == READER_REPLACED.id {
+            // Without a notice, the replacement is handled, and its loss ends with it.
+            if replacement_notices.remove(&reader_and_time(note)).is_none() {
+                continue;
+            }
+            severity = Severity::Warning;
+        }
+        let time = write_time(Timestamp(note.time_ms));
+        let message = format!("the recorder found {} at {time}: {}", loss.rule, loss.message);
+        let finding = finding(&RuleInfo { severity, ..RECORDED_LOSS }, note, loss.lane.clone(), message);
+        found.push(RecordedLoss { recorded_rule: loss.rule.clone(), finding });
+    }
+
+    // The notices of a reader are in the order of time, so only its newest one remains.
+    let mut newest_notices = BTreeMap::new();
+    for ((reader, _), notice) in replacement_notices {
+        newest_notices.insert(reader, notice);
+    }
+    for notice in newest_notices.into_values() {
+        found.push(RecordedLoss { recorded_rule: notice.rule.to_owned(), finding: notice });
+    }
     Ok(Losses { found, is_damaged: past.is_some_and(|past| !past.damage().is_empty()) })
 }
 
-/// From when on a move of ours may have caused an event.
+/// Returns the recorded events that no move of milepost has caused or followed.
+fn unhandled_notes<'a>(notes: &'a [Note], moves: &[OwnMove]) -> Vec<&'a Note> {
+    let times_by_id: BTreeMap<String, i64> = notes.iter().map(|note| (note.id(), note.time_ms)).collect();
+    let handles = |own: &OwnMove, note: &Note| {
+        // The undo of a later event does not reach back to this one.
+        let undone_ms = own.operation.undoes.as_ref().and_then(|id| times_by_id.get(id));
+        let undoes_later_event = undone_ms.is_some_and(|undone_ms| *undone_ms > note.time_ms);
+        !undoes_later_event && own.time_ms() > earliest_cause_ms(note) && own.address.is_same(&note.address)
+    };
+    notes.iter().filter(|note| !moves.iter().any(|own| handles(own, note))).collect()
+}
+
+/// Returns the earliest time at which a move of ours may have caused an event. A change has happened at some time since the poll before.
 fn earliest_cause_ms(note: &Note) -> i64 {
     match note.what {
         What::Change { previous_ms, .. } if note.is_recreation() => previous_ms - MOVE_MS,
@@ -251,19 +310,21 @@ fn earliest_cause_ms(note: &Note) -> i64 {
     }
 }
 
-/// The notice about a new reader that is further on than the old one, or about new data.
-fn replacement(note: &Note) -> Option<Finding> {
+/// Returns a notice if the event shows a new reader that is further on than the old one, or a reader whose data was replaced.
+fn replacement_notice(note: &Note) -> Option<Finding> {
     let What::Change { differences, .. } = &note.what else { return None };
-    let one = differences
-        .iter()
-        .find(|one| one.is_other_source || one.new.compare(&one.old) == Some(Ordering::Greater))?;
-    let what = if one.is_other_source { "its data was replaced" } else { "it was deleted and created again" };
+    let difference = differences.iter().find(|difference| {
+        difference.is_other_source || difference.new.compare(&difference.old) == Some(Ordering::Greater)
+    })?;
+
+    let what =
+        if difference.is_other_source { "its data was replaced" } else { "it was deleted and created again" };
     let time = write_time(Timestamp(note.time_ms));
     let message = format!(
         "the recorder found at {time} that {what}: the position in {} was {}, and then {}",
-        one.lane, one.old, one.new
+        difference.lane, difference.old, difference.new
     );
-    Some(finding(&READER_REPLACED, note, Some(one.lane.clone()), message))
+    Some(finding(&READER_REPLACED, note, Some(difference.lane.clone()), message))
 }
 
 fn finding(info: &RuleInfo, note: &Note, lane: Option<String>, message: String) -> Finding {
@@ -278,162 +339,200 @@ pub(crate) struct Undoable {
     pub(crate) id: String,
     time_ms: i64,
     kind: &'static str,
+    /// The reader before the event.
     pub(crate) before: Saved,
-    /// Our own operation that it is.
+    /// The operation, if the event is a move of our own.
     pub(crate) operation: Option<Operation>,
-    /// Whether its undo repeats a change that it has taken back.
+    /// Whether the event has taken back a change, which its undo would make again.
     is_taking_back: bool,
-    /// Whether we have moved the reader since.
+    /// Whether we have moved the reader since the event.
     pub(crate) is_superseded: bool,
-    /// Where our last move before it had skipped to.
+    /// For each lane, the position to which our last move before the event had skipped.
     skipped_before: BTreeMap<String, Position>,
 }
 
 impl Undoable {
-    /// Whether this step of its undo may skip records that were brought back.
+    /// Whether this step of the undo may skip records that the event had brought back.
     pub(crate) fn is_skipped_again(&self, step: &Step) -> bool {
-        let is_in_skip = self
-            .skipped_before
-            .get(&step.lane)
-            .and_then(|end| step.from.compare(end))
-            .is_some_and(Ordering::is_lt);
+        let skip_target = self.skipped_before.get(&step.lane);
+        let is_before_skip_target =
+            skip_target.is_some_and(|target| step.from.compare(target) == Some(Ordering::Less));
         match step.effect {
-            Effect::Skips(_) => self.is_taking_back || is_in_skip,
+            Effect::Skips(_) => self.is_taking_back || is_before_skip_target,
             Effect::Changes => self.is_taking_back,
             Effect::Nothing | Effect::Replays(_) => false,
         }
     }
 }
 
-/// The event with this id; by default the last one that is not an unfinished undo. Also returns the unfinished undos since.
+/// Returns the event with this id, or by default the last event that is not an unfinished undo. Also returns the unfinished undos after it.
 pub(crate) fn to_undo(
     session: &Session,
     address: &Address,
     id: Option<&str>,
 ) -> Result<(Undoable, Vec<Operation>), Error> {
-    let (notes, moves) = (recorded(session, address, None)?.1, own_moves(session, address, id.is_some())?);
-    let skipped_before = |time_ms| {
-        moves.iter().rfind(|one| one.operation.time_ms < time_ms).map(OwnMove::skips).unwrap_or_default()
-    };
-    let mut events = Vec::new();
-    for note in &notes {
-        let What::Change { kind: Change::Rewind | Change::Removal, before, .. } = &note.what else {
-            continue;
-        };
-        // The snapshot of such a move is exact, and knows the keeper.
-        let is_own = moves.iter().any(|one| {
-            one.before.is_some() && (earliest_cause_ms(note)..=note.time_ms).contains(&one.operation.time_ms)
-        });
-        if !is_own || id.is_some() {
-            let before = Saved::of_lanes(address, before.clone());
-            events.push(Undoable {
-                id: note.id(),
-                time_ms: note.time_ms,
-                kind: note.kind(),
-                before,
-                operation: None,
-                is_taking_back: false,
-                is_superseded: false,
-                skipped_before: skipped_before(note.time_ms),
-            });
-        }
-    }
-    let is_candidate = |one: &&OwnMove| id.map_or(!one.is_unfinished_undo(), |id| id == one.id());
-    events.extend(moves.iter().rev().filter(is_candidate).find_map(|one| {
-        Some(Undoable {
-            id: one.id(),
-            time_ms: one.operation.time_ms,
-            kind: if one.operation.kind == Kind::Reset { "move" } else { one.operation.kind.name() },
-            before: Saved { address: address.clone(), ..one.before.clone()? },
-            operation: Some(Operation::clone(&one.operation)),
-            is_taking_back: one.is_taking_back(&moves),
-            is_superseded: false,
-            skipped_before: skipped_before(one.operation.time_ms),
-        })
-    }));
-    let chosen = events
-        .into_iter()
-        .filter(|event| id.is_none_or(|id| id == event.id))
-        .max_by_key(|event| event.time_ms);
-    let Some(event) = chosen else {
+    let (_, notes) = read_recorded(session, address, None)?;
+    let moves = own_moves(session, address, id.is_some())?;
+
+    let mut candidates: Vec<Undoable> =
+        notes.iter().filter_map(|note| undoable_note(note, address, &moves, id)).collect();
+    candidates.extend(last_undoable_move(address, &moves, id));
+    let Some(mut event) = candidates.into_iter().max_by_key(|event| event.time_ms) else {
         let which = id.map_or_else(|| "no move, rewind or removal".to_owned(), |id| format!("no event {id}"));
         return Err(Error::Failed(format!(
             "{address}: there is {which} to undo; `milepost group history` shows the events"
         )));
     };
-    let later =
-        || moves.iter().filter(|one| one.operation.time_ms > event.time_ms && one.address.is_same(address));
-    if let Some(one) = later().rfind(|one| one.before.is_none()).filter(|_| id.is_none()) {
-        let time = write_time(Timestamp(one.operation.time_ms));
+
+    let later_moves: Vec<&OwnMove> =
+        moves.iter().filter(|own| own.time_ms() > event.time_ms && own.address.is_same(address)).collect();
+    if id.is_none()
+        && let Some(without_snapshot) = later_moves.iter().rfind(|own| own.before.is_none())
+    {
+        let time = write_time(Timestamp(without_snapshot.time_ms()));
         session.note(&format!(
             "the move of {time} has no snapshot, so this undo goes back to before an earlier event"
         ));
     }
     session.note(&format!("taking back the {} of {}", event.kind, write_time(Timestamp(event.time_ms))));
-    let unfinished =
-        later().filter(|one| one.is_unfinished_undo()).map(|one| Operation::clone(&one.operation)).collect();
-    let is_superseded = later().any(|one| !one.is_unfinished_undo());
-    Ok((Undoable { is_superseded, ..event }, unfinished))
+
+    let mut unfinished_undos = Vec::new();
+    for own in later_moves {
+        if own.is_unfinished_undo() {
+            unfinished_undos.push(Operation::clone(&own.operation));
+        } else {
+            event.is_superseded = true;
+        }
+    }
+    Ok((event, unfinished_undos))
 }
 
-/// Our moves of a reader. Another host may be a node of the same cluster, or a copy with the same source. Only the user can tell, by
-/// naming the event.
+/// Returns a recorded rewind or removal as a candidate for an undo. With an `id`, only the event with that id is one.
+fn undoable_note(note: &Note, address: &Address, moves: &[OwnMove], id: Option<&str>) -> Option<Undoable> {
+    let What::Change { kind: Change::Rewind | Change::Removal, before, .. } = &note.what else { return None };
+    let is_candidate = if let Some(id) = id {
+        id == note.id()
+    } else {
+        // If the recorder has only seen a move of ours, that move is the better candidate: its snapshot is exact, and knows the keeper.
+        let cause_times = earliest_cause_ms(note)..=note.time_ms;
+        !moves.iter().any(|own| own.before.is_some() && cause_times.contains(&own.time_ms()))
+    };
+    if !is_candidate {
+        return None;
+    }
+
+    Some(Undoable {
+        id: note.id(),
+        time_ms: note.time_ms,
+        kind: note.kind(),
+        before: Saved::of_lanes(address, before.clone()),
+        operation: None,
+        is_taking_back: false,
+        is_superseded: false,
+        skipped_before: skip_targets_before(moves, note.time_ms),
+    })
+}
+
+/// Returns our last move that has a snapshot and this id. Without an id, any move counts but an unfinished undo.
+fn last_undoable_move(address: &Address, moves: &[OwnMove], id: Option<&str>) -> Option<Undoable> {
+    let is_candidate = |own: &OwnMove| match id {
+        Some(id) => id == own.id(),
+        None => !own.is_unfinished_undo(),
+    };
+    let own = moves.iter().rfind(|own| is_candidate(own) && own.before.is_some())?;
+
+    Some(Undoable {
+        id: own.id(),
+        time_ms: own.time_ms(),
+        kind: if own.operation.kind == Kind::Reset { "move" } else { own.operation.kind.name() },
+        // The move may have named the reader through another host.
+        before: Saved { address: address.clone(), ..own.before.clone()? },
+        operation: Some(Operation::clone(&own.operation)),
+        is_taking_back: own.is_taking_back(moves),
+        is_superseded: false,
+        skipped_before: skip_targets_before(moves, own.time_ms()),
+    })
+}
+
+/// Returns, by lane, the positions to which our last move before `time_ms` has skipped.
+fn skip_targets_before(moves: &[OwnMove], time_ms: i64) -> BTreeMap<String, Position> {
+    let last_move = moves.iter().rfind(|own| own.time_ms() < time_ms);
+    last_move.map(OwnMove::skip_targets).unwrap_or_default()
+}
+
+/// Returns our moves of a reader, the oldest first.
+///
+/// A reader of the same name on another host may be the same one, through another node of its cluster, or a copy. Only the user can
+/// tell, so the moves of such a reader are included only if the user has named an event.
 fn own_moves(session: &Session, address: &Address, is_event_named: bool) -> Result<Vec<OwnMove>, Error> {
     let system = |address: &Address| System::of(address).ok().map(|system| system.name);
-    let mut moves =
-        OwnMove::all(session, None, |moved| moved.path == address.path && system(moved) == system(address))?;
-    if !is_event_named {
-        if let Some(last) =
-            moves.last().filter(|last| !last.address.is_same(address) && last.before.is_some())
-        {
-            session.note(&format!(
-                "milepost last moved a reader of this name as {}; if that is the same one, add --event {}",
-                last.address,
-                last.id()
-            ));
-        }
-        moves.retain(|one| one.address.is_same(address));
+    let has_same_name = |moved: &Address| moved.path == address.path && system(moved) == system(address);
+    let mut moves = OwnMove::read_all(session, None, has_same_name)?;
+    if is_event_named {
+        return Ok(moves);
     }
+
+    if let Some(last) = moves.last()
+        && !last.address.is_same(address)
+        && last.before.is_some()
+    {
+        session.note(&format!(
+            "milepost last moved a reader of this name as {}; if that is the same one, add --event {}",
+            last.address,
+            last.id()
+        ));
+    }
+    moves.retain(|own| own.address.is_same(address));
     Ok(moves)
 }
 
-/// The recorded positions of one reader.
+/// Returns the recorded positions of one reader since a time.
 pub fn positions(session: &Session, address: &Address, since: Timestamp) -> Result<Samples, Error> {
-    open(session, address)?.map_or(Ok(Vec::new()), |mut past| samples(&mut past, since))
+    match open(session, address)? {
+        Some(mut past) => samples(&mut past, since),
+        None => Ok(Vec::new()),
+    }
 }
 
-/// Times with the positions of a reader, the oldest first.
+/// Times, each with the address and the positions of a reader, the oldest first.
 pub type Samples = Vec<(i64, (Address, Vec<SavedLane>))>;
 
+/// Reads the samples since a time that have any position.
 fn samples(past: &mut Past, since: Timestamp) -> Result<Samples, Error> {
-    let mut samples: BTreeMap<i64, (Address, Vec<SavedLane>)> = BTreeMap::new();
+    let mut by_time: BTreeMap<i64, (Address, Vec<SavedLane>)> = BTreeMap::new();
     past.samples(since, |note| {
-        if let (What::Sample(lanes), true) = (note.what, note.time_ms >= since.0) {
-            samples.insert(note.time_ms, (note.address, lanes));
+        if note.time_ms >= since.0
+            && let What::Sample(lanes) = note.what
+        {
+            by_time.insert(note.time_ms, (note.address, lanes));
         }
     })?;
-    Ok(samples.into_iter().filter(|(_, (_, lanes))| !lanes.is_empty()).collect())
+    by_time.retain(|_, (_, lanes)| !lanes.is_empty());
+    Ok(by_time.into_iter().collect())
 }
 
-/// Some of the samples in which the reader had moved, evenly spread, and the last one.
+/// Returns events of the kind "progress" for some of the samples in which the reader had moved. They are evenly spread, and end with the last.
 fn progress(past: &mut Past, since: Timestamp) -> Result<Vec<Event>, Error> {
     let mut samples = samples(past, since)?;
-    samples.dedup_by(|later, earlier| later.1.1 == earlier.1.1);
-    let shown: Vec<_> =
-        samples.iter().rev().step_by(samples.len().div_ceil(PROGRESS_ROWS_MAX).max(1)).collect();
-    let mut before: &[SavedLane] = &[];
-    let event =
-        |(time_ms, (address, lanes)): &'_ (i64, (Address, Vec<SavedLane>)), before: &[SavedLane]| Event {
+    samples.dedup_by(|(_, (_, later_lanes)), (_, (_, earlier_lanes))| later_lanes == earlier_lanes);
+
+    // The steps are counted from the newest sample, so that it is always shown.
+    let step = samples.len().div_ceil(PROGRESS_ROWS_MAX).max(1);
+    let mut shown: Vec<_> = samples.iter().rev().step_by(step).collect();
+    shown.reverse();
+
+    let mut events = Vec::new();
+    let mut lanes_before: &[SavedLane] = &[];
+    for (time_ms, (address, lanes)) in shown {
+        events.push(Event {
             id: None,
             time_ms: *time_ms,
             address: address.to_string(),
             kind: "progress",
             message: None,
-            lanes: Difference::all(address, &differences(before, lanes)),
-        };
-    Ok(shown
-        .into_iter()
-        .rev()
-        .map(|sample| event(sample, std::mem::replace(&mut before, &sample.1.1)))
-        .collect())
+            lanes: Difference::all(address, &differences(lanes_before, lanes)),
+        });
+        lanes_before = lanes;
+    }
+    Ok(events)
 }

@@ -15,7 +15,7 @@ use crate::{Error, Session};
 /// The offsets that groups still lack.
 #[derive(Default)]
 pub struct Removed {
-    /// By group, in the order of their partitions.
+    /// The lacking offsets of each group, in the order of their partitions.
     pub by_group: BTreeMap<String, Vec<RemovedFacts>>,
     /// The groups and partitions about which the cluster has not told enough, and why.
     pub unseen: Vec<(String, Reason)>,
@@ -30,7 +30,7 @@ pub fn find(
 ) -> Result<Removed, Error> {
     let mut by_group: BTreeMap<&str, Vec<RemovedOffset<'_>>> = BTreeMap::new();
     for removed in history.removed_offsets() {
-        // A consumer whose real position is elsewhere does not start from the copy.
+        // Such an offset is only a copy of a position that is stored elsewhere, and its consumer does not start from the copy.
         let is_copy = commit_metadata::elsewhere([&committed(removed.position)]).is_some();
         if is_wanted(&removed.event.group) && !is_copy {
             by_group.entry(&removed.event.group).or_default().push(removed);
@@ -58,11 +58,13 @@ pub fn find(
 struct Lacking<'a> {
     removed: RemovedOffset<'a>,
     partition: TopicPartition,
+    /// Whether a member of the group has the partition.
     has_reader: bool,
 }
 
 impl Removed {
-    /// The history may lack the newest commits.
+    /// Returns the removed offsets that the group has not committed again. It asks the group's facts, because the history may lack the
+    /// newest commits. If the group's offsets could not be read, it notes that in `unseen`.
     fn still_lacking<'a>(&mut self, group: &GroupFacts, removed: &[RemovedOffset<'a>]) -> Vec<Lacking<'a>> {
         if let Some(reason) = &group.unknown {
             // A recorder's history also has the groups that this user may not describe.
@@ -85,6 +87,7 @@ impl Removed {
         lacking
     }
 
+    /// Compares lacking offsets with their logs, and adds those that an undo can restore to `by_group`.
     fn add(
         &mut self,
         session: &Session,
@@ -109,8 +112,10 @@ impl Removed {
                     self.unseen.push((partition.to_string(), reason.clone()));
                     continue;
                 }
+                // The topic is gone, or this user may not see it.
                 _ => continue,
             };
+            // An offset of a topic that was created again, or one beyond the end of its log, cannot be restored.
             let topic_id = metadata.topic(&partition.topic).and_then(|topic| topic.id);
             let is_other_topic = same_topic::check(partition, position.topic_id, topic_id).is_err();
             if is_other_topic || position.offset > log.end.offset {
@@ -141,7 +146,8 @@ impl Removed {
         Ok(())
     }
 
-    /// Many consumers stay before the marker that ends a transaction, so a single offset does not count if it is a marker, or is gone.
+    /// Sets the number of waiting records to 0 where the only waiting offset is the marker of a transaction, or is deleted.
+    /// Many consumers stay before the marker that ends a transaction, and have read everything.
     fn leave_out_markers(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         let place = |removed: &RemovedFacts| {
             (TopicPartition::new(removed.topic.as_str(), removed.partition), removed.offset)

@@ -14,6 +14,7 @@ use crate::Error;
 
 /// Whether the cluster keeps a history itself.
 pub fn is_server_recording(cluster: &mut Cluster) -> Result<bool, ClientError> {
+    // This asks for samples from the end of time, so the answer has only the state.
     let nothing = Asked {
         tier: Tier::Fine.number(),
         from: Timestamp(i64::MAX),
@@ -25,27 +26,35 @@ pub fn is_server_recording(cluster: &mut Cluster) -> Result<bool, ClientError> {
 }
 
 impl Loading<'_> {
-    /// Reads the wanted parts, if the cluster has a history.
+    /// Reads the wanted parts of the server's history, if the cluster has one, and notes what the server says about its state.
     pub(super) fn read_server(&mut self) -> Result<(), Error> {
-        let Some(first) = self.read_tier(Tier::Events, None)? else { return Ok(()) };
-        let mut is_whole = true;
+        let Some(status) = self.read_tier(Tier::Events, None)? else { return Ok(()) };
+        let mut has_all_tiers = true;
         for (tier, times) in [(Tier::Coarse, &self.wanted.coarse), (Tier::Fine, &self.wanted.fine)] {
-            if times.is_some() {
-                is_whole &= self.read_tier(tier, times.as_ref())?.is_some();
+            let Some(times) = times else { continue };
+            if self.read_tier(tier, Some(times))?.is_none() {
+                has_all_tiers = false;
             }
         }
-        (self.extent.through, self.found.is_disk_full) = (first.through, first.is_disk_full);
-        self.found.unchecked_groups.clone_from(&first.unchecked_groups);
-        self.found.is_current = first.is_current && is_whole && first.refused_groups.is_empty();
-        for group in &first.refused_groups {
+
+        self.extent.through = status.through;
+        self.found.is_disk_full = status.is_disk_full;
+        self.found.unchecked_groups.clone_from(&status.unchecked_groups);
+        self.found.is_current = status.is_current && has_all_tiers && status.refused_groups.is_empty();
+        for group in &status.refused_groups {
             self.note(format!(
                 "cannot read the history of the group {group:?}; that needs the right to describe it"
             ));
         }
-        match first.state {
-            State::Recording if !first.is_current => {
-                self.found.is_server_behind = true;
-                self.note("the server has not recorded the newest commits yet".to_owned());
+
+        match status.state {
+            State::Recording => {
+                if !status.is_current {
+                    self.found.is_server_behind = true;
+                    self.note("the server has not recorded the newest commits yet".to_owned());
+                }
+                self.is_server_recording = true;
+                self.note_server_as_source();
             }
             State::BelowFormatLevel => {
                 self.note(
@@ -53,40 +62,46 @@ impl Loading<'_> {
                         .to_owned(),
                 );
             }
-            State::Recording | State::Disabled => {}
-        }
-        if first.state == State::Recording {
-            self.is_server_recording = true;
-            self.use_server();
+            State::Disabled => {}
         }
         Ok(())
     }
 
-    /// Returns the first page without its chunks; `None` if the cluster has no history, or a note says why it was not read.
+    /// Reads one tier page by page, as far as it covers `times`. Returns the first page without its chunks, for the server's status.
+    /// The result is `None` if the cluster has no history, or if a page could not be read, which a note then explains.
     fn read_tier(&mut self, tier: Tier, times: Option<&Range<Timestamp>>) -> Result<Option<Page>, Error> {
-        let from = times.zip(tier.lookback_ms()).map_or(Timestamp(0), |(times, ms)| times.start.plus_ms(-ms));
-        let (mut first, mut first_after, mut next) = (None, None, Some(Cursor::default()));
-        while let Some(cursor) = next {
-            let Some(mut page) = self.page(tier, from, cursor)? else { return Ok(None) };
-            next = page.next;
+        let from = match (times, tier.lookback_ms()) {
+            (Some(times), Some(lookback_ms)) => times.start.plus_ms(-lookback_ms),
+            _ => Timestamp(0),
+        };
+        let mut first_page = None;
+        let mut first_written_after_times = None;
+        let mut next_cursor = Some(Cursor::default());
+
+        while let Some(cursor) = next_cursor {
+            let Some(mut page) = self.read_page(tier, from, cursor)? else { return Ok(None) };
+            next_cursor = page.next;
             for chunk in std::mem::take(&mut page.chunks) {
                 let written = ChunkHeader::parse(&chunk).map_err(|error| unusable(&error))?.written;
-                // Samples of a time may be written long after it.
-                if times.is_some_and(|times| written > times.end)
-                    && written > first_after.get_or_insert(written).plus_ms(CATCH_UP_MS)
-                {
-                    next = None;
-                    break;
+                // A server that catches up writes samples long after their time. So the read ends only `CATCH_UP_MS` after the first chunk
+                // that was written after the wanted times.
+                if times.is_some_and(|times| written > times.end) {
+                    let first_written = *first_written_after_times.get_or_insert(written);
+                    if written > first_written.plus_ms(CATCH_UP_MS) {
+                        next_cursor = None;
+                        break;
+                    }
                 }
                 self.reader.take(&chunk).map_err(|error| unusable(&error))?;
-                self.use_server();
+                self.note_server_as_source();
             }
-            first.get_or_insert(page);
+            first_page.get_or_insert(page);
         }
-        Ok(first)
+        Ok(first_page)
     }
 
-    fn page(&mut self, tier: Tier, from: Timestamp, cursor: Cursor) -> Result<Option<Page>, Error> {
+    /// Asks the server for one page. Returns `None` if it has no history, or if it has failed in a way that the command can go on after.
+    fn read_page(&mut self, tier: Tier, from: Timestamp, cursor: Cursor) -> Result<Option<Page>, Error> {
         let groups = self.wanted.groups.as_ref().map(|groups| groups.iter().map(String::as_str).collect());
         let topics = Some(self.reader.topics().iter().map(String::as_str).collect());
         match history::page(self.cluster, &Asked { tier: tier.number(), from, cursor, groups, topics }) {
@@ -97,12 +112,13 @@ impl Loading<'_> {
                 Ok(None)
             }
             Err(error) => {
-                self.excuse("the history of the server", HistoryError::Cluster(error)).map(|()| None)
+                self.note_or_fail("the history of the server", HistoryError::Cluster(error))?;
+                Ok(None)
             }
         }
     }
 
-    fn use_server(&mut self) {
+    fn note_server_as_source(&mut self) {
         if self.found.sources.is_empty() {
             self.found.sources.push(Source::Server);
         }

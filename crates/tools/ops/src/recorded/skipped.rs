@@ -19,29 +19,29 @@ use crate::log::{CORRUPT_BATCH_EXTENSION, Kind, Operation};
 use crate::session::Session;
 use crate::{Code, Remark, Remedy};
 
-/// At the beginning of time, no skip is too old.
+/// Skips expire some days after they happen. If they are judged at the beginning of time, none has expired.
 const ANY_AGE: Timestamp = Timestamp(0);
 
-/// Which skips. Without an event: those that nobody has confirmed, or else the last confirmed one.
+/// Selects skips of a group. Without an event, it selects those that nobody has confirmed, or else the last confirmed one.
 pub struct Query<'a> {
-    /// The group.
+    /// The id of the group.
     pub group: &'a str,
-    /// The event that caused them.
+    /// The event that caused the skips.
     pub event: Option<EventId>,
-    /// Only these topics or partitions.
+    /// If this is not empty, only skips in these topics or partitions count.
     pub topics: &'a [TopicFilter],
-    /// Whether later unconfirmed skips in the same partitions come along. A rewind ends their findings.
+    /// Whether later unconfirmed skips in the same partitions are selected too. A rewind over them would end their findings.
     pub with_later: bool,
     /// Whether the records that `group skip` has named are left out.
     pub without_bad_record: bool,
 }
 
-/// Skipped offsets.
+/// The offsets that a group has skipped and not read since.
 #[derive(Default)]
 pub struct Skipped {
-    /// Those that the logs still have, in order and apart.
+    /// The offsets that the logs still have. The ranges of a partition are in order and do not touch.
     pub ranges: BTreeMap<TopicPartition, Vec<Range<Offset>>>,
-    /// Why others cannot be read.
+    /// Why other skipped offsets cannot be read.
     pub missing: Vec<Error>,
     /// All events of the group so far.
     pub(crate) events: BTreeSet<EventId>,
@@ -49,59 +49,67 @@ pub struct Skipped {
     pub(crate) is_current: bool,
 }
 
-/// Finds them in the history, and reports their causes.
+/// Finds in the history the skipped offsets that a query selects, and says in notes which events have skipped them.
 pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Result<Skipped, Error> {
     let group = gather::group_to_write(cluster, query.group)??;
     session.fail(Vec::from_iter(group.unknown.clone()))?;
     let found = past::load(session, cluster, &past::events_of(query.group))?;
     let history = &found.history;
-    let now = gather::committed(&group);
-    let unread = |skip: &Skip<'_>| {
+
+    let committed = gather::committed(&group);
+    let unread_ranges = |skip: &Skip<'_>| {
+        // The group cannot have gone back to records that retention has deleted.
         if skip.is_deleted {
             return vec![skip.offsets.clone()];
         }
-        skips::unread(history, skip, now.get(&partition(skip.place)).map(|one| one.offset))
+        let position = committed.get(&partition(skip.place)).map(|committed| committed.offset);
+        skips::unread(history, skip, position)
     };
+    let is_wanted = |skip: &Skip<'_>| query.takes(skip) && !unread_ranges(skip).is_empty();
+
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-    let [all, open] =
-        [with_resets(history), unconfirmed_skips_at(session, history, cluster_id.as_deref(), ANY_AGE)?].map(
-            |mut skips| {
-                skips.retain(|skip| query.takes(skip) && !unread(skip).is_empty());
-                skips
-            },
-        );
+    let mut all = skips_and_resets(history);
+    let mut unconfirmed = unconfirmed_skips_at(session, history, cluster_id.as_deref(), ANY_AGE)?;
+    all.retain(is_wanted);
+    unconfirmed.retain(is_wanted);
+
+    // A move without evidence, or one within a live move, may be ordinary use. It is chosen only if milepost made it or the user names it.
     let causes = Causes::read(session, cluster, history)?;
-    let is_shown = |skip: &&Skip<'_>| {
-        (skip.evidence != Evidence::Unverified && !skip.event.is_in_live_move())
-            || skip.event.is_own()
-            || causes.of(skip.event).is_some()
-            || query.event == Some(skip.event.id())
+    let may_be_chosen = |skip: &Skip<'_>| {
+        let is_evident = skip.evidence != Evidence::Unverified && !skip.event.is_in_live_move();
+        let is_ours = skip.event.is_own() || causes.of(skip.event).is_some();
+        is_evident || is_ours || query.event == Some(skip.event.id())
     };
-    let [shown, open] = [&all, &open].map(|skips| skips.iter().filter(is_shown).cloned().collect());
-    let chosen = query.choose(shown, open);
-    note_others(session, &all, &chosen);
+    let mut candidates = all.clone();
+    candidates.retain(may_be_chosen);
+    unconfirmed.retain(may_be_chosen);
+    let chosen = query.choose(candidates, unconfirmed);
+
+    note_other_events(session, &all, &chosen);
     past::note_gap_after(session, history, query.group, chosen.iter().map(|skip| skip.time).min());
     if chosen.is_empty() {
         session.fail(Vec::from_iter(group.absence()))?;
-        let of_event = query.event.map(|id| format!(" of event {id}")).unwrap_or_default();
+        let named_event = query.event.map(|id| format!(" of event {id}")).unwrap_or_default();
         return Err(Error::Failed(format!(
-            "{}: the history shows no skipped records{of_event} that are still unread; `milepost group history` lists its events",
+            "{}: the history shows no skipped records{named_event} that are still unread; `milepost group history` lists its events",
             shown_name(query.group)
         )));
     }
+
     let mut skipped = Skipped {
         events: history.events_of(query.group).map(milepost_history::Event::id).collect(),
         is_current: found.is_current,
         ..Skipped::default()
     };
-    skipped.add(session, cluster, &chosen, unread)?;
+    skipped.add(session, cluster, &chosen, unread_ranges)?;
 
+    // `group skip` passes a record on which a consumer has failed, so that record is either left out or gets a warning.
     let skip_commands =
         chosen.iter().filter_map(|skip| causes.of(skip.event)).filter(|cause| cause.kind == Kind::Skip);
-    for (partition, bad) in skip_commands.filter_map(|skip| named_records(session, skip)) {
+    for (partition, bad) in skip_commands.filter_map(|operation| bad_records(session, operation)) {
         if query.without_bad_record {
             skipped.leave_out(&partition, &bad);
-        } else if skipped.has(&partition, bad.end.plus(-1)) {
+        } else if skipped.contains(&partition, bad.end.plus(-1)) {
             let message = format!(
                 "{partition}: these records include offset {}, which `group skip` has named; a consumer may fail on it again",
                 bad.start
@@ -118,83 +126,104 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     Ok(skipped)
 }
 
-/// The offsets for which somebody has run `group skip`: the last one before its target, or those of the corrupt batch that it saved.
-fn named_records(session: &Session, skip: &Operation) -> Option<(TopicPartition, Range<Offset>)> {
-    let (place, [_, target]) = events::offsets(skip.subjects.first()?.lanes.first()?)?;
+/// Returns the offsets for which somebody has run `group skip`: the last one before its target, or those of the corrupt batch that it saved.
+fn bad_records(session: &Session, skip: &Operation) -> Option<(TopicPartition, Range<Offset>)> {
+    let lane = skip.subjects.first()?.lanes.first()?;
+    let (place, [_, target]) = events::offsets(lane)?;
     let end = target?;
     let start = saved_batch_start(session, &skip.id).unwrap_or(end.plus(-1));
     Some((partition(&place), start..end))
 }
 
-/// A batch begins with its first offset. `None` if the skip has saved no batch.
+/// Returns the first offset of the corrupt batch that the operation `id` has saved, or `None` if it has saved none.
 fn saved_batch_start(session: &Session, id: &str) -> Option<Offset> {
     let path = session.store().ok()?.path(id).ok()?.with_extension(CORRUPT_BATCH_EXTENSION);
+    // A record batch begins with its base offset.
     let mut base_offset = [0; 8];
     std::fs::File::open(path).ok()?.read_exact(&mut base_offset).ok()?;
     Some(Offset(i64::from_be_bytes(base_offset)))
 }
 
 impl Skipped {
-    fn has(&self, partition: &TopicPartition, offset: Offset) -> bool {
+    fn contains(&self, partition: &TopicPartition, offset: Offset) -> bool {
         self.ranges.get(partition).is_some_and(|ranges| ranges.iter().any(|range| range.contains(&offset)))
     }
 
+    /// Cuts the offsets `bad` out of the ranges of a partition.
     fn leave_out(&mut self, partition: &TopicPartition, bad: &Range<Offset>) {
         let Some(ranges) = self.ranges.remove(partition) else { return };
-        let parts = ranges
-            .into_iter()
-            .flat_map(|range| [range.start..range.end.min(bad.start), range.start.max(bad.end)..range.end]);
-        let left: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
-        if !left.is_empty() {
-            self.ranges.insert(partition.clone(), left);
+        let mut remaining = Vec::new();
+        for range in ranges {
+            let before_bad = range.start..range.end.min(bad.start);
+            let after_bad = range.start.max(bad.end)..range.end;
+            remaining.extend([before_bad, after_bad]);
+        }
+
+        remaining.retain(|range| !range.is_empty());
+        if !remaining.is_empty() {
+            self.ranges.insert(partition.clone(), remaining);
         }
     }
 
+    /// Adds the unread offsets of the chosen skips: to `ranges` as far as the logs still have them, and otherwise to `missing`.
     fn add(
         &mut self,
         session: &Session,
         cluster: &mut Cluster,
         chosen: &[Skip<'_>],
-        unread: impl Fn(&Skip<'_>) -> Vec<Range<Offset>>,
+        unread_ranges: impl Fn(&Skip<'_>) -> Vec<Range<Offset>>,
     ) -> Result<(), Error> {
-        let (logs, mut notes) = (logs(cluster, chosen)?, Vec::new());
+        let logs = read_logs(cluster, chosen)?;
+        let mut notes = Vec::new();
         for skip in chosen {
-            let one = partition(skip.place);
-            for range in unread(skip) {
-                let kept = logs[&one]
-                    .clone()
-                    .map(|log| range.start.max(log.start.offset)..range.end.min(log.end.offset));
-                let Ok(kept) = kept.map_err(|reason| self.missing.push(reason.into())) else { continue };
-                if let gone @ 1.. = kept.start.min(range.end).0 - range.start.0 {
+            let partition = partition(skip.place);
+            for range in unread_ranges(skip) {
+                let log = match &logs[&partition] {
+                    Ok(log) => log,
+                    Err(reason) => {
+                        self.missing.push(reason.clone().into());
+                        continue;
+                    }
+                };
+
+                let kept = range.start.max(log.start.offset)..range.end.min(log.end.offset);
+                let deleted_count = kept.start.min(range.end).0 - range.start.0;
+                if deleted_count > 0 {
                     self.missing.push(Error::Failed(format!(
-                        "{one}: the log no longer has {} from {} on",
-                        counted(gone, "skipped offset"),
+                        "{partition}: the log no longer has {} from {} on",
+                        counted(deleted_count, "skipped offset"),
                         range.start
                     )));
                 }
                 if !kept.is_empty() {
                     let doubt = if skip.is_bound { "; the group may have read some of them" } else { "" };
                     notes.push(format!(
-                        "{one}: offsets {} to {}, passed with {}{doubt}",
+                        "{partition}: offsets {} to {}, passed with {}{doubt}",
                         kept.start,
                         kept.end.plus(-1),
                         words::headline(skip.event)
                     ));
-                    self.ranges.entry(one.clone()).or_default().push(kept);
+                    self.ranges.entry(partition.clone()).or_default().push(kept);
                 }
             }
         }
+
         session.note_few(&notes);
-        self.ranges.values_mut().for_each(skips::join);
+        for ranges in self.ranges.values_mut() {
+            skips::join(ranges);
+        }
         Ok(())
     }
 }
 
-fn note_others(session: &Session, all: &[Skip<'_>], chosen: &[Skip<'_>]) {
-    let taken: BTreeSet<_> = chosen.iter().map(|skip| skip.event.id()).collect();
-    let others = all.iter().filter(|skip| !skip.is_deleted && !taken.contains(&skip.event.id()));
+/// Names the events that were not chosen but may have skipped records too, the newest first.
+fn note_other_events(session: &Session, all: &[Skip<'_>], chosen: &[Skip<'_>]) {
+    let chosen_ids: BTreeSet<_> = chosen.iter().map(|skip| skip.event.id()).collect();
+    let others = all.iter().filter(|skip| !skip.is_deleted && !chosen_ids.contains(&skip.event.id()));
+    // An event has a skip for each partition, and the map keeps the event only once.
     let events: BTreeMap<_, _> =
         others.map(|skip| ((Reverse(skip.event.time), skip.event.id()), skip.event)).collect();
+
     let notes = events.values().map(|event| {
         format!(
             "{} may have skipped other records; for those, add --event {}",
@@ -205,66 +234,87 @@ fn note_others(session: &Session, all: &[Skip<'_>], chosen: &[Skip<'_>]) {
     session.note_few(&notes.collect::<Vec<_>>());
 }
 
-/// All skips. The rewind of a replay takes later ones back, although it jumps over them, so their resets can still be named.
-fn with_resets(history: &History) -> Vec<Skip<'_>> {
+/// Returns all skips of the history, and as unverified skips also the moves of resets that the history does not count as skips.
+///
+/// The history takes the rewind of a replay to have taken back all later skips, although the replay jumps over them. The user must
+/// still be able to name the resets that made them.
+fn skips_and_resets(history: &History) -> Vec<Skip<'_>> {
     let mut skips = history.skips(ANY_AGE);
     let known: BTreeSet<_> = skips.iter().map(|skip| (skip.event.id(), skip.place)).collect();
     for event in history.events.iter().filter(|event| event.kind == EventKind::Reset) {
-        let others = event.moves.iter().filter(|one| !known.contains(&(event.id(), &one.place)));
-        skips.extend(others.filter_map(|one| {
-            let offsets = one.offsets().map(|(before, after)| before..after)?;
-            Some(Skip {
+        for moved in &event.moves {
+            if known.contains(&(event.id(), &moved.place)) {
+                continue;
+            }
+            let Some((before, after)) = moved.offsets() else { continue };
+            skips.push(Skip {
                 event,
-                place: &one.place,
-                offsets,
+                place: &moved.place,
+                offsets: before..after,
                 time: event.time,
                 evidence: Evidence::Unverified,
                 is_bound: true,
                 is_deleted: false,
-            })
-        }));
+            });
+        }
     }
     skips
 }
 
 impl Query<'_> {
+    /// Whether a skip belongs to the query's group and topics. A skip of deleted records counts only as long as it is a finding.
     fn takes(&self, skip: &Skip<'_>) -> bool {
-        *skip.event.group == *self.group
-            && (!skip.is_deleted || clock::now() < skip.time.plus_ms(SKIP_LASTS_MS))
-            && (self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&partition(skip.place))))
+        if *skip.event.group != *self.group {
+            return false;
+        }
+        if skip.is_deleted && clock::now() >= skip.time.plus_ms(SKIP_LASTS_MS) {
+            return false;
+        }
+        self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&partition(skip.place)))
     }
 
-    fn choose<'a>(&self, mut all: Vec<Skip<'a>>, mut open: Vec<Skip<'a>>) -> Vec<Skip<'a>> {
-        if self.event.is_none()
-            && (open.iter().any(|skip| !skip.is_deleted) || all.iter().all(|skip| skip.is_deleted))
-        {
-            return open;
+    /// Chooses the skips of the named event. Without one, it chooses the unconfirmed skips, or else the skips of the newest event.
+    fn choose<'a>(&self, all: Vec<Skip<'a>>, unconfirmed: Vec<Skip<'a>>) -> Vec<Skip<'a>> {
+        let event_id = if let Some(id) = self.event {
+            id
+        } else {
+            // Deleted records cannot be read, so a confirmed skip whose records exist is preferred to skips of deleted records alone.
+            if unconfirmed.iter().any(|skip| !skip.is_deleted) {
+                return unconfirmed;
+            }
+            let readable = all.iter().filter(|skip| !skip.is_deleted);
+            let Some(newest) = readable.max_by_key(|skip| skip.time) else { return unconfirmed };
+            newest.event.id()
+        };
+
+        let mut chosen = all;
+        chosen.retain(|skip| skip.event.id() == event_id);
+        if self.with_later {
+            let mut later = unconfirmed;
+            later.retain(|later| {
+                chosen.iter().any(|skip| skip.place == later.place && skip.offsets.end < later.offsets.end)
+            });
+            chosen.append(&mut later);
         }
-        let id = self.event.or_else(|| {
-            all.iter()
-                .filter(|skip| !skip.is_deleted)
-                .max_by_key(|skip| skip.time)
-                .map(|skip| skip.event.id())
-        });
-        all.retain(|skip| Some(skip.event.id()) == id);
-        open.retain(|later| {
-            self.with_later
-                && all.iter().any(|skip| skip.place == later.place && skip.offsets.end < later.offsets.end)
-        });
-        [all, open].concat()
+        chosen
     }
 }
 
-/// The logs of these skips, unless their topics were created again.
-fn logs(cluster: &mut Cluster, skips: &[Skip<'_>]) -> Result<milepost_kafka_admin::Logs, Error> {
+/// Reads the bounds of the logs of these skips. A topic that was created again since its skip gets an error, because its offsets
+/// belong to other records.
+fn read_logs(cluster: &mut Cluster, skips: &[Skip<'_>]) -> Result<milepost_kafka_admin::Logs, Error> {
     let mut logs = collect::logs(cluster, skips.iter().map(|skip| partition(skip.place)))?;
-    let ids = skips.iter().filter_map(|skip| {
+
+    let recorded_topic_ids = skips.iter().filter_map(|skip| {
         let moved = skip.event.move_in(skip.place)?;
-        let next = moved.resumed.as_ref().map(|one| &one.position).or(moved.after.as_ref());
-        Some((partition(skip.place), next?.topic_id?))
+        let position = match &moved.resumed {
+            Some(resumed) => &resumed.position,
+            None => moved.after.as_ref()?,
+        };
+        Some((partition(skip.place), position.topic_id?))
     });
-    logs.extend(
-        same_topic::made_again(cluster, &ids.collect())?.into_iter().map(|(one, why)| (one, Err(why))),
-    );
+    for (partition, reason) in same_topic::made_again(cluster, &recorded_topic_ids.collect())? {
+        logs.insert(partition, Err(reason));
+    }
     Ok(logs)
 }
