@@ -12,8 +12,9 @@ use crate::pipeline::Pipeline;
 use crate::select::Selection;
 use crate::{Error, Notes, Session, clock};
 
-/// After a check, the next one waits this many times as long, so that a large cluster is not kept busy. But it waits no longer than this.
+/// After a check, the next one waits this many times as long as that check took, so that a large cluster is not kept busy.
 const REST_FACTOR: u32 = 20;
+/// The longest pause between two checks.
 const REST_MAX: Duration = Duration::from_secs(300);
 
 /// What a check covers.
@@ -29,9 +30,10 @@ pub enum Checked {
 pub struct Checks {
     checked: Checked,
     selection: Selection,
-    /// The shortest time between two reads of `__consumer_offsets`; zero for none.
+    /// The shortest time between two reads of `__consumer_offsets`. With zero, that topic is never read.
     offsets_topic_interval: Duration,
-    offsets_topic_read: Option<Instant>,
+    offsets_topic_read_at: Option<Instant>,
+    /// The thread of the present check, which returns how long it took, and its result.
     running: Option<JoinHandle<(Duration, Result<Examined, Error>)>>,
     due: Instant,
     continuity: Continuity,
@@ -39,14 +41,14 @@ pub struct Checks {
     pub found: Vec<Finding>,
     /// Why the last check has failed, wholly or in part.
     pub failure: Option<String>,
-    /// What it was not allowed to read.
+    /// The first thing that the last check was not allowed to read.
     pub refusal: Option<String>,
 }
 
 impl Checks {
-    /// No check has run yet.
+    /// Prepares the checks. The first one begins at the first call of [`Checks::step`].
     pub fn new(mut checked: Checked, selection: Selection, offsets_topic_interval: Duration) -> Self {
-        // Each check would repeat its notes.
+        // The notes of the checks are not shown, because each check would repeat them.
         let session = match &mut checked {
             Checked::Cluster(session) => &mut **session,
             Checked::Addresses(pipeline) => &mut pipeline.session,
@@ -56,7 +58,7 @@ impl Checks {
             checked,
             selection,
             offsets_topic_interval,
-            offsets_topic_read: None,
+            offsets_topic_read_at: None,
             running: None,
             due: Instant::now(),
             continuity: Continuity::default(),
@@ -71,7 +73,7 @@ impl Checks {
         if let Some(ended) = self.running.take_if(|running| running.is_finished()) {
             let (took, result) = ended.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
             self.due = Instant::now() + (took * REST_FACTOR).min(REST_MAX);
-            self.take(result, memory);
+            self.take_result(result, memory);
         }
         if self.running.is_some() || Instant::now() < self.due {
             return;
@@ -83,7 +85,10 @@ impl Checks {
         };
         let mut query = Query { selection: self.selection.clone(), judge, ..Query::default() };
         let interval = self.offsets_topic_interval;
-        if interval.is_zero() || self.offsets_topic_read.is_some_and(|read| read.elapsed() < interval) {
+        let was_read_recently =
+            self.offsets_topic_read_at.is_some_and(|read_at| read_at.elapsed() < interval);
+        if interval.is_zero() || was_read_recently {
+            // This check leaves `__consumer_offsets` out.
             query.history = Duration::ZERO;
         }
 
@@ -98,7 +103,8 @@ impl Checks {
         }));
     }
 
-    fn take(&mut self, result: Result<Examined, Error>, memory: &mut Memory) {
+    /// Replaces the findings by those of a check that has ended. If the check has failed, the old findings stay.
+    fn take_result(&mut self, result: Result<Examined, Error>, memory: &mut Memory) {
         let mut examined = match result {
             Ok(examined) => examined,
             Err(error) => {
@@ -107,7 +113,7 @@ impl Checks {
             }
         };
         if examined.has_read_offsets_topic {
-            self.offsets_topic_read = Some(Instant::now());
+            self.offsets_topic_read_at = Some(Instant::now());
         }
         for (group, past) in &examined.pasts {
             memory.add_past(group, past, clock::now().0);
@@ -116,7 +122,7 @@ impl Checks {
         self.continuity.apply(&mut examined, clock::now());
         self.failure = examined.unreachable().map(|reason| reason.message.clone());
         let refusal = examined.refusal().map(|reason| reason.message.clone());
-        // Only a check that reads that topic can tell that the right to it is there.
+        // A check that leaves `__consumer_offsets` out cannot tell that the permission for it is there, so an earlier refusal stays.
         if examined.has_read_offsets_topic || refusal.is_some() || self.offsets_topic_interval.is_zero() {
             self.refusal = refusal;
         }

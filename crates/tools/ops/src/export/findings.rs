@@ -19,9 +19,18 @@ const SERIES_MIN: usize = 10_000;
 
 /// One series for each rule and reader, with the worst severity among its findings.
 #[derive(Clone, Debug, Default)]
-pub struct FindingSeries(BTreeMap<(&'static str, String, &'static str), Worst>);
+pub struct FindingSeries {
+    worst: BTreeMap<SeriesKey, Worst>,
+}
 
-/// An open finding counts before a silenced one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct SeriesKey {
+    system: &'static str,
+    reader: String,
+    rule: &'static str,
+}
+
+/// The state of a finding. In the derived order, any open finding is worse than a silenced one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Worst {
     is_open: bool,
@@ -39,40 +48,40 @@ impl FindingSeries {
         is_open: bool,
     ) {
         let new = Worst { is_open, severity };
-        let worst = self.0.entry((system, reader.to_owned(), rule)).or_insert(new);
+        let worst = self.worst.entry(SeriesKey { system, reader: reader.to_owned(), rule }).or_insert(new);
         *worst = new.max(*worst);
     }
 
     /// Adds open findings about a Kafka cluster and its groups.
+    #[deprecated(note = "RENAME add_cluster_findings")]
     pub fn add_of_cluster<'a>(&mut self, findings: impl IntoIterator<Item = &'a Finding>) {
         for finding in findings {
-            self.add(
-                "kafka",
-                finding.subject.group.as_deref().unwrap_or_default(),
-                finding.rule,
-                finding.severity,
-                true,
-            );
+            let group = finding.subject.group.as_deref().unwrap_or_default();
+            self.add("kafka", group, finding.rule, finding.severity, true);
         }
     }
 
-    /// Adds open findings about what addresses name. A group among them has its plain name.
+    /// Adds open findings about readers with addresses.
+    #[deprecated(note = "RENAME add_address_findings")]
     pub fn add_of_addresses<'a>(&mut self, findings: impl IntoIterator<Item = &'a Finding>) {
         for finding in findings {
             let reader = finding.subject.group.as_deref().unwrap_or_default();
+            // The finding about a Kafka group has the plain name of that group, which shows no system.
             let system = System::of_text(reader).map_or("kafka", |system| system.name);
             self.add(system, reader, finding.rule, finding.severity, true);
         }
     }
 
-    /// Writes at most `series_max` or 10,000 series, the most severe first.
+    /// Writes the series, the worst first. It writes at most `series_max` of them, or [`SERIES_MIN`] if that is more.
     pub fn write(&self, page: &mut Page<'_>, series_max: usize) -> fmt::Result {
-        let mut all: Vec<_> = self.0.iter().collect();
-        all.sort_by_key(|(_, worst)| Reverse(**worst));
-        let series =
-            all.into_iter().take(series_max.max(SERIES_MIN)).map(|((system, reader, rule), worst)| {
-                ([*system, reader, rule, worst.severity.word()].map(Label::from), worst.is_open.into())
-            });
+        let mut entries: Vec<_> = self.worst.iter().collect();
+        entries.sort_by_key(|(_, worst)| Reverse(**worst));
+        entries.truncate(series_max.max(SERIES_MIN));
+
+        let series = entries.into_iter().map(|(key, worst)| {
+            let labels = [key.system, &key.reader, key.rule, worst.severity.word()].map(Label::from);
+            (labels, worst.is_open.into())
+        });
         page.write(&FINDING, series)
     }
 }

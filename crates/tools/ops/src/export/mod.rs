@@ -19,7 +19,6 @@ use milepost_kafka_admin::exported::{Collecting, Exported};
 use milepost_kafka_admin::watch::Coverage;
 use milepost_metrics::{Metric, Page, write_kafka};
 use milepost_model::Timestamp;
-use milepost_positions::Problem;
 
 use crate::Session;
 use crate::doctor::Examined;
@@ -68,7 +67,8 @@ pub struct Exporter {
 }
 
 impl Exporter {
-    /// The session names the history. It reads `__consumer_offsets` at most every `expiry_interval`, and never if that is zero.
+    /// Makes an exporter that finds the history through `session`.
+    /// It reads `__consumer_offsets` at most every `expiry_interval`, and never if that is zero.
     pub fn new(session: Session, series_max: usize, expiry_interval: Duration) -> Self {
         Self {
             skips: Skips::new(session.clone()),
@@ -78,13 +78,13 @@ impl Exporter {
         }
     }
 
-    /// Takes skips and expiries from a check of `doctor`, for a caller of [`Exporter::beside`].
+    /// Takes skips and expiries from a check of `doctor`. A caller of [`Exporter::beside`] needs this, because that reads neither.
     pub fn learn(&mut self, examined: &Examined) {
         self.skips.learn(examined);
         self.expiries.expiries.learn(&examined.facts, crate::clock::now());
     }
 
-    /// Polls the groups, and gives the monitor only those that may have lag.
+    /// Polls the groups that pass `filter`, and returns their metrics. The monitor's statuses of the groups with lag go to `statuses`.
     pub fn collect(
         &mut self,
         cluster: &mut Cluster,
@@ -99,6 +99,7 @@ impl Exporter {
         for error in &listed.refused {
             outages.note_unlisted(error);
         }
+
         let mut exported = self.beside(cluster, |cluster, collecting| {
             monitor.begin_poll();
             for part in names.chunks(GROUPS_AT_ONCE) {
@@ -110,6 +111,7 @@ impl Exporter {
             }
             Ok(())
         })?;
+
         let coverage = if listed.refused.is_empty() { Coverage::Whole } else { Coverage::Partial };
         statuses.gaps = monitor.end_poll(coverage, outages);
         self.expiries.step(&self.session, cluster);
@@ -119,7 +121,8 @@ impl Exporter {
         Ok(exported)
     }
 
-    /// Takes the facts of the groups from the caller's own poll. It reads neither the history nor `__consumer_offsets`.
+    /// Returns the metrics of the groups that the caller's own `poll` adds. It reads neither the history nor `__consumer_offsets`.
+    #[deprecated(note = "RENAME collect_from_poll")]
     pub fn beside(
         &mut self,
         cluster: &mut Cluster,
@@ -133,44 +136,48 @@ impl Exporter {
         Ok(exported)
     }
 
-    /// The causes for which the history may lack skips.
+    /// Returns the causes for which the history may lack skips, as values of the label `cause`.
+    #[deprecated(note = "RENAME blindness_causes")]
     pub fn blind(&self) -> BTreeSet<&'static str> {
-        self.skips.blind.clone()
+        self.skips.blindness_causes.clone()
     }
 }
 
-/// The result of one round.
+/// The result of one round of polls.
 #[derive(Default)]
 pub struct Polled {
-    /// `None` without a Kafka cluster.
+    /// The metrics of the Kafka cluster, or why there are none. This is `None` if no Kafka cluster is exported.
     pub collected: Option<Result<Exported, String>>,
-    /// The other systems.
+    /// The poll of the other systems.
     pub poll: Option<Arc<Poll>>,
-    /// What the monitor says about both.
+    /// What the monitor says about the readers of all systems.
     pub statuses: Statuses,
-    /// When it ended.
+    /// When the round ended.
     pub time: Timestamp,
-    /// How long it took.
+    /// How long the round took.
     pub took: Duration,
-    /// `None` without a recorder.
+    /// Whether the recorder of this process keeps up. This is `None` without a recorder.
     pub is_recorder_current: Option<bool>,
-    /// See [`Exporter::blind`].
+    /// The causes for which the history may lack skips.
     pub blind: BTreeSet<&'static str>,
 }
 
 impl Polled {
-    /// Why something is missing.
+    /// Returns a message for each thing that could not be read.
     pub fn reasons(&self) -> Vec<String> {
-        let of_kafka = match &self.collected {
+        let mut messages = match &self.collected {
             Some(Ok(exported)) => exported.reasons.iter().map(|reason| reason.message.clone()).collect(),
             Some(Err(message)) => vec![message.clone()],
             None => Vec::new(),
         };
-        let problems = self.poll.iter().flat_map(|poll| poll.errors().into_iter().chain(poll.unseen()));
-        of_kafka.into_iter().chain(problems.map(|Problem { message, .. }| message)).collect()
+        if let Some(poll) = &self.poll {
+            let problems = poll.errors().into_iter().chain(poll.unseen());
+            messages.extend(problems.map(|problem| problem.message));
+        }
+        messages
     }
 
-    /// Whether the Kafka cluster has answered, or without one, every address.
+    /// Whether the Kafka cluster has answered. If there is none, it is whether every address has.
     pub fn is_up(&self) -> bool {
         match &self.collected {
             Some(collected) => collected.is_ok(),
@@ -178,22 +185,29 @@ impl Polled {
         }
     }
 
-    /// Without an answer it writes no groups, because old numbers would look like new ones.
+    /// Writes the metrics of this round. If the cluster has not answered, it writes no groups, because old numbers would look like new ones.
     pub fn write(&self, page: &mut Page<'_>, series_max: usize) -> fmt::Result {
         page.write_one(&UP, self.is_up())?;
         page.write_one(&DURATION, self.took.as_secs_f64())?;
         page.write_one(&COLLECTED, self.time.0 as f64 / 1000.0)?;
-        self.is_recorder_current
-            .map_or(Ok(()), |is_current| page.write_one(&RECORDER_CURRENT, is_current))?;
+        if let Some(is_current) = self.is_recorder_current {
+            page.write_one(&RECORDER_CURRENT, is_current)?;
+        }
+
         if let Some(Ok(exported)) = &self.collected {
             page.write_one(&MISSING, exported.missing)?;
+            let causes = ["stale", "gap", "damage"];
             page.write(
                 &HISTORY_BLIND,
-                ["stale", "gap", "damage"].map(|cause| ([cause.into()], self.blind.contains(cause).into())),
+                causes.map(|cause| ([cause.into()], self.blind.contains(cause).into())),
             )?;
             write_kafka(page, &exported.collected)?;
         }
+
         self.statuses.write(page, series_max)?;
-        self.poll.as_ref().map_or(Ok(()), |poll| readers::write(page, poll, series_max))
+        if let Some(poll) = &self.poll {
+            readers::write(page, poll, series_max)?;
+        }
+        Ok(())
     }
 }

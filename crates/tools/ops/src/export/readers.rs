@@ -1,10 +1,12 @@
 //! The metrics of readers with addresses. Each unit has a metric of its own, and an unknown value has no series.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::pipeline::Poll;
 use milepost_metrics::{Label, Metric, Page, Value};
 use milepost_positions::{Activity, Holes, Lane, Measure, Reader, Unit};
+
+use crate::pipeline::Poll;
 
 const READER: &[&str] = &["system", "reader"];
 const LANE: &[&str] = &["system", "reader", "lane"];
@@ -62,6 +64,26 @@ const MARGINS: [(Unit, Metric); 3] = [
     ),
 ];
 
+/// A reader for whose series there is room.
+struct ExportedReader<'a> {
+    system: &'a str,
+    address: String,
+    reader: &'a Reader,
+}
+
+impl ExportedReader<'_> {
+    fn labels(&self) -> [Label<'_>; 2] {
+        [self.system.into(), self.address.as_str().into()]
+    }
+}
+
+/// A lane with the labels of its series.
+struct ExportedLane<'a> {
+    labels: [Label<'a>; 3],
+    lane: &'a Lane,
+}
+
+/// Converts a measure to Prometheus's base unit, which for times is seconds.
 fn value(measure: Measure) -> Value {
     if measure.unit == Unit::Milliseconds {
         (measure.amount as f64 / 1000.0).into()
@@ -70,68 +92,110 @@ fn value(measure: Measure) -> Value {
     }
 }
 
-/// Writes at most `series_max` series about readers.
+/// Returns the most series that a reader can have: two of its own, and for each lane two more than its lags and margins.
+fn series_count(reader: &Reader) -> usize {
+    let lane_series: usize = reader.lanes.iter().map(|lane| 2 + lane.lag.len() + lane.margins.len()).sum();
+    2 + lane_series
+}
+
+/// Writes the metrics of a poll, with at most `series_max` series about readers. A reader gets all of its series or none.
 pub(super) fn write(page: &mut Page<'_>, poll: &Poll, series_max: usize) -> fmt::Result {
-    let series = |reader: &Reader| {
-        2 + reader.lanes.iter().map(|lane| 2 + lane.lag.len() + lane.margins.len()).sum::<usize>()
-    };
-    let (mut readers, mut left, mut omitted) = (Vec::new(), series_max, 0_usize);
+    let mut readers = Vec::new();
+    let mut series_left = series_max;
+    let mut omitted_readers = 0_usize;
     for (system, reader) in poll.readers() {
-        match left.checked_sub(series(reader)) {
-            Some(rest) => {
-                left = rest;
-                readers.push((system, reader.address.to_string(), reader));
-            }
-            None => omitted += 1,
+        let needed = series_count(reader);
+        if needed <= series_left {
+            series_left -= needed;
+            readers.push(ExportedReader { system, address: reader.address.to_string(), reader });
+        } else {
+            omitted_readers += 1;
         }
     }
-    let read = poll.listings.iter().map(|listing| (listing.address.to_string(), listing.missing.is_empty()));
-    let addresses: Vec<(String, bool)> =
-        read.chain(poll.failed.iter().map(|(address, _)| (address.to_string(), false))).collect();
-    page.write(&UP, addresses.iter().map(|(address, is_up)| ([address.as_str().into()], (*is_up).into())))?;
-    page.write_one(&OMITTED, omitted)?;
-    let of_readers = || {
-        readers.iter().map(|(system, name, reader)| ([Label::from(*system), name.as_str().into()], *reader))
-    };
-    page.write(&LANES, of_readers().map(|(labels, reader)| (labels, reader.lanes.len().into())))?;
-    let known = of_readers().filter(|(_, reader)| !matches!(reader.activity, Activity::Unknown(_)));
-    page.write(
-        &ACTIVE,
-        known.map(|(labels, reader)| (labels, matches!(reader.activity, Activity::Active(_)).into())),
-    )?;
-    let lanes = || {
-        of_readers().flat_map(|([system, name], one)| {
-            one.lanes.iter().map(move |lane| ([system, name, lane.name.as_str().into()], lane))
-        })
-    };
-    let mut of_lanes = |metric, get: &dyn Fn(&Lane) -> Option<Value>| {
-        page.write(metric, lanes().filter_map(|(labels, lane)| Some((labels, get(lane)?))))
-    };
-    of_lanes(&OPEN, &|lane| if let Holes::Open(count) = lane.holes { Some(count.into()) } else { None })?;
-    of_lanes(&KEPT, &|lane| lane.kept_bytes.map(Value::from))?;
-    LAGS.iter().try_for_each(|(unit, metric)| of_lanes(metric, &|lane| lane.lag_in(*unit).map(value)))?;
-    for (unit, metric) in &MARGINS {
-        let margins =
-            lanes().flat_map(|(labels, lane)| lane.margins.iter().map(move |margin| (labels, margin)));
-        let margins = margins.filter(|(_, margin)| margin.left.unit == *unit);
-        page.write(
-            metric,
-            margins.map(|([system, name, lane], one)| {
-                ([system, name, lane, one.loses.name().into(), one.setting.into()], value(one.left))
-            }),
-        )?;
-    }
+
+    write_addresses(page, poll)?;
+    page.write_one(&OMITTED, omitted_readers)?;
+    write_readers(page, &readers)?;
+    write_lanes(page, &readers)?;
     write_findings(page, poll, series_max)
 }
 
+fn write_addresses(page: &mut Page<'_>, poll: &Poll) -> fmt::Result {
+    let mut addresses: Vec<(String, bool)> = Vec::new();
+    for listing in &poll.listings {
+        addresses.push((listing.address.to_string(), listing.missing.is_empty()));
+    }
+    for (address, _) in &poll.failed {
+        addresses.push((address.to_string(), false));
+    }
+    page.write(&UP, addresses.iter().map(|(address, is_up)| ([address.as_str().into()], (*is_up).into())))
+}
+
+fn write_readers(page: &mut Page<'_>, readers: &[ExportedReader<'_>]) -> fmt::Result {
+    page.write(
+        &LANES,
+        readers.iter().map(|exported| (exported.labels(), exported.reader.lanes.len().into())),
+    )?;
+
+    let activities = readers.iter().filter_map(|exported| match exported.reader.activity {
+        Activity::Unknown(_) => None,
+        Activity::Active(_) => Some((exported.labels(), true.into())),
+        Activity::Idle | Activity::SeemsIdle | Activity::Absent => Some((exported.labels(), false.into())),
+    });
+    page.write(&ACTIVE, activities)
+}
+
+fn write_lanes(page: &mut Page<'_>, readers: &[ExportedReader<'_>]) -> fmt::Result {
+    let mut lanes = Vec::new();
+    for exported in readers {
+        let [system, address] = exported.labels();
+        for lane in &exported.reader.lanes {
+            lanes.push(ExportedLane { labels: [system, address, lane.name.as_str().into()], lane });
+        }
+    }
+
+    write_lane_metric(page, &OPEN, &lanes, |lane| match lane.holes {
+        Holes::Open(count) => Some(count.into()),
+        _ => None,
+    })?;
+    write_lane_metric(page, &KEPT, &lanes, |lane| lane.kept_bytes.map(Value::from))?;
+    for (unit, metric) in &LAGS {
+        write_lane_metric(page, metric, &lanes, |lane| lane.lag_in(*unit).map(value))?;
+    }
+
+    for (unit, metric) in &MARGINS {
+        let mut series = Vec::new();
+        for ExportedLane { labels: [system, address, name], lane } in &lanes {
+            for margin in lane.margins.iter().filter(|margin| margin.left.unit == *unit) {
+                let labels = [*system, *address, *name, margin.loses.name().into(), margin.setting.into()];
+                series.push((labels, value(margin.left)));
+            }
+        }
+        page.write(metric, series)?;
+    }
+    Ok(())
+}
+
+/// Writes one series of a metric for each lane that has a value for it.
+fn write_lane_metric(
+    page: &mut Page<'_>,
+    metric: &Metric,
+    lanes: &[ExportedLane<'_>],
+    value_in: impl Fn(&Lane) -> Option<Value>,
+) -> fmt::Result {
+    page.write(metric, lanes.iter().filter_map(|exported| Some((exported.labels, value_in(exported.lane)?))))
+}
+
+/// Counts the `series_max` most severe findings of the rules, by reader, rule and severity.
 fn write_findings(page: &mut Page<'_>, poll: &Poll, series_max: usize) -> fmt::Result {
     let mut found = poll.findings(None);
     found.sort_by_key(|(_, _, finding)| std::cmp::Reverse(finding.severity));
-    let mut counts = std::collections::BTreeMap::new();
+
+    let mut counts: BTreeMap<[&str; 4], usize> = BTreeMap::new();
     for (listing, rule, finding) in found.iter().take(series_max) {
         let reader = finding.subject.group.as_deref().unwrap_or_default();
-        *counts.entry([listing.system, reader, rule.info.id, finding.severity.word()]).or_insert(0_usize) +=
-            1;
+        let labels = [listing.system, reader, rule.info.id, finding.severity.word()];
+        *counts.entry(labels).or_default() += 1;
     }
     page.write(&FINDINGS, counts.into_iter().map(|(labels, count)| (labels.map(Label::from), count.into())))
 }

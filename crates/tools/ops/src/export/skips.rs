@@ -3,89 +3,101 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use crate::doctor::Examined;
-use crate::log::events::unconfirmed_skips;
-use crate::recorded::{self, Wanted};
-use crate::{Error, Session, clock};
 use milepost_client::Cluster;
 use milepost_doctor::{Blindness, Facts};
 use milepost_history::Evidence;
 use milepost_kafka_admin::Reason;
 use milepost_metrics::Skipped;
 
-/// After reading the history, the exporter waits this many times as long, so that a large one does not keep it busy.
+use crate::doctor::Examined;
+use crate::log::events::unconfirmed_skips;
+use crate::recorded::{self, Wanted};
+use crate::{Error, Session, clock};
+
+/// A read of the history begins only after this many times as long as the last one took, so that a large history does not keep the exporter busy.
 const REST_FACTOR: u32 = 20;
 
-/// What the history showed the last time.
+/// What the last read of the history has shown.
 pub(super) struct Skips {
     session: Session,
     next_read: Instant,
     pub(super) skipped: Vec<Skipped>,
-    /// The causes for which the history may lack skips.
-    pub(super) blind: BTreeSet<&'static str>,
-    /// Why skips may be missing.
+    /// The causes for which the history may lack skips, as values of a label.
+    pub(super) blindness_causes: BTreeSet<&'static str>,
+    /// The notes about the history, for standard error.
     pub(super) reasons: Vec<Reason>,
 }
 
 impl Skips {
+    /// Until the first read, the history counts as stale.
     pub(super) fn new(session: Session) -> Self {
         Self {
             session,
             next_read: Instant::now(),
             skipped: Vec::new(),
-            blind: ["stale"].into(),
+            blindness_causes: ["stale"].into(),
             reasons: Vec::new(),
         }
     }
 
-    /// Reads the history again if it is time.
+    /// Reads the history again, if that is due.
     pub(super) fn refresh(&mut self, cluster: &mut Cluster, groups: &[&str]) {
         let began = Instant::now();
         if began < self.next_read {
             return;
         }
-        let (skipped, notes) = match self.read(cluster, groups) {
-            Ok(found) => found,
+
+        match self.read(cluster, groups) {
+            Ok(()) => {}
             Err(Error::Failed(why)) => {
-                self.blind = ["damage"].into();
-                (Vec::new(), vec![why])
+                self.blindness_causes = ["damage"].into();
+                self.skipped = Vec::new();
+                self.reasons = vec![Reason::other(why)];
             }
-            // The collection notices a signal or a lost cluster too.
+            // The poll of the groups notices a signal or a lost cluster too, and reports it.
             Err(_) => return,
-        };
-        (self.skipped, self.reasons) = (skipped, notes.into_iter().map(Reason::other).collect());
+        }
         self.next_read = began + began.elapsed() * REST_FACTOR;
     }
 
-    fn read(&mut self, cluster: &mut Cluster, groups: &[&str]) -> Result<(Vec<Skipped>, Vec<String>), Error> {
+    /// Replaces the skips by those that the history shows. After an error, nothing has changed.
+    fn read(&mut self, cluster: &mut Cluster, groups: &[&str]) -> Result<(), Error> {
         let found = recorded::load(&self.session, cluster, &Wanted::default())?;
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         let skips = unconfirmed_skips(&self.session, &found.history, cluster_id.as_deref())?;
-        self.blind = found.blindness(groups, clock::now()).iter().map(cause).collect();
-        let skips = skips.iter().filter(|skip| skip.evidence != Evidence::Unverified);
-        let skipped = sums(skips.map(|skip| {
-            ((&*skip.event.group, &*skip.place.topic, skip.evidence == Evidence::Certain), skip.count())
-        }));
-        Ok((skipped, found.notes))
+        self.blindness_causes = found.blindness(groups, clock::now()).iter().map(cause_label).collect();
+
+        let mut totals = SkipTotals::default();
+        for skip in skips.iter().filter(|skip| skip.evidence != Evidence::Unverified) {
+            totals.add(
+                &skip.event.group,
+                &skip.place.topic,
+                skip.evidence == Evidence::Certain,
+                skip.count(),
+            );
+        }
+        self.skipped = totals.into_series();
+        self.reasons = found.notes.into_iter().map(Reason::other).collect();
+        Ok(())
     }
 
-    /// In place of [`Skips::refresh`]: a check has read the same history.
+    /// Takes the skips from a check of `doctor`, which has read the same history. This replaces [`Skips::refresh`].
     pub(super) fn learn(&mut self, examined: &Examined) {
         let Facts { cluster, groups, .. } = &examined.facts;
-        self.blind = cluster.blindness.iter().map(cause).collect();
-        self.skipped = sums(groups.iter().flat_map(|group| {
-            let skips = group.skips.iter();
-            skips.map(|skip| {
-                (
-                    (&*group.group, &*skip.topic, skip.is_certain),
-                    skip.offsets.end.0.abs_diff(skip.offsets.start.0),
-                )
-            })
-        }));
+        self.blindness_causes = cluster.blindness.iter().map(cause_label).collect();
+
+        let mut totals = SkipTotals::default();
+        for group in groups {
+            for skip in &group.skips {
+                let records = skip.offsets.end.0.abs_diff(skip.offsets.start.0);
+                totals.add(&group.group, &skip.topic, skip.is_certain, records);
+            }
+        }
+        self.skipped = totals.into_series();
     }
 }
 
-const fn cause(blindness: &Blindness) -> &'static str {
+const fn cause_label(blindness: &Blindness) -> &'static str {
     match blindness {
         Blindness::Stale(_) => "stale",
         Blindness::Damaged(_) => "damage",
@@ -93,18 +105,21 @@ const fn cause(blindness: &Blindness) -> &'static str {
     }
 }
 
-/// Adds up the records by group, topic and certainty.
-fn sums<'a>(skips: impl Iterator<Item = ((&'a str, &'a str, bool), u64)>) -> Vec<Skipped> {
-    let mut sums: BTreeMap<_, u64> = BTreeMap::new();
-    for (key, records) in skips {
-        let sum = sums.entry(key).or_default();
-        *sum = sum.saturating_add(records);
+/// The numbers of skipped records, by group, topic and certainty.
+#[derive(Default)]
+struct SkipTotals<'a>(BTreeMap<(&'a str, &'a str, bool), u64>);
+
+impl<'a> SkipTotals<'a> {
+    fn add(&mut self, group: &'a str, topic: &'a str, is_certain: bool, records: u64) {
+        let total = self.0.entry((group, topic, is_certain)).or_default();
+        *total = total.saturating_add(records);
     }
-    let skipped = |((group, topic, is_certain), records): ((&str, &str, bool), u64)| Skipped {
-        group: group.into(),
-        topic: topic.into(),
-        is_certain,
-        records,
-    };
-    sums.into_iter().map(skipped).collect()
+
+    fn into_series(self) -> Vec<Skipped> {
+        let mut series = Vec::new();
+        for ((group, topic, is_certain), records) in self.0 {
+            series.push(Skipped { group: group.into(), topic: topic.into(), is_certain, records });
+        }
+        series
+    }
 }

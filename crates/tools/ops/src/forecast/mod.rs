@@ -1,6 +1,6 @@
 //! How much a group will read, and how long that takes: on request, and in each plan.
 
-mod of_plans;
+mod plans;
 mod sentences;
 
 use std::collections::BTreeSet;
@@ -16,28 +16,30 @@ use milepost_kafka_admin::{GroupFacts, Reason, Target, TopicFilter, collect, gat
 
 use crate::documents::group_forecast::GroupForecast as Document;
 use crate::documents::group_protect::Protection;
-use crate::monitor::Monitor;
+use crate::monitor::{Monitor, ReaderStatus};
 use crate::pipeline::resolve_group;
 use crate::recorded::{self, OffsetsLog, Wanted};
 use crate::targets::offsets::Source;
 use crate::{Error, Session, clock, similar, targets};
 
-pub use of_plans::PlanForecast;
-pub(crate) use of_plans::of_plans;
+pub use plans::PlanForecast;
+pub(crate) use plans::of_plans;
 
 /// How long the command reads `__consumer_offsets` if no history is current.
 const OFFSETS_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The forecast for a group.
 pub struct GroupForecast {
-    /// Its figures.
+    /// The figures of the forecast.
     pub document: Document,
-    /// The same in lines for people.
+    /// The forecast in lines for people.
     pub summary: Vec<String>,
     /// Why partitions are missing.
     pub errors: Vec<Reason>,
 }
-/// The forecast from the committed offsets, or from the target of a reset.
+
+/// Returns the forecast for a group that starts from its committed offsets, or from `target` as after a reset.
+#[deprecated(note = "RENAME for_group")]
 pub fn of_group(
     session: &Session,
     name: &str,
@@ -51,19 +53,24 @@ pub fn of_group(
     if let Some(reason) = group.unknown.clone() {
         return Err(reason.into());
     }
-    let mut wanted = wanted([&group], Tier::Coarse.default_retention_ms());
+
+    let mut wanted = wanted_history([&group], Tier::Coarse.default_retention_ms());
     wanted.topics.extend(topics.iter().map(|filter| filter.topic.clone()));
     wanted.offsets_log = OffsetsLog::IfNeeded(Some(OFFSETS_LOG_TIMEOUT));
     let found = recorded::load(session, &mut cluster, &wanted)?;
-    found.notes.iter().for_each(|note| session.note(note));
+    for note in &found.notes {
+        session.note(note);
+    }
 
-    let topics = topics_of(topics, &group, &found.history);
-    let plan = target.map(|target| plan(session, &mut cluster, &group, &target, &topics)).transpose()?;
-    let scope = match topics.as_slice() {
-        [] => all_partitions(&group, plan.as_ref()),
-        topics => gather::scope(&mut cluster, topics)?.map_err(Error::from)?,
+    let topics = chosen_topics(topics, &group, &found.history);
+    let plan =
+        target.map(|target| plan_reset(session, &mut cluster, &group, &target, &topics)).transpose()?;
+    let partitions = if topics.is_empty() {
+        partitions_after_plan(&group, plan.as_ref())
+    } else {
+        gather::scope(&mut cluster, &topics)?.map_err(Error::from)?
     };
-    if scope.is_empty() {
+    if partitions.is_empty() {
         session.note(&format!(
             "{}: for a group that has not started, specify its topics with --topic",
             shown_name(&group.group)
@@ -73,39 +80,60 @@ pub fn of_group(
             None => Error::Failed("the group has no committed offsets".to_owned()),
         });
     }
-    let forecast = make(&mut cluster, &group, plan.as_ref(), scope, &found.history, Depth::Losses)?;
-    let left_out = plan.iter().flat_map(|plan| &plan.left_out).map(|one| one.why.clone());
-    let unknown = forecast.partitions.iter().filter_map(|one| one.start.log.clone().err());
-    let errors: Vec<Reason> = left_out.chain(unknown).collect();
+
+    let forecast =
+        make_forecast(&mut cluster, &group, plan.as_ref(), partitions, &found.history, Depth::Losses)?;
+    let mut errors: Vec<Reason> = Vec::new();
+    if let Some(plan) = &plan {
+        errors.extend(plan.left_out.iter().map(|left_out| left_out.why.clone()));
+    }
+    errors.extend(forecast.partitions.iter().filter_map(|partition| partition.start.log.clone().err()));
+
+    let status = present_status(session, &mut cluster, &group, &topics)?;
+    let document = Document::new(&group.group, (&status).into(), &forecast, &errors);
+    let flags = session.history_flag() + &session.cluster_flags();
+    let summary = sentences::summary(&group.group, &forecast, &flags);
+    Ok(GroupForecast { document, summary, errors })
+}
+
+/// Returns the monitor's status of the group in these topics, or in all if the list is empty. A note says if a hold protects the group.
+fn present_status(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: &GroupFacts,
+    topics: &[TopicFilter],
+) -> Result<ReaderStatus, Error> {
+    let mut facts = group.clone();
+    if !topics.is_empty() {
+        facts.partitions.retain(|facts| topics.iter().any(|topic| topic.takes(&facts.partition)));
+    }
+
     let mut monitor = Monitor::default();
     monitor.begin_poll();
-    let mut chosen = group.clone();
-    chosen
-        .partitions
-        .retain(|one| topics.is_empty() || topics.iter().any(|topic| topic.takes(&one.partition)));
-    let statuses = monitor.observe_groups(&mut cluster, vec![chosen])?;
-    monitor.problem().iter().for_each(|problem| session.note(&problem.message));
+    let mut statuses = monitor.observe_groups(cluster, vec![facts])?;
+    if let Some(problem) = monitor.problem() {
+        session.note(&problem.message);
+    }
     if let Some(hold) = monitor.hold_of(&group.group) {
         session.note(&format!(
             "{}; the times of its partitions are those without that",
             Protection::new(&group.group, hold).sentence()
         ));
     }
-    let document = Document::new(&group.group, (&statuses[0]).into(), &forecast, &errors);
-    let summary =
-        sentences::summary(&group.group, &forecast, &(session.history_flag() + &session.cluster_flags()));
-    Ok(GroupForecast { document, summary, errors })
+    Ok(statuses.remove(0))
 }
 
-/// The topics of `--topic`, or those that a group without offsets had last. Empty means those of the group.
-fn topics_of(asked: &[TopicFilter], group: &GroupFacts, history: &History) -> Vec<TopicFilter> {
+/// Returns the topics of `--topic`, or for a group without offsets the topics that it had last.
+/// An empty list stands for all topics of the group.
+fn chosen_topics(asked: &[TopicFilter], group: &GroupFacts, history: &History) -> Vec<TopicFilter> {
     if !asked.is_empty() || !group.partitions.is_empty() {
         return asked.to_vec();
     }
     forecast::recorded_topics(&group.group, history).iter().filter_map(|topic| topic.parse().ok()).collect()
 }
 
-fn plan(
+/// Returns the plan that a reset of the group to `target` would have. Nothing is written.
+fn plan_reset(
     session: &Session,
     cluster: &mut Cluster,
     group: &GroupFacts,
@@ -118,47 +146,56 @@ fn plan(
     Ok(reset::plan(&facts, &destination, Metadata::Cleared))
 }
 
-/// The part of the history that shows the pace of these groups within this time.
-fn wanted<'a>(groups: impl IntoIterator<Item = &'a GroupFacts>, ms: i64) -> Wanted {
-    let (now, mut names, mut topics) = (clock::now(), BTreeSet::new(), BTreeSet::new());
+/// Returns the request for the part of the history that shows the pace of these groups within the last `lookback_ms`.
+fn wanted_history<'a>(groups: impl IntoIterator<Item = &'a GroupFacts>, lookback_ms: i64) -> Wanted {
+    let now = clock::now();
+    let mut names = BTreeSet::new();
+    let mut topics = BTreeSet::new();
     for group in groups {
         names.insert(group.group.clone());
         topics.extend(group.topics().into_iter().map(str::to_owned));
     }
-    let fine = now.plus_ms(-Tier::Fine.default_retention_ms())..now;
+
     Wanted {
         groups: Some(names),
         topics,
-        coarse: Some(now.plus_ms(-ms)..now),
-        fine: Some(fine),
+        coarse: Some(now.plus_ms(-lookback_ms)..now),
+        fine: Some(now.plus_ms(-Tier::Fine.default_retention_ms())..now),
         offsets_log: OffsetsLog::Never,
     }
 }
 
-/// The partitions that a group reads after a plan. It does not read a topic that is gone, or whose offsets the plan deletes.
-fn all_partitions(group: &GroupFacts, plan: Option<&OffsetPlan>) -> BTreeSet<TopicPartition> {
-    let existing = group.partitions.iter().filter(|one| !one.log.as_ref().is_err_and(Reason::is_gone));
-    let mut scope: BTreeSet<TopicPartition> = existing.map(|one| one.partition.clone()).collect();
-    if let Some(plan) = plan {
-        let mut kept = gather::committed(group);
-        plan.forgets.iter().for_each(|(one, _)| drop(kept.remove(one)));
-        let moved = || plan.moves.iter().map(|one| &one.partition);
-        let topics: BTreeSet<&str> = kept.keys().chain(moved()).map(|one| &*one.topic).collect();
-        scope.retain(|one| topics.contains(&*one.topic));
-        scope.extend(moved().cloned());
+/// Returns the partitions that a group reads after a plan. It does not read a topic that is gone, or whose offsets the plan deletes.
+fn partitions_after_plan(group: &GroupFacts, plan: Option<&OffsetPlan>) -> BTreeSet<TopicPartition> {
+    let existing = group.partitions.iter().filter(|facts| !facts.log.as_ref().is_err_and(Reason::is_gone));
+    let mut partitions: BTreeSet<TopicPartition> = existing.map(|facts| facts.partition.clone()).collect();
+    let Some(plan) = plan else { return partitions };
+
+    let mut kept_offsets = gather::committed(group);
+    for (partition, _) in &plan.forgets {
+        kept_offsets.remove(partition);
     }
-    scope
+    let moved = plan.moves.iter().map(|change| &change.partition);
+    let topics_with_offsets: BTreeSet<&str> =
+        kept_offsets.keys().chain(moved.clone()).map(|partition| &*partition.topic).collect();
+
+    partitions.retain(|partition| topics_with_offsets.contains(&*partition.topic));
+    partitions.extend(moved.cloned());
+    partitions
 }
 
-fn make(
+/// Reads the facts about the logs of `partitions`, and makes the forecast for a group that starts there after `plan`.
+fn make_forecast(
     cluster: &mut Cluster,
     group: &GroupFacts,
     plan: Option<&OffsetPlan>,
-    scope: BTreeSet<TopicPartition>,
+    partitions: BTreeSet<TopicPartition>,
     history: &History,
     depth: Depth,
 ) -> Result<Forecast, ClientError> {
-    let (starts, now) =
-        (forecast::starts(group, plan, collect::logs(cluster, scope)?, history), clock::now());
-    Ok(forecast::forecast(&group.group, &facts::facts(cluster, starts, depth, now)?, history, now))
+    let logs = collect::logs(cluster, partitions)?;
+    let starts = forecast::starts(group, plan, logs, history);
+    let now = clock::now();
+    let facts = facts::facts(cluster, starts, depth, now)?;
+    Ok(forecast::forecast(&group.group, &facts, history, now))
 }

@@ -9,81 +9,98 @@ use crate::quote;
 
 const NO_PACE: &str = "no history shows the pace of this group";
 
-/// The forecast in one line. `no_history` is why there is no history.
-pub(super) fn line(forecast: &Forecast, no_history: Option<&str>) -> String {
-    let mut line = format!("reads {}", amount(forecast));
-    match (&forecast.pace, forecast.reading_ms) {
-        _ if forecast.records.is_none_or(|records| records == 0) => {}
-        (Some(pace), Some(ms)) => {
-            let which =
+/// Returns the forecast in one line, for a plan. `why_no_history` is set if the history could not be read.
+pub(super) fn line(forecast: &Forecast, why_no_history: Option<&str>) -> String {
+    let mut line = format!("reads {}", amount_in_words(forecast));
+
+    let has_records = forecast.records.is_some_and(|records| records != 0);
+    if has_records {
+        if let (Some(pace), Some(reading_ms)) = (&forecast.pace, forecast.reading_ms) {
+            let basis =
                 if pace.basis == Basis::Peak { "fastest recorded pace" } else { "pace with a backlog" };
-            line += &format!(" in {} at its {which} ({}/s)", about(pace, ms), rate(pace.per_second));
-            line += &format!("; catches up: {}", catch_up(forecast));
+            line += &format!(
+                " in {} at its {basis} ({}/s)",
+                time_at_pace(pace, reading_ms),
+                rate_in_words(pace.per_second)
+            );
+            line += &format!("; catches up: {}", catch_up_in_words(forecast));
+        } else if let Some(why) = why_no_history {
+            line += &format!("; time unknown: {why}");
         }
-        _ => line.extend(no_history.map(|why| format!("; time unknown: {why}"))),
     }
-    match records(forecast, Origin::Earliest, Start::records) {
+
+    match sum_over_partitions(forecast, Origin::Earliest, Start::records) {
         0 => line,
         count => format!("{line}; {count} of the records only with auto.offset.reset=earliest"),
     }
 }
 
-/// The lines below the table. `flags` select the cluster in another command line.
+/// Returns the lines below the table of `group forecast`. `flags` select the cluster in a suggested command.
 pub(super) fn summary(group: &str, forecast: &Forecast, flags: &str) -> Vec<String> {
-    let unknown = || "unknown".to_owned();
+    let pace = match &forecast.pace {
+        Some(pace) => pace_in_words(pace),
+        None => format!("unknown: {NO_PACE}"),
+    };
     let takes = match (forecast.reading_ms, &forecast.pace) {
         (Some(0), _) => "no time".to_owned(),
-        (Some(ms), Some(pace)) => about(pace, ms),
-        _ => unknown(),
+        (Some(reading_ms), Some(pace)) => time_at_pace(pace, reading_ms),
+        _ => "unknown".to_owned(),
     };
-    let production =
-        forecast.production.map(|production| format!("{} records/s in the last hour", rate(production)));
+    let production = match forecast.production {
+        Some(per_second) => format!("{} records/s in the last hour", rate_in_words(per_second)),
+        None => "unknown".to_owned(),
+    };
+
     let mut lines = vec![
-        format!("reads:       {}", amount(forecast)),
-        format!(
-            "pace:        {}",
-            forecast.pace.as_ref().map_or_else(|| format!("unknown: {NO_PACE}"), pace)
-        ),
+        format!("reads:       {}", amount_in_words(forecast)),
+        format!("pace:        {pace}"),
         format!("takes:       {takes}"),
-        format!("production:  {}", production.unwrap_or_else(unknown)),
-        format!("catches up:  {}", catch_up(forecast)),
+        format!("production:  {production}"),
+        format!("catches up:  {}", catch_up_in_words(forecast)),
     ];
-    lines.extend(without_offsets(group, forecast, flags));
+    lines.extend(missing_offset_lines(group, forecast, flags));
     lines
 }
 
-/// What consumers do where the group has no offset.
-fn without_offsets(group: &str, forecast: &Forecast, flags: &str) -> Vec<String> {
+/// Returns the lines that say what consumers do in the partitions in which the group has no offset.
+fn missing_offset_lines(group: &str, forecast: &Forecast, flags: &str) -> Vec<String> {
     let mut lines = Vec::new();
-    if forecast.partitions.iter().any(|one| one.start.origin == Origin::Recorded) {
-        let before = |start: &Start| Some(start.unread()?.start.0 - start.log.as_ref().ok()?.start.0);
+    // A start that comes from the history is an offset that the group has lost.
+    if forecast.partitions.iter().any(|partition| partition.start.origin == Origin::Recorded) {
+        let read_already = |start: &Start| {
+            let first_unread = start.unread()?.start;
+            let log_start = start.log.as_ref().ok()?.start;
+            Some(first_unread.0 - log_start.0)
+        };
         lines.push(format!(
             "The group has lost offsets. The forecast holds once it has them back: {}",
             quote::command("group undelete", [group], flags)
         ));
         lines.push(format!(
             "Otherwise auto.offset.reset=latest skips {}, and earliest reads {} again.",
-            counted(records(forecast, Origin::Recorded, Start::records), "record"),
-            records(forecast, Origin::Recorded, before),
+            counted(sum_over_partitions(forecast, Origin::Recorded, Start::records), "record"),
+            sum_over_partitions(forecast, Origin::Recorded, read_already),
         ));
     }
-    let unbegun = records(forecast, Origin::Earliest, Start::records);
-    if unbegun > 0 {
+
+    let without_offset = sum_over_partitions(forecast, Origin::Earliest, Start::records);
+    if without_offset > 0 {
         lines.push(format!(
             "Where the group has no offset, auto.offset.reset=earliest reads {}, and latest none of them.",
-            counted(unbegun, "record")
+            counted(without_offset, "record")
         ));
     }
     lines
 }
 
-/// A sum over the partitions with this origin.
-fn records(forecast: &Forecast, origin: Origin, count: impl Fn(&Start) -> Option<i64>) -> i64 {
-    let starts = forecast.partitions.iter().map(|one| &one.start).filter(|start| start.origin == origin);
+/// Adds up `count` over the partitions whose start has this origin.
+fn sum_over_partitions(forecast: &Forecast, origin: Origin, count: impl Fn(&Start) -> Option<i64>) -> i64 {
+    let starts =
+        forecast.partitions.iter().map(|partition| &partition.start).filter(|start| start.origin == origin);
     starts.filter_map(count).fold(0, i64::saturating_add)
 }
 
-fn amount(forecast: &Forecast) -> String {
+fn amount_in_words(forecast: &Forecast) -> String {
     match (forecast.records, forecast.bytes) {
         (None, _) => "an unknown number of records".to_owned(),
         (Some(records), None | Some(0)) => counted(records, "record"),
@@ -91,8 +108,9 @@ fn amount(forecast: &Forecast) -> String {
     }
 }
 
-fn pace(pace: &Pace) -> String {
-    let (rate, until) = (rate(pace.per_second), write_time(pace.until));
+fn pace_in_words(pace: &Pace) -> String {
+    let rate = rate_in_words(pace.per_second);
+    let until = write_time(pace.until);
     match pace.basis {
         Basis::Backlog => format!(
             "{rate} records/s, measured for {} with a backlog, until {until}",
@@ -104,21 +122,24 @@ fn pace(pace: &Pace) -> String {
     }
 }
 
-fn catch_up(forecast: &Forecast) -> String {
+fn catch_up_in_words(forecast: &Forecast) -> String {
     match (forecast.catch_up, &forecast.pace) {
         (Some(When::After(0)), _) => "it has caught up".to_owned(),
-        (Some(When::After(ms)), Some(pace)) => format!("in {}", about(pace, ms)),
+        (Some(When::After(ms)), Some(pace)) => format!("in {}", time_at_pace(pace, ms)),
         (Some(When::Never), _) => "never at this pace".to_owned(),
         _ => "unknown".to_owned(),
     }
 }
 
-/// A time at this pace. A group may be faster than its peak.
-fn about(pace: &Pace, ms: i64) -> String {
-    format!("{} {}", if pace.basis == Basis::Peak { "at most" } else { "about" }, duration(ms.max(1000)))
+/// Returns a time that was computed from this pace, in words.
+fn time_at_pace(pace: &Pace, ms: i64) -> String {
+    // A group that has never had a backlog may be able to read faster than its recorded peak.
+    let precision = if pace.basis == Basis::Peak { "at most" } else { "about" };
+    format!("{precision} {}", duration(ms.max(1000)))
 }
 
-fn rate(per_second: f64) -> String {
+/// Returns a rate with two decimals if it is small, so that a slow reader never shows as 0.
+fn rate_in_words(per_second: f64) -> String {
     if per_second > 0.0 && per_second < 9.95 {
         format!("{:.2}", per_second.max(0.01))
     } else {

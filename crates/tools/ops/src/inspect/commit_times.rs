@@ -9,33 +9,35 @@ use milepost_kafka_admin::Reason;
 use crate::documents::group_describe::Times;
 use crate::{Error, Session, ledger};
 
-/// The times of many groups; empty without `--commit-times`.
+/// The times of the commits, by group and partition. This is empty without `--commit-times`.
 #[derive(Debug, Default)]
 pub(super) struct CommitTimes(BTreeMap<String, BTreeMap<TopicPartition, Times>>);
 
 impl CommitTimes {
-    /// Reads the partitions of the log that hold these groups, to their ends. Also returns what could not be read.
+    /// Reads to their ends the partitions of `__consumer_offsets` that hold these groups. Also returns what could not be read.
     pub(super) fn read(
         session: &Session,
         cluster: &mut Cluster,
         groups: &[String],
     ) -> Result<(Self, Vec<Reason>), Error> {
         let checkup = ledger::with_commits(session, cluster, groups)?;
-        let mut all = BTreeMap::new();
+        let mut by_group = BTreeMap::new();
         for group in &checkup.facts.groups {
-            let of_one = |one: &milepost_doctor::PartitionFacts| {
+            let mut by_partition = BTreeMap::new();
+            for facts in &group.partitions {
                 let times = Times {
-                    committed: one.commits.map(|commits| commits.last),
-                    expires: expires(&checkup.facts, group, one),
+                    committed: facts.commits.map(|commits| commits.last),
+                    expires: expires(&checkup.facts, group, facts),
                 };
-                (TopicPartition::new(one.topic.as_str(), one.partition), times)
-            };
-            all.insert(group.group.clone(), group.partitions.iter().map(of_one).collect());
+                by_partition.insert(TopicPartition::new(facts.topic.as_str(), facts.partition), times);
+            }
+            by_group.insert(group.group.clone(), by_partition);
         }
-        Ok((Self(all), checkup.unseen()))
+        Ok((Self(by_group), checkup.unseen()))
     }
 
-    pub(super) fn of(&self, group: &str, partition: &TopicPartition) -> Times {
-        self.0.get(group).and_then(|known| known.get(partition)).copied().unwrap_or_default()
+    /// Returns the times of a group's offset in one partition. They are empty if they were not read.
+    pub(super) fn get(&self, group: &str, partition: &TopicPartition) -> Times {
+        self.0.get(group).and_then(|by_partition| by_partition.get(partition)).copied().unwrap_or_default()
     }
 }

@@ -1,6 +1,6 @@
 //! The committed offsets and the lag of Kafka's groups.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::holds;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
@@ -15,7 +15,7 @@ use crate::select::Selection;
 use crate::silent::Silent;
 use crate::{Error, Session, clock};
 
-/// For people, if the lag in time was not looked up for all partitions.
+/// The note for people if the lag in time was not looked up for all partitions.
 pub const TIME_LAG_IS_CUT: &str =
     "too many partitions have lag to look up the time lag of all; use --time-lag to wait for that";
 
@@ -24,15 +24,15 @@ pub const TIME_LAG_IS_CUT: &str =
 pub struct Query {
     /// The groups.
     pub selection: Selection,
-    /// Only these topics or partitions.
+    /// If this is not empty, only these topics or partitions are shown.
     pub topics: Vec<TopicFilter>,
-    /// Only partitions with lag, or whose lag is not known.
+    /// Whether to show only the partitions that have lag, or whose lag is not known.
     pub only_with_lag: bool,
     /// Whether to look up the lag in time for any number of partitions.
     pub time_lag: bool,
     /// Whether to read when offsets were committed.
     pub commit_times: bool,
-    /// What a group has beside its sums.
+    /// In how much detail each group is shown.
     pub by: By,
     /// Whether notes explain what a table cannot show.
     pub is_for_people: bool,
@@ -50,98 +50,127 @@ pub enum By {
     Group,
 }
 
-/// The end of a description.
+/// What remains to be said after all groups are described.
 pub struct Described {
     /// What is wrong, or not known.
     pub errors: Vec<Reason>,
-    /// Why there is no partition, in case there is none. `None` if errors or notes say why.
+    /// The explanation to show if no partition was described. It is `None` if errors or notes explain that already.
     pub why_empty: Option<&'static str>,
 }
 
-/// Passes the groups on one by one, so that ten thousand of them are never in memory together.
+/// Describes the selected groups, and passes them to `on_group` one by one, so that ten thousand are never in memory together.
 pub fn describe<E: From<Error>>(
     session: &Session,
     query: &Query,
-    mut each: impl FnMut(Group) -> Result<(), E>,
+    mut on_group: impl FnMut(Group) -> Result<(), E>,
 ) -> Result<Described, E> {
-    let (mut cluster, selection) = (session.connect()?, &query.selection);
-    let (names, refused) = selection.names(session, &mut cluster)?;
-    let (times, unseen) = if query.commit_times {
-        CommitTimes::read(session, &mut cluster, &names)?
-    } else {
-        Default::default()
-    };
+    let selection = &query.selection;
+    let mut cluster = session.connect()?;
+    let (names, listing_errors) = selection.names(session, &mut cluster)?;
+    let mut errors: Vec<Reason> = listing_errors.iter().map(Reason::from).collect();
+
+    let mut commit_times = CommitTimes::default();
+    if query.commit_times {
+        let (times, unseen) = CommitTimes::read(session, &mut cluster, &names)?;
+        commit_times = times;
+        errors.extend(unseen);
+    }
+
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let mut record_times = RecordTimes::new(query.time_lag);
     let progress = session.reporter.progress("groups", names.len());
-    let mut errors: Vec<Reason> = refused.iter().map(Reason::from).chain(unseen).collect();
-    let holds = holds(&mut cluster).map_err(|error| errors.push(error.into())).unwrap_or_default();
-    let (mut absent, mut used, mut is_explained) = (BTreeSet::new(), BTreeSet::new(), false);
+    let holds = match holds(&mut cluster) {
+        Ok(holds) => holds,
+        Err(error) => {
+            errors.push(error.into());
+            BTreeMap::new()
+        }
+    };
+
+    let mut absent_groups = BTreeSet::new();
+    let mut used_topics = BTreeSet::new();
+    let mut has_explaining_note = false;
     for part in names.chunks(GROUPS_AT_ONCE) {
         let mut groups = collect::groups(&mut cluster, part, Detail::Members).map_err(Error::from)?;
         for group in &mut groups {
             errors.extend(problems(group, selection));
-            let has = |topic: &&TopicFilter| group.partitions.iter().any(|one| topic.takes(&one.partition));
-            used.extend(query.topics.iter().filter(has).map(|topic| &topic.topic));
-            absent.extend(group.absence().filter(|_| selection.is_by_name()).map(|_| group.group.clone()));
-            group.partitions.retain(|one| query.takes(one));
+            for filter in &query.topics {
+                if group.partitions.iter().any(|facts| filter.takes(&facts.partition)) {
+                    used_topics.insert(&filter.topic);
+                }
+            }
+            if selection.is_by_name() && group.absence().is_some() {
+                absent_groups.insert(group.group.clone());
+            }
+            group.partitions.retain(|facts| query.takes(facts));
         }
         record_times.add_to(&mut cluster, &mut groups, clock::now()).map_err(Error::from)?;
-        for mut group in groups.iter().map(|group| query.document(group, &times)) {
-            group.protection = Optional(
-                holds.get_key_value(&group.identity.group).map(|(name, hold)| Protection::new(name, hold)),
-            );
-            group
-                .protection
-                .0
-                .iter()
-                .filter(|_| query.is_for_people)
-                .for_each(|one| session.note(&one.sentence()));
-            if let Some(note) = group.note.0.as_ref().filter(|_| query.is_for_people) {
-                session.note(note);
-                is_explained = true;
+
+        for group in &groups {
+            let mut document = query.document(group, &commit_times);
+            let name = &document.identity.group;
+            document.protection = Optional(holds.get(name).map(|hold| Protection::new(name, hold)));
+            if query.is_for_people {
+                if let Some(protection) = &document.protection.0 {
+                    session.note(&protection.sentence());
+                }
+                if let Some(note) = &document.note.0 {
+                    session.note(note);
+                    has_explaining_note = true;
+                }
             }
-            each(group)?;
+            on_group(document)?;
         }
         progress(part.len());
     }
     drop(progress);
+
     if record_times.is_cut() && query.is_for_people {
         session.note(TIME_LAG_IS_CUT);
     }
-    past::explain_absence(session, &mut cluster, &absent, query.is_for_people)?;
-    // An empty table would look like a good answer. Among all groups, "no group uses this topic" is one.
-    for TopicFilter { topic, .. } in query.topics.iter().filter(|filter| !used.contains(&filter.topic)) {
+    past::explain_absence(session, &mut cluster, &absent_groups, query.is_for_people)?;
+
+    for TopicFilter { topic, .. } in query.topics.iter().filter(|filter| !used_topics.contains(&filter.topic))
+    {
         let message =
             format!("{topic}: no group listed here has committed offsets for it or subscribes to it");
+        // For named groups, an empty table would look like "no lag", so it is an error. For all groups, it is a valid answer.
         if selection.is_by_name() {
             errors.push(Reason::other(message));
         } else {
             session.note(&message);
         }
-        is_explained = true;
+        has_explaining_note = true;
     }
-    let why_empty = match (names.is_empty(), query.only_with_lag) {
-        _ if is_explained || !errors.is_empty() => None,
-        (true, _) => Some(selection.why_empty()),
-        (false, true) => Some("no partition has lag"),
-        (false, false) => Some("no committed offsets, and no members that subscribe to a topic"),
+
+    let why_empty = if has_explaining_note || !errors.is_empty() {
+        None
+    } else if names.is_empty() {
+        Some(selection.why_empty())
+    } else if query.only_with_lag {
+        Some("no partition has lag")
+    } else {
+        Some("no committed offsets, and no members that subscribe to a topic")
     };
     Ok(Described { errors, why_empty })
 }
 
 impl Query {
-    fn takes(&self, one: &PartitionFacts) -> bool {
-        let is_meant = self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&one.partition));
-        is_meant && (!self.only_with_lag || Totals::of([one]).is_behind())
+    /// Whether a partition passes the filters by topic and by lag.
+    fn takes(&self, facts: &PartitionFacts) -> bool {
+        let is_in_topics =
+            self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&facts.partition));
+        is_in_topics && (!self.only_with_lag || Totals::of([facts]).is_behind())
     }
 
+    /// Returns the document of a group, in as much detail as the query asks for.
     fn document(&self, group: &GroupFacts, times: &CommitTimes) -> Group {
         let mut document = Group::new(group);
         match self.by {
             By::Partition => {
-                let partition =
-                    |one: &PartitionFacts| Partition::new(group, one, times.of(&group.group, &one.partition));
+                let partition = |facts: &PartitionFacts| {
+                    Partition::new(group, facts, times.get(&group.group, &facts.partition))
+                };
                 document.partitions = Optional(Some(group.partitions.iter().map(partition).collect()));
             }
             By::Topic => document.topics = Optional(Some(Topic::of(group))),
@@ -151,18 +180,23 @@ impl Query {
     }
 }
 
-/// What is wrong with a group, or not known of it.
+/// Returns what is wrong with a group, or not known of it.
 fn problems(group: &GroupFacts, selection: &Selection) -> Vec<Reason> {
-    let of_it = |reason: &Reason| reason.clone().of(&group.group);
-    let mut wrong: Vec<Reason> = group.unknown.iter().map(of_it).collect();
-    match &group.description {
-        // The coordinator answers both requests; report its error once.
-        Some(Err(reason)) if wrong.contains(&of_it(reason)) => {}
-        Some(Err(reason)) => wrong.push(of_it(reason)),
-        _ => wrong.extend(group.absence().filter(|_| selection.is_by_name())),
+    let about_group = |reason: &Reason| reason.clone().of(&group.group);
+    let mut problems: Vec<Reason> = group.unknown.iter().map(about_group).collect();
+
+    if let Some(Err(reason)) = &group.description {
+        // One coordinator answers the requests for the offsets and for the description, so both may fail with the same error.
+        let problem = about_group(reason);
+        if !problems.contains(&problem) {
+            problems.push(problem);
+        }
+    } else if selection.is_by_name() {
+        problems.extend(group.absence());
     }
-    let mut silent = Silent::default();
-    silent.note(group);
-    wrong.extend(silent.reasons());
-    wrong
+
+    let mut silent_brokers = Silent::default();
+    silent_brokers.note(group);
+    problems.extend(silent_brokers.reasons());
+    problems
 }

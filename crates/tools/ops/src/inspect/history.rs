@@ -20,19 +20,20 @@ pub const LIMIT: usize = 100;
 
 /// Which part of the history to read.
 pub struct Query {
-    /// `None` for all groups.
+    /// The id of the group, or `None` for all groups.
     pub group: Option<String>,
-    /// Its beginning.
+    /// The earliest time to show.
     pub since: Option<Timestamp>,
-    /// At most this many events, the newest ones.
+    /// Only this many of the newest events are shown.
     pub limit: usize,
-    /// Whether notes say where it comes from, and how far back it reaches.
+    /// Whether notes say where the history comes from, and how far back it reaches.
     pub is_for_people: bool,
 }
-/// Reads it. Also returns the time from which it has progress, and the events of all groups.
+
+/// Returns the document of `group history`, and the time from which it shows progress, or the events of all groups.
 pub fn history(session: &Session, query: &Query) -> Result<(GroupHistory, Timestamp), Error> {
     let mut cluster = session.connect()?;
-    // The offsets come first, so that the history has each event before them.
+    // The group's offsets are read first, so that the history has each event that led to them.
     let group = query.group.as_ref().map(|group| gather::group(&mut cluster, group)).transpose()?;
     let now = clock::now();
     let recent = query.since.unwrap_or(now.plus_ms(-RECENT_MS));
@@ -45,10 +46,12 @@ pub fn history(session: &Session, query: &Query) -> Result<(GroupHistory, Timest
             ..past::events_of(&group.group)
         },
     };
+
     let found = past::load(session, &mut cluster, &wanted)?;
     let causes = Causes::read(session, &mut cluster, &found.history)?;
-    let document = document(query, &found, &causes, group.as_ref(), (recent, now));
-    // Without the right on a group, its history only looks empty.
+    let document = document(query, &found, &causes, group.as_ref(), recent, now);
+
+    // Without the permission to describe a group, its history only looks empty.
     if let Some(why) = group.and_then(|group| group.unknown)
         && document.events.is_empty()
         && document.progress.is_empty()
@@ -61,29 +64,37 @@ pub fn history(session: &Session, query: &Query) -> Result<(GroupHistory, Timest
     Ok((document, recent))
 }
 
+/// Chooses the events, gaps and steps of progress to show. `recent` limits the progress, and the events if all groups are shown.
 fn document(
     query: &Query,
     found: &Found,
     causes: &Causes,
     group: Option<&GroupFacts>,
-    (recent, now): (Timestamp, Timestamp),
+    recent: Timestamp,
+    now: Timestamp,
 ) -> GroupHistory {
     let history = &found.history;
-    let (mut events, mut gaps, steps): (Vec<_>, Vec<_>, _) = match group {
-        Some(group) => (
-            history.events_of(&group.group).collect(),
-            history.gaps_of(&group.group).collect(),
-            progress::steps(history, &group.group, recent, found.is_current.then_some((group, now))),
-        ),
-        None => (
-            history.events.iter().filter(|event| event.kind != EventKind::Start).collect(),
-            history.gaps.iter().collect(),
-            Vec::new(),
-        ),
-    };
+    let mut events: Vec<_>;
+    let mut gaps: Vec<_>;
+    let mut steps = Vec::new();
+    if let Some(group) = group {
+        events = history.events_of(&group.group).collect();
+        gaps = history.gaps_of(&group.group).collect();
+        // The present offsets can be the last step only if the history reaches the present.
+        let present = if found.is_current { Some((group, now)) } else { None };
+        steps = progress::steps(history, &group.group, recent, present);
+    } else {
+        events = history.events.iter().filter(|event| event.kind != EventKind::Start).collect();
+        gaps = history.gaps.iter().collect();
+    }
+
+    // By default, a single group shows all of its events.
     let since = if group.is_some() { query.since } else { Some(recent) };
-    events.retain(|event| Some(event.time) >= since);
-    gaps.retain(|gap| Some(gap.until) >= since);
+    if let Some(since) = since {
+        events.retain(|event| event.time >= since);
+        gaps.retain(|gap| gap.until >= since);
+    }
+
     let omitted = events.len().saturating_sub(query.limit);
     GroupHistory::new(query.group.as_deref(), found, (&events[omitted..], omitted), causes, &steps, &gaps)
 }

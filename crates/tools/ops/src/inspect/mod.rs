@@ -14,11 +14,13 @@ use crate::documents::group_members::{Group, GroupMembers};
 use crate::select::Selection;
 use crate::{Error, Session};
 
-/// The members of groups.
+/// Returns the members of the selected groups, and why some groups are missing.
 pub fn members(session: &Session, selection: &Selection) -> Result<(GroupMembers, Vec<Reason>), Error> {
     let (session, selection) = selection.resolve_groups(session)?;
+    let mut cluster = session.connect()?;
     let mut groups = Vec::new();
-    let errors = selection
-        .describe(&session, &mut session.connect()?, |_, name, known| groups.push(Group::new(name, known)))?;
+    let errors = selection.describe(&session, &mut cluster, |_, name, description| {
+        groups.push(Group::new(name, description));
+    })?;
     Ok((GroupMembers(Groups::new(groups, &errors)), errors))
 }

@@ -20,178 +20,246 @@ use crate::{Error, Session};
 const WAIT: Duration = Duration::from_millis(500);
 /// The most decoded JSON in one document.
 const DECODED_BYTES_MAX: usize = 16 << 20;
-/// The most headers of one record. Each takes a hundred bytes here, and can take two in the log.
+/// The most headers of one record that are kept. Each takes a hundred bytes here, but may take as few as two in the log.
 const HEADERS_MAX: usize = 1000;
 
 /// How many offsets before the committed one are shown by default.
 pub const BEFORE: i64 = 2;
-/// The same from the committed one on.
+/// How many offsets from the committed one on are shown by default.
 pub const AFTER: i64 = 3;
 
 /// Which records to read.
 pub struct Query<'a> {
-    /// The group.
+    /// The id or the address of the group.
     pub group: &'a str,
-    /// Only these topics or partitions.
+    /// If this is not empty, only these topics or partitions are read.
     pub topics: &'a [TopicFilter],
-    /// This many offsets before the committed one.
+    /// The number of offsets before the committed one.
     pub before: i64,
-    /// This many from it on.
+    /// The number of offsets from the committed one on.
     pub after: i64,
     /// Whether notes explain what a table cannot show.
     pub is_for_people: bool,
 }
 
-/// A partition and the records around its committed offset.
+/// The records around the committed offset of one partition.
 struct Excerpt {
     position: Offset,
     standing: PositionStatus,
     log: LogFacts,
     window: Window,
-    seen: Vec<Seen>,
+    records: Vec<FetchedRecord>,
 }
 
-/// A record that was read.
-struct Seen {
+struct FetchedRecord {
     offset: Offset,
     timestamp: Option<Timestamp>,
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
     headers: Vec<Header>,
-    /// Why consumers with `isolation.level=read_committed` do not get it, if so.
+    /// Why consumers with `isolation.level=read_committed` do not get the record, or `None` if they do.
     hidden: Option<Hidden>,
 }
 
-/// Reads them.
-pub fn peek(session: &Session, peek: &Query<'_>) -> Result<(GroupPeek, Vec<Reason>), Error> {
-    let (session, name) = resolve_group(session, peek.group)?;
+/// Reads the records around a group's committed offsets. Also returns why some partitions could not be read.
+pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reason>), Error> {
+    let (session, name) = resolve_group(session, query.group)?;
     let mut cluster = session.connect()?;
     let group = gather::group(&mut cluster, &name)?;
     if let Some(reason) = &group.unknown {
         return Err(reason.clone().into());
     }
-    let (mut excerpts, wrong) = excerpts(peek, &group);
     if let Some(absence) = group.absence() {
         return Err(absence.into());
     }
-    if excerpts.is_empty() && wrong.is_empty() {
+
+    let (mut excerpts, errors) = empty_excerpts(query, &group);
+    if excerpts.is_empty() && errors.is_empty() {
         return Err(Error::Failed(format!(
             "{}: the group has no committed offsets there",
             shown_name(&name)
         )));
     }
-    let windows = excerpts.iter().map(|(one, excerpt)| (one.clone(), excerpt.window)).collect();
-    read(&mut cluster, windows, Isolation::ReadUncommitted, |record| {
+
+    let windows = excerpts.iter().map(|(partition, excerpt)| (partition.clone(), excerpt.window)).collect();
+    read_windows(&mut cluster, windows, Isolation::ReadUncommitted, |record| {
         if let Some(excerpt) = excerpts.get_mut(record.partition) {
-            excerpt.seen.push(Seen::of(record));
+            excerpt.records.push(FetchedRecord::new(record));
         }
     })?;
-    find_hidden(&mut cluster, &mut excerpts)?;
-    if peek.is_for_people {
-        for outside in excerpts.iter().filter_map(|(one, excerpt)| excerpt.outside(one)) {
-            session.note(&outside);
-        }
-    }
-    let mut decoder = Decoder::with_budget(&session, DECODED_BYTES_MAX);
-    let partitions =
-        excerpts.into_iter().map(|(one, excerpt)| partition(&one, excerpt, &mut decoder)).collect();
-    Ok((GroupPeek::new(&name, partitions, &wrong), wrong))
-}
+    mark_hidden_records(&mut cluster, &mut excerpts)?;
 
-/// The partitions to read, and why others cannot be read.
-fn excerpts(peek: &Query<'_>, group: &GroupFacts) -> (BTreeMap<TopicPartition, Excerpt>, Vec<Reason>) {
-    let (mut excerpts, mut wrong) = (BTreeMap::new(), Vec::new());
-    for one in &group.partitions {
-        let is_meant = peek.topics.is_empty() || peek.topics.iter().any(|topic| topic.takes(&one.partition));
-        let Some(position) = one.position.next().filter(|_| is_meant) else { continue };
-        match &one.log {
-            Ok(log) => {
-                let window = window(position, log, peek.before, peek.after);
-                let excerpt =
-                    Excerpt { position, standing: one.standing(), log: *log, window, seen: Vec::new() };
-                excerpts.insert(one.partition.clone(), excerpt);
+    if query.is_for_people {
+        for (partition, excerpt) in &excerpts {
+            if let Some(note) = excerpt.outside_log_note(partition) {
+                session.note(&note);
             }
-            Err(reason) => wrong.push(reason.clone()),
         }
     }
-    (excerpts, wrong)
+
+    let mut decoder = Decoder::with_budget(&session, DECODED_BYTES_MAX);
+    let partitions = excerpts
+        .into_iter()
+        .map(|(partition, excerpt)| excerpt.into_document(&partition, &mut decoder))
+        .collect();
+    Ok((GroupPeek::new(&name, partitions, &errors), errors))
 }
 
-/// Reads the records in these windows.
-fn read(
+/// Returns an excerpt without records for each selected partition that has an offset, and why the logs of others could not be read.
+fn empty_excerpts(query: &Query<'_>, group: &GroupFacts) -> (BTreeMap<TopicPartition, Excerpt>, Vec<Reason>) {
+    let mut excerpts = BTreeMap::new();
+    let mut errors = Vec::new();
+    for facts in &group.partitions {
+        let is_selected =
+            query.topics.is_empty() || query.topics.iter().any(|topic| topic.takes(&facts.partition));
+        if !is_selected {
+            continue;
+        }
+        let Some(position) = facts.position.next() else { continue };
+
+        match &facts.log {
+            Ok(log) => {
+                let window = window(position, log, query.before, query.after);
+                let excerpt =
+                    Excerpt { position, standing: facts.standing(), log: *log, window, records: Vec::new() };
+                excerpts.insert(facts.partition.clone(), excerpt);
+            }
+            Err(reason) => errors.push(reason.clone()),
+        }
+    }
+    (excerpts, errors)
+}
+
+/// Passes each record in these windows to `on_record`. The start of a window advances with each fetch, until the window is empty.
+fn read_windows(
     cluster: &mut Cluster,
     mut windows: BTreeMap<TopicPartition, Window>,
     isolation: Isolation,
-    mut take: impl FnMut(&milepost_client::Record<'_>),
+    mut on_record: impl FnMut(&milepost_client::Record<'_>),
 ) -> Result<(), Error> {
     let starts = |windows: &BTreeMap<TopicPartition, Window>| {
-        windows.iter().map(|(one, window)| (one.clone(), window.from)).collect::<Vec<_>>()
+        windows.iter().map(|(partition, window)| (partition.clone(), window.from)).collect::<Vec<_>>()
     };
     let mut reader = Reader::new(cluster.options(), isolation);
     windows.retain(|_, window| window.from < window.to);
     reader.assign(starts(&windows));
+
     while !windows.is_empty() {
-        let open = windows.len();
         for fetched in reader.poll(cluster, WAIT)?.fetched {
             let Some(window) = windows.get_mut(fetched.partition()) else { continue };
             let _ = fetched.each(|record| {
                 if record.offset >= window.to {
                     return Ok::<_, Error>(ControlFlow::Break(()));
                 }
-                take(record);
+                on_record(record);
                 Ok(ControlFlow::Continue(()))
             })?;
             window.from = fetched.next_offset();
         }
+
+        // A partition whose window is done must not be fetched any more.
+        let count_before = windows.len();
         windows.retain(|_, window| window.from < window.to);
-        if windows.len() < open {
+        if windows.len() < count_before {
             reader.assign(starts(&windows));
         }
     }
     Ok(())
 }
 
-/// Notes which records consumers with `isolation.level=read_committed` do not get, by reading as they do.
-fn find_hidden(cluster: &mut Cluster, excerpts: &mut BTreeMap<TopicPartition, Excerpt>) -> Result<(), Error> {
-    let stable = |excerpt: &Excerpt| {
-        let to = excerpt.log.stable_end?.min(excerpt.window.to);
-        Some(Window { from: excerpt.window.from, to })
-    };
-    let windows =
-        excerpts.iter().filter_map(|(one, excerpt)| Some((one.clone(), stable(excerpt)?))).collect();
-    let mut shown: BTreeSet<(TopicPartition, Offset)> = BTreeSet::new();
-    read(cluster, windows, Isolation::ReadCommitted, |record| {
-        shown.insert((record.partition.clone(), record.offset));
+/// Marks the records that consumers with `isolation.level=read_committed` do not get. It finds them by reading again as those do.
+fn mark_hidden_records(
+    cluster: &mut Cluster,
+    excerpts: &mut BTreeMap<TopicPartition, Excerpt>,
+) -> Result<(), Error> {
+    // Such a consumer gets nothing from the last stable offset on, so a longer window would never be done.
+    let mut stable_windows = BTreeMap::new();
+    for (partition, excerpt) in excerpts.iter() {
+        let Some(stable_end) = excerpt.log.stable_end else { continue };
+        let window = Window { from: excerpt.window.from, to: stable_end.min(excerpt.window.to) };
+        stable_windows.insert(partition.clone(), window);
+    }
+
+    let mut visible: BTreeSet<(TopicPartition, Offset)> = BTreeSet::new();
+    read_windows(cluster, stable_windows, Isolation::ReadCommitted, |record| {
+        visible.insert((record.partition.clone(), record.offset));
     })?;
-    for (one, excerpt) in excerpts {
-        let Some(stable) = excerpt.log.stable_end else { continue };
-        for seen in excerpt.seen.iter_mut().filter(|seen| !shown.contains(&(one.clone(), seen.offset))) {
-            seen.hidden = Some(if seen.offset < stable { Hidden::Aborted } else { Hidden::Open });
+
+    for (partition, excerpt) in excerpts {
+        let Some(stable_end) = excerpt.log.stable_end else { continue };
+        for record in &mut excerpt.records {
+            if !visible.contains(&(partition.clone(), record.offset)) {
+                // All transactions before the last stable offset have ended.
+                record.hidden = Some(if record.offset < stable_end { Hidden::Aborted } else { Hidden::Open });
+            }
         }
     }
     Ok(())
 }
 
 impl Excerpt {
-    /// A note if the committed offset is not in the log; the nearest records are shown then.
-    fn outside(&self, one: &TopicPartition) -> Option<String> {
+    /// Returns a note if the committed offset is not in the log. The excerpt then has the nearest records.
+    fn outside_log_note(&self, partition: &TopicPartition) -> Option<String> {
         let position = self.position;
         match self.standing {
             PositionStatus::BeyondEnd => Some(format!(
-                "{one}: the committed offset {position} is beyond the log end {}; showing the last records",
+                "{partition}: the committed offset {position} is beyond the log end {}; showing the last records",
                 self.log.end.offset
             )),
             PositionStatus::BelowStart => Some(format!(
-                "{one}: the committed offset {position} is below the log start {}; showing the first records",
+                "{partition}: the committed offset {position} is below the log start {}; showing the first records",
                 self.log.start.offset
             )),
             _ => None,
         }
     }
+
+    /// Returns the excerpt as the document has it, with decoded keys and values.
+    fn into_document(self, partition: &TopicPartition, decoder: &mut Decoder) -> Partition {
+        // The committed offset itself may have no record, as after compaction.
+        let next_offset =
+            self.records.iter().map(|record| record.offset).find(|offset| *offset >= self.position);
+
+        let mut records = Vec::new();
+        for record in self.records {
+            let place = if record.offset < self.position {
+                Place::Read
+            } else if Some(record.offset) == next_offset {
+                Place::Next
+            } else {
+                Place::Ahead
+            };
+            let (key, key_base64) = text_or_base64(record.key.as_deref());
+            let (value, value_base64) = text_or_base64(record.value.as_deref());
+            records.push(Record {
+                offset: record.offset.0,
+                place,
+                timestamp: record.timestamp.map(|time| time.0),
+                key,
+                key_base64,
+                key_decoded: decoder.decode(&partition.topic, Side::Key, record.key.as_deref()),
+                value,
+                value_base64,
+                value_decoded: decoder.decode(&partition.topic, Side::Value, record.value.as_deref()),
+                headers: record.headers,
+                transaction: record.hidden,
+            });
+        }
+
+        Partition {
+            topic: partition.topic.to_string(),
+            partition: partition.partition.0,
+            position: self.position.0,
+            standing: self.standing.into(),
+            log_start: self.log.start.offset.0,
+            log_end: self.log.end.offset.0,
+            records,
+        }
+    }
 }
 
-impl Seen {
-    fn of(record: &milepost_client::Record<'_>) -> Self {
+impl FetchedRecord {
+    fn new(record: &milepost_client::Record<'_>) -> Self {
         Self {
             offset: record.offset,
             timestamp: record.timestamp,
@@ -200,40 +268,5 @@ impl Seen {
             headers: record.headers.take(HEADERS_MAX).map(Header::from).collect(),
             hidden: None,
         }
-    }
-}
-
-/// The records around the position of a partition, as the document has them.
-fn partition(one: &TopicPartition, excerpt: Excerpt, decoder: &mut Decoder) -> Partition {
-    let next = excerpt.seen.iter().map(|seen| seen.offset).find(|offset| *offset >= excerpt.position);
-    let record = |seen: Seen| {
-        let (key, key_base64) = text_or_base64(seen.key.as_deref());
-        let (value, value_base64) = text_or_base64(seen.value.as_deref());
-        Record {
-            offset: seen.offset.0,
-            place: match seen.offset {
-                offset if offset < excerpt.position => Place::Read,
-                offset if Some(offset) == next => Place::Next,
-                _ => Place::Ahead,
-            },
-            timestamp: seen.timestamp.map(|time| time.0),
-            key,
-            key_base64,
-            key_decoded: decoder.decode(&one.topic, Side::Key, seen.key.as_deref()),
-            value,
-            value_base64,
-            value_decoded: decoder.decode(&one.topic, Side::Value, seen.value.as_deref()),
-            headers: seen.headers,
-            transaction: seen.hidden,
-        }
-    };
-    Partition {
-        topic: one.topic.to_string(),
-        partition: one.partition.0,
-        position: excerpt.position.0,
-        standing: excerpt.standing.into(),
-        log_start: excerpt.log.start.offset.0,
-        log_end: excerpt.log.end.offset.0,
-        records: excerpt.seen.into_iter().map(record).collect(),
     }
 }

@@ -1,0 +1,113 @@
+//! The line of a plan that says what the group has to read afterwards. It is a courtesy, so it never fails a plan, and does not wait long.
+
+use std::sync::mpsc;
+use std::time::Duration;
+
+use milepost_client::{ClientError, Cluster, Stop};
+use milepost_history::History;
+use milepost_kafka_admin::collect::{self, Detail};
+use milepost_kafka_admin::forecast::gather::Depth;
+use milepost_kafka_admin::plan::OffsetPlan;
+
+use super::{make_forecast, partitions_after_plan, sentences, wanted_history};
+use crate::recorded::{self, Wanted};
+use crate::{Error, Session};
+
+/// The most groups of a plan that get a forecast.
+const GROUPS_MAX: usize = 10;
+/// How long a plan waits for the history.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How far back a plan looks for the pace of a group. This is longer than the usual retention of offsets.
+const LOOKBACK_MS: i64 = 14 * 86_400_000;
+
+/// What a group has to read after a plan.
+#[derive(Debug)]
+pub struct PlanForecast {
+    /// The id of the group, or `None` if the message is about all groups of the plan.
+    pub group: Option<String>,
+    /// The forecast in one line.
+    pub message: String,
+}
+
+/// Returns a line for each plan, or one line that says why there is no forecast. It fails only after a stop.
+#[deprecated(note = "RENAME for_plans")]
+pub(crate) fn of_plans(
+    session: &Session,
+    cluster: &mut Cluster,
+    plans: &[&OffsetPlan],
+) -> Result<Vec<PlanForecast>, Error> {
+    // A share group has no history, and so no pace.
+    let plans: Vec<&OffsetPlan> = plans.iter().copied().filter(|plan| plan.share.is_none()).collect();
+    if plans.is_empty() {
+        return Ok(Vec::new());
+    }
+    if plans.len() > GROUPS_MAX {
+        let message = format!("none for more than {GROUPS_MAX} groups; use milepost group forecast");
+        return Ok(vec![PlanForecast { group: None, message }]);
+    }
+
+    match forecast_each_group(session, cluster, &plans) {
+        Ok(forecasts) => Ok(forecasts),
+        Err(ClientError::Stopped) => Err(Error::Stopped),
+        Err(error) => Ok(vec![PlanForecast { group: None, message: format!("unknown ({error})") }]),
+    }
+}
+
+fn forecast_each_group(
+    session: &Session,
+    cluster: &mut Cluster,
+    plans: &[&OffsetPlan],
+) -> Result<Vec<PlanForecast>, ClientError> {
+    let names: Vec<&str> = plans.iter().map(|plan| plan.group.as_str()).collect();
+    let groups = collect::groups(cluster, &names, Detail::Members)?;
+
+    let mut wanted = wanted_history(&groups, LOOKBACK_MS);
+    for plan in plans {
+        wanted.topics.extend(plan.moves.iter().map(|change| change.partition.topic.to_string()));
+    }
+    let loaded = load_history_in_time(session.clone(), cluster, wanted);
+    let why_no_history = loaded.as_ref().err().copied();
+    let history = loaded.unwrap_or_default();
+
+    let mut forecasts = Vec::new();
+    for (group, plan) in groups.iter().zip(plans) {
+        let partitions = partitions_after_plan(group, Some(plan));
+        let message = if let Some(reason) = &group.unknown {
+            format!("unknown ({reason})")
+        } else if partitions.is_empty() {
+            "no offsets are left, so auto.offset.reset decides what the group reads".to_owned()
+        } else {
+            let forecast = make_forecast(cluster, group, Some(plan), partitions, &history, Depth::Totals)?;
+            sentences::line(&forecast, why_no_history)
+        };
+        forecasts.push(PlanForecast { group: Some(group.group.clone()), message });
+    }
+    Ok(forecasts)
+}
+
+/// Returns the history if it can be read within [`HISTORY_TIMEOUT`], and otherwise a sentence that says why not.
+/// Another thread reads it, because nothing interrupts the read of a large folder.
+fn load_history_in_time(
+    session: Session,
+    cluster: &Cluster,
+    wanted: Wanted,
+) -> Result<History, &'static str> {
+    const UNREADABLE: &str = "the history cannot be read; milepost group forecast says why";
+
+    let stop = Stop::default();
+    let (sender, receiver) = mpsc::channel();
+    let mut own_connection = cluster.another(stop.clone()).map_err(|_| UNREADABLE)?;
+    std::thread::spawn(move || {
+        let found = recorded::load(&session, &mut own_connection, &wanted);
+        // The receiver is gone if the plan has stopped waiting.
+        let _ = sender.send(found.ok().map(|found| found.history));
+    });
+
+    let answer = receiver.recv_timeout(HISTORY_TIMEOUT);
+    stop.set();
+    match answer {
+        Ok(Some(history)) => Ok(history),
+        Ok(None) => Err(UNREADABLE),
+        Err(_) => Err("the history takes long to read; milepost group forecast waits for it"),
+    }
+}
