@@ -10,17 +10,17 @@ pub fn is_address(text: &str) -> bool {
     System::of_text(text).is_some()
 }
 
-/// The same for `--bootstrap`, where `kafka://` is only the name of a listener.
+/// Whether the value of `--bootstrap` is the address of a system other than Kafka. In that flag, `kafka://` is only the name of a listener.
 pub fn is_other_system(bootstrap: &str) -> bool {
     System::of_text(bootstrap).is_some_and(|system| system.name != kafka::SYSTEM.name)
 }
 
-/// Whether it names a Kafka cluster, or a group in one.
+/// Whether an address names a Kafka cluster, or a group in one.
 pub fn is_kafka(address: &Address) -> bool {
     kafka::SYSTEM.schemes.contains(&address.scheme.as_str())
 }
 
-/// Whether its readers have offsets that can be deleted and copied, as a group has.
+/// Whether the readers at an address have offsets that can be deleted and copied, as a group has.
 pub(crate) fn has_stored_offsets(address: &Address) -> bool {
     System::of(address).is_ok_and(|system| matches!(system.moves, Moves::Stored(_)))
 }
@@ -31,14 +31,16 @@ pub fn parse(text: &str) -> Result<Address, Error> {
     Ok(System::of(&address)?.normalised(address))
 }
 
-/// The address of the cluster with these brokers.
+/// Returns the `kafka://` address of the cluster with these brokers.
+#[deprecated(note = "RENAME from_brokers")]
 pub fn of_brokers(bootstrap: &str) -> Result<Address, Error> {
     let hosts: Vec<String> =
         milepost_client::Address::parse_list(bootstrap)?.iter().map(ToString::to_string).collect();
     parse(&format!("kafka://{}", hosts.join(",")))
 }
 
-/// The rest of the address is not repeated: nothing has checked it for a password.
+/// Returns the error of a command that works only with Kafka. It repeats only the scheme of the address, because nothing has checked
+/// the rest for a password.
 pub(crate) fn only_kafka(address: &str) -> Error {
     let scheme = address.split("://").next().unwrap_or_default();
     Error::Usage(format!(

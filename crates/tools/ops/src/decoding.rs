@@ -13,12 +13,13 @@ use crate::settings::RegistrySettings;
 
 /// The default for `--timeout`. It is short because the records are of use without a registry too.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The different problems that a decoder reports.
+/// The most different problems that a decoder reports.
 const NOTES_MAX: usize = 10;
 
+/// Returns the schema registry that the session names, or why there is none.
 fn registry(session: &Session) -> Result<Arc<Registry>, String> {
     let settings =
-        session.client_settings().and_then(RegistrySettings::of).map_err(|error| error.to_string())?;
+        session.client_settings().and_then(RegistrySettings::new).map_err(|error| error.to_string())?;
     session.registries.get(&settings, session.schema_registry.as_deref(), session.timeout.unwrap_or(TIMEOUT))
 }
 
@@ -43,19 +44,20 @@ impl Side {
 /// Decodes the records of one operation, and notes each problem once.
 pub struct Decoder {
     session: Session,
-    /// Looked up at the first schema id, so that other records need no settings.
+    /// The registry is looked up at the first schema id, so that records without one need no settings.
     registry: Option<Result<Arc<Registry>, String>>,
+    /// How much more JSON this decoder may produce.
     left_bytes: usize,
     noted: BTreeSet<String>,
 }
 
 impl Decoder {
-    /// A decoder for a caller that keeps no result.
+    /// Makes a decoder without a limit, for a caller that does not keep the results in memory.
     pub fn new(session: &Session) -> Self {
         Self::with_budget(session, usize::MAX)
     }
 
-    /// A decoder that stops after this much JSON.
+    /// Makes a decoder that stops decoding after this much JSON.
     pub(crate) fn with_budget(session: &Session, bytes: usize) -> Self {
         Self { session: session.clone(), registry: None, left_bytes: bytes, noted: BTreeSet::new() }
     }
@@ -65,11 +67,14 @@ impl Decoder {
         let Some(bytes) = bytes else { return Optional(None) };
         let Some(schema_id) = schema_id(bytes) else { return Optional(None) };
 
-        let result = self.with_schema(&side.subject(topic), schema_id, bytes);
-        Optional(Some(result.unwrap_or_else(|error| self.not_decoded(schema_id, error))))
+        let decoded = match self.decode_with_schema(&side.subject(topic), schema_id, bytes) {
+            Ok(decoded) => decoded,
+            Err(error) => self.not_decoded(schema_id, error),
+        };
+        Optional(Some(decoded))
     }
 
-    fn with_schema(&mut self, subject: &str, schema_id: u32, bytes: &[u8]) -> Result<Decoded, String> {
+    fn decode_with_schema(&mut self, subject: &str, schema_id: u32, bytes: &[u8]) -> Result<Decoded, String> {
         if self.left_bytes == 0 {
             return Err("there are too many records; select fewer partitions".to_owned());
         }
@@ -89,6 +94,7 @@ impl Decoder {
         Ok(decoded)
     }
 
+    /// Returns a result that has only the schema id and the error. It also reports the error, the first time that it occurs.
     fn not_decoded(&mut self, schema_id: u32, error: String) -> Decoded {
         if self.noted.len() < NOTES_MAX && self.noted.insert(error.clone()) {
             self.session.note(&format!("not decoded: {error}"));

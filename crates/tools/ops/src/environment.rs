@@ -29,11 +29,12 @@ impl Environment {
         self.0.get(OsStr::new(name)).map(OsString::as_os_str)
     }
 
-    /// A variable that is text, and not empty.
+    /// Returns the value of a variable, if it is UTF-8 and not empty.
     pub fn text(&self, name: &str) -> Option<String> {
         self.get(name)?.to_str().filter(|value| !value.is_empty()).map(str::to_owned)
     }
 
+    /// Returns all variables whose names and values are UTF-8.
     pub(crate) fn texts(&self) -> BTreeMap<String, String> {
         self.0
             .iter()
@@ -41,7 +42,7 @@ impl Environment {
             .collect()
     }
 
-    /// The file of profiles.
+    /// Returns the path of the file of profiles.
     pub(crate) fn config_path(&self) -> Option<PathBuf> {
         Some(self.own_folder("XDG_CONFIG_HOME", ".config")?.join("config.toml"))
     }
@@ -50,9 +51,14 @@ impl Environment {
         Some(self.own_folder("XDG_DATA_HOME", ".local/share")?.join(name))
     }
 
-    /// A folder of milepost, according to the XDG base directory specification.
+    /// Returns a folder of milepost, according to the XDG base directory specification: below the folder in `variable`, or else below
+    /// its default in the home folder.
     fn own_folder(&self, variable: &str, below_home: &str) -> Option<PathBuf> {
-        let named = self.get(variable).map(PathBuf::from).filter(|path| path.is_absolute());
-        Some(named.or_else(|| Some(Path::new(self.get("HOME")?).join(below_home)))?.join("milepost"))
+        // The specification says to ignore a relative path.
+        let base = match self.get(variable).map(Path::new) {
+            Some(path) if path.is_absolute() => path.to_owned(),
+            _ => Path::new(self.get("HOME")?).join(below_home),
+        };
+        Some(base.join("milepost"))
     }
 }

@@ -41,7 +41,7 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {}
 
 impl Error {
-    /// The error as one of several problems.
+    /// Converts the error for a caller that collects several problems instead of failing.
     pub fn into_problem(self) -> Problem {
         match self {
             Self::Usage(_) | Self::Target(_) => Problem::invalid(self.to_string()),

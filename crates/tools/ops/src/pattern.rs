@@ -15,16 +15,20 @@ pub fn matches(pattern: &str, name: &str) -> bool {
     true
 }
 
-/// The regular expression for a shell's pattern, if this expression looks like one: a `*` repeats a plain character, as in `test-*`.
+/// Returns the regular expression that the user probably meant, if `expression` looks like the pattern of a shell.
+/// In such a pattern, as in `test-*`, a `*` follows a plain character, and nothing else has the syntax of a regular expression.
 pub(crate) fn meant_by_shell_pattern(expression: &str) -> Option<String> {
     let has_syntax = expression.contains(['\\', '(', '[', '{', '+', '|']) || expression.contains(".*");
     if has_syntax || !expression.contains('*') {
         return None;
     }
-    let bare = expression.trim_start_matches('^').trim_end_matches('$');
-    let parts: Vec<String> = bare.split('*').map(|part| part.replace('.', "\\.").replace('?', ".")).collect();
-    let whole = format!("^{}$", parts.join(".*"));
-    Some(whole.trim_end_matches(".*$").to_owned())
+
+    let without_anchors = expression.trim_start_matches('^').trim_end_matches('$');
+    let parts: Vec<String> =
+        without_anchors.split('*').map(|part| part.replace('.', "\\.").replace('?', ".")).collect();
+    let anchored = format!("^{}$", parts.join(".*"));
+    // "Anything until the end" adds nothing to a regular expression.
+    Some(anchored.trim_end_matches(".*$").to_owned())
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ pub fn quoted(text: &str) -> String {
     if text.contains(is_hidden) {
         return ansi_quoted(text);
     }
-    // In fish, a backslash has a meaning within single quotes too.
+    // In fish, a backslash has a meaning within single quotes too. So backslashes, like single quotes, are escaped outside the quotes.
     let inner = text.split('\'').map(|part| part.replace('\\', r"'\\'"));
     format!("'{}'", inner.collect::<Vec<_>>().join(r"'\''"))
 }
@@ -23,6 +23,7 @@ pub fn can_be_passed(word: &str) -> bool {
     !word.contains('\0')
 }
 
+/// Quotes text as `$'…'`, with hidden characters as octal escapes.
 fn ansi_quoted(text: &str) -> String {
     let mut quoted = "$'".to_owned();
     for letter in text.chars() {
@@ -30,7 +31,7 @@ fn ansi_quoted(text: &str) -> String {
             '\\' => quoted.push_str(r"\\"),
             // A shell without such quotes would end the word at `\'`, and run what follows.
             '\'' => quoted.push_str(r"\047"),
-            // Write bytes, because the way in which a shell writes a code point depends on its locale.
+            // The escapes are bytes, because the way in which a shell writes a code point depends on its locale.
             _ if is_hidden(letter) => {
                 for byte in letter.encode_utf8(&mut [0; 4]).bytes() {
                     let _ = write!(quoted, "\\{byte:03o}");
@@ -43,13 +44,14 @@ fn ansi_quoted(text: &str) -> String {
     quoted
 }
 
-/// A flag and its value after a space. A value that begins with a dash is joined with `=`, so that it is not parsed as a flag.
+/// Returns a space, a flag and its quoted value. A value that begins with a dash is joined with `=`, so that it is not parsed as a flag.
 pub fn flag(name: &str, value: &str) -> String {
     let between = if value.starts_with('-') { '=' } else { ' ' };
     format!(" {name}{between}{}", quoted(value))
 }
 
-/// A command of this program. `flags` begin with a space. They follow the operands unless an operand would be parsed as a flag.
+/// Returns a command line of this program. `flags` must begin with a space.
+/// They follow the operands, unless an operand begins with a dash: then the operands come last, after `--`.
 pub fn command<'a>(
     name: &str,
     operands: impl IntoIterator<Item = &'a str, IntoIter: Clone>,

@@ -10,7 +10,7 @@ const SHOWN_MAX: usize = 2;
 /// A warning or a refusal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remark {
-    /// Its kind.
+    /// The kind of the remark.
     pub code: Code,
     /// What is wrong, or may go wrong.
     pub message: String,
@@ -141,7 +141,7 @@ impl Code {
 }
 
 impl Remedy {
-    /// Its name in JSON.
+    /// Returns the name of the remedy in JSON.
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Live => "live",
@@ -159,7 +159,7 @@ impl Remedy {
         }
     }
 
-    /// The text that belongs to it.
+    /// Returns the event, expression, command or sentence of a remedy that has one.
     pub fn value(&self) -> Option<&str> {
         match self {
             Self::Event(text) | Self::Match(text) | Self::Command(text) | Self::Manual(text) => Some(text),
@@ -179,7 +179,8 @@ impl Remark {
         Self::new(code, message, Remedy::Manual(remedy.into()))
     }
 
-    /// The remarks for a person: many of one code become the first, with a count. A possible loss comes last.
+    /// Prepares remarks for a person: it sorts them so that possible losses come last, and replaces many remarks of one code by the
+    /// first of them, with a count.
     pub fn fold(remarks: &[Self]) -> Vec<Self> {
         let mut sorted: Vec<&Self> = remarks.iter().collect();
         sorted.sort_by_key(|remark| (remark.code.may_lose_records(), remark.code));
@@ -197,7 +198,7 @@ impl Remark {
     }
 }
 
-/// The message, with the remedy if that needs neither a flag nor a button.
+/// Shows the message, and also the remedy if that needs neither a flag nor a button.
 impl fmt::Display for Remark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.remedy {

@@ -12,15 +12,15 @@ pub type Progress = Box<dyn Fn(usize)>;
 
 /// Tells a person what happens. It cannot fail, so a closed output never ends a change.
 pub trait Reporter: Send + Sync {
-    /// Something to know beside the result.
+    /// Reports something to know beside the result.
     fn note(&self, message: &str);
 
-    /// Something that may go wrong. A plan keeps its warnings, and the caller shows them last.
+    /// Reports something that may go wrong. A plan keeps its warnings, and the caller shows them last.
     fn warn(&self, warning: Remark) {
         self.note(&format!("WARNING: {warning}"));
     }
 
-    /// What a long step waits for. Nothing holds this back.
+    /// Reports what a long step waits for. Unlike a note, a status is never held back.
     fn status(&self, message: &str) {
         self.note(message);
     }
@@ -41,7 +41,7 @@ pub trait Reporter: Send + Sync {
 pub struct Notes(Mutex<Vec<String>>);
 
 impl Notes {
-    /// The notes since the last call.
+    /// Removes and returns the notes since the last call.
     pub fn take(&self) -> Vec<String> {
         std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }

@@ -26,10 +26,10 @@ use crate::{Error, Remark, pattern, quote};
 pub const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 /// The setting of a profile that names the history.
 const HISTORY_SETTING: &str = "recorded";
-/// How many similar notes a person gets.
+/// The most similar notes that a person gets.
 const SIMILAR_NOTES_MAX: usize = 5;
-/// What cannot be in the name of a cluster's folder.
-const UNSAFE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+/// The characters that are percent-encoded in the name of a cluster's folder.
+const UNSAFE_IN_FOLDER_NAME: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
 /// Makes the adapter for an address.
 pub type OpenAdapter = dyn Fn(&milepost_positions::Address, &Context) -> Opened + Send + Sync;
@@ -37,7 +37,7 @@ pub type OpenAdapter = dyn Fn(&milepost_positions::Address, &Context) -> Opened 
 /// Who connects, if that is not what the settings say.
 #[derive(Clone, Debug, Default)]
 pub struct Identity {
-    /// It replaces the login of the settings. Such a person gets no history from a folder.
+    /// A login that replaces that of the settings. A person with such a login gets no history from a folder.
     pub login: Option<Login>,
     /// The default for `client.id`.
     pub client_id: Option<&'static str>,
@@ -60,7 +60,7 @@ pub struct Session {
     pub recorded: Option<Location>,
     /// The folder of snapshots and operations.
     pub snapshots: Option<PathBuf>,
-    /// Limits on the lags of readers. They come before those of the profile.
+    /// Limits on the lags of readers. They take precedence over those of the profile.
     pub lag_limits: Vec<LagLimit>,
     /// Patterns for the groups whose offsets this process keeps from expiring.
     pub kept_groups: Vec<String>,
@@ -70,18 +70,18 @@ pub struct Session {
     pub registries: Registries,
     /// Who connects.
     pub identity: Identity,
-    /// The variables.
+    /// The environment variables.
     pub environment: Environment,
-    /// Ends every wait.
+    /// The signal that ends every wait.
     pub stop: Stop,
-    /// Gets notes and progress.
+    /// The receiver of notes and progress.
     pub reporter: Arc<dyn Reporter>,
-    /// The way to other systems.
+    /// The function that opens a connection to the system at an address.
     pub adapters: Arc<OpenAdapter>,
 }
 
 impl Session {
-    /// A session that names nothing itself.
+    /// Makes a session that takes everything from the environment and the defaults.
     pub fn new(environment: Environment, reporter: Arc<dyn Reporter>) -> Self {
         Self {
             bootstrap: None,
@@ -102,18 +102,19 @@ impl Session {
         }
     }
 
-    /// The same session, with its notes kept for the caller.
+    /// Returns a copy of the session whose notes are kept instead of shown, and the place where they are kept.
     pub fn with_notes(&self) -> (Self, Arc<Notes>) {
         let notes = Arc::new(Notes::default());
         (Self { reporter: notes.clone(), ..self.clone() }, notes)
     }
 
-    /// The same session for other brokers.
+    /// Returns a copy of the session with other brokers.
     pub fn with_bootstrap(&self, bootstrap: Option<String>) -> Self {
         Self { bootstrap, ..self.clone() }
     }
 
-    /// The same cluster and profile, both named explicitly.
+    /// Returns a copy of the session that names these brokers and its present profile explicitly.
+    /// A profile from the environment would otherwise stop counting as soon as the session names brokers.
     pub fn pinned(&self, bootstrap: String) -> Self {
         Self { bootstrap: Some(bootstrap), profile: self.named_profile(), ..self.clone() }
     }
@@ -132,7 +133,9 @@ impl Session {
 
     /// Reports the first few of many similar notes, and the number of the others.
     pub fn note_few(&self, messages: &[String]) {
-        messages.iter().take(SIMILAR_NOTES_MAX).for_each(|message| self.note(message));
+        for message in messages.iter().take(SIMILAR_NOTES_MAX) {
+            self.note(message);
+        }
         if messages.len() > SIMILAR_NOTES_MAX {
             self.note(&format!("… and {} more like this", messages.len() - SIMILAR_NOTES_MAX));
         }
@@ -140,9 +143,11 @@ impl Session {
 
     /// Fails with the last of these errors, if there is one, and reports the others.
     pub fn fail(&self, mut errors: Vec<impl Into<Error>>) -> Result<(), Error> {
-        let last = errors.pop();
-        errors.into_iter().for_each(|error| self.note(&error.into().to_string()));
-        last.map_or(Ok(()), |error| Err(error.into()))
+        let Some(last) = errors.pop() else { return Ok(()) };
+        for error in errors {
+            self.note(&error.into().to_string());
+        }
+        Err(last.into())
     }
 
     /// Connects to the Kafka cluster.
@@ -150,31 +155,38 @@ impl Session {
         self.connect_for_steps_of(Options::default().timeout)
     }
 
-    /// As [`Session::connect`], with another default for the timeout.
+    /// Connects like [`Session::connect`]. `timeout` limits each step, unless the session has a timeout of its own.
+    #[deprecated(note = "RENAME connect_with_default_timeout")]
     pub fn connect_for_steps_of(&self, timeout: Duration) -> Result<Cluster, Error> {
-        self.try_to_connect(timeout)?.map_err(unconnected)
+        self.try_to_connect(timeout)?.map_err(explain_failed_connection)
     }
 
-    /// As [`Session::connect_for_steps_of`]. The outer error is one of the settings.
+    /// Connects with `timeout` as the default for each step. The outer error is about the settings, and the inner one about the connection.
     pub fn try_to_connect(&self, timeout: Duration) -> Result<Result<Cluster, ClientError>, Error> {
-        let (bootstrap, options) = self.options(timeout)?;
+        let (bootstrap, options) = self.brokers_and_options(timeout)?;
         Ok(log_in(bootstrap, options))
     }
 
     /// Refuses invalid settings, without a connection.
     pub fn check(&self) -> Result<(), Error> {
-        self.options(Options::default().timeout).map(drop)
+        self.brokers_and_options(Options::default().timeout)?;
+        Ok(())
     }
 
-    fn options(&self, timeout: Duration) -> Result<(Vec<Address>, Options), Error> {
-        let profile = self.named_profile();
-        let settings = self.file_settings(profile.as_deref())?;
+    /// Returns the brokers and the options of a connection. The brokers come from the session, or else from the profile or the file of
+    /// settings, or else from the environment, or else are the default.
+    fn brokers_and_options(&self, default_timeout: Duration) -> Result<(Vec<Address>, Options), Error> {
+        let properties = self.client_settings()?;
         let settings = match &self.identity.login {
-            Some(login) => ClientSettings::with_login(settings, login.clone())?,
-            None => ClientSettings::of(settings)?,
+            Some(login) => ClientSettings::with_login(properties, login.clone())?,
+            None => ClientSettings::new(properties)?,
         };
-        // A profile must name its own cluster, not that of the environment.
-        if let (Some(name), None, None) = (&profile, &self.bootstrap, &settings.bootstrap) {
+
+        let named_brokers = self.bootstrap.clone().or(settings.bootstrap);
+        // A profile must name its own cluster, and never takes that of the environment.
+        if named_brokers.is_none()
+            && let Some(name) = self.named_profile()
+        {
             if let Some(included) = self.profile_settings()?.get(INCLUDE) {
                 return Err(Error::Usage(format!(
                     "profile {name:?} has no brokers of its own, and only `milepost ui` reads those that it includes; use one of these: {}",
@@ -185,11 +197,8 @@ impl Session {
                 "profile {name:?} does not set bootstrap.servers; set it there, or use --bootstrap"
             )));
         }
-        let bootstrap = self
-            .bootstrap
-            .clone()
-            .or(settings.bootstrap)
-            .or_else(|| self.environment.text(BOOTSTRAP_VARIABLE));
+
+        let bootstrap = named_brokers.or_else(|| self.environment.text(BOOTSTRAP_VARIABLE));
         let bootstrap = bootstrap.as_deref().unwrap_or(DEFAULT_BOOTSTRAP);
         if is_other_system(bootstrap) {
             return Err(only_kafka(bootstrap));
@@ -201,13 +210,12 @@ impl Session {
             );
         }
         let bootstrap = Address::parse_list(bootstrap)?;
+
         let defaults = Options::default();
-        let timeout = self.timeout.unwrap_or(timeout);
+        let timeout = self.timeout.unwrap_or(default_timeout);
+        let client_id = settings.client_id.or(self.identity.client_id.map(str::to_owned));
         let options = Options {
-            client_id: settings
-                .client_id
-                .or(self.identity.client_id.map(str::to_owned))
-                .unwrap_or(defaults.client_id),
+            client_id: client_id.unwrap_or(defaults.client_id),
             timeout,
             connect_timeout: timeout.min(defaults.connect_timeout),
             security: settings.security,
@@ -217,104 +225,130 @@ impl Session {
         Ok((bootstrap, options))
     }
 
-    /// The brokers in the profile or the file of settings.
+    /// Returns the brokers in the profile or the file of settings.
     pub(crate) fn brokers_in_file(&self) -> Result<Option<String>, Error> {
         settings::brokers(self.client_settings()?)
     }
 
-    /// All settings of the profile or the file of settings.
+    /// Returns all settings of the file of settings, or else of the profile. Without either, there are none.
     pub(crate) fn client_settings(&self) -> Result<Properties, Error> {
-        self.file_settings(self.named_profile().as_deref())
+        if let Some(path) = &self.client_config {
+            return settings::properties(path);
+        }
+        let Some(name) = self.named_profile() else { return Ok(Properties::new()) };
+        let path = self.environment.config_path().ok_or_else(|| {
+            Error::Usage("cannot find the profiles: neither HOME nor XDG_CONFIG_HOME is set".to_owned())
+        })?;
+        settings::profile(&path, &name)
     }
 
-    /// The address of another system in the variable for `--bootstrap`, unless a profile or a file names a cluster.
+    /// Returns the address of another system in `MILEPOST_BOOTSTRAP`, unless the session has a profile, or a file names a cluster.
     pub(crate) fn address_in_variable(&self) -> Result<Option<String>, Error> {
-        let variable = self
-            .environment
-            .text(BOOTSTRAP_VARIABLE)
-            .filter(|value| is_other_system(value) && self.profile.is_none());
-        Ok(if variable.is_some() && self.brokers_in_file()?.is_none() { variable } else { None })
+        let Some(value) = self.environment.text(BOOTSTRAP_VARIABLE) else { return Ok(None) };
+        if !is_other_system(&value) || self.profile.is_some() || self.brokers_in_file()?.is_some() {
+            return Ok(None);
+        }
+        Ok(Some(value))
     }
 
-    /// The Kafka brokers that the user has named in any way. A profile never takes those of the environment.
+    /// Returns the Kafka brokers that the user has named in the session, in a profile or file, or in the environment.
     pub fn named_brokers(&self) -> Result<Option<String>, Error> {
-        let all = [
-            self.bootstrap.clone(),
-            self.brokers_in_file()?,
-            self.environment.text(BOOTSTRAP_VARIABLE).filter(|_| self.profile.is_none()),
-        ];
-        Ok(all.into_iter().flatten().find(|bootstrap| !is_other_system(bootstrap)))
+        let mut candidates = vec![self.bootstrap.clone(), self.brokers_in_file()?];
+        // A profile never takes the brokers of the environment.
+        if self.profile.is_none() {
+            candidates.push(self.environment.text(BOOTSTRAP_VARIABLE));
+        }
+        Ok(candidates.into_iter().flatten().find(|bootstrap| !is_other_system(bootstrap)))
     }
 
-    /// All settings of the profile.
+    /// Returns all settings of the profile. There are none if a file of settings replaces the profile.
     pub(crate) fn profile_settings(&self) -> Result<Properties, Error> {
         if self.client_config.is_some() {
             return Ok(Properties::new());
         }
-        self.file_settings(self.named_profile().as_deref())
+        self.client_settings()
     }
 
-    /// The sessions of the profile and of those that it includes, each with its name. Each has its own login and history.
+    /// Returns a session for the profile and for each profile that it includes, with their names. Each has its own login and history.
     pub fn with_included(&self) -> Result<Vec<(Option<String>, Self)>, Error> {
-        let (name, settings) =
-            (self.named_profile().filter(|_| self.client_config.is_none()), self.profile_settings()?);
-        let Some(included) = settings.get(INCLUDE).filter(|_| self.bootstrap.is_none()) else {
-            // With --bootstrap, the profile may only lend its login to another cluster.
-            return Ok(vec![(name.filter(|_| self.bootstrap.is_none()), self.clone())]);
-        };
-        let has_own = settings.contains_key(ADDRESSES) || self.brokers_in_file()?.is_some();
-        let own = name.iter().map(String::as_str).filter(|_| has_own);
-        let mut all = Vec::new();
-        for one in own.chain(included.lines()) {
-            let session = Self { profile: Some(one.to_owned()), ..self.clone() };
-            if Some(one) != name.as_deref() && session.profile_settings()?.contains_key(INCLUDE) {
+        let own_name = self.profile_in_use();
+        let settings = self.profile_settings()?;
+        // With --bootstrap, the profile may only lend its login to another cluster, so neither its name nor its includes apply.
+        if self.bootstrap.is_some() {
+            return Ok(vec![(None, self.clone())]);
+        }
+        let Some(included) = settings.get(INCLUDE) else { return Ok(vec![(own_name, self.clone())]) };
+
+        // A profile may do nothing but include others, and then gets no session.
+        let mut names: Vec<&str> = Vec::new();
+        let names_own_servers = settings.contains_key(ADDRESSES) || self.brokers_in_file()?.is_some();
+        if names_own_servers {
+            names.extend(own_name.as_deref());
+        }
+        names.extend(included.lines());
+
+        let mut sessions = Vec::new();
+        for name in names {
+            let session = Self { profile: Some(name.to_owned()), ..self.clone() };
+            let is_included = own_name.as_deref() != Some(name);
+            if is_included && session.profile_settings()?.contains_key(INCLUDE) {
                 return Err(Error::Usage(format!(
-                    "the included profile {one:?} includes others; list them all in the first profile"
+                    "the included profile {name:?} includes others; list them all in the first profile"
                 )));
             }
-            all.push((Some(one.to_owned()), session));
+            sessions.push((Some(name.to_owned()), session));
         }
-        Ok(all)
+        Ok(sessions)
     }
 
-    /// The name of the profile to use, if any. The profile of the environment counts only if nothing else names the
-    /// cluster, so that its password never goes to another one.
+    /// Returns the name of the profile that the session or the environment names.
     pub(crate) fn named_profile(&self) -> Option<String> {
-        let alone = self.bootstrap.is_none()
-            && self.client_config.is_none()
-            && self.environment.get(BOOTSTRAP_VARIABLE).is_none();
-        let variable = || self.environment.text(PROFILE_VARIABLE).filter(|_| alone);
-        self.profile.clone().or_else(variable)
-    }
-
-    /// The settings in the file or profile, if there is one.
-    fn file_settings(&self, profile: Option<&str>) -> Result<Properties, Error> {
-        if let Some(path) = &self.client_config {
-            return settings::properties(path);
+        if self.profile.is_some() {
+            return self.profile.clone();
         }
-        let Some(name) = profile else { return Ok(Properties::new()) };
-        let path = self.environment.config_path().ok_or_else(|| {
-            Error::Usage("cannot find the profiles: neither HOME nor XDG_CONFIG_HOME is set".to_owned())
-        })?;
-        settings::profile(&path, name)
+        // The profile of the environment counts only if nothing else names the cluster, so that its password never goes to another one.
+        let is_cluster_named = self.bootstrap.is_some()
+            || self.client_config.is_some()
+            || self.environment.get(BOOTSTRAP_VARIABLE).is_some();
+        if is_cluster_named {
+            return None;
+        }
+        self.environment.text(PROFILE_VARIABLE)
     }
 
-    /// The names of all profiles.
+    /// Returns the name of the profile, unless a file of settings replaces it.
+    pub(crate) fn profile_in_use(&self) -> Option<String> {
+        if self.client_config.is_some() {
+            return None;
+        }
+        self.named_profile()
+    }
+
+    /// Returns the names of all profiles.
     pub fn profiles(&self) -> Result<Vec<String>, Error> {
-        self.environment.config_path().map_or(Ok(Vec::new()), |path| settings::profiles(&path))
+        match self.environment.config_path() {
+            Some(path) => settings::profiles(&path),
+            None => Ok(Vec::new()),
+        }
     }
 
-    /// The folder of snapshots and operations.
+    /// Returns the folder of snapshots and operations: that of the session, or else that of the environment, or else the default.
     pub fn store(&self) -> Result<Store, Error> {
-        let variable =
-            || self.environment.get(SNAPSHOTS_VARIABLE).filter(|value| !value.is_empty()).map(PathBuf::from);
-        let folder =
-            self.snapshots.clone().or_else(variable).or_else(|| self.environment.data_folder("snapshots"));
-        folder.map(Store::at).ok_or_else(|| {
+        if let Some(folder) = &self.snapshots {
+            return Ok(Store::at(folder.clone()));
+        }
+        if let Some(folder) = self.environment.get(SNAPSHOTS_VARIABLE)
+            && !folder.is_empty()
+        {
+            return Ok(Store::at(PathBuf::from(folder)));
+        }
+        let folder = self.environment.data_folder("snapshots").ok_or_else(|| {
             Error::Usage("cannot find the folder of snapshots: HOME is not set; use --snapshots".to_owned())
-        })
+        })?;
+        Ok(Store::at(folder))
     }
 
+    /// Whether this process keeps the offsets of a group from expiring.
     pub(crate) fn keeps_offsets_of(&self, group: &str) -> bool {
         self.kept_groups.iter().any(|kept| pattern::matches(kept, group))
     }
@@ -324,18 +358,21 @@ impl Session {
         milepost_doctor::GroupFacts::is_throw_away_name(group) && !self.keeps_offsets_of(group)
     }
 
-    /// The limits on lags that the session and the profile set.
+    /// Returns the limits on lags that the session sets, followed by those of the profile.
     pub fn lag_limits(&self) -> Result<LagLimits, Error> {
         let mut limits = self.lag_limits.clone();
-        for line in self.profile_settings()?.get(LAG_LIMITS).into_iter().flat_map(|all| all.lines()) {
-            limits.push(
-                line.parse().map_err(|why| Error::Usage(format!("{LAG_LIMITS} in the profile: {why}")))?,
-            );
+        if let Some(lines) = self.profile_settings()?.get(LAG_LIMITS) {
+            for line in lines.lines() {
+                let limit = line
+                    .parse()
+                    .map_err(|why| Error::Usage(format!("{LAG_LIMITS} in the profile: {why}")))?;
+                limits.push(limit);
+            }
         }
         Ok(LagLimits(limits))
     }
 
-    /// The history that the session, the profile or the variable names, in this order.
+    /// Returns the history that the session, the profile or the environment names, in this order.
     pub fn named_history(&self) -> Result<Option<Location>, Error> {
         if self.recorded.is_some() {
             return Ok(self.recorded.clone());
@@ -347,24 +384,22 @@ impl Session {
         Ok(text.and_then(|text| parse_history(&text).ok()))
     }
 
-    /// The folder that has the histories of other systems: the named one, or the default. A topic holds only Kafka's history.
+    /// Returns the folder with the histories of systems other than Kafka: the named folder, or the default.
     pub fn history_root(&self) -> Result<Option<PathBuf>, Error> {
         Ok(match self.named_history()? {
             Some(Location::Folder(path)) => Some(path),
+            // A topic holds only Kafka's history.
             Some(Location::Topic(_)) | None => self.environment.data_folder("history"),
         })
     }
 
-    /// The default folder for the history of a cluster. `None` without a home folder.
+    /// Returns the default folder for the history of a cluster, or `None` without a home folder.
     pub fn history_folder(&self, cluster_id: &str) -> Option<PathBuf> {
-        Some(
-            self.environment
-                .data_folder("history")?
-                .join(utf8_percent_encode(cluster_id, UNSAFE).to_string()),
-        )
+        let histories = self.environment.data_folder("history")?;
+        Some(histories.join(utf8_percent_encode(cluster_id, UNSAFE_IN_FOLDER_NAME).to_string()))
     }
 
-    /// The flags that select the cluster, for a suggested command.
+    /// Returns the flags that select this session's cluster in a suggested command. Each begins with a space.
     pub fn cluster_flags(&self) -> String {
         let file = self.client_config.as_ref().map(|path| path.to_string_lossy());
         let flags = [
@@ -375,7 +410,7 @@ impl Session {
         flags.into_iter().filter_map(|(flag, value)| Some(quote::flag(flag, value?))).collect()
     }
 
-    /// The flag that selects the history, likewise.
+    /// Returns the flag that selects this session's history in a suggested command, or nothing for the default.
     pub fn history_flag(&self) -> String {
         match &self.recorded {
             Some(Location::Folder(path)) => quote::flag("--recorded", &path.to_string_lossy()),
@@ -384,9 +419,12 @@ impl Session {
         }
     }
 
-    /// The flag that selects the snapshots, likewise.
+    /// Returns the flag that selects this session's snapshots in a suggested command, or nothing for the default.
     pub fn snapshots_flag(&self) -> String {
-        self.snapshots.iter().map(|path| quote::flag("--snapshots", &path.to_string_lossy())).collect()
+        match &self.snapshots {
+            Some(path) => quote::flag("--snapshots", &path.to_string_lossy()),
+            None => String::new(),
+        }
     }
 }
 
@@ -400,7 +438,7 @@ pub fn parse_history(text: &str) -> Result<Location, &'static str> {
     }
 }
 
-/// Connects. A properties file does not name its encoding, so a login that is refused in Latin-1 is tried once more in UTF-8.
+/// Connects and logs in. A properties file does not name its encoding, so a login that is refused in Latin-1 is tried once more in UTF-8.
 fn log_in(bootstrap: Vec<Address>, mut options: Options) -> Result<Cluster, ClientError> {
     let in_utf8 = options.security.login.as_ref().and_then(settings::in_utf8);
     match Cluster::connect(bootstrap.clone(), options.clone()) {
@@ -412,8 +450,8 @@ fn log_in(bootstrap: Vec<Address>, mut options: Options) -> Result<Cluster, Clie
     }
 }
 
-/// Adds what to do next if no server listens on an address of this machine.
-fn unconnected(error: ClientError) -> Error {
+/// Converts the error of a connection, and adds what to do next if no server listens on an address of this machine.
+fn explain_failed_connection(error: ClientError) -> Error {
     let is_local = |host: &str| host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
     match &error {
         ClientError::Connect { address, source }
@@ -427,7 +465,7 @@ fn unconnected(error: ClientError) -> Error {
     }
 }
 
-/// Whether an address has the prefix of a protocol with TLS. It has no effect, as in Kafka's clients.
+/// Whether an address begins with the name of a protocol with TLS, such as `SSL://`. That prefix has no effect, as in Kafka's clients.
 fn names_tls(bootstrap: &str) -> bool {
     let mut protocols = bootstrap.split(',').filter_map(|address| address.trim().split_once("://"));
     protocols.any(|(protocol, _)| protocol.to_ascii_uppercase().ends_with("SSL"))

@@ -7,7 +7,6 @@ use milepost_kafka_admin::{Cause, GroupFacts, Reason, counted, shown_name};
 
 /// Collects the brokers that did not answer, so that each gives one error, however many groups and partitions it hides.
 #[derive(Debug, Default)]
-#[deprecated(note = "RENAME SilentBrokers")]
 pub struct Silent {
     by_message: BTreeMap<String, Hidden>,
 }

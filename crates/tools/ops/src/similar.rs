@@ -9,11 +9,15 @@ use crate::Session;
 /// The Jaro-Winkler similarity from which a name may be meant.
 const SIMILAR_ENOUGH: f64 = 0.85;
 
-/// Why the offsets of a group that does not exist cannot be moved, with the names of similar groups.
+/// Returns the error for a group that does not exist, with the names of similar groups.
 pub(crate) fn no_group(session: &Session, cluster: &mut Cluster, group: &str) -> Result<Reason, ClientError> {
     let listed = groups::list(cluster, &ListFilter::default())?;
-    let others = listed.groups.keys().map(String::as_str).filter(|_| !session.identity.is_confined);
-    let similar = similar(group, others);
+    // A person who may see less than the login does must not learn the names of other groups.
+    let similar = if session.identity.is_confined {
+        Vec::new()
+    } else {
+        similar(group, listed.groups.keys().map(String::as_str))
+    };
     let similar = if similar.is_empty() { String::new() } else { format!("; similar: {}", few(similar)) };
     Ok(Reason::other(format!(
         "{}: the group does not exist{similar}. To create a group, use group create",
@@ -21,7 +25,7 @@ pub(crate) fn no_group(session: &Session, cluster: &mut Cluster, group: &str) ->
     )))
 }
 
-/// The names that are similar to this one, the most similar first.
+/// Returns those of `names` that are similar to `name`, the most similar first.
 fn similar<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let scored = names.map(|other| (strsim::jaro_winkler(name, other), other));
     let mut found: Vec<(f64, &str)> = scored.filter(|(score, _)| *score >= SIMILAR_ENOUGH).collect();

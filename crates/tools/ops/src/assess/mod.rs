@@ -21,7 +21,7 @@
 //! A finding about a running reader needs two looks, because its commit may be on the way. A finding ends only on evidence, so a reader
 //! that cannot be read keeps its findings.
 //!
-//! For example, two groups hang at 12:00, while their members stay connected and records keep arriving:
+//! For example, two groups hang before a record at 12:00, while their members stay connected. Their commits have been too small to be batches.
 //!
 //! ```text
 //!                    billing                    sink

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use milepost_aws::Search;
 use milepost_client::{AwsSigner, Lease, Renewed};
 
-/// Signs with the keys of the user. `profile` names a profile in the settings of the connection.
+/// Returns a login that signs with the user's keys, which it looks up anew when they expire. `profile` names a profile of AWS.
 pub(crate) fn aws_login(profile: Option<String>) -> Renewed<AwsSigner> {
     let search = Search { profile, ..Search::default() };
     Renewed::new(move |timeout| {

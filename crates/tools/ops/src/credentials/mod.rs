@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 pub(crate) use aws::aws_login;
 pub(crate) use tokens::{Endpoint, TokenOrigin};
 
-/// The time until a moment in seconds since 1970. `None` if it has passed.
+/// Returns the time until a moment that is given in seconds since 1970, or `None` if that moment has passed.
 fn time_until(seconds: f64) -> Option<Duration> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).ok()?;
     Duration::try_from_secs_f64(seconds).ok()?.checked_sub(now)

@@ -11,7 +11,7 @@ const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Runs a command in a shell and returns what it prints. What it writes to standard error reaches the user.
-pub(super) fn output_of(command: &str, timeout: Duration) -> Result<String, String> {
+pub(super) fn run_in_shell(command: &str, timeout: Duration) -> Result<String, String> {
     let begun = Instant::now();
     let mut child = Command::new("sh")
         .args(["-c", command])
@@ -19,27 +19,32 @@ pub(super) fn output_of(command: &str, timeout: Duration) -> Result<String, Stri
         .stdout(Stdio::piped())
         .spawn()
         .map_err(|error| format!("cannot run sh: {error}"))?;
+
+    // Another thread reads the output, because a read from a pipe has no timeout.
     let output = child.stdout.take().expect("the output is a pipe");
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || {
         let mut text = String::new();
         let read = output.take(OUTPUT_BYTES_MAX).read_to_string(&mut text);
         // Nobody listens any more if the command took too long.
-        let _ = tell.send(read.map(|_| text));
+        let _ = sender.send(read.map(|_| text));
     });
-    let text = told.recv_timeout(timeout);
+    let text = receiver.recv_timeout(timeout);
+    let has_closed_output = text.is_ok();
+
     let status = loop {
         match child.try_wait() {
-            Ok(None) if text.is_ok() && begun.elapsed() < timeout => std::thread::sleep(PAUSE),
             Ok(Some(status)) => break status,
+            Ok(None) if has_closed_output && begun.elapsed() < timeout => std::thread::sleep(PAUSE),
             Ok(None) | Err(_) => {
-                // It may have ended by itself at this moment.
+                // These calls fail if the command has ended by itself at this moment, which does no harm.
                 let _ = child.kill();
                 let _ = child.wait();
                 return Err(format!("it did not end within {} s", timeout.as_secs()));
             }
         }
     };
+
     match text {
         Ok(Ok(text)) if status.success() => Ok(text),
         Ok(Err(_)) => Err("it printed something that is not UTF-8".to_owned()),
@@ -55,11 +60,11 @@ mod tests {
 
     #[test]
     fn a_command_prints_a_credential_or_its_failure_is_explained() {
-        assert_eq!(output_of("printf 'a b'", TIMEOUT).as_deref(), Ok("a b"));
-        assert_eq!(output_of("echo hidden; exit 3", TIMEOUT).unwrap_err(), "it failed (exit status: 3)");
-        assert!(output_of("printf '\\377'", TIMEOUT).unwrap_err().contains("not UTF-8"));
+        assert_eq!(run_in_shell("printf 'a b'", TIMEOUT).as_deref(), Ok("a b"));
+        assert_eq!(run_in_shell("echo hidden; exit 3", TIMEOUT).unwrap_err(), "it failed (exit status: 3)");
+        assert!(run_in_shell("printf '\\377'", TIMEOUT).unwrap_err().contains("not UTF-8"));
         for slow in ["exec sleep 60", "exec >&-; exec sleep 60"] {
-            let error = output_of(slow, Duration::from_millis(50)).unwrap_err();
+            let error = run_in_shell(slow, Duration::from_millis(50)).unwrap_err();
             assert!(error.contains("did not end"), "{error}");
         }
     }

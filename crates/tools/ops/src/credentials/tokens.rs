@@ -13,16 +13,15 @@ use serde::Deserialize;
 use super::{process, time_until};
 
 /// How long a token is used that does not say when it expires.
-const LASTS: Duration = Duration::from_secs(60);
+const DEFAULT_LIFETIME: Duration = Duration::from_secs(60);
 
-/// The address of an identity provider that issues tokens for client credentials (RFC 6749, section 4.4). It cannot be printed, because
-/// it has a secret.
+/// An identity provider that issues tokens for client credentials (RFC 6749, section 4.4). It has no `Debug`, because it holds a secret.
 pub(crate) struct Endpoint {
     pub(crate) url: String,
     pub(crate) client_id: String,
     pub(crate) client_secret: String,
     pub(crate) scope: Option<String>,
-    /// Whether the id and the secret are escaped, as the standard wants it and Kafka's clients do not.
+    /// Whether the id and the secret are percent-encoded. The standard demands that, but Kafka's clients do not do it by default.
     pub(crate) escapes: bool,
     pub(crate) authorities: Authorities,
 }
@@ -38,7 +37,7 @@ pub(crate) enum TokenOrigin {
 #[derive(Deserialize)]
 struct Issued {
     access_token: String,
-    /// A number, or text with one, as from the first endpoint of Entra ID.
+    /// The lifetime in seconds. It is a number, but the first endpoint of Entra ID sends it as text.
     #[serde(default)]
     expires_in: serde_json::Value,
 }
@@ -51,7 +50,7 @@ struct Refusal {
 }
 
 impl TokenOrigin {
-    /// A token that is fetched when it is needed.
+    /// Returns a token that is fetched when it is needed, and again when it expires.
     pub(crate) fn renewed(self) -> Renewed<String> {
         Renewed::new(move |timeout| self.fetch(timeout).map_err(|why| format!("cannot get a token: {why}")))
     }
@@ -62,42 +61,55 @@ impl TokenOrigin {
             Self::File(path) => {
                 super::read_file(path).map_err(|error| format!("{}: {error}", path.display()))?
             }
-            Self::Command(command) => process::output_of(command, timeout)
+            Self::Command(command) => process::run_in_shell(command, timeout)
                 .map_err(|why| format!("the command in sasl.oauthbearer.token.command: {why}"))?,
         };
         let token = printed.trim();
         if token.is_empty() || token.contains(|letter: char| letter.is_whitespace() || letter.is_control()) {
             return Err("expected a token and nothing else".to_owned());
         }
-        Ok(Lease { value: token.to_owned(), lasts: Some(left_of(token).unwrap_or(LASTS)) })
+        let lifetime = time_until_expiry(token).unwrap_or(DEFAULT_LIFETIME);
+        Ok(Lease { value: token.to_owned(), lasts: Some(lifetime) })
     }
 }
 
 impl Endpoint {
+    /// Asks the identity provider for a token, with the client's id and secret as a basic login.
     fn fetch(&self, timeout: Duration) -> Result<Lease<String>, String> {
         let escape = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
-        let (id, secret) = if self.escapes {
-            (escape(&self.client_id), escape(&self.client_secret))
+        let login = if self.escapes {
+            format!("{}:{}", escape(&self.client_id), escape(&self.client_secret))
         } else {
-            (self.client_id.clone(), self.client_secret.clone())
+            format!("{}:{}", self.client_id, self.client_secret)
         };
-        let authorization = format!("Basic {}", STANDARD.encode(format!("{id}:{secret}")));
-        let scope = self.scope.iter().map(|scope| format!("&scope={}", escape(scope)));
-        let form = format!("grant_type=client_credentials{}", scope.collect::<String>());
+        let authorization = format!("Basic {}", STANDARD.encode(login));
+        let scope = self.scope.as_ref().map(|scope| format!("&scope={}", escape(scope))).unwrap_or_default();
+        let form = format!("grant_type=client_credentials{scope}");
+
         let headers = [("accept", "application/json"), ("authorization", authorization.as_str())];
         let request = Request { url: &self.url, method: Method::Post(&form), headers: &headers };
         let answer =
             milepost_http::send(request, &self.authorities, timeout).map_err(|error| explain(&error))?;
-        // The error of the parser could repeat a part of the token.
+        // The error of the parser is dropped, because it could repeat a part of the token.
         let issued: Issued =
             serde_json::from_slice(&answer).map_err(|_| format!("{} sent none", self.url))?;
-        let seconds = issued.expires_in.as_f64().or_else(|| issued.expires_in.as_str()?.parse().ok());
-        let lasts = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-        let lasts = lasts.or_else(|| left_of(&issued.access_token)).unwrap_or(LASTS);
-        Ok(Lease { value: issued.access_token, lasts: Some(lasts) })
+
+        let lifetime = issued.stated_lifetime().or_else(|| time_until_expiry(&issued.access_token));
+        Ok(Lease { value: issued.access_token, lasts: Some(lifetime.unwrap_or(DEFAULT_LIFETIME)) })
     }
 }
 
+impl Issued {
+    fn stated_lifetime(&self) -> Option<Duration> {
+        let seconds = match self.expires_in.as_str() {
+            Some(text) => text.parse().ok()?,
+            None => self.expires_in.as_f64()?,
+        };
+        Duration::try_from_secs_f64(seconds).ok()
+    }
+}
+
+/// Returns the text of an error, with the identity provider's own reason if it has sent one.
 fn explain(error: &HttpError) -> String {
     if let HttpError::Refused { answer, .. } = error
         && let Ok(refusal) = serde_json::from_slice::<Refusal>(answer)
@@ -108,12 +120,14 @@ fn explain(error: &HttpError) -> String {
     error.to_string()
 }
 
-/// The time until a JSON Web Token expires. `None` for other tokens.
-fn left_of(token: &str) -> Option<Duration> {
+/// Returns the time until a JSON Web Token expires, which is zero if it has expired. The result is `None` for other tokens.
+fn time_until_expiry(token: &str) -> Option<Duration> {
     #[derive(Deserialize)]
     struct Claims {
         exp: f64,
     }
+
+    // Such a token has the form HEADER.CLAIMS.SIGNATURE.
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     let claims: Claims = serde_json::from_slice(&claims).ok()?;
     Some(time_until(claims.exp).unwrap_or_default())
@@ -135,7 +149,8 @@ mod tests {
         let url = format!("http://{}/token", listener.local_addr().unwrap());
         let thread = std::thread::spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();
-            let (mut received, mut part) = (String::new(), [0; 4096]);
+            let mut received = String::new();
+            let mut part = [0; 4096];
             while !received.contains("grant_type=") {
                 let length = stream.read(&mut part).unwrap();
                 received.push_str(std::str::from_utf8(&part[..length]).unwrap());
@@ -210,7 +225,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "opaque\n").unwrap();
         let lease = TokenOrigin::File(file.path().into()).fetch(TIMEOUT).unwrap();
-        assert_eq!((lease.value.as_str(), lease.lasts), ("opaque", Some(LASTS)));
+        assert_eq!((lease.value.as_str(), lease.lasts), ("opaque", Some(DEFAULT_LIFETIME)));
         for command in ["true", "echo a hidden"] {
             let error = TokenOrigin::Command(command.to_owned()).fetch(TIMEOUT).unwrap_err();
             assert_eq!(error, "expected a token and nothing else");

@@ -29,7 +29,7 @@ pub struct Decoded {
 }
 
 impl Decoded {
-    /// The size of its texts.
+    /// Returns the size of the JSON and of the name of the type.
     pub(crate) fn size_bytes(&self) -> usize {
         [&self.json, &self.annotated_json.0, &self.type_name.0].into_iter().flatten().map(String::len).sum()
     }
@@ -39,66 +39,71 @@ impl Decoded {
 #[derive(Debug)]
 pub struct Content<'a> {
     bytes: Cow<'a, [u8]>,
-    /// Present if the bytes begin with a schema id.
+    /// The result of the decoder, which is present if the bytes begin with a schema id.
     pub decoded: Option<&'a Decoded>,
 }
 
 impl<'a> Content<'a> {
-    /// These bytes.
+    /// Wraps bytes that are not decoded.
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { bytes: Cow::Borrowed(bytes), decoded: None }
     }
 
-    /// The bytes in two fields of a document; `None` for null.
+    /// Reads the bytes back from two fields of a document, such as `key` and `key_base64`. Returns `None` for null.
+    #[deprecated(note = "RENAME from_fields")]
     pub fn of_fields(text: &'a Optional<Option<String>>, base64: &Optional<String>) -> Option<Self> {
-        match &text.0 {
-            Some(text) => text.as_ref().map(|text| Self::new(text.as_bytes())),
-            None => Some(Self { bytes: Cow::Owned(BASE64.decode(base64.0.as_ref()?).ok()?), decoded: None }),
+        if let Some(text_or_null) = &text.0 {
+            return text_or_null.as_ref().map(|text| Self::new(text.as_bytes()));
         }
+        let bytes = BASE64.decode(base64.0.as_ref()?).ok()?;
+        Some(Self { bytes: Cow::Owned(bytes), decoded: None })
     }
 
-    /// The same, with the result of a decoder.
+    /// Adds the result of a decoder.
     #[must_use]
+    #[deprecated(note = "RENAME with_decoded")]
     pub fn with(self, decoded: &'a Optional<Decoded>) -> Self {
         Self { decoded: decoded.0.as_ref(), ..self }
     }
 
-    /// Its text: UTF-8 without control characters other than tabs and line breaks.
+    /// Returns the bytes as text, if they are UTF-8 without control characters other than tabs and line breaks.
     pub fn text(&self) -> Option<&str> {
         let is_binary = |letter: char| letter.is_control() && !matches!(letter, '\t' | '\n' | '\r');
         std::str::from_utf8(&self.bytes).ok().filter(|text| !text.contains(is_binary))
     }
 
-    /// Its JSON for people, if it was decoded.
+    /// Returns the JSON for people, if the bytes were decoded.
     pub fn json(&self) -> Option<&str> {
         let decoded = self.decoded?;
         decoded.annotated_json.0.as_deref().or(decoded.json.as_deref())
     }
 
-    /// All of it.
+    /// Returns the whole content as JSON if it was decoded, or else as text, or else in hex.
     pub fn whole(&self) -> Cow<'_, str> {
-        self.json().or_else(|| self.text()).map_or_else(|| Cow::Owned(hex(&self.bytes)), Cow::Borrowed)
+        self.readable(self.bytes.len())
     }
 
-    /// Its first characters. Binary data that is cut ends with a checksum, so that different keys look different.
-    pub fn excerpt(&self, chars_max: usize) -> String {
-        let beginning = || Cow::Owned(hex(&self.bytes[..self.bytes.len().min(chars_max)]));
-        let shown = self.json().or_else(|| self.text()).map_or_else(beginning, Cow::Borrowed);
-        match shown.char_indices().nth(chars_max) {
-            None => shown.into_owned(),
-            Some((end, _)) if self.text().is_some() => format!("{}…", &shown[..end]),
-            Some((end, _)) => {
-                format!(
-                    "{}… ({} bytes, crc {:08x})",
-                    &shown[..end],
-                    self.bytes.len(),
-                    crc32c::crc32c(&self.bytes)
-                )
-            }
+    /// Returns the JSON or the text of the content, or else at most its first `hex_bytes_max` bytes in hex.
+    fn readable(&self, hex_bytes_max: usize) -> Cow<'_, str> {
+        match self.json().or_else(|| self.text()) {
+            Some(text) => Cow::Borrowed(text),
+            None => Cow::Owned(hex(&self.bytes[..self.bytes.len().min(hex_bytes_max)])),
         }
     }
 
-    /// The excerpt on one line, after the schema id if it was not decoded.
+    /// Returns the first characters of [`Content::whole`]. Binary data that is cut ends with a checksum, so that different keys look different.
+    pub fn excerpt(&self, chars_max: usize) -> String {
+        let readable = self.readable(chars_max);
+        let Some((cut_at, _)) = readable.char_indices().nth(chars_max) else { return readable.into_owned() };
+
+        let beginning = &readable[..cut_at];
+        if self.text().is_some() {
+            return format!("{beginning}…");
+        }
+        format!("{beginning}… ({} bytes, crc {:08x})", self.bytes.len(), crc32c::crc32c(&self.bytes))
+    }
+
+    /// Returns the excerpt on one line. If the bytes have a schema id but could not be decoded, the line begins with that id.
     pub fn line(&self, chars_max: usize) -> String {
         let text = self.excerpt(chars_max).replace('\t', "\\t").replace('\n', "\\n").replace('\r', "\\r");
         match self.decoded {

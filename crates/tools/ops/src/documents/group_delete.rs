@@ -48,28 +48,37 @@ pub enum Deletion {
 }
 
 impl GroupDelete {
-    /// The plan, and the results for its groups if it was carried out. `kept` is the snapshot and the command that restores it.
+    /// Returns the document of a plan. `results` has one result for each planned group, or is empty if the plan was not carried out.
+    /// `kept` has the name of the snapshot and the command that restores it.
     pub fn new(plan: &DeletePlan, results: &[Result<(), Reason>], kept: Option<&(String, String)>) -> Self {
-        let planned = plan.groups.iter().enumerate().map(|(index, one)| {
-            let result = results.get(index);
-            Group {
-                group: one.group.clone(),
-                offsets: Some(one.offsets),
-                result: result.map(|result| if result.is_ok() { Deletion::Ok } else { Deletion::Failed }),
-                problem: result.and_then(|result| result.as_ref().err()).map(Problem::from),
-            }
-        });
-        let refused = plan.refused.iter().map(|(group, why)| Group {
-            group: group.clone(),
-            offsets: None,
-            result: Some(Deletion::Refused),
-            problem: Some(Problem::from(why)),
-        });
+        let mut groups = Vec::new();
+        for (index, planned) in plan.groups.iter().enumerate() {
+            let (result, problem) = match results.get(index) {
+                None => (None, None),
+                Some(Ok(())) => (Some(Deletion::Ok), None),
+                Some(Err(reason)) => (Some(Deletion::Failed), Some(Problem::from(reason))),
+            };
+            groups.push(Group {
+                group: planned.group.clone(),
+                offsets: Some(planned.offsets),
+                result,
+                problem,
+            });
+        }
+        for (group, reason) in &plan.refused {
+            groups.push(Group {
+                group: group.clone(),
+                offsets: None,
+                result: Some(Deletion::Refused),
+                problem: Some(Problem::from(reason)),
+            });
+        }
+
         Self {
             version: VERSION,
             snapshot: kept.map(|(name, _)| name.clone()),
             undo: kept.map(|(_, undo)| undo.clone()),
-            groups: planned.chain(refused).collect(),
+            groups,
         }
     }
 }

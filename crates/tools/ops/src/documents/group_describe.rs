@@ -155,7 +155,7 @@ pub struct Times {
 }
 
 impl Group {
-    /// A group with its sums, to which the caller adds partitions or topics.
+    /// Returns a group with its totals, to which the caller adds partitions or topics.
     pub fn new(group: &GroupFacts) -> Self {
         let known = group.known();
         Self {
@@ -175,76 +175,79 @@ impl Group {
 }
 
 impl Topic {
-    /// The topics of a group, by name.
-    pub fn of(group: &GroupFacts) -> Vec<Self> {
-        let mut topics: BTreeMap<&str, Vec<&PartitionFacts>> = BTreeMap::new();
-        for one in &group.partitions {
-            topics.entry(&one.partition.topic).or_default().push(one);
+    /// Returns the totals of each topic of a group, in the order of their names.
+    pub fn all_in_group(group: &GroupFacts) -> Vec<Self> {
+        let mut by_topic: BTreeMap<&str, Vec<&PartitionFacts>> = BTreeMap::new();
+        for facts in &group.partitions {
+            by_topic.entry(&facts.partition.topic).or_default().push(facts);
         }
-        let sums = |(topic, partitions): (&str, Vec<&PartitionFacts>)| Self {
+
+        let topics = by_topic.into_iter().map(|(topic, partitions)| Self {
             topic: topic.to_owned(),
             totals: Totals::from(&milepost_kafka_admin::Totals::of(partitions)),
-        };
-        topics.into_iter().map(sums).collect()
+        });
+        topics.collect()
     }
 }
 
 impl Partition {
-    pub(crate) fn new(group: &GroupFacts, one: &PartitionFacts, times: Times) -> Self {
-        let committed = one.position.committed();
-        let log = one.log.as_ref().ok();
+    pub(crate) fn new(group: &GroupFacts, facts: &PartitionFacts, times: Times) -> Self {
+        let committed = facts.position.committed();
+        let log = facts.log.as_ref().ok();
         let members = group.known().map(|known| known.members.as_slice()).unwrap_or_default();
-        let time_lag_ms = one.time_lag_ms();
+        let time_lag_ms = facts.time_lag_ms();
         Self {
-            topic: one.partition.topic.to_string(),
-            partition: one.partition.partition.0,
+            topic: facts.partition.topic.to_string(),
+            partition: facts.partition.partition.0,
             offset: committed.map(|committed| committed.offset.0),
             leader_epoch: committed.and_then(|committed| committed.leader_epoch).map(|epoch| epoch.0),
             metadata: committed.map(|committed| committed.metadata.clone()),
-            metadata_decoded: Decoded::of(one),
-            share_start_offset: match &one.position {
+            metadata_decoded: Decoded::from_commit(facts),
+            share_start_offset: match &facts.position {
                 Position::Share(start) => Optional(Some(start.map(|start| start.offset.0))),
                 _ => Optional(None),
             },
-            standing: one.standing().into(),
-            lag: lag_number(&one.lag()),
-            stable_lag: one.stable_lag().as_ref().and_then(lag_number),
-            waiting: one.waiting(),
+            standing: facts.standing().into(),
+            lag: lag_number(&facts.lag()),
+            stable_lag: facts.stable_lag().as_ref().and_then(lag_number),
+            waiting: facts.waiting(),
             log_start: log.map(|log| log.start.offset.0),
             log_end: log.map(|log| log.end.offset.0),
             log_stable_end: log.and_then(|log| log.stable_end).map(|offset| offset.0),
             time_lag_ms,
-            // Records may have been compacted away, and producers set the timestamps.
-            time_lag_method: time_lag_ms.map(|_| "next record"),
+            // The time lag is an estimate, because records may have been compacted away and producers set the timestamps. So its method is named.
+            time_lag_method: if time_lag_ms.is_some() { Some("next record") } else { None },
             committed_at_ms: times.committed.map(|time| time.0),
             expires_at_ms: times.expires.map(|time| time.0),
-            member: one.member.and_then(|index| members.get(index)).map(|member| Owner {
+            member: facts.member.and_then(|index| members.get(index)).map(|member| Owner {
                 member_id: member.member_id.clone(),
                 client_id: member.client_id.clone(),
                 host: member.host.clone(),
             }),
-            readers: if one.member.is_some() { 1 } else { readers(members, &one.partition) },
-            problem: why(one).map(Problem::from),
+            readers: if facts.member.is_some() { 1 } else { count_readers(members, &facts.partition) },
+            problem: why_unknown(facts).map(Problem::from),
         }
     }
 }
 
-fn readers(members: &[MemberDescription], partition: &TopicPartition) -> usize {
+/// Counts the members to which a partition is assigned. In a share group, there can be several.
+fn count_readers(members: &[MemberDescription], partition: &TopicPartition) -> usize {
     members.iter().filter(|member| member.assigned.contains(partition)).count()
 }
 
-/// Why the offset or the log of a partition is not known.
-fn why(one: &PartitionFacts) -> Option<&Reason> {
-    match (&one.position, &one.log) {
+/// Returns why the offset or the log of a partition is not known.
+fn why_unknown(facts: &PartitionFacts) -> Option<&Reason> {
+    match (&facts.position, &facts.log) {
         (Position::Unknown(reason), _) | (_, Err(reason)) => Some(reason),
         _ => None,
     }
 }
 
-/// Who pauses the group; or where the real position is; or why the group has no committed offsets, and which groups have them.
+/// Returns a note if the offsets of a group alone would mislead: a command pauses the group, its real position is stored elsewhere,
+/// or it is a group of Kafka Connect's workers, which has no offsets.
 fn note(group: &GroupFacts) -> Option<String> {
-    if let Some(known) = group.known()
-        && let Some(guest) = known.guest()
+    if let Some(description) = group.known()
+        && let Some(guest) = description.guest()
     {
         return Some(format!(
             "{}: paused by a command of milepost on {}",
@@ -255,14 +258,20 @@ fn note(group: &GroupFacts) -> Option<String> {
     if let Some(elsewhere) = group.elsewhere() {
         return Some(format!("{}: {}", milepost_kafka_admin::shown_name(&group.group), elsewhere.says()));
     }
-    let known = group.known().filter(|known| known.is_connect())?;
-    let connectors: BTreeSet<&str> = known
-        .members
-        .iter()
-        .filter_map(|member| if let Some(Work::Connect(worker)) = &member.work { Some(worker) } else { None })
-        .flat_map(|worker| worker.assigned.iter().map(|one| one.connector.as_str()))
-        .collect();
+
+    let description = group.known()?;
+    if !description.is_connect() {
+        return None;
+    }
     let why = group.keeps_no_offsets()?.message;
+
+    // Each sink connector commits under a group of its own, which is what the user probably looks for.
+    let mut connectors: BTreeSet<&str> = BTreeSet::new();
+    for member in &description.members {
+        if let Some(Work::Connect(worker)) = &member.work {
+            connectors.extend(worker.assigned.iter().map(|tasks| tasks.connector.as_str()));
+        }
+    }
     if connectors.is_empty() {
         return Some(why);
     }
@@ -271,9 +280,11 @@ fn note(group: &GroupFacts) -> Option<String> {
 }
 
 impl Decoded {
-    fn of(one: &PartitionFacts) -> Option<Self> {
-        let log_end = one.log.as_ref().ok().map(|log| log.end.offset);
-        Some(match commit_metadata::decode(one.position.committed()?)? {
+    /// Decodes the metadata of a partition's commit, if it has a known format.
+    fn from_commit(facts: &PartitionFacts) -> Option<Self> {
+        let log_end = facts.log.as_ref().ok().map(|log| log.end.offset);
+        let metadata = commit_metadata::decode(facts.position.committed()?)?;
+        Some(match metadata {
             CommitMetadata::Done(map) => Self::done(&map, log_end),
             CommitMetadata::Streams(streams) => Self::Streams {
                 version: streams.version,

@@ -114,23 +114,26 @@ impl GroupForecast {
 }
 
 impl Partition {
-    fn new(one: &PartitionForecast) -> Self {
+    fn new(forecast: &PartitionForecast) -> Self {
+        let start = &forecast.start;
+        let records = start.records();
         Self {
-            topic: one.start.partition.topic.to_string(),
-            partition: one.start.partition.partition.0,
-            offset: one.start.offset.map(|offset| offset.0),
-            origin: match one.start.origin {
+            topic: start.partition.topic.to_string(),
+            partition: start.partition.partition.0,
+            offset: start.offset.map(|offset| offset.0),
+            origin: match start.origin {
                 forecast::Origin::Committed => "committed",
                 forecast::Origin::Target => "target",
                 forecast::Origin::Recorded => "history",
                 forecast::Origin::Earliest => "earliest",
             },
-            records: one.start.records(),
-            bytes: one.bytes,
-            produced_per_second: one.production,
-            deleted: one.start.records().map(|_| one.start.deleted()),
-            loss_if_stopped: one.loss.if_stopped.map(When::from),
-            loss_at_pace: one.loss.at_pace.map(When::from),
+            records,
+            bytes: forecast.bytes,
+            produced_per_second: forecast.production,
+            // If the number of records is unknown, so is the number of deleted ones.
+            deleted: if records.is_some() { Some(start.deleted()) } else { None },
+            loss_if_stopped: forecast.loss.if_stopped.map(When::from),
+            loss_at_pace: forecast.loss.at_pace.map(When::from),
         }
     }
 }

@@ -160,18 +160,21 @@ pub struct Gap {
 }
 
 impl GroupHistory {
-    /// These parts of a history. `omitted` counts the events before `events`.
+    /// Returns the document with these parts of a history. `omitted` counts the events before `events`.
     pub fn new(
         group: Option<&str>,
         found: &Found,
-        (events, omitted): (&[&history::Event], usize),
+        events: &[&history::Event],
+        omitted: usize,
         causes: &Causes,
         steps: &[Step],
         gaps: &[&history::Gap],
     ) -> Self {
         let history = &found.history;
-        let points = history.groups().flat_map(|group| history.points_of(group));
-        let firsts = points.filter_map(|(_, points)| Some(points.first()?.time));
+        let samples = history.groups().flat_map(|group| history.points_of(group));
+        let first_sample_times = samples.filter_map(|(_, points)| Some(points.first()?.time));
+        let begins = first_sample_times.chain(history.oldest).min();
+
         let step = |step: &Step| Progress { time_ms: step.time.0, consumed: step.consumed, lag: step.lag };
         let gap = |gap: &&history::Gap| Gap {
             from_ms: gap.from.map(|from| from.0),
@@ -180,43 +183,53 @@ impl GroupHistory {
             reason: gap.reason.name(),
             message: words::gap(gap),
         };
+
         Self {
             version: VERSION,
             group: group.map(str::to_owned),
             sources: found.sources.iter().map(ToString::to_string).collect(),
-            begins_ms: firsts.chain(history.oldest).min().map(|time| time.0),
+            begins_ms: begins.map(|time| time.0),
             is_current: found.is_current,
             is_polled: history.is_polled,
             omitted,
             events: events.iter().map(|event| Event::new(event, causes.of(event))).collect(),
             progress: steps.iter().map(step).collect(),
             gaps: gaps.iter().map(gap).collect(),
-            acknowledgements: history
-                .acknowledgements
-                .iter()
-                .filter(|one| group.is_some() && (one.until.is_some() || !one.reason.is_empty()))
-                .map(|one| Acknowledgement {
-                    time_ms: one.time.0,
-                    group: one.group.to_string(),
-                    user: one.user.clone(),
-                    reason: one.reason.clone(),
-                })
-                .collect(),
+            acknowledgements: if group.is_some() { shown_acknowledgements(history) } else { Vec::new() },
         }
     }
 }
 
+/// Returns the acknowledgements that people have made, and those of milepost's own moves for which somebody gave a reason.
+fn shown_acknowledgements(history: &history::History) -> Vec<Acknowledgement> {
+    let mut shown = Vec::new();
+    for acknowledgement in &history.acknowledgements {
+        // Each forward move of milepost stores an acknowledgement without `until`.
+        let is_automatic = acknowledgement.until.is_none();
+        if is_automatic && acknowledgement.reason.is_empty() {
+            continue;
+        }
+        shown.push(Acknowledgement {
+            time_ms: acknowledgement.time.0,
+            group: acknowledgement.group.to_string(),
+            user: acknowledgement.user.clone(),
+            reason: acknowledgement.reason.clone(),
+        });
+    }
+    shown
+}
+
 impl Event {
     fn new(event: &history::Event, operation: Option<&Operation>) -> Self {
-        let partition = |one: &history::Move| Partition {
-            topic: one.place.topic.to_string(),
-            partition: one.place.partition.0,
+        let partition = |moved: &history::Move| Partition {
+            topic: moved.place.topic.to_string(),
+            partition: moved.place.partition.0,
             offsets: OldAndNew::new(
-                one.before.as_ref().map(committed).as_ref(),
-                one.after.as_ref().map(committed).as_ref(),
+                moved.before.as_ref().map(committed).as_ref(),
+                moved.after.as_ref().map(committed).as_ref(),
             ),
-            resumed_offset: one.resumed.as_ref().map(|resumed| resumed.position.offset.0),
-            resumed_ms: one.resumed.as_ref().map(|resumed| resumed.time.0),
+            resumed_offset: moved.resumed.as_ref().map(|resumed| resumed.position.offset.0),
+            resumed_ms: moved.resumed.as_ref().map(|resumed| resumed.time.0),
         };
         let actor = event.actor.as_ref().map(|actor| Actor {
             principal: actor.principal.clone(),
@@ -243,7 +256,7 @@ impl Event {
 impl From<EventKind> for Kind {
     fn from(kind: EventKind) -> Self {
         match kind {
-            // A reader returns no event of the second kind.
+            // A history that has been read contains no event of the kind `SelfAssigned`.
             EventKind::Start | EventKind::SelfAssigned => Self::Start,
             EventKind::Reset => Self::Reset,
             EventKind::Rewind => Self::Rewind,

@@ -138,8 +138,8 @@ impl Member {
 
 fn by_topic(assigned: &Assigned) -> Partitions {
     let mut topics = Partitions::new();
-    for one in assigned {
-        topics.entry(one.topic.to_string()).or_default().push(one.partition.0);
+    for partition in assigned {
+        topics.entry(partition.topic.to_string()).or_default().push(partition.partition.0);
     }
     topics
 }
@@ -163,10 +163,10 @@ impl Tasks {
 
 impl Connect {
     fn new(worker: &ConnectWorker, member_id: &str) -> Self {
-        let connector = |one: &ConnectorTasks| Connector {
-            connector: one.connector.clone(),
-            runs_connector: one.runs_connector,
-            tasks: one.tasks.clone(),
+        let connector = |assigned: &ConnectorTasks| Connector {
+            connector: assigned.connector.clone(),
+            runs_connector: assigned.runs_connector,
+            tasks: assigned.tasks.clone(),
         };
         Self {
             url: worker.url.clone(),

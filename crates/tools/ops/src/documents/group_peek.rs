@@ -98,9 +98,9 @@ pub enum Hidden {
 }
 
 impl GroupPeek {
-    /// The size of all keys, values and headers.
+    /// Returns the size of all keys, values and headers.
     pub fn size_bytes(&self) -> usize {
-        self.partitions.iter().flat_map(|one| &one.records).map(Record::size_bytes).sum()
+        self.partitions.iter().flat_map(|partition| &partition.records).map(Record::size_bytes).sum()
     }
 
     /// The document with these partitions.
@@ -110,12 +110,12 @@ impl GroupPeek {
 }
 
 impl Record {
-    /// Its key, unless that is null.
+    /// Returns the key, unless it is null.
     pub fn key_content(&self) -> Option<Content<'_>> {
         Some(Content::of_fields(&self.key, &self.key_base64)?.with(&self.key_decoded))
     }
 
-    /// Its value, unless that is null.
+    /// Returns the value, unless it is null.
     pub fn value_content(&self) -> Option<Content<'_>> {
         Some(Content::of_fields(&self.value, &self.value_base64)?.with(&self.value_decoded))
     }
@@ -130,7 +130,7 @@ impl Record {
 }
 
 impl Place {
-    /// Its word in JSON and tables.
+    /// Returns the word for this value in JSON and tables.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -141,7 +141,7 @@ impl Place {
 }
 
 impl Hidden {
-    /// Its word in JSON and tables.
+    /// Returns the word for this value in JSON and tables.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Aborted => "aborted",

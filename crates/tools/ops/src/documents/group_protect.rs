@@ -51,12 +51,14 @@ impl Protection {
         }
     }
 
+    /// Returns a sentence about the topics that are protected, and about how much is held.
     pub(crate) fn sentence(&self) -> String {
         let held = match self.held_offsets {
             0 => "nothing".to_owned(),
             count => format!("up to {}", counted(count, "unread record")),
         };
-        let (group, topics) = (shown_name(&self.group), few(self.topics.iter().map(String::as_str)));
+        let group = shown_name(&self.group);
+        let topics = few(self.topics.iter().map(String::as_str));
         format!(
             "{group} is protected in {topics}, and holds {held} past retention: {} of at most {}",
             size(self.held_bytes),

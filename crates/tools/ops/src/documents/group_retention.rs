@@ -44,6 +44,8 @@ impl GroupRetention {
         }
     }
 
+    /// Adds when the group's offsets expire.
+    #[deprecated(note = "RENAME with_expiry")]
     pub(crate) fn until(self, expiry: Option<Expiry>) -> Self {
         Self { expiry: expiry.map(Into::into), ..self }
     }

@@ -41,18 +41,17 @@ impl MemberChange {
         pause_ms: Option<i64>,
         members: &[MemberDescription],
     ) -> Self {
-        let members = members.iter().cloned().map(
-            |MemberDescription { member_id, instance_id, client_id, host, .. }| Member {
-                member_id,
-                instance_id,
-                client_id,
-                host,
-            },
-        );
+        let members = members.iter().map(|member| Member {
+            member_id: member.member_id.clone(),
+            instance_id: member.instance_id.clone(),
+            client_id: member.client_id.clone(),
+            host: member.host.clone(),
+        });
         Self {
             version: VERSION,
             group: group.to_owned(),
-            state: (state != State::Started).then_some(state),
+            // A change that has not ended has no state in the document.
+            state: if state == State::Started { None } else { Some(state) },
             pause_ms,
             members: members.collect(),
         }

@@ -28,8 +28,8 @@ use serde::Serialize;
 /// The version of all documents.
 pub const VERSION: u32 = 1;
 
-/// A field that is absent if it has no value, where an `Option` is null. It also needs
-/// `#[serde(skip_serializing_if = "Optional::is_absent")]`.
+/// A field that is left out of its document if it has no value, whereas an `Option` would be null.
+/// The field also needs `#[serde(skip_serializing_if = "Optional::is_absent")]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct Optional<T>(pub Option<T>);
@@ -41,7 +41,7 @@ impl<T> Default for Optional<T> {
 }
 
 impl<T> Optional<T> {
-    /// Whether the document leaves it out.
+    /// Whether the document leaves the field out.
     pub fn is_absent(&self) -> bool {
         self.0.is_none()
     }
@@ -63,7 +63,8 @@ impl From<&Reason> for Problem {
 }
 
 impl Problem {
-    /// One for each reason.
+    /// Returns a problem for each reason.
+    #[deprecated(note = "RENAME from_reasons")]
     pub fn of_all<'a>(reasons: impl IntoIterator<Item = &'a Reason>) -> Vec<Self> {
         reasons.into_iter().map(Self::from).collect()
     }
@@ -124,12 +125,13 @@ pub struct OldAndNew {
 }
 
 impl OldAndNew {
-    /// `None` stands for no committed offset.
+    /// Takes the fields of two committed offsets. `None` stands for no committed offset.
     pub fn new(
         old: Option<&milepost_client::groups::Committed>,
         new: Option<&milepost_client::groups::Committed>,
     ) -> Self {
-        let (old, new) = (Committed::new(old), Committed::new(new));
+        let old = Committed::new(old);
+        let new = Committed::new(new);
         Self {
             old_offset: old.offset,
             old_leader_epoch: old.leader_epoch,
@@ -140,10 +142,11 @@ impl OldAndNew {
         }
     }
 
-    /// Whether both are the same.
+    /// Whether the offset, the leader epoch and the metadata are all unchanged.
     pub fn is_same(&self) -> bool {
-        (self.old_offset, self.old_leader_epoch, &self.old_metadata)
-            == (self.new_offset, self.new_leader_epoch, &self.new_metadata)
+        self.old_offset == self.new_offset
+            && self.old_leader_epoch == self.new_leader_epoch
+            && self.old_metadata == self.new_metadata
     }
 }
 
@@ -152,20 +155,21 @@ impl OldAndNew {
 pub struct Committed {
     /// The offset.
     pub offset: Option<i64>,
-    /// Its leader epoch.
+    /// The leader epoch that was committed with the offset.
     pub leader_epoch: Option<i32>,
-    /// Its metadata.
+    /// The metadata that was committed with the offset.
     pub metadata: Option<String>,
 }
 
 impl Committed {
-    /// `None` has no values.
+    /// Takes the fields of a committed offset, if there is one.
     pub fn new(committed: Option<&milepost_client::groups::Committed>) -> Self {
-        committed.map_or_else(Self::default, |one| Self {
-            offset: Some(one.offset.0),
-            leader_epoch: one.leader_epoch.map(|epoch| epoch.0),
-            metadata: Some(one.metadata.clone()),
-        })
+        let Some(committed) = committed else { return Self::default() };
+        Self {
+            offset: Some(committed.offset.0),
+            leader_epoch: committed.leader_epoch.map(|epoch| epoch.0),
+            metadata: Some(committed.metadata.clone()),
+        }
     }
 }
 
@@ -263,7 +267,7 @@ pub struct Owner {
     pub host: String,
 }
 
-/// A lag as a number: negative beyond the log end, `None` where it is not known.
+/// Returns a lag as a number, which is negative beyond the log end. The result is `None` without an offset, or if the lag is not known.
 pub fn lag_number(lag: &Lag) -> Option<i64> {
     match lag {
         Lag::Behind(count) => Some(*count),
@@ -287,11 +291,15 @@ impl<T: schemars::JsonSchema> schemars::JsonSchema for Optional<T> {
     }
 }
 
-/// Bytes as two fields of a document, of which one is present: the text or null, or base64 if they are not UTF-8.
+/// Returns bytes as two fields of a document, such as `key` and `key_base64`, of which exactly one is present.
+/// The first has the text, or is null if there are no bytes. The second has base64, and is used if the bytes are not UTF-8.
 pub fn text_or_base64(bytes: Option<&[u8]>) -> (Optional<Option<String>>, Optional<String>) {
-    match bytes.map(|bytes| (bytes, std::str::from_utf8(bytes))) {
-        None => (Optional(Some(None)), Optional(None)),
-        Some((_, Ok(text))) => (Optional(Some(Some(text.to_owned()))), Optional(None)),
-        Some((bytes, Err(_))) => (Optional(None), Optional(Some(BASE64.encode(bytes)))),
+    let Some(bytes) = bytes else {
+        let null = Optional(Some(None));
+        return (null, Optional(None));
+    };
+    match std::str::from_utf8(bytes) {
+        Ok(text) => (Optional(Some(Some(text.to_owned()))), Optional(None)),
+        Err(_) => (Optional(None), Optional(Some(BASE64.encode(bytes)))),
     }
 }

@@ -150,7 +150,7 @@ pub enum Seen {
 }
 
 impl Seen {
-    /// With the offset that the group has committed since the move.
+    /// Converts a verdict, and also returns the offset that the group has committed since the move, if it has.
     fn from_verdict(verdict: Verdict) -> (Self, Option<Offset>) {
         match verdict {
             Verdict::Unassigned => (Self::Unassigned, None),
@@ -225,6 +225,7 @@ struct Skipped {
 }
 
 impl OffsetChange {
+    /// Adds the file in which skipped records are saved, and the command that sends them again.
     pub(crate) fn with_records(self, file: Option<&Path>, resend: Option<String>) -> Self {
         Self {
             records_file: Optional(file.map(|file| file.display().to_string())),
@@ -233,7 +234,7 @@ impl OffsetChange {
         }
     }
 
-    /// The plans, with their results by group.
+    /// Returns the document of these plans. `outcomes` has the results of the groups that were written, by group.
     pub fn new(
         stage: Stage,
         plans: &[OffsetPlan],
@@ -265,24 +266,31 @@ impl Group {
 
     fn new(plan: &OffsetPlan, outcomes: &[Outcome]) -> Self {
         let (replayed, skipped) = plan.records();
-        let matched = |partition: &TopicPartition| plan.matches.get(partition).map(|one| one.name());
         let touched = plan.touched();
-        let moves = plan.moves.iter().map(|planned| {
-            let verdict = plan.verdicts.as_ref().and_then(|verdicts| verdicts.get(&planned.partition));
-            let (seen, seen_offset) = verdict.copied().map(Seen::from_verdict).unzip();
-            Partition {
-                is_planned: touched.contains(&planned.partition),
-                may_skip: plan.doubts.contains_key(&planned.partition),
-                held: Optional(plan.verdicts.as_ref().map(|_| seen == Some(Seen::Held))),
-                seen: Optional(seen),
-                seen_offset: Optional(seen_offset.flatten().map(|offset| offset.0)),
-                matched: matched(&planned.partition),
-                ..Partition::moved(planned, plan.shift(planned), outcomes)
+        let match_name =
+            |partition: &TopicPartition| plan.matches.get(partition).map(|matched| matched.name());
+
+        let mut partitions = Vec::new();
+        for planned in &plan.moves {
+            let mut partition = Partition::moved(planned, plan.shift(planned), outcomes);
+            partition.is_planned = touched.contains(&planned.partition);
+            partition.may_skip = plan.doubts.contains_key(&planned.partition);
+            partition.matched = match_name(&planned.partition);
+            // A plan has verdicts only if milepost has watched the consumers after the move.
+            if let Some(verdicts) = &plan.verdicts {
+                partition.add_verdict(verdicts.get(&planned.partition).copied());
             }
-        });
-        let forgets = plan.forgets.iter().map(|(partition, old)| {
-            Partition::new(partition, OldAndNew::new(Some(old), None), Change::Deletes, None, outcomes)
-        });
+            partitions.push(partition);
+        }
+        for (partition, old) in &plan.forgets {
+            let offsets = OldAndNew::new(Some(old), None);
+            partitions.push(Partition::new(partition, offsets, Change::Deletes, None, outcomes));
+        }
+
+        let left_out = plan
+            .left_out
+            .iter()
+            .map(|left_out| Skipped { matched: match_name(&left_out.partition), ..left_out.into() });
         Self {
             group: plan.group.clone(),
             creates: plan.presence == Presence::Absent,
@@ -296,18 +304,15 @@ impl Group {
             outside_commit_unknown: plan.outside == Outside::Unknown,
             may_skip: !plan.doubts.is_empty(),
             expiry: plan.expiry.map(Into::into),
-            partitions: moves.chain(forgets).collect(),
-            left_out: plan
-                .left_out
-                .iter()
-                .map(|one| Skipped { matched: matched(&one.partition), ..one.into() })
-                .collect(),
+            partitions,
+            left_out: left_out.collect(),
         }
     }
 }
 
 impl Partition {
-    fn moved(one: &Move, shift: Shift, outcomes: &[Outcome]) -> Self {
+    /// Returns a partition whose offset a plan moves.
+    fn moved(planned: &Move, shift: Shift, outcomes: &[Outcome]) -> Self {
         let (change, records) = match shift {
             Shift::Replays(count) => (Change::Replays, Some(count)),
             Shift::Skips(count) => (Change::Skips, Some(count)),
@@ -316,12 +321,24 @@ impl Partition {
         };
         let way = Way {
             records,
-            clamped_from: one.clamped.map(|clamped| clamped.asked.0),
-            from_time_ms: one.span.from.map(|time| time.0),
-            to_time_ms: one.span.to.map(|time| time.0),
+            clamped_from: planned.clamped.map(|clamped| clamped.asked.0),
+            from_time_ms: planned.span.from.map(|time| time.0),
+            to_time_ms: planned.span.to.map(|time| time.0),
         };
-        let offsets = OldAndNew::new(one.old.as_ref(), Some(&one.new));
-        Self::new(&one.partition, offsets, change, Some(way), outcomes)
+        let offsets = OldAndNew::new(planned.old.as_ref(), Some(&planned.new));
+        Self::new(&planned.partition, offsets, change, Some(way), outcomes)
+    }
+
+    /// Adds what the consumers were seen to do after the move. Without a verdict, the move does not count as held.
+    fn add_verdict(&mut self, verdict: Option<Verdict>) {
+        let Some(verdict) = verdict else {
+            self.held = Optional(Some(false));
+            return;
+        };
+        let (seen, seen_offset) = Seen::from_verdict(verdict);
+        self.held = Optional(Some(seen == Seen::Held));
+        self.seen = Optional(Some(seen));
+        self.seen_offset = Optional(seen_offset.map(|offset| offset.0));
     }
 
     fn new(
@@ -331,7 +348,8 @@ impl Partition {
         way: Option<Way>,
         outcomes: &[Outcome],
     ) -> Self {
-        let result = outcomes.iter().find(|one| one.partition == *partition).map(|one| &one.result);
+        let result =
+            outcomes.iter().find(|outcome| outcome.partition == *partition).map(|outcome| &outcome.result);
         Self {
             topic: partition.topic.to_string(),
             partition: partition.partition.0,
@@ -351,14 +369,18 @@ impl Partition {
 }
 
 impl From<&LeftOut> for Skipped {
-    fn from(one: &LeftOut) -> Self {
-        let (topic, partition) = (one.partition.topic.to_string(), one.partition.partition.0);
-        Self { topic, partition, matched: None, why: Problem::from(&one.why) }
+    fn from(left_out: &LeftOut) -> Self {
+        Self {
+            topic: left_out.partition.topic.to_string(),
+            partition: left_out.partition.partition.0,
+            matched: None,
+            why: Problem::from(&left_out.why),
+        }
     }
 }
 
 impl Change {
-    /// Its word in JSON and tables.
+    /// Returns the word for this value in JSON and tables.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Replays => "replays",

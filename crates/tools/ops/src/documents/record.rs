@@ -59,8 +59,8 @@ pub struct Header {
 
 impl From<&Fetched<'_>> for Record {
     fn from(record: &Fetched<'_>) -> Self {
-        let ((key, key_base64), (value, value_base64)) =
-            (text_or_base64(record.key), text_or_base64(record.value));
+        let (key, key_base64) = text_or_base64(record.key);
+        let (value, value_base64) = text_or_base64(record.value);
         Self {
             headers: record.headers.map(Header::from).collect(),
             key,
@@ -78,15 +78,16 @@ impl From<&Fetched<'_>> for Record {
 }
 
 impl Header {
-    /// `key=value`, with the first characters of each.
+    /// Returns the header as `key=value`, with the first characters of each.
     pub fn line(&self, chars_max: usize) -> String {
-        let key = Optional(self.key.0.clone().map(Some));
-        let [key, value] = [(&key, &self.key_base64), (&self.value, &self.value_base64)]
-            .map(|(text, base64)| Content::of_fields(text, base64).map(|content| content.line(chars_max)));
+        // The key of a header is never null, so its field has a simpler type than that of a value.
+        let key_text = Optional(self.key.0.clone().map(Some));
+        let key = Content::of_fields(&key_text, &self.key_base64).map(|key| key.line(chars_max));
+        let value = Content::of_fields(&self.value, &self.value_base64).map(|value| value.line(chars_max));
         format!("{}={}", key.unwrap_or_default(), value.as_deref().unwrap_or("null"))
     }
 
-    /// The size of its key and value.
+    /// Returns the memory that the header takes, with its key and value.
     pub(super) fn size_bytes(&self) -> usize {
         let texts = [&self.key.0, &self.key_base64.0, &self.value_base64.0].into_iter().chain(&self.value.0);
         size_of::<Self>() + texts.flatten().map(String::len).sum::<usize>()
@@ -95,8 +96,8 @@ impl Header {
 
 impl From<milepost_batch::Header<'_>> for Header {
     fn from(header: milepost_batch::Header<'_>) -> Self {
-        let ((key, key_base64), (value, value_base64)) =
-            (text_or_base64(Some(header.key)), text_or_base64(header.value));
+        let (key, key_base64) = text_or_base64(Some(header.key));
+        let (value, value_base64) = text_or_base64(header.value);
         Self { key: Optional(key.0.flatten()), key_base64, value, value_base64 }
     }
 }

@@ -112,7 +112,7 @@ impl From<Header> for About {
 }
 
 impl Listed {
-    /// A snapshot. Its name is that of the file, whatever the header contains.
+    /// Describes a snapshot under `name`, which is the name of its file, whatever name its header contains.
     pub fn new(name: String, header: Header, rows: usize) -> Self {
         Self { about: About::from(Header { name, ..header }), rows }
     }
@@ -151,12 +151,12 @@ impl SnapshotDiff {
 }
 
 impl From<&snapshot::Difference> for Difference {
-    fn from(one: &snapshot::Difference) -> Self {
+    fn from(difference: &snapshot::Difference) -> Self {
         Self {
-            group: one.group.clone(),
-            topic: one.partition.topic.to_string(),
-            partition: one.partition.partition.0,
-            offsets: OldAndNew::new(one.old.as_ref(), one.new.as_ref()),
+            group: difference.group.clone(),
+            topic: difference.partition.topic.to_string(),
+            partition: difference.partition.partition.0,
+            offsets: OldAndNew::new(difference.old.as_ref(), difference.new.as_ref()),
         }
     }
 }

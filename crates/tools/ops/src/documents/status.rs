@@ -55,6 +55,15 @@ impl From<&ReaderStatus> for Status {
             ("catch_up", status.catch_up.why()),
             ("loss", status.unknown_loss()),
         ];
+        let unknown = reasons.into_iter().filter_map(|(field, why)| Some(Unknown { field, reason: why? }));
+        let loss = match status.loss {
+            // A lane whose loss is unknown may lose records sooner, so the time is only a bound.
+            When::At(_) if status.unknown_loss().is_some() => "within",
+            When::At(_) => "after",
+            When::Unknown(_) => "unknown",
+            When::Never => "never",
+        };
+
         Self {
             lag: status.lag.amount(),
             is_lag_bound: matches!(status.lag, Lag::Behind { bound: Bound::AtLeast | Bound::AtMost, .. }),
@@ -62,18 +71,10 @@ impl From<&ReaderStatus> for Status {
             produced_per_second: status.produced_per_second.get(),
             catch_up,
             catch_up_ms,
-            loss: match status.loss {
-                When::At(_) if status.unknown_loss().is_some() => "within",
-                When::At(_) => "after",
-                When::Unknown(_) => "unknown",
-                When::Never => "never",
-            },
+            loss,
             loss_ms: status.loss_in_ms(),
             has_lost: status.has_lost,
-            unknown: reasons
-                .into_iter()
-                .filter_map(|(field, why)| Some(Unknown { field, reason: why? }))
-                .collect(),
+            unknown: unknown.collect(),
         }
     }
 }

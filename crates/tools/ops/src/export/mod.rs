@@ -78,7 +78,7 @@ impl Exporter {
         }
     }
 
-    /// Takes skips and expiries from a check of `doctor`. A caller of [`Exporter::beside`] needs this, because that reads neither.
+    /// Takes skips and expiries from a check of `doctor`. A caller that polls the groups itself needs this, because nothing else reads them.
     pub fn learn(&mut self, examined: &Examined) {
         self.skips.learn(examined);
         self.expiries.expiries.learn(&examined.facts, crate::clock::now());

@@ -173,7 +173,7 @@ impl Query {
                 };
                 document.partitions = Optional(Some(group.partitions.iter().map(partition).collect()));
             }
-            By::Topic => document.topics = Optional(Some(Topic::of(group))),
+            By::Topic => document.topics = Optional(Some(Topic::all_in_group(group))),
             By::Group => {}
         }
         document

@@ -96,7 +96,7 @@ fn document(
     }
 
     let omitted = events.len().saturating_sub(query.limit);
-    GroupHistory::new(query.group.as_deref(), found, (&events[omitted..], omitted), causes, &steps, &gaps)
+    GroupHistory::new(query.group.as_deref(), found, &events[omitted..], omitted, causes, &steps, &gaps)
 }
 
 /// Says where the history comes from, and how far back it reaches.

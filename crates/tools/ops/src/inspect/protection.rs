@@ -39,8 +39,7 @@ pub fn unprotected_readers(
             };
 
             let description = descriptions.get(&name).and_then(|description| description.as_ref().ok());
-            let subscribed_topics =
-                description.and_then(GroupDescription::subscribed).unwrap_or_default();
+            let subscribed_topics = description.and_then(GroupDescription::subscribed).unwrap_or_default();
             let has_offset = commits.keys().any(|partition| *partition.topic == *topic);
             if subscribed_topics.contains(topic) || has_offset {
                 readers.push(name);

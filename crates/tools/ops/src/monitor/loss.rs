@@ -8,13 +8,13 @@
 //!    It takes the earliest time that the lookups allow, so a loss is announced too early rather than too late.
 //! 3. **The pace.** The formula of `group forecast` gets the present rates. The next record grows older while the group reads more slowly
 //!    than its backlog was written, and the backlog grows larger while the group reads more slowly than the log grows. The limit that
-//!    is reached first gives the time. A group without members has the pace 0, and one that keeps up never loses anything.
+//!    is reached first gives the time. A group without members has the pace 0, and one that keeps up with its log counts as safe.
 //! 4. **A hold.** If a hold protects the group, the server keeps unread records beyond their retention. The loss is then at the
 //!    later of two times: that of step 3, and the time at which the hold is full.
 //!
 //! In this example, times are minutes. It is minute 200, and the topic keeps records for 100 minutes. Since minute 100, producers have
 //! written 10 records a minute, so the log has the offsets 0 to 1000. The group is at offset 500, and reads 2 records a minute.
-//! Another group is further behind; otherwise the search would go on to a second.
+//! Another group is further behind. For the group that is furthest behind, the search would go on until the range is one second.
 //!
 //! ```text
 //! look up   finds offset   so offset 500 was written

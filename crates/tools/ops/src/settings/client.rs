@@ -11,7 +11,7 @@ use super::tls::tls;
 use super::{Properties, properties};
 use crate::Error;
 
-/// The names of the setting with the brokers; the first one counts.
+/// The names of the setting with the brokers. If both are set, the first one counts.
 const BROKERS: [&str; 2] = ["bootstrap.servers", "metadata.broker.list"];
 
 /// The settings of a connection.
@@ -26,92 +26,101 @@ pub(crate) struct ClientSettings {
 }
 
 impl ClientSettings {
-    /// Interprets settings. It ignores all that do not concern connections: such files also have settings of consumers
-    /// and producers.
-    pub(crate) fn of(settings: Properties) -> Result<Self, Error> {
+    /// Interprets the settings about connections. It ignores all others, because such files also have settings of consumers and producers.
+    pub(crate) fn new(settings: Properties) -> Result<Self, Error> {
         let mut settings = with_client_config(settings)?;
         let providers = resolve(&mut settings, takes_placeholders)?;
-        understand(&settings).map_err(|why| Error::Usage(providers.hide(&why)))
+        // An error may repeat a value, and the values of placeholders are secrets.
+        interpret(&settings).map_err(|why| Error::Usage(providers.hide(&why)))
     }
 
-    /// The same, with this login in place of whatever the settings say about SASL.
+    /// Interprets settings like [`ClientSettings::new`], with this login in place of whatever they say about SASL.
     pub(crate) fn with_login(settings: Properties, login: Login) -> Result<Self, Error> {
         const PROTOCOL: &str = "security.protocol";
+
         let mut settings = with_client_config(settings)?;
         settings.retain(|name, _| !name.starts_with("sasl."));
-        let protocol = resolved(settings.clone(), |name| name == PROTOCOL)?.remove(PROTOCOL);
-        settings.extend(
-            protocol
-                .map(|protocol| (PROTOCOL.to_owned(), protocol.to_ascii_uppercase().replace("SASL_", ""))),
-        );
-        let mut settings = Self::of(settings)?;
+        // The protocol must only decide about TLS. With SASL in its name, it would demand the settings that were just removed.
+        let mut resolved_protocol = resolved(settings.clone(), |name| name == PROTOCOL)?;
+        if let Some(protocol) = resolved_protocol.remove(PROTOCOL) {
+            settings.insert(PROTOCOL.to_owned(), protocol.to_ascii_uppercase().replace("SASL_", ""));
+        }
+
+        let mut settings = Self::new(settings)?;
         settings.security.login = Some(login);
         Ok(settings)
     }
 }
 
+/// Adds the settings of the properties file that a profile names in `client.config`. The profile's own settings win.
 pub(super) fn with_client_config(mut settings: Properties) -> Result<Properties, Error> {
     let Some(path) = settings.remove(CLIENT_CONFIG) else { return Ok(settings) };
-    let mut below = properties(Path::new(&path))?;
-    below.append(&mut settings);
-    Ok(below)
+    let mut merged = properties(Path::new(&path))?;
+    merged.append(&mut settings);
+    Ok(merged)
 }
 
+/// Replaces placeholders such as `${env:NAME}` in the wanted settings. The returned providers can hide the resolved values in a message.
 pub(super) fn resolve(
     settings: &mut Properties,
-    is_meant: impl Fn(&str) -> bool,
+    is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Providers, Error> {
     let mut providers = Providers::new(settings.iter().map(|(name, value)| (&**name, &**value)));
-    for (name, value) in settings.iter_mut().filter(|(name, _)| is_meant(name)) {
+    for (name, value) in settings.iter_mut().filter(|(name, _)| is_wanted(name)) {
         *value = providers.resolve(value).map_err(|why| Error::Usage(format!("{name}: {why}")))?;
     }
     Ok(providers)
 }
 
-/// Only these settings, with their placeholders resolved.
+/// Returns only the wanted settings, with their placeholders resolved.
 pub(crate) fn resolved(
     mut settings: Properties,
-    is_meant: impl Fn(&str) -> bool,
+    is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Properties, Error> {
-    resolve(&mut settings, &is_meant)?;
-    settings.retain(|name, _| is_meant(name));
+    resolve(&mut settings, &is_wanted)?;
+    settings.retain(|name, _| is_wanted(name));
     Ok(settings)
 }
 
-/// The brokers that settings name. It reads no key and starts no login.
+/// Returns the brokers that settings name. It reads no key and starts no login.
 pub(crate) fn brokers(settings: Properties) -> Result<Option<String>, Error> {
     let found = resolved(with_client_config(settings)?, |name| BROKERS.contains(&name))?;
+    // The map is sorted by name, which is also the order of `BROKERS`.
     Ok(found.into_values().next())
 }
 
-/// Whether a setting concerns connections. Others may have providers that only their own program knows. In a command, `${A:-b}` is
-/// for the shell.
+/// Whether milepost resolves the placeholders in a setting. It does so only in those about connections, because others may use
+/// providers that only their own program knows.
 fn takes_placeholders(name: &str) -> bool {
     const NAMES: [&str; 4] = ["bootstrap.servers", "client.id", "metadata.broker.list", "security.protocol"];
     const PREFIXES: [&str; 4] = ["enable.ssl.", "https.", "sasl.", "ssl."];
-    name != TOKEN_COMMAND && (NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
+
+    // In a command, `${A:-b}` is meant for the shell.
+    if name == TOKEN_COMMAND {
+        return false;
+    }
+    NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
-fn understand(settings: &Properties) -> Result<ClientSettings, String> {
-    let first = |names: &[&str]| names.iter().find_map(|name| settings.get(*name)).cloned();
-    let protocol = first(&["security.protocol"]).unwrap_or_else(|| "PLAINTEXT".to_owned());
-    let (encrypted, authenticated) = match protocol.to_ascii_uppercase().as_str() {
-        "PLAINTEXT" => (false, false),
-        "SSL" => (true, false),
-        "SASL_PLAINTEXT" => (false, true),
-        "SASL_SSL" => (true, true),
+/// Interprets settings whose placeholders are resolved. `security.protocol` decides whether those about TLS and SASL are read.
+fn interpret(settings: &Properties) -> Result<ClientSettings, String> {
+    let protocol = settings.get("security.protocol").map_or("PLAINTEXT", String::as_str);
+    let security = match protocol.to_ascii_uppercase().as_str() {
+        "PLAINTEXT" => Security { tls: None, login: None },
+        "SSL" => Security { tls: Some(tls(settings)?), login: None },
+        "SASL_PLAINTEXT" => Security { tls: None, login: Some(login(settings)?) },
+        "SASL_SSL" => Security { tls: Some(tls(settings)?), login: Some(login(settings)?) },
         _ => {
             return Err(format!(
                 "security.protocol={protocol} is not supported; use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"
             ));
         }
     };
-    let tls = if encrypted { Some(tls(settings)?) } else { None };
-    let login = if authenticated { Some(login(settings)?) } else { None };
+
     Ok(ClientSettings {
-        bootstrap: first(&BROKERS),
-        client_id: first(&["client.id"]),
-        security: Security { tls, login },
+        bootstrap: BROKERS.iter().find_map(|name| settings.get(*name)).cloned(),
+        client_id: settings.get("client.id").cloned(),
+        security,
     })
 }
 

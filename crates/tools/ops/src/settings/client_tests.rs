@@ -29,7 +29,7 @@ fn java_and_librdkafka_settings_give_the_same_result() {
         ("sasl.password", "se;cret"),
     ]);
     for settings in [java, rdkafka] {
-        let understood = understand(&settings).unwrap();
+        let understood = interpret(&settings).unwrap();
         assert_eq!(understood.bootstrap.as_deref(), Some("a:1"));
         let login = understood.security.login.unwrap();
         let Login::Scram(Hash::Sha512, user) = &login else { panic!("{login:?}") };
@@ -41,10 +41,10 @@ fn java_and_librdkafka_settings_give_the_same_result() {
 
 #[test]
 fn without_settings_connections_are_not_protected() {
-    let understood = understand(&Properties::new()).unwrap();
+    let understood = interpret(&Properties::new()).unwrap();
     assert!(understood.security.tls.is_none() && understood.security.login.is_none());
     // Settings of SASL have no effect if the protocol does not use SASL, as in Kafka's own clients.
-    assert!(understand(&settings(&[("sasl.mechanism", "GSSAPI")])).is_ok());
+    assert!(interpret(&settings(&[("sasl.mechanism", "GSSAPI")])).is_ok());
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn unsupported_settings_are_refused_and_not_ignored() {
         (&[("security.protocol", "SSL"), ("ssl.truststore.location", "Cargo.toml")], "not PEM, DER, JKS"),
     ];
     for (pairs, words) in bad {
-        let error = understand(&settings(pairs)).unwrap_err();
+        let error = interpret(&settings(pairs)).unwrap_err();
         assert!(error.contains(words), "{pairs:?}: {error}");
     }
 }
@@ -83,7 +83,7 @@ fn certificates_may_be_on_one_line_or_in_pem_key_stores() {
         ("ssl.ca.location", path.to_str().unwrap()),
     ] {
         for protocol in ["SSL", "ssl"] {
-            let understood = understand(&settings(&[("security.protocol", protocol), pair]));
+            let understood = interpret(&settings(&[("security.protocol", protocol), pair]));
             assert!(understood.is_ok_and(|settings| settings.security.tls.is_some()), "{}", pair.0);
         }
     }
@@ -136,14 +136,14 @@ fn a_byte_order_mark_before_the_protocol_does_not_disable_tls() {
     let text = "\u{feff}security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
         sasl.jaas.config org.apache.PlainLoginModule required username=\"ops\" password=\"ab\\\\\"c\\u00e9\";\n";
     std::fs::write(&path, text).unwrap();
-    let login = understand(&properties(&path).unwrap()).unwrap().security.login.unwrap();
+    let login = interpret(&properties(&path).unwrap()).unwrap().security.login.unwrap();
     let Login::Plain(user) = &login else { panic!("{login:?}") };
     assert_eq!((user.name.as_str(), user.password.as_str()), ("ops", "ab\"cé"));
 }
 
 #[test]
 fn only_the_settings_of_connections_need_values_for_their_placeholders() {
-    let of = |name| ClientSettings::of(settings(&[(name, "${vault:a}")]));
+    let of = |name| ClientSettings::new(settings(&[(name, "${vault:a}")]));
     for name in ["sasl.password", "sasl.jaas.config", "ssl.key.pem", "bootstrap.servers"] {
         assert!(matches!(of(name), Err(Error::Usage(why)) if why.starts_with(name)), "{name}");
     }

@@ -31,33 +31,39 @@ struct Settings<'a> {
     jaas: BTreeMap<String, String>,
 }
 
+/// Returns the login that the settings ask for. It fetches no token and no key yet.
 pub(super) fn login(all: &Properties) -> Result<Login, String> {
-    let name = all.get("sasl.mechanism").or_else(|| all.get("sasl.mechanisms"));
-    if let Some(sign) = sign_of_kerberos(all, name.map(String::as_str)) {
+    let mechanism = all.get("sasl.mechanism").or_else(|| all.get("sasl.mechanisms"));
+    if let Some(setting) = setting_that_asks_for_kerberos(all, mechanism.map(String::as_str)) {
         return Err(format!(
-            "{sign} asks for Kerberos, which is not supported; connect to a listener with another login, and {MECHANISMS}"
+            "{setting} asks for Kerberos, which is not supported; connect to a listener with another login, and {MECHANISMS}"
         ));
     }
-    let name = name.ok_or_else(|| {
-        format!("sasl.mechanism is not set, and its default, Kerberos, is not supported; {MECHANISMS}")
-    })?;
-    let jaas = all.get("sasl.jaas.config").map(|jaas| jaas::module(jaas)).transpose();
-    let jaas = jaas.map_err(|why| format!("sasl.jaas.config: {why}"))?;
-    let jaas = jaas.map(|module| module.options).unwrap_or_default();
+    let Some(mechanism) = mechanism else {
+        return Err(format!(
+            "sasl.mechanism is not set, and its default, Kerberos, is not supported; {MECHANISMS}"
+        ));
+    };
+
+    let jaas = match all.get("sasl.jaas.config") {
+        Some(text) => jaas::module(text).map_err(|why| format!("sasl.jaas.config: {why}"))?.options,
+        None => BTreeMap::new(),
+    };
     let settings = Settings { all, jaas };
-    match name.to_ascii_uppercase().as_str() {
+    match mechanism.to_ascii_uppercase().as_str() {
         "PLAIN" => Ok(Login::Plain(settings.user()?)),
         "SCRAM-SHA-256" => Ok(Login::Scram(Hash::Sha256, settings.user()?)),
         "SCRAM-SHA-512" => Ok(Login::Scram(Hash::Sha512, settings.user()?)),
         "OAUTHBEARER" if settings.has_handler(AWS_TOKENS) => settings.aws(),
         "OAUTHBEARER" => settings.token(),
         "AWS_MSK_IAM" => settings.aws(),
-        _ => Err(format!("sasl.mechanism={name} is not supported; {MECHANISMS}")),
+        _ => Err(format!("sasl.mechanism={mechanism} is not supported; {MECHANISMS}")),
     }
 }
 
-/// The setting that asks for Kerberos. It is the default of Kafka's clients, so a file need not name the mechanism.
-fn sign_of_kerberos(all: &Properties, mechanism: Option<&str>) -> Option<String> {
+/// Names the setting that asks for Kerberos, if one does. Kerberos is the default of Kafka's clients, so a file need not name the mechanism.
+fn setting_that_asks_for_kerberos(all: &Properties, mechanism: Option<&str>) -> Option<String> {
+    // A named mechanism decides alone, because templates leave settings of Kerberos beside other mechanisms.
     if let Some(mechanism) = mechanism {
         return mechanism.eq_ignore_ascii_case("GSSAPI").then(|| format!("sasl.mechanism={mechanism}"));
     }
@@ -75,11 +81,16 @@ fn is_local_port(url: &str) -> bool {
     ["localhost", "127.0.0.1", "[::1]"].contains(&host) && port.parse::<u16>().is_ok()
 }
 
-/// The login that a properties file means if it is in UTF-8, as 28f9633 read it, and not in Latin-1. `None` if both are the same.
+/// Returns the login that a properties file means if it was saved in UTF-8, although it was read as Latin-1.
+/// The result is `None` if both encodings give the same login.
 pub(crate) fn in_utf8(login: &Login) -> Option<Login> {
     let decoded = |user: &User| {
-        let (name, password) = (utf8(&user.name), utf8(&user.password));
-        (name != user.name || password != user.password).then_some(User { name, password })
+        let name = utf8(&user.name);
+        let password = utf8(&user.password);
+        if name == user.name && password == user.password {
+            return None;
+        }
+        Some(User { name, password })
     };
     match login {
         Login::Plain(user) => decoded(user).map(Login::Plain),
@@ -89,9 +100,15 @@ pub(crate) fn in_utf8(login: &Login) -> Option<Login> {
 }
 
 impl Settings<'_> {
-    /// The value under one of these names, or that of an option in `sasl.jaas.config`.
+    /// Returns the value of the first of these settings that is set, or else that of an option in `sasl.jaas.config`.
     fn value(&self, names: &[&str], option: &str) -> Option<String> {
         names.iter().find_map(|name| self.all.get(*name)).or_else(|| self.jaas.get(option)).cloned()
+    }
+
+    /// Returns the value like [`Settings::value`], or an error that says how to set it.
+    fn required_value(&self, names: &[&str], option: &str) -> Result<String, String> {
+        self.value(names, option)
+            .ok_or_else(|| format!("{} is not set; set it, or {option} in sasl.jaas.config", names[0]))
     }
 
     fn has_handler(&self, class: &str) -> bool {
@@ -99,11 +116,10 @@ impl Settings<'_> {
     }
 
     fn user(&self) -> Result<User, String> {
-        let part = |name: &str| {
-            let missing = || format!("sasl.{name} is not set; set it, or {name} in sasl.jaas.config");
-            self.value(&[&format!("sasl.{name}")], name).ok_or_else(missing)
-        };
-        Ok(User { name: part("username")?, password: part("password")? })
+        Ok(User {
+            name: self.required_value(&["sasl.username"], "username")?,
+            password: self.required_value(&["sasl.password"], "password")?,
+        })
     }
 
     fn aws(&self) -> Result<Login, String> {
@@ -115,75 +131,83 @@ impl Settings<'_> {
         Ok(Login::Aws(aws_login(self.jaas.get("awsProfileName").cloned())))
     }
 
+    /// Returns a login with OAUTHBEARER. Its tokens come from a command if one is set, and otherwise from an address.
     fn token(&self) -> Result<Login, String> {
-        let origin = match (self.all.get(TOKEN_COMMAND), self.all.get(TOKEN_URL)) {
-            (Some(command), _) => TokenOrigin::Command(command.clone()),
-            (None, Some(url)) if is_local_port(url) => {
-                TokenOrigin::Endpoint(self.endpoint(&format!("http://{url}"))?)
-            }
-            (None, Some(url)) => match url.split_once(':') {
-                // Java writes such addresses with one slash or three.
-                Some(("file", path)) => TokenOrigin::File(path.strip_prefix("//").unwrap_or(path).into()),
-                Some(("https" | "http", _)) => TokenOrigin::Endpoint(self.endpoint(url)?),
-                _ => return Err(format!("{TOKEN_URL}={url}: expected https://…, http://… or file:///…")),
-            },
-            (None, None) if self.has_handler(GOOGLE_TOKENS) => {
-                return Err(format!(
-                    "{HANDLER_CLASS}={GOOGLE_TOKENS} works only in Java; run Google's kafka-auth-local-server, set \
-                     {TOKEN_URL}=http://localhost:14293, and give any sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret"
-                ));
-            }
-            (None, None) => {
-                return Err(format!(
-                    "OAUTHBEARER needs a token; set {TOKEN_URL} to the address of the identity provider, or {TOKEN_COMMAND} \
-                     to a command that prints a token"
-                ));
-            }
+        let origin = if let Some(command) = self.all.get(TOKEN_COMMAND) {
+            TokenOrigin::Command(command.clone())
+        } else if let Some(url) = self.all.get(TOKEN_URL) {
+            self.token_origin_at(url)?
+        } else if self.has_handler(GOOGLE_TOKENS) {
+            return Err(format!(
+                "{HANDLER_CLASS}={GOOGLE_TOKENS} works only in Java; run Google's kafka-auth-local-server, set \
+                 {TOKEN_URL}=http://localhost:14293, and give any sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret"
+            ));
+        } else {
+            return Err(format!(
+                "OAUTHBEARER needs a token; set {TOKEN_URL} to the address of the identity provider, or {TOKEN_COMMAND} \
+                 to a command that prints a token"
+            ));
         };
         Ok(Login::Token { token: origin.renewed(), fields: self.fields()? })
     }
 
+    /// Returns the identity provider or the file that the address of tokens names.
+    fn token_origin_at(&self, url: &str) -> Result<TokenOrigin, String> {
+        if is_local_port(url) {
+            return Ok(TokenOrigin::Endpoint(self.endpoint(&format!("http://{url}"))?));
+        }
+        match url.split_once(':') {
+            // Java writes such addresses with one slash or three.
+            Some(("file", path)) => Ok(TokenOrigin::File(path.strip_prefix("//").unwrap_or(path).into())),
+            Some(("https" | "http", _)) => Ok(TokenOrigin::Endpoint(self.endpoint(url)?)),
+            _ => Err(format!("{TOKEN_URL}={url}: expected https://…, http://… or file:///…")),
+        }
+    }
+
+    /// Returns the identity provider at `url`, with the client's credentials and the certificates to trust.
     fn endpoint(&self, url: &str) -> Result<Endpoint, String> {
-        let needed = |names: [&str; 2], option: &str| {
-            let missing = || format!("{} is not set; set it, or {option} in sasl.jaas.config", names[0]);
-            self.value(&names, option).ok_or_else(missing)
-        };
-        let id = ["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"];
-        let secret = ["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"];
-        let authorities = match authorities(self.all, &["https.ca.pem"], &["https.ca.location"])? {
-            Some(pem) => Authorities::Pem(pem),
-            None => {
-                authorities(&self.jaas, &[], &[TRUSTSTORE])?.map_or(Authorities::System, Authorities::Pem)
-            }
-        };
+        let id_names = ["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"];
+        let secret_names =
+            ["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"];
+
+        // librdkafka has settings for the provider's certificates, whereas Java has a trust store in `sasl.jaas.config`.
+        let mut trusted = authorities(self.all, &["https.ca.pem"], &["https.ca.location"])?;
+        if trusted.is_none() {
+            trusted = authorities(&self.jaas, &[], &[TRUSTSTORE])?;
+        }
+
         Ok(Endpoint {
             url: url.to_owned(),
-            client_id: needed(id, "clientId")?,
-            client_secret: needed(secret, "clientSecret")?,
+            client_id: self.required_value(&id_names, "clientId")?,
+            client_secret: self.required_value(&secret_names, "clientSecret")?,
             scope: self.value(&["sasl.oauthbearer.scope"], "scope").filter(|scope| !scope.is_empty()),
             escapes: self.all.get("sasl.oauthbearer.header.urlencode").is_some_and(|value| value == "true"),
-            authorities,
+            authorities: trusted.map_or(Authorities::System, Authorities::Pem),
         })
     }
 
-    /// Further fields for the broker, such as the cluster of a provider.
+    /// Returns the extensions that are sent to the broker with a token, such as the id of a cluster at a cloud provider.
     fn fields(&self) -> Result<Vec<(String, String)>, String> {
-        let options = self.jaas.iter();
-        let options =
-            options.filter_map(|(name, value)| Some((name.strip_prefix(FIELD_PREFIX)?, value.as_str())));
+        const INVALID: &str = "sasl.oauthbearer.extensions: expected NAME=VALUE,NAME=VALUE";
+
+        // Java has them as options in `sasl.jaas.config`, and librdkafka as a list in one setting.
+        let mut fields = Vec::new();
+        for (option, value) in &self.jaas {
+            if let Some(name) = option.strip_prefix(FIELD_PREFIX) {
+                fields.push((name.to_owned(), value.clone()));
+            }
+        }
         let list = self.all.get("sasl.oauthbearer.extensions").map_or("", String::as_str);
-        let pairs =
-            list.split(',').filter(|pair| !pair.trim().is_empty()).map(|pair| pair.trim().split_once('='));
-        options
-            .map(Some)
-            .chain(pairs)
-            .map(|field| match field {
-                Some((name, value)) if !value.contains(char::is_control) => {
-                    Ok((name.to_owned(), value.to_owned()))
-                }
-                _ => Err("sasl.oauthbearer.extensions: expected NAME=VALUE,NAME=VALUE".to_owned()),
-            })
-            .collect()
+        for pair in list.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
+            let (name, value) = pair.split_once('=').ok_or(INVALID)?;
+            fields.push((name.to_owned(), value.to_owned()));
+        }
+
+        // OAUTHBEARER separates the fields of its message with a control character.
+        if fields.iter().any(|(_, value)| value.contains(char::is_control)) {
+            return Err(INVALID.to_owned());
+        }
+        Ok(fields)
     }
 }
 

@@ -32,19 +32,18 @@ pub use users::{Password, users};
 /// The settings in a file, by name.
 pub type Properties = BTreeMap<String, String>;
 
-/// Reads a properties file.
+/// Reads the properties file of a Kafka client.
 ///
 /// Almost any file can be parsed as one. If no name looks like a setting of Kafka, the user named the wrong file, and the command
-/// would connect to a default address.
+/// would connect to a default address. So that is an error.
 pub(crate) fn properties(path: &std::path::Path) -> Result<Properties, Error> {
-    let wrong = |why: &str| Error::Usage(format!("{}: {why}", path.display()));
     let settings = server_properties(path).map_err(Error::Usage)?;
     if settings.is_empty() || settings.keys().any(|name| is_setting(name)) {
         return Ok(settings);
     }
-    Err(wrong(
-        "this is not a properties file of a Kafka client; expected lines such as bootstrap.servers=HOST:PORT",
-    ))
+    let why =
+        "this is not a properties file of a Kafka client; expected lines such as bootstrap.servers=HOST:PORT";
+    Err(Error::Usage(format!("{}: {why}", path.display())))
 }
 
 /// Reads the properties file of a Kafka broker.
@@ -84,7 +83,7 @@ pub fn toml_file<T: DeserializeOwned>(path: &std::path::Path) -> Result<T, Error
 /// Resolves the placeholders of the providers `env`, `file` and `directory`.
 ///
 /// # Errors
-/// Why one has no value. It contains no secret.
+/// If a placeholder has no value. The error contains no secret.
 pub fn secret(text: &str) -> Result<String, String> {
     Providers::new([("config.providers", "env,file,directory")]).resolve(text)
 }

@@ -14,7 +14,8 @@ const KEYS: [&[&str]; 4] = [
 /// The most wrong letters in a mistyped name.
 const TYPOS_MAX: usize = 2;
 
-/// A warning for each connection setting that is missing while a similar one is there. `has_brokers`: a flag names them.
+/// Returns a warning for each connection setting that is missing while one with a similar name is there.
+/// `has_brokers` says that a flag names the brokers, so the settings need not.
 pub(crate) fn near_misses(settings: Properties, has_brokers: bool) -> Result<Vec<Remark>, Error> {
     let settings = with_client_config(settings)?;
     let keys = if has_brokers { &KEYS[1..] } else { &KEYS[..] };
@@ -32,7 +33,8 @@ pub(crate) fn near_misses(settings: Properties, has_brokers: bool) -> Result<Vec
     Ok(warnings)
 }
 
-/// Frameworks add a prefix, and join the words in other ways: `spring.kafka.bootstrap-servers`, `KAFKA_BOOTSTRAP_SERVERS`.
+/// Whether the name `found` was probably meant to be `key`. It may have typos, and frameworks add a prefix and join the words in
+/// other ways, as in `spring.kafka.bootstrap-servers` and `KAFKA_BOOTSTRAP_SERVERS`.
 fn is_near(found: &str, key: &str) -> bool {
     let letters =
         |name: &str| name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "").to_ascii_lowercase();

@@ -12,7 +12,7 @@ pub(crate) const INCLUDE: &str = "include";
 /// The setting with limits on the lags of readers, one on each line.
 pub(crate) const LAG_LIMITS: &str = "lag_limits";
 
-/// The settings of one profile.
+/// Returns the settings of the profile with this name.
 pub(super) fn parse(text: &str, name: &str) -> Result<Properties, String> {
     let profiles = tables(text)?;
     let Some(profile) = profiles.get(name).and_then(toml::Value::as_table) else {
@@ -25,7 +25,7 @@ pub(super) fn parse(text: &str, name: &str) -> Result<Properties, String> {
     Ok(settings)
 }
 
-/// All profiles, by name.
+/// Returns all profiles, by name.
 pub(super) fn tables(text: &str) -> Result<toml::Table, String> {
     let mut document: toml::Table = from_toml(text)?;
     match document.remove("profiles") {
@@ -34,45 +34,59 @@ pub(super) fn tables(text: &str) -> Result<toml::Table, String> {
     }
 }
 
-/// The error of the TOML parser quotes the line, which may contain a password. Its message may repeat a value, such as a secret URL.
+/// Parses TOML, with an error that shows no secret.
+///
+/// The parser's own error quotes the line, which may contain a password. So this error has only the number of the line and the parser's
+/// message. That message may repeat a value, so URLs in it are replaced.
 pub(super) fn from_toml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     toml::from_str(text).map_err(|error| {
-        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-        let words =
-            error.message().split(' ').map(|word| if word.contains("://") { "(an address)" } else { word });
-        format!("line {}: {}", 1 + before.matches('\n').count(), words.collect::<Vec<_>>().join(" "))
+        let before_error = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        let line_number = 1 + before_error.matches('\n').count();
+        let words: Vec<&str> = error
+            .message()
+            .split(' ')
+            .map(|word| if word.contains("://") { "(an address)" } else { word })
+            .collect();
+        format!("line {line_number}: {}", words.join(" "))
     })
 }
 
-/// TOML reads `security.protocol` as a table in a table.
-fn flatten(above: &str, table: &toml::Table, settings: &mut Properties) -> Result<(), String> {
+/// Adds the values of a table to `settings`, as text and under names with dots. `prefix` is the name of the table within its profile.
+/// This is needed because TOML reads `security.protocol` as a table in a table.
+fn flatten(prefix: &str, table: &toml::Table, settings: &mut Properties) -> Result<(), String> {
     for (key, value) in table {
-        let name = if above.is_empty() { key.clone() } else { format!("{above}.{key}") };
-        match value {
-            toml::Value::Table(below) => flatten(&name, below, settings)?,
-            toml::Value::String(text) => drop(settings.insert(name, text.clone())),
-            toml::Value::Integer(number) => drop(settings.insert(name, number.to_string())),
-            toml::Value::Boolean(flag) => drop(settings.insert(name, flag.to_string())),
-            toml::Value::Array(all) if name == ADDRESSES => {
-                let all: Option<Vec<String>> =
-                    all.iter().map(|one| Some(one.as_str()?.trim().replace(' ', "%20"))).collect();
-                settings.insert(name, all.ok_or("addresses: expected a list of texts")?.join(" "));
+        let name = if prefix.is_empty() { key.clone() } else { format!("{prefix}.{key}") };
+        let text = match value {
+            toml::Value::Table(inner) => {
+                flatten(&name, inner, settings)?;
+                continue;
             }
-            toml::Value::Array(all) if name == INCLUDE => {
-                let all: Option<Vec<&str>> = all.iter().map(toml::Value::as_str).collect();
-                settings.insert(name, all.ok_or("include: expected a list of names of profiles")?.join("\n"));
+            toml::Value::String(text) => text.clone(),
+            toml::Value::Integer(number) => number.to_string(),
+            toml::Value::Boolean(flag) => flag.to_string(),
+            toml::Value::Array(items) if name == ADDRESSES => {
+                let addresses = all_as_text(items).ok_or("addresses: expected a list of texts")?;
+                // Blanks separate the addresses, so a blank within one is percent-encoded.
+                let encoded: Vec<String> =
+                    addresses.iter().map(|address| address.trim().replace(' ', "%20")).collect();
+                encoded.join(" ")
             }
-            toml::Value::Array(all) if name == LAG_LIMITS => {
-                let all: Option<Vec<&str>> = all.iter().map(toml::Value::as_str).collect();
-                settings.insert(
-                    name,
-                    all.ok_or("lag_limits: expected a list such as [\"payments.*=5m\"]")?.join("\n"),
-                );
+            toml::Value::Array(items) if name == INCLUDE => {
+                all_as_text(items).ok_or("include: expected a list of names of profiles")?.join("\n")
             }
+            toml::Value::Array(items) if name == LAG_LIMITS => all_as_text(items)
+                .ok_or("lag_limits: expected a list such as [\"payments.*=5m\"]")?
+                .join("\n"),
             _ => return Err(format!("{name}: expected text, a number, true or false")),
-        }
+        };
+        settings.insert(name, text);
     }
     Ok(())
+}
+
+/// Returns the items of a list, or `None` if one of them is not text.
+fn all_as_text(items: &[toml::Value]) -> Option<Vec<&str>> {
+    items.iter().map(toml::Value::as_str).collect()
 }
 
 #[cfg(test)]

@@ -23,28 +23,44 @@ const VERBATIM: [&str; 11] = [
     "ssl.key.location",
 ];
 
-/// Reads all lines; the last one of a name counts. A byte order mark selects the encoding. Java would treat it as a
-/// part of the first name, and ignore that setting.
+/// Parses the bytes of a properties file. If several lines set one name, the last one counts.
+///
+/// A byte order mark selects the encoding. Java would treat it as a part of the first name, and ignore that setting.
 ///
 /// # Errors
 /// If Java refuses the file too, with the line number.
 pub(super) fn parse(bytes: &[u8]) -> Result<Properties, String> {
-    let marked = text::marked(bytes).transpose()?;
-    let text = marked.clone().unwrap_or_else(|| bytes.iter().copied().map(char::from).collect());
+    let marked_text = text::marked(bytes).transpose()?;
+    let is_latin1 = marked_text.is_none();
+    let text = marked_text.unwrap_or_else(|| latin1(bytes));
+
     let mut settings = milepost_properties::properties::parse(&text, |line| {
         let (name, value) = verbatim(line)?;
-        Some((name.to_owned(), if marked.is_none() { utf8(value) } else { value.to_owned() }))
+        // librdkafka takes the bytes of a value as they are, so they are most likely UTF-8.
+        let value = if is_latin1 { utf8(value) } else { value.to_owned() };
+        Some((name.to_owned(), value))
     })?;
-    // Java keeps white space at the end, but no setting that is used here has any.
-    settings.values_mut().for_each(|value| value.truncate(value.trim_end().len()));
+    trim_values(&mut settings);
     Ok(settings)
 }
 
-/// The name and value of a setting that Java's clients do not have.
+/// Decodes bytes as Latin-1, in which each byte is one character.
+pub(super) fn latin1(bytes: &[u8]) -> String {
+    bytes.iter().copied().map(char::from).collect()
+}
+
+/// Removes white space from the end of each value. Java keeps it, but no setting that is used here has any.
+pub(super) fn trim_values(settings: &mut Properties) {
+    for value in settings.values_mut() {
+        value.truncate(value.trim_end().len());
+    }
+}
+
+/// Returns the name and the value in a line, if the line has a setting that is read without escapes.
 fn verbatim(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.split_once('=')?;
     let name = name.trim();
-    VERBATIM.contains(&name).then(|| (name, value.trim()))
+    if VERBATIM.contains(&name) { Some((name, value.trim())) } else { None }
 }
 
 /// Decodes UTF-8 text that was read as Latin-1; any other text stays as it is.

@@ -5,55 +5,81 @@ use std::path::Path;
 
 use milepost_kafka_admin::formats::text;
 
-use super::{properties, read, resolved};
+use super::{Properties, properties, read, resolved};
 use crate::Error;
 
 const PROVIDERS: &str = "config.providers";
-/// The passwords below this line are hashes. A mark in the value would change the meaning of a password that happens to have it.
+/// The passwords below a line with this word are hashes. A mark within the value would change the meaning of a password that happens to have it.
 const HASHED: &str = "[hashed]";
 
 /// What the file has for a person. It has no `Debug`, because it is a secret.
 pub enum Password {
     /// The password itself.
     Plain(String),
-    /// Its hash.
+    /// A hash of the password.
     Hashed(String),
 }
 
 /// Reads a file with a line NAME=PASSWORD for each person, and resolves its placeholders.
 pub fn users(path: &Path) -> Result<BTreeMap<String, Password>, Error> {
-    let wrong = |why: String| Error::Usage(format!("{}: {why}", path.display()));
+    let invalid = |why: String| Error::Usage(format!("{}: {why}", path.display()));
     let bytes = read(path)?;
-    let mut all = properties::parse(&bytes).map_err(wrong)?;
-    let mut hashed = BTreeMap::new();
-    if all.get(HASHED).is_some_and(String::is_empty) {
-        let whole = text::marked(&bytes).transpose().map_err(wrong)?;
-        let whole = whole.unwrap_or_else(|| bytes.iter().copied().map(char::from).collect());
-        let lines: Vec<&str> = whole.lines().flat_map(|line| line.split('\r')).collect();
-        let mark = lines.iter().position(|line| line.trim() == HASHED).unwrap_or(lines.len());
-        // `htpasswd` escapes nothing, so a space or a backslash is a part of the name.
-        let of_htpasswd = |line: &str| {
-            let (name, hash) = line.split_once(':').filter(|(_, hash)| hash.starts_with('$'))?;
-            Some((name.trim().to_owned(), hash.trim().to_owned()))
-        };
-        let below = lines.get(mark + 1..).unwrap_or_default().join("\n");
-        hashed = milepost_properties::properties::parse(&below, of_htpasswd).map_err(wrong)?;
-        all = milepost_properties::properties::parse(&lines[..mark].join("\n"), |_| None).map_err(wrong)?;
-        all.extend(hashed.clone());
-        all.values_mut().for_each(|value| value.truncate(value.trim_end().len()));
-        if hashed.is_empty() {
-            return Err(wrong(format!("expected {HASHED} alone on its line, and a line NAME:HASH below it")));
-        }
+    let mut lines = properties::parse(&bytes).map_err(invalid)?;
+
+    // A line that has only `[hashed]` parses as a setting without a value.
+    let mut hashed = Properties::new();
+    if lines.get(HASHED).is_some_and(String::is_empty) {
+        let sections = parse_sections(&bytes).map_err(invalid)?;
+        lines = sections.plain;
+        hashed = sections.hashed;
+        lines.extend(hashed.clone());
+        properties::trim_values(&mut lines);
     }
-    // Otherwise anybody could log in with the line that declares a provider.
+
+    // The lines that declare providers are no users, or anybody could log in with them.
     let is_user = |name: &str| name != PROVIDERS && !name.starts_with(&format!("{PROVIDERS}."));
-    let all = resolved(all, is_user)?;
-    if all.is_empty() || all.values().any(String::is_empty) {
-        return Err(wrong("expected a line NAME=PASSWORD for each person".to_owned()));
+    let passwords = resolved(lines, is_user)?;
+    if passwords.is_empty() || passwords.values().any(String::is_empty) {
+        return Err(invalid("expected a line NAME=PASSWORD for each person".to_owned()));
     }
-    let user = |(name, value): (&String, &String)| {
-        let password = if hashed.contains_key(name) { Password::Hashed } else { Password::Plain };
-        (properties::utf8(name), password(properties::utf8(value)))
-    };
-    Ok(all.iter().map(user).collect())
+
+    let mut users = BTreeMap::new();
+    for (name, value) in &passwords {
+        let value = properties::utf8(value);
+        let password =
+            if hashed.contains_key(name) { Password::Hashed(value) } else { Password::Plain(value) };
+        users.insert(properties::utf8(name), password);
+    }
+    Ok(users)
+}
+
+/// The lines of a file above and below `[hashed]`, by name.
+struct Sections {
+    plain: Properties,
+    hashed: Properties,
+}
+
+/// Parses a file with a line `[hashed]`. Below that line, it also accepts the lines that `htpasswd` writes.
+fn parse_sections(bytes: &[u8]) -> Result<Sections, String> {
+    let text = text::marked(bytes).transpose()?.unwrap_or_else(|| properties::latin1(bytes));
+    let lines: Vec<&str> = text.lines().flat_map(|line| line.split('\r')).collect();
+    let mark = lines.iter().position(|line| line.trim() == HASHED).unwrap_or(lines.len());
+    let above = lines[..mark].join("\n");
+    let below = lines.get(mark + 1..).unwrap_or_default().join("\n");
+
+    let hashed = milepost_properties::properties::parse(&below, htpasswd_line)?;
+    let plain = milepost_properties::properties::parse(&above, |_| None)?;
+    if hashed.is_empty() {
+        return Err(format!("expected {HASHED} alone on its line, and a line NAME:HASH below it"));
+    }
+    Ok(Sections { plain, hashed })
+}
+
+/// Returns the name and the hash in a line of the form NAME:$HASH. `htpasswd` escapes nothing, so a space or a backslash is a part of the name.
+fn htpasswd_line(line: &str) -> Option<(String, String)> {
+    let (name, hash) = line.split_once(':')?;
+    if !hash.starts_with('$') {
+        return None;
+    }
+    Some((name.trim().to_owned(), hash.trim().to_owned()))
 }

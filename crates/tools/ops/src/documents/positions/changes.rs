@@ -103,7 +103,7 @@ pub enum Effect {
 }
 
 impl Effect {
-    /// Its word in JSON and tables.
+    /// Returns the word for this value in JSON and tables.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Nothing => "nothing",
@@ -129,7 +129,7 @@ pub enum ReadBack {
 }
 
 impl ReadBack {
-    /// Its word in JSON and tables.
+    /// Returns the word for this value in JSON and tables.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Ok => "ok",
@@ -153,7 +153,7 @@ pub enum Release {
 }
 
 impl Release {
-    /// Its word in JSON and tables.
+    /// Returns the word for this value in JSON and tables.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Planned => "planned",
@@ -197,9 +197,9 @@ impl Moves {
         }
     }
 
-    /// Those of all readers.
+    /// Returns the steps of all readers.
     pub fn steps(&self) -> impl Iterator<Item = &Step> {
-        self.readers.iter().flat_map(|one| &one.steps)
+        self.readers.iter().flat_map(|reader| &reader.steps)
     }
 }
 
@@ -225,21 +225,25 @@ impl Move {
         }
     }
 
-    /// The sentences below the table of a plan.
+    /// Returns the sentences below the table of a plan: its notes, the keepers with their costs, and how exact an undo will be.
     pub fn sentences(&self) -> Vec<String> {
         let mut sentences = self.notes.clone();
-        sentences.extend(
-            self.staying_keeper.iter().map(|keeper| format!("the old keeper stays: {}", keeper.cost)),
-        );
-        if self.steps.iter().any(|step| step.effect != Effect::Nothing) {
-            sentences.extend(self.recreates.clone());
-            sentences.extend(
-                self.keeper.iter().map(|keeper| format!("milepost first makes a keeper: {}", keeper.cost)),
-            );
-            let detail = self.undo_detail.as_ref().map_or_else(String::new, |detail| format!(": {detail}"));
-            let which = if self.is_restore { " of this restore" } else { "" };
-            sentences.push(format!("the undo{which} is {}{detail}", self.undo));
+        if let Some(keeper) = &self.staying_keeper {
+            sentences.push(format!("the old keeper stays: {}", keeper.cost));
         }
+
+        let changes_nothing = self.steps.iter().all(|step| step.effect == Effect::Nothing);
+        if changes_nothing {
+            return sentences;
+        }
+
+        sentences.extend(self.recreates.clone());
+        if let Some(keeper) = &self.keeper {
+            sentences.push(format!("milepost first makes a keeper: {}", keeper.cost));
+        }
+        let detail = self.undo_detail.as_ref().map_or_else(String::new, |detail| format!(": {detail}"));
+        let which = if self.is_restore { " of this restore" } else { "" };
+        sentences.push(format!("the undo{which} is {}{detail}", self.undo));
         sentences
     }
 }

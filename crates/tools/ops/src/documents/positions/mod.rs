@@ -162,10 +162,10 @@ impl Reader {
 
 impl From<&model::Lane> for Lane {
     fn from(lane: &model::Lane) -> Self {
-        let margin = |one: &model::Margin| Margin {
-            loses: one.loses.name(),
-            left: one.left.into(),
-            setting: one.setting,
+        let margin = |margin: &model::Margin| Margin {
+            loses: margin.loses.name(),
+            left: margin.left.into(),
+            setting: margin.setting,
         };
         Self {
             name: lane.name.clone(),

@@ -102,56 +102,68 @@ impl From<&Snapshot> for SavedReaders {
 }
 
 impl Difference {
+    /// Converts the differences in the lanes of one reader, and says in which direction each position has moved.
     pub(crate) fn all(address: &Address, differences: &[model::Difference]) -> Vec<Self> {
-        let of_one = |one: &model::Difference| Self {
+        let documents = differences.iter().map(|difference| Self {
             address: address.to_string(),
-            lane: one.lane.clone(),
-            old: Position::from(&one.old),
-            new: Position::from(&one.new),
-            moved: match one.new.compare(&one.old) {
-                _ if one.is_other_source => "other-source",
-                Some(std::cmp::Ordering::Greater) => "forward",
-                Some(std::cmp::Ordering::Less) => "back",
-                Some(std::cmp::Ordering::Equal) | None => "changed",
-            },
-        };
-        differences.iter().map(of_one).collect()
+            lane: difference.lane.clone(),
+            old: Position::from(&difference.old),
+            new: Position::from(&difference.new),
+            moved: direction(difference),
+        });
+        documents.collect()
+    }
+}
+
+fn direction(difference: &model::Difference) -> &'static str {
+    // Positions in different data have no order.
+    if difference.is_other_source {
+        return "other-source";
+    }
+    match difference.new.compare(&difference.old) {
+        Some(std::cmp::Ordering::Greater) => "forward",
+        Some(std::cmp::Ordering::Less) => "back",
+        Some(std::cmp::Ordering::Equal) | None => "changed",
     }
 }
 
 impl From<&Note> for Event {
     fn from(note: &Note) -> Self {
-        let (mut id, mut message, mut lanes) = (None, None, Vec::new());
-        match &note.what {
-            What::Change { differences, .. } => {
-                (id, lanes) = (Some(note.id()), Difference::all(&note.address, differences));
-            }
-            What::Loss(loss) => message = Some(format!("{}: {}", loss.rule, loss.message)),
-            What::Gap(from_ms) => {
-                let from = milepost_kafka_admin::time::write_time(milepost_model::Timestamp(*from_ms));
-                message = Some(format!("the recorder saw nothing since {from}"));
-            }
-            What::Sample(_) | What::Heartbeat => {}
-        }
-        Self {
-            id,
+        let mut event = Self {
+            id: None,
             time_ms: note.time_ms,
             address: note.address.to_string(),
             kind: note.kind(),
-            message,
-            lanes,
+            message: None,
+            lanes: Vec::new(),
+        };
+        match &note.what {
+            What::Change { differences, .. } => {
+                event.id = Some(note.id());
+                event.lanes = Difference::all(&note.address, differences);
+            }
+            What::Loss(loss) => event.message = Some(format!("{}: {}", loss.rule, loss.message)),
+            What::Gap(from_ms) => {
+                let from = milepost_kafka_admin::time::write_time(milepost_model::Timestamp(*from_ms));
+                event.message = Some(format!("the recorder saw nothing since {from}"));
+            }
+            What::Sample(_) | What::Heartbeat => {}
         }
+        event
     }
 }
 
 impl Event {
-    /// Its details in one line.
+    /// Returns the details of the event in one line: its message, or else the positions of its first few lanes.
     pub fn words(&self) -> String {
-        let lane = |one: &Difference| match self.kind {
-            "progress" => format!("{} {}", one.lane, one.new.message),
-            _ => format!("{} {} -> {}", one.lane, one.old.message, one.new.message),
+        if let Some(message) = &self.message {
+            return message.clone();
+        }
+        let lane_in_words = |difference: &Difference| match self.kind {
+            "progress" => format!("{} {}", difference.lane, difference.new.message),
+            _ => format!("{} {} -> {}", difference.lane, difference.old.message, difference.new.message),
         };
-        let lanes: Vec<String> = self.lanes.iter().map(lane).collect();
-        self.message.clone().unwrap_or_else(|| milepost_kafka_admin::few(lanes.iter().map(String::as_str)))
+        let lanes: Vec<String> = self.lanes.iter().map(lane_in_words).collect();
+        milepost_kafka_admin::few(lanes.iter().map(String::as_str))
     }
 }
