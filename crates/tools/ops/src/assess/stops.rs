@@ -154,7 +154,7 @@ impl Stops {
     }
 
     /// Ends a stop that had a finding. Its length is not learned as usual. But a reader that has begun to rest on purpose must not have
-    /// a finding at each rest, so a long stop, or several in a row, make it lose the reputation that it always runs.
+    /// a finding at each rest, so after a long stop, or several in a row, it no longer counts as always running.
     fn end_stop_with_finding(&mut self, stop: &Stop) {
         let has_run_briefly = self.ran_ms - self.ran_at_finding_ms < stop.waited_ms;
         self.findings_in_a_row = if has_run_briefly { self.findings_in_a_row + 1 } else { 1 };

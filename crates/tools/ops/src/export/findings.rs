@@ -72,7 +72,7 @@ impl FindingSeries {
         }
     }
 
-    /// Writes the series, the worst first. It writes at most `series_max` of them, or [`SERIES_MIN`] if that is more.
+    /// Writes the series, the worst first. It writes at most `series_max` of them, or 10,000 if that is more.
     pub fn write(&self, page: &mut Page<'_>, series_max: usize) -> fmt::Result {
         let mut entries: Vec<_> = self.worst.iter().collect();
         entries.sort_by_key(|(_, worst)| Reverse(**worst));

@@ -17,20 +17,18 @@ mod status;
 mod tests;
 mod timeline;
 
-use milepost_client::groups::Committed;
-use milepost_kafka_admin::Position;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use milepost_client::groups::{Hold, holds};
+use milepost_client::groups::{Committed, Hold, holds};
 use milepost_client::{ClientError, Cluster};
 use milepost_doctor::Finding;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::Presence;
 use milepost_kafka_admin::watch::{Coverage, Watched};
-use milepost_kafka_admin::{GroupFacts, PartitionFacts, Reason, RecordTimes, TopicFilter};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, RecordTimes, TopicFilter};
 use milepost_positions::rules::Survey;
 use milepost_positions::{Address, keeper};
 
