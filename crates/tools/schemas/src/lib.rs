@@ -1,7 +1,7 @@
 //! Decodes keys and values in Confluent's wire format: a zero byte, the id of a schema, and data in Avro, Protobuf or JSON.
 //!
-//! The result is the text of JSON, because no tree of values holds every number exactly. Records and schemas come from outside, so each
-//! has limits, and time and memory grow only with its size. `ops` calls this crate.
+//! The result is the text of JSON, because no tree of values holds every number exactly. Records and schemas come from outside, so both
+//! have limits, and time and memory grow only with their size. `ops` calls this crate.
 
 mod avro;
 mod json;
@@ -12,17 +12,18 @@ mod time;
 pub use json::hex;
 pub use registry::{Endpoint, Registry};
 
-/// The zero byte and the id.
+/// The size of the zero byte and the id.
 const PREFIX_BYTES: usize = 5;
-/// Twice the largest record that Kafka accepts by default.
+/// The largest key or value that is decoded: twice the largest record that Kafka accepts by default.
 const RECORD_BYTES_MAX: usize = 2 << 20;
-/// The longest name of a type, with its namespace. Each type has a copy of the namespace.
+/// The longest name of a type, with its namespace. The limit matters because each type has a copy of the namespace.
 const NAME_BYTES_MAX: usize = 512;
 
-/// The id of the schema, if these bytes begin as the wire format does.
+/// Returns the id of the schema, if these bytes begin as the wire format does: with a zero byte and a positive id.
 pub fn schema_id(bytes: &[u8]) -> Option<u32> {
     let [0, id @ ..] = *bytes.first_chunk::<PREFIX_BYTES>()? else { return None };
-    u32::try_from(i32::from_be_bytes(id)).ok().filter(|id| *id > 0)
+    let id = i32::from_be_bytes(id);
+    if id > 0 { Some(id.unsigned_abs()) } else { None }
 }
 
 /// The language of a schema.
@@ -37,7 +38,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// Its word in documents.
+    /// Returns the word for the format in JSON documents.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Avro => "avro",
@@ -52,18 +53,19 @@ impl Format {
 pub struct Reference {
     /// The name under which it is imported.
     pub name: String,
-    /// Its text.
+    /// The text of the schema.
     pub text: String,
 }
 
 /// A decoded key or value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decoded {
-    /// Its JSON on one line.
+    /// The data as JSON on one line.
     pub json: String,
-    /// The same with the names of types that look alike, and with Debezium's decimals and times as text. `None` if it has none of these.
+    /// The same JSON, but with the names of types that look alike, and with Debezium's decimals and times as text.
+    /// It is `None` if the data has none of these.
     pub annotated_json: Option<String>,
-    /// The full name of its Avro record or Protobuf message.
+    /// The full name of the Avro record or Protobuf message.
     pub type_name: Option<String>,
 }
 
@@ -77,19 +79,20 @@ enum Parsed {
 }
 
 impl Schema {
-    /// Parses a schema. Each reference comes after those that it needs.
+    /// Parses a schema. In `references`, each reference must come after those that it needs.
     ///
     /// # Errors
-    /// If it is invalid or exceeds a limit.
+    /// If the schema is invalid or exceeds a limit.
     pub fn parse(format: Format, text: &str, references: &[Reference]) -> Result<Self, String> {
-        Ok(Self(match format {
+        let parsed = match format {
             Format::Avro => Parsed::Avro(avro::Schema::parse(text, references)?),
             Format::Protobuf => Parsed::Protobuf(protobuf::Schema::parse(text, references)?),
             Format::Json => Parsed::Json,
-        }))
+        };
+        Ok(Self(parsed))
     }
 
-    /// Its language.
+    /// Returns the language of the schema.
     pub const fn format(&self) -> Format {
         match self.0 {
             Parsed::Avro(_) => Format::Avro,
@@ -101,7 +104,7 @@ impl Schema {
     /// Decodes a key or value, with its prefix, to JSON on one line.
     ///
     /// # Errors
-    /// If it does not match the schema or exceeds a limit.
+    /// If the data does not match the schema or exceeds a limit.
     pub fn decode(&self, bytes: &[u8]) -> Result<Decoded, String> {
         if bytes.len() > RECORD_BYTES_MAX {
             return Err(format!("the data has more than {RECORD_BYTES_MAX} bytes"));
@@ -109,49 +112,64 @@ impl Schema {
         let mut data = bytes;
         take(&mut data, PREFIX_BYTES)?;
 
-        let write = |out: &mut json::Writer| match &self.0 {
-            Parsed::Avro(schema) => schema.write(data, out),
-            Parsed::Protobuf(schema) => schema.write(data, out).map(Some),
-            Parsed::Json => out.json(data).map(|()| None),
-        };
-        let mut plain = json::Writer::for_input_of(data.len());
-        let type_name = write(&mut plain)?;
+        let mut plain = json::Writer::for_input_size(data.len());
+        let type_name = self.write(data, &mut plain)?;
 
+        // The data is decoded a second time only if some value has an annotated form.
         let mut annotated_json = None;
         if plain.has_left_out_annotations() {
-            let mut annotated = json::Writer::for_input_of(data.len()).with_annotations();
+            let mut annotated = json::Writer::for_input_size(data.len()).with_annotations();
             // The annotations may exceed a limit that the plain text keeps.
-            if write(&mut annotated).is_ok() {
+            if self.write(data, &mut annotated).is_ok() {
                 annotated_json = Some(annotated.finish());
             }
         }
         Ok(Decoded { json: plain.finish(), annotated_json, type_name })
     }
+
+    /// Writes data without its prefix as JSON, and returns the name of its type if it has one.
+    fn write(&self, data: &[u8], out: &mut json::Writer) -> Result<Option<String>, String> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.write(data, out),
+            Parsed::Protobuf(schema) => schema.write(data, out).map(Some),
+            Parsed::Json => {
+                out.copy_json(data)?;
+                Ok(None)
+            }
+        }
+    }
 }
 
 const ENDS_EARLY: &str = "the data ends before its last value";
 
+/// Takes `count` bytes from the front of `data`.
 fn take<'a>(data: &mut &'a [u8], count: usize) -> Result<&'a [u8], String> {
     Ok(data.split_off(..count).ok_or(ENDS_EARLY)?)
 }
 
+/// Takes `N` bytes from the front of `data`.
 fn take_array<const N: usize>(data: &mut &[u8]) -> Result<[u8; N], String> {
     let (first, rest) = data.split_first_chunk().ok_or(ENDS_EARLY)?;
     *data = rest;
     Ok(*first)
 }
 
-fn varint(data: &mut &[u8]) -> Result<u64, String> {
+/// Takes a number of variable length from the front of `data`. Avro and Protobuf encode these alike.
+fn take_varint(data: &mut &[u8]) -> Result<u64, String> {
     prost_reflect::prost::encoding::decode_varint(data)
         .map_err(|_| "a number is cut off or too long".to_owned())
 }
 
+/// Decodes a signed number, for which 0, 1, 2, 3 and so on stand for 0, -1, 1, -2 and so on.
 const fn zigzag(number: u64) -> i64 {
     (number >> 1).cast_signed() ^ -(number & 1).cast_signed()
 }
 
-fn check_name(bytes: usize) -> Result<(), String> {
-    if bytes > NAME_BYTES_MAX { Err(format!("a name has more than {NAME_BYTES_MAX} bytes")) } else { Ok(()) }
+fn check_name_length(bytes: usize) -> Result<(), String> {
+    if bytes > NAME_BYTES_MAX {
+        return Err(format!("a name has more than {NAME_BYTES_MAX} bytes"));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

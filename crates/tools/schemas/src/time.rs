@@ -20,9 +20,9 @@ pub(crate) enum Clock {
 }
 
 impl Clock {
-    /// The wanted part of a time in RFC 3339, or `None` if the time is out of range.
+    /// Prints the part of a time in RFC 3339 that this kind of count has. Returns `None` if the count is out of range.
     pub(crate) fn text(self, nanoseconds: i128) -> Option<String> {
-        let instant = json::time(nanoseconds)?;
+        let instant = json::rfc_3339(nanoseconds)?;
         let local = instant.trim_end_matches('Z');
         let part = match self {
             Self::Date => local.split_once('T')?.0,

@@ -34,7 +34,8 @@ pub(super) struct Time {
 }
 
 impl Time {
-    pub(super) fn of_schema(schema: &Map<String, Json>) -> Option<Self> {
+    /// Returns the time that the JSON of a schema describes, if it is one of Debezium's and has no logical type of Avro.
+    pub(super) fn from_schema(schema: &Map<String, Json>) -> Option<Self> {
         if schema.contains_key("logicalType") {
             return None;
         }
@@ -43,8 +44,9 @@ impl Time {
         TIMES.into_iter().find(|time| time.name == name && primitive == time.primitive)
     }
 
-    /// The library drops the attributes of a number, so a record with that number as its only field stands for it. Both have the same encoding.
-    pub(super) fn record(self) -> Json {
+    /// Returns the schema of a record that stands for this time. The library would drop the attributes of a plain number, but it keeps
+    /// the name of a record. A record with the number as its only field has the same encoding as the number.
+    pub(super) fn to_record(self) -> Json {
         json!({ "type": "record", "name": self.record_name(), "fields": [{ "name": "count", "type": self.primitive }] })
     }
 
@@ -52,8 +54,8 @@ impl Time {
         format!("{NAMESPACE}.{}", self.name)
     }
 
-    /// The time that a result of [`Time::record`] stands for.
-    pub(super) fn of_record(record: &RecordSchema) -> Option<Self> {
+    /// Returns the time that a result of [`Time::to_record`] stands for.
+    pub(super) fn from_record(record: &RecordSchema) -> Option<Self> {
         if record.name.namespace() != Some(NAMESPACE) {
             return None;
         }

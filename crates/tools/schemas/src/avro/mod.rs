@@ -16,15 +16,16 @@ use apache_avro::validator::{self, EnumSymbolNameValidator, RecordFieldNameValid
 use apache_avro::{AvroResult, Schema as Type};
 use serde_json::{Value as Json, json};
 
-use crate::{Reference, check_name};
+use crate::{Reference, check_name_length};
 
-/// The levels of types and fields in a schema.
+/// The most levels of types and fields in a schema.
 const DEPTH_MAX: usize = 64;
 /// The parser copies a type for each named type around it. This is the most copies in all.
 const COPIES_MAX: usize = 100_000;
-/// An error of the library may repeat a whole schema.
+/// The longest error. One of the library may repeat a whole schema.
 const ERROR_CHARS_MAX: usize = 200;
-/// All that decoding depends on. Registries accept invalid defaults, which the parser would refuse, and it copies a type for each alias.
+/// The attributes on which decoding depends. All others are removed, because registries accept invalid defaults, which the parser would
+/// refuse, and because the parser copies a type for each alias.
 const ATTRIBUTES: [&str; 12] = [
     "type",
     "name",
@@ -43,7 +44,7 @@ const ATTRIBUTES: [&str; 12] = [
 /// A record with a field for each reference, and a last one for the schema itself. So all names are defined in one type.
 pub(crate) struct Schema(Type);
 
-fn described(error: impl Display) -> String {
+fn shortened_error(error: impl Display) -> String {
     error.to_string().chars().take(ERROR_CHARS_MAX).collect()
 }
 
@@ -52,43 +53,65 @@ impl Schema {
         accept_any_name();
 
         let mut fields = Vec::new();
-        let mut copies = 0;
+        let mut total_copies = 0;
         let mut rewriter = rewrite::Rewriter::default();
-        for (index, text) in references.iter().map(|reference| &*reference.text).chain([text]).enumerate() {
+        let texts = references.iter().map(|reference| reference.text.as_str()).chain([text]);
+        for (index, text) in texts.enumerate() {
             let mut schema = serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
-            reduce(&mut schema, DEPTH_MAX, 1, &mut copies)?;
+            strip_and_measure(&mut schema, DEPTH_MAX, 1, &mut total_copies)?;
             rewriter.rewrite(&mut schema, "")?;
             fields.push(json!({ "name": format!("f{index}"), "type": schema }));
         }
 
-        let whole = Type::parse(json!({ "type": "record", "name": "__milepost", "fields": fields }))
-            .map_err(described)?;
-        ResolvedSchema::new(&whole).map_err(described)?;
-        Ok(Self(whole))
+        let wrapper = json!({ "type": "record", "name": "__milepost", "fields": fields });
+        let wrapper = Type::parse(wrapper).map_err(shortened_error)?;
+
+        // Each decoding resolves the names again. Doing it here too refuses a bad schema once, and not for each record.
+        ResolvedSchema::new(&wrapper).map_err(shortened_error)?;
+        Ok(Self(wrapper))
     }
 }
 
-/// Leaves only the [`ATTRIBUTES`], and checks the limits. `copies_each` counts the records around the value.
-fn reduce(json: &mut Json, levels_left: usize, copies_each: usize, copies: &mut usize) -> Result<(), String> {
-    *copies += copies_each;
-    if *copies > COPIES_MAX || levels_left == 0 {
+/// Removes all attributes but the [`ATTRIBUTES`] from a part of a schema, and checks the limits.
+///
+/// `copies` says how often the parser will copy this part, which is once for each record around it. It is added to `total_copies`.
+fn strip_and_measure(
+    json: &mut Json,
+    levels_left: usize,
+    copies: usize,
+    total_copies: &mut usize,
+) -> Result<(), String> {
+    *total_copies += copies;
+    if *total_copies > COPIES_MAX || levels_left == 0 {
         return Err("it has too many types within each other".to_owned());
     }
+
     match json {
-        Json::String(name) => check_name(name.len()),
-        // The parser would recurse once for each level before it refuses this.
-        Json::Array(all) if all.iter().any(Json::is_array) => Err("a union contains a union".to_owned()),
-        Json::Array(all) => all.iter_mut().try_for_each(|one| reduce(one, levels_left, copies_each, copies)),
+        Json::String(name) => check_name_length(name.len())?,
+        Json::Array(items) => {
+            // The parser would recurse once for each level before it refuses this.
+            if items.iter().any(Json::is_array) {
+                return Err("a union contains a union".to_owned());
+            }
+            for item in items {
+                strip_and_measure(item, levels_left, copies, total_copies)?;
+            }
+        }
         Json::Object(object) => {
             object.retain(|key, _| ATTRIBUTES.contains(&key.as_str()));
-            let copies_each = copies_each + usize::from(object.contains_key("fields"));
-            object.values_mut().try_for_each(|one| reduce(one, levels_left - 1, copies_each, copies))
+            let is_record = object.contains_key("fields");
+            let inner_copies = if is_record { copies + 1 } else { copies };
+            for value in object.values_mut() {
+                strip_and_measure(value, levels_left - 1, inner_copies, total_copies)?;
+            }
         }
-        _ => Ok(()),
+        _ => {}
     }
+    Ok(())
 }
 
-/// Confluent's clients check no names when they read, and Debezium takes its names from the database, with dashes and accents.
+/// Turns the library's checks of names off. Confluent's clients check no names when they read, and Debezium takes its names from the
+/// database, with dashes and accents.
 fn accept_any_name() {
     static ONCE: Once = Once::new();
 

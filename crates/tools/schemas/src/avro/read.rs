@@ -7,29 +7,30 @@ use apache_avro::schema::{
 };
 
 use super::names::original_name;
-use super::{Schema, debezium, described};
+use super::{Schema, debezium, shortened_error};
 use crate::json::{TYPE_KEY, Writer, is_decimal};
 use crate::time::{Clock, DAYS, MICROSECONDS, MILLISECONDS, NANOSECONDS};
-use crate::{take, take_array, varint, zigzag};
+use crate::{take, take_array, take_varint, zigzag};
 
 impl Schema {
-    /// Returns the full name of the record that the data is, if it is one.
+    /// Writes a value as JSON. If the value is a record, this returns the full name of its type.
     pub(crate) fn write(&self, data: &[u8], out: &mut Writer) -> Result<Option<String>, String> {
         let Type::Record(RecordSchema { fields, .. }) = &self.0 else {
             unreachable!("`parse` has made a record")
         };
         let root = &fields.last().expect("`parse` has added the schema itself").schema;
-        // Confluent's serializers write a value of this schema without its length.
+
+        // Confluent's serializers write a value of the schema `bytes` without its length.
         if matches!(root, Type::Bytes) {
             out.bytes(data)?;
             return Ok(None);
         }
 
-        let resolved = ResolvedSchema::new(&self.0).map_err(described)?;
+        let resolved = ResolvedSchema::new(&self.0).map_err(shortened_error)?;
         let names = resolved.get_names();
         let mut reader = Reader { data, names };
         reader.value(root, out)?;
-        // Confluent's clients ignore such a rest, but it is the usual sign that the schema is not the writer's.
+        // Confluent's clients ignore data after the value, but it is the usual sign that the schema is not the writer's.
         if !reader.data.is_empty() {
             return Err("the data goes on after its last value".to_owned());
         }
@@ -38,50 +39,57 @@ impl Schema {
     }
 }
 
-/// The kinds of types whose values look alike in JSON.
+/// How the values of a type look in JSON. The values of two branches of a union with the same shape cannot be told apart.
 #[derive(PartialEq, Eq)]
-enum Look {
+enum Shape {
+    /// A record or a map.
     Object,
+    /// An enum or a fixed.
     NamedString,
+    /// A type whose values never get a label.
     Other,
 }
 
-impl Look {
-    fn of(schema: &Type) -> Self {
-        match schema {
-            Type::Record(record) if debezium::Time::of_record(record).is_some() => Self::Other,
-            Type::Record(_) | Type::Map(_) => Self::Object,
-            _ if schema.name().is_some() => Self::NamedString,
-            _ => Self::Other,
-        }
+fn shape(schema: &Type) -> Shape {
+    match schema {
+        // Such a record only stands for a number.
+        Type::Record(record) if debezium::Time::from_record(record).is_some() => Shape::Other,
+        Type::Record(_) | Type::Map(_) => Shape::Object,
+        named if named.name().is_some() => Shape::NamedString,
+        _ => Shape::Other,
     }
 }
 
+/// Takes values from the front of the data. Its methods with a [`Writer`] also write them as JSON.
 struct Reader<'a> {
+    /// The data that is still unread.
     data: &'a [u8],
+    /// The named types of the schema.
     names: &'a NamesRef<'a>,
 }
 
 impl<'a> Reader<'a> {
+    /// Returns the definition of a type that is only a name, and any other type as it is.
     fn resolved(&self, schema: &'a Type) -> &'a Type {
         let Type::Ref { name } = schema else { return schema };
         self.names.get(name).copied().unwrap_or(schema)
     }
 
+    /// Returns the name of the record at the start of the data, or `None` for any other value. For a union, the chosen branch counts.
     fn record_name(mut self, root: &'a Type) -> Result<Option<String>, String> {
         let schema = match root {
             Type::Union(union) => self.choice(union.variants())?,
             _ => root,
         };
         let schema = self.resolved(schema);
-        if Look::of(schema) != Look::Object {
+        if shape(schema) != Shape::Object {
             return Ok(None);
         }
         Ok(schema.name().map(original_name))
     }
 
     fn long(&mut self) -> Result<i64, String> {
-        varint(&mut self.data).map(zigzag)
+        take_varint(&mut self.data).map(zigzag)
     }
 
     fn int(&mut self) -> Result<i64, String> {
@@ -94,23 +102,24 @@ impl<'a> Reader<'a> {
         take(&mut self.data, size)
     }
 
-    /// A branch of a union, or a symbol of an enum.
+    /// Takes an index, and returns that branch of a union, or that symbol of an enum.
     fn choice<T>(&mut self, choices: &'a [T]) -> Result<&'a T, String> {
         let index = self.long()?;
         let chosen = usize::try_from(index).ok().and_then(|index| choices.get(index));
         chosen.ok_or_else(|| "the data names a branch or symbol that the schema does not have".to_owned())
     }
 
-    /// The number of items in the next block of an array or map. A count of 0 ends them.
+    /// Takes the head of the next block of an array or a map, and returns its number of items. A block without items is the last.
     fn block(&mut self) -> Result<u64, String> {
         let count = self.long()?;
-        // The size of the block follows a negative count.
+        // A negative count is followed by the size of the block, which only a reader that skips blocks needs.
         if count < 0 {
             self.long()?;
         }
         Ok(count.unsigned_abs())
     }
 
+    /// Takes one value of this type, and writes it.
     fn value(&mut self, schema: &'a Type, out: &mut Writer) -> Result<(), String> {
         match self.resolved(schema) {
             Type::Null => out.null(),
@@ -148,6 +157,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Writes a decimal whose scale is in the schema. A value that cannot be a decimal is written as bytes.
     fn decimal(&mut self, decimal: &DecimalSchema, out: &mut Writer) -> Result<(), String> {
         let unscaled = match &decimal.inner {
             InnerDecimalSchema::Bytes => self.bytes()?,
@@ -159,7 +169,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The bytes of such a decimal hold the unscaled value and then the scale.
+    /// Writes a decimal whose bytes hold the unscaled value and then the scale. Bytes that hold anything else are written as bytes.
     fn big_decimal(&mut self, out: &mut Writer) -> Result<(), String> {
         let bytes = self.bytes()?;
         let mut inner = Reader { data: bytes, names: self.names };
@@ -173,6 +183,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Writes the items of an array, which come in blocks.
     fn items(&mut self, schema: &'a Type, out: &mut Writer) -> Result<(), String> {
         while let count @ 1.. = self.block()? {
             for _ in 0..count {
@@ -182,6 +193,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
+    /// Writes the entries of a map, which come in blocks, sorted by key.
     fn entries(&mut self, schema: &'a Type, out: &mut Writer) -> Result<(), String> {
         let mut entries = Vec::new();
         while let count @ 1.. = self.block()? {
@@ -190,23 +202,26 @@ impl<'a> Reader<'a> {
                 entries.push(out.entry(key, |out| self.value(schema, out))?);
             }
         }
-        out.sort(entries);
+        out.sort_entries(entries);
         Ok(())
     }
 
-    /// Names the branch if the value of another branch could look the same.
+    /// Writes the value of a union. The annotated form also names the branch, if a value of another branch could look the same.
     fn union(&mut self, branches: &'a [Type], out: &mut Writer) -> Result<(), String> {
         let branch = self.choice(branches)?;
         let branch = self.resolved(branch);
         let Some(name) = branch.name() else { return self.value(branch, out) };
 
-        let look = Look::of(branch);
-        out.spend(branches.len())?;
-        let alike = branches.iter().filter(|other| Look::of(self.resolved(other)) == look).count();
-        if look == Look::Other || alike == 1 || !out.asks_for_annotation() {
+        out.count_steps(branches.len())?;
+        let own_shape = shape(branch);
+        let branches_of_shape =
+            branches.iter().filter(|other| shape(self.resolved(other)) == own_shape).count();
+        let is_ambiguous = own_shape != Shape::Other && branches_of_shape != 1;
+        if !is_ambiguous || !out.offer_annotation() {
             return self.value(branch, out);
         }
 
+        // A record gets its name as one more key. Any other value needs an object around it.
         if let Type::Record(record) = branch {
             return self.record(record, Some(name), out);
         }
@@ -218,21 +233,24 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// Writes a record as an object. `label` is the name of a type, to put before its fields.
     fn record(
         &mut self,
         record: &'a RecordSchema,
         label: Option<&Name>,
         out: &mut Writer,
     ) -> Result<(), String> {
-        if let Some(kind) = debezium::Time::of_record(record) {
+        // The rewriter has turned Debezium's times into records. They are numbers in the plain form, and text in the annotated form.
+        if let Some(kind) = debezium::Time::from_record(record) {
             let count = self.long()?;
-            if out.asks_for_annotation() {
+            if out.offer_annotation() {
                 return time(count, kind.unit_ns, kind.clock, out);
             }
             return out.value(count);
         }
 
-        if debezium::is_decimal(record) && out.asks_for_annotation() {
+        // A copy of the reader looks ahead, so that a value which is no valid decimal can still be written as a record.
+        if debezium::is_decimal(record) && out.offer_annotation() {
             let mut ahead = Reader { data: self.data, names: self.names };
             let scale = ahead.int()?;
             let unscaled = ahead.bytes()?;
@@ -256,7 +274,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Bytes of another length than a UUID's stay bytes.
+/// Writes a UUID. Bytes of another length than a UUID's stay bytes.
 fn uuid(bytes: &[u8], out: &mut Writer) -> Result<(), String> {
     match Uuid::from_slice(bytes) {
         Ok(uuid) => out.value(uuid.to_string()),
@@ -264,7 +282,7 @@ fn uuid(bytes: &[u8], out: &mut Writer) -> Result<(), String> {
     }
 }
 
-/// A time that is out of range stays a number.
+/// Writes a count of units as a date or time. A count that is out of range stays a number.
 fn time(count: i64, unit_ns: i128, clock: Clock, out: &mut Writer) -> Result<(), String> {
     match clock.text(i128::from(count) * unit_ns) {
         Some(text) => out.value(text),

@@ -6,7 +6,7 @@ use serde_json::{Map, Value as Json};
 
 use super::debezium;
 use super::names::PREFIX;
-use crate::check_name;
+use crate::check_name_length;
 
 const PRIMITIVES: [&str; 8] = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
 
@@ -18,6 +18,7 @@ pub(super) struct Rewriter {
 }
 
 impl Rewriter {
+    /// Rewrites a type in place. `namespace` is that of the nearest named type around it.
     pub(super) fn rewrite(&mut self, schema: &mut Json, namespace: &str) -> Result<(), String> {
         match schema {
             Json::String(name) => *name = self.resolve(name, namespace)?,
@@ -33,6 +34,7 @@ impl Rewriter {
         Ok(())
     }
 
+    /// Returns the rewritten name of the type that `name` refers to.
     fn resolve(&self, name: &str, namespace: &str) -> Result<String, String> {
         if PRIMITIVES.contains(&name) {
             return Ok(name.to_owned());
@@ -52,8 +54,8 @@ impl Rewriter {
         // Java's parser ignores a logical type that is no string.
         object.retain(|key, value| key != "logicalType" || value.is_string());
 
-        if let Some(time) = debezium::Time::of_schema(&object) {
-            return self.define_once(time.record_name(), time.record());
+        if let Some(time) = debezium::Time::from_schema(&object) {
+            return self.define_once(time.record_name(), time.to_record());
         }
         object.remove(debezium::NAME_ATTRIBUTE);
 
@@ -69,12 +71,13 @@ impl Rewriter {
         Ok(Json::Object(object))
     }
 
+    /// Rewrites a record, an enum or a fixed, so that it has its full name and no namespace. `enclosing` is the namespace around it.
     fn rewrite_definition(&mut self, mut object: Map<String, Json>, enclosing: &str) -> Result<Json, String> {
         let own_namespace = object.remove("namespace");
         let namespace = own_namespace.as_ref().and_then(Json::as_str).unwrap_or(enclosing);
         let name = object.get("name").and_then(Json::as_str).ok_or("a record, enum or fixed has no name")?;
         let name = full_name(name, namespace);
-        check_name(name.len())?;
+        check_name_length(name.len())?;
 
         let rewritten = format!("{PREFIX}{name}");
         object.insert("name".to_owned(), rewritten.as_str().into());
@@ -83,12 +86,15 @@ impl Rewriter {
             object.insert("type".to_owned(), "record".into());
         }
 
-        // A field may have the type of its own record.
+        // The name is known from here on, because a field may have the type of its own record.
         self.outlines.entry(rewritten.clone()).or_default();
-        let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
-        for field in object.get_mut("fields").and_then(Json::as_array_mut).into_iter().flatten() {
-            if let Some(field_type) = field.get_mut("type") {
-                self.rewrite(field_type, namespace)?;
+
+        let inner_namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
+        if let Some(Json::Array(fields)) = object.get_mut("fields") {
+            for field in fields {
+                if let Some(field_type) = field.get_mut("type") {
+                    self.rewrite(field_type, inner_namespace)?;
+                }
             }
         }
         self.define_once(rewritten, Json::Object(object))
@@ -111,6 +117,7 @@ impl Rewriter {
     }
 }
 
+/// Puts a namespace before a name, unless the name has its own. A leading dot stands for the empty namespace.
 fn full_name(name: &str, namespace: &str) -> String {
     if name.contains('.') || namespace.is_empty() {
         return name.strip_prefix('.').unwrap_or(name).to_owned();
@@ -118,7 +125,8 @@ fn full_name(name: &str, namespace: &str) -> String {
     format!("{namespace}.{name}")
 }
 
-/// A part of the type `own_name`, with only the name of each type that it defines in turn. Equal types have equal outlines.
+/// Copies a part of the definition of the type `own_name`, but replaces each definition of another type with that type's name.
+/// Two definitions of the same type thus have equal outlines, although only the first one defines the types within it.
 fn outline(part: &Json, own_name: &str) -> Json {
     match part {
         Json::Array(items) => items.iter().map(|item| outline(item, own_name)).collect(),

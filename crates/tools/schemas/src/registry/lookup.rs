@@ -13,20 +13,20 @@ use serde::Deserialize;
 use super::{Endpoint, Key, PAUSE, Registry};
 use crate::{Format, Reference};
 
-/// The text of a schema with all its references. Confluent Cloud takes no larger schema.
+/// The longest text of a schema with all its references. Confluent Cloud takes no larger schema.
 const SCHEMA_BYTES_MAX: usize = 1 << 20;
-/// The direct and indirect references of a schema.
+/// The most direct and indirect references of a schema.
 const REFERENCES_MAX: usize = 100;
-/// The contexts that are asked for the same id, each with one request.
+/// The most contexts that are asked for the same id, each with one request.
 const CONTEXTS_MAX: usize = 20;
 const DEFAULT_CONTEXT: &str = ".";
-/// What a subject cannot have in an address.
+/// The characters of a subject that are escaped in an address.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
 /// What lookups learn about a registry.
 #[derive(Default)]
 pub(super) struct Learned {
-    /// The endpoint that answered last.
+    /// The index of the endpoint that answered last. The next request goes there first.
     endpoint: usize,
     contexts: Option<Contexts>,
 }
@@ -53,6 +53,7 @@ impl Source {
     }
 }
 
+/// The registry's JSON for one schema.
 #[derive(Deserialize)]
 struct Answer {
     schema: String,
@@ -61,6 +62,7 @@ struct Answer {
     references: Option<Vec<Link>>,
 }
 
+/// A reference as the registry names it.
 #[derive(Clone, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 struct Link {
     name: String,
@@ -78,7 +80,8 @@ struct Followed {
 }
 
 impl Followed {
-    fn count(&mut self, answer: &Answer, what: &str) -> Result<(), String> {
+    /// Adds the size of an answer to the total, and fails if the total is too large. `what` names the answer in the error.
+    fn count_bytes(&mut self, answer: &Answer, what: &str) -> Result<(), String> {
         self.text_bytes += answer.schema.len();
         for link in answer.references.iter().flatten() {
             self.text_bytes += 1 + link.name.len() + link.subject.len();
@@ -102,6 +105,7 @@ impl Reply {
         matches!(self.response.status, 403 | 404)
     }
 
+    /// Returns the body as a list of names, or `None` for a refusal or any other body.
     fn names(&self) -> Option<Vec<String>> {
         if self.response.status != 200 {
             return None;
@@ -109,7 +113,7 @@ impl Reply {
         serde_json::from_slice(&self.response.body).ok()
     }
 
-    /// The body of a refusal is left out of the error, because it may repeat the login.
+    /// Parses the body as a schema. `what` names that schema in an error. No error quotes the body, which may repeat the login.
     fn answer(&self, what: &str) -> Result<Answer, String> {
         let url = &self.url;
         match self.response.status {
@@ -131,12 +135,13 @@ struct Place {
     is_in_subject: bool,
 }
 
-/// The context and the rest of a subject such as `:.eu:orders-value`, or `None` if it names no context.
+/// Splits a subject such as `:.eu:orders-value` into its context and the rest. Returns `None` if it names no context.
 fn split_subject(subject: &str) -> Option<(&str, &str)> {
     let (context, rest) = subject.strip_prefix(':')?.split_once(':')?;
-    context.starts_with('.').then_some((context, rest))
+    if context.starts_with('.') { Some((context, rest)) } else { None }
 }
 
+/// Puts a context before a subject, unless the subject names its own. The default context needs no name.
 fn in_context(context: &str, subject: &str) -> String {
     if context == DEFAULT_CONTEXT || split_subject(subject).is_some() {
         return subject.to_owned();
@@ -148,12 +153,14 @@ fn escaped(subject: &str) -> String {
     utf8_percent_encode(subject, ESCAPED).to_string()
 }
 
+/// The error for an id that may mean different schemas.
 fn in_doubt(id: u32, reason: &str) -> String {
     format!(
         "schema {id} is in doubt: {reason}; add /contexts/NAME to the registry's address, or /contexts/:.: for the default context"
     )
 }
 
+/// The requests for one schema, which share one timeout.
 pub(super) struct Lookup<'a> {
     pub(super) registry: &'a Registry,
     pub(super) learned: &'a mut Learned,
@@ -161,7 +168,8 @@ pub(super) struct Lookup<'a> {
 }
 
 impl Lookup<'_> {
-    pub(super) fn source(&mut self, key: &Key) -> Result<Source, String> {
+    /// Fetches a schema with its references. Fails if the id could as well mean another schema in another context.
+    pub(super) fn fetch_source(&mut self, key: &Key) -> Result<Source, String> {
         let id = key.id;
         let mut reply = self.send(&format!("/schemas/ids/{id}?subject={}", escaped(&key.subject)))?;
         // Subjects may be named after records instead of topics, and a registry may refuse an id that the subject lacks.
@@ -170,18 +178,19 @@ impl Lookup<'_> {
         }
         let answer = reply.answer(&format!("schema {id}"))?;
 
-        let contexts = self.other_contexts()?;
-        if contexts.as_ref().is_some_and(Vec::is_empty) {
+        let other_contexts = self.other_contexts()?;
+        let has_only_default_context = other_contexts.as_ref().is_some_and(Vec::is_empty);
+        if has_only_default_context {
             return self.with_references(id, answer, DEFAULT_CONTEXT);
         }
 
-        let place = self.place(key)?;
+        let place = self.locate(key)?;
         let source = self.with_references(id, answer, &place.context)?;
-        self.check_other_contexts(key, &source, &place, &contexts.unwrap_or_default())?;
+        self.check_other_contexts(key, &source, &place, &other_contexts.unwrap_or_default())?;
         Ok(source)
     }
 
-    /// The contexts other than the default one, or `None` if the registry does not tell.
+    /// Returns the contexts other than the default one, or `None` if the registry does not tell.
     fn other_contexts(&mut self) -> Result<Option<Vec<String>>, String> {
         // The registry itself applies a context in its address to every request.
         if self.registry.endpoints.iter().all(|endpoint| endpoint.url.contains("/contexts/")) {
@@ -203,8 +212,8 @@ impl Lookup<'_> {
         Ok(names)
     }
 
-    /// The schema itself comes without its context, but the names of its subjects have it.
-    fn place(&mut self, key: &Key) -> Result<Place, String> {
+    /// Finds out from which context the registry has answered. A schema comes without its context, but the names of its subjects have it.
+    fn locate(&mut self, key: &Key) -> Result<Place, String> {
         let path = format!("/schemas/ids/{}/subjects?subject={}&deleted=true", key.id, escaped(&key.subject));
         let subjects = self.send(&path)?.names().unwrap_or_default();
 
@@ -239,8 +248,10 @@ impl Lookup<'_> {
             return Err(in_doubt(id, &reason));
         }
 
-        // The registry prefers the default context, so that one has no claim if the answer came from another.
+        // If the topic's subject has the id, a rival must have it in that subject too. Otherwise, any schema with this id is a rival.
         let subject = if place.is_in_subject { key.subject.as_str() } else { "" };
+
+        // `contexts` lacks the default context. The registry prefers that one, so it has no claim if the answer came from another.
         for context in contexts.iter().filter(|context| **context != place.context) {
             let reply =
                 self.send(&format!("/schemas/ids/{id}?subject={}", escaped(&in_context(context, subject))))?;
@@ -256,6 +267,7 @@ impl Lookup<'_> {
         Ok(())
     }
 
+    /// Completes an answer from this context with the texts of all its references.
     fn with_references(&mut self, id: u32, answer: Answer, context: &str) -> Result<Source, String> {
         let format = match answer.format.as_deref() {
             None | Some("AVRO") => Format::Avro,
@@ -268,12 +280,13 @@ impl Lookup<'_> {
         };
 
         let mut followed = Followed::default();
-        followed.count(&answer, &format!("schema {id}"))?;
+        followed.count_bytes(&answer, &format!("schema {id}"))?;
         self.follow(answer.references, context, &mut followed)?;
         Ok(Source { format, text: answer.schema, references: followed.found })
     }
 
-    /// A reference that names no context is in the context of its parent.
+    /// Fetches references, and adds each to `followed` after its own references.
+    /// A reference that names no context is in `context`, which is that of the schema that refers to it.
     fn follow(
         &mut self,
         links: Option<Vec<Link>>,
@@ -282,7 +295,8 @@ impl Lookup<'_> {
     ) -> Result<(), String> {
         for mut link in links.into_iter().flatten() {
             link.subject = in_context(context, &link.subject);
-            if !followed.seen.insert(link.clone()) {
+            let is_new = followed.seen.insert(link.clone());
+            if !is_new {
                 continue;
             }
             if followed.seen.len() > REFERENCES_MAX {
@@ -294,7 +308,7 @@ impl Lookup<'_> {
             // Old records may need a version that was deleted since.
             let path = format!("/subjects/{}/versions/{version}?deleted=true", escaped(&subject));
             let answer = self.send(&path)?.answer(&what)?;
-            followed.count(&answer, &what)?;
+            followed.count_bytes(&answer, &what)?;
 
             let own_context = split_subject(&subject).map_or(DEFAULT_CONTEXT, |(context, _)| context);
             self.follow(answer.references, own_context, followed)?;
@@ -303,7 +317,7 @@ impl Lookup<'_> {
         Ok(())
     }
 
-    /// Asks each endpoint in turn, until one answers.
+    /// Sends a GET to each endpoint in turn, until one answers with any status.
     fn send(&mut self, path: &str) -> Result<Reply, String> {
         let Registry { endpoints, client, timeout, .. } = self.registry;
         if self.begun.elapsed() > *timeout {
@@ -315,8 +329,13 @@ impl Lookup<'_> {
             let Endpoint { url, headers } = &endpoints[self.learned.endpoint];
             let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, value.as_str())).collect();
             let send = || client.send("GET", &format!("{url}{path}"), &headers, None);
-            // The registry may have closed an idle connection.
-            match send().or_else(|error| if error.is_cut_off() { send() } else { Err(error) }) {
+
+            // The registry may have closed an idle connection, so a request that is cut off is sent once more.
+            let mut result = send();
+            if result.as_ref().is_err_and(HttpError::is_cut_off) {
+                result = send();
+            }
+            match result {
                 Ok(response) => return Ok(Reply { url: url.clone(), response }),
                 Err(HttpError::Unreachable { why, .. }) => {
                     reason = format!("the registry {url} cannot be read: {why}");

@@ -11,16 +11,16 @@ use milepost_http::{Client, Tls};
 use self::lookup::{Learned, Lookup};
 use crate::Schema;
 
-/// Twice the longest schema, because JSON escapes the quotes in its text.
+/// The largest answer: twice the longest schema, because JSON escapes the quotes in its text.
 const ANSWER_BYTES_MAX: u64 = 2 << 20;
-/// The schemas that are kept, and their text. The oldest ones leave first.
+/// The most schemas that are kept, and the most bytes of their text. The oldest ones leave first.
 const KEPT_MAX: usize = 256;
 const KEPT_BYTES_MAX: usize = 2 << 20;
 /// How long failures and the list of contexts are remembered.
 const PAUSE: Duration = Duration::from_secs(60);
-/// The failed lookups within one pause. Binary data of other kinds can look like any number of ids.
+/// The most failed lookups within one pause. Binary data of other kinds can look like any number of ids.
 const FAILURES_MAX: usize = 250;
-/// A reason may quote a name from the schema.
+/// The longest reason for a failure. A reason may quote a name from the schema.
 const REASON_CHARS_MAX: usize = 300;
 
 /// One server of a registry. It has no `Debug`, because its headers hold secrets.
@@ -38,7 +38,7 @@ pub struct Registry {
     client: Client,
     timeout: Duration,
     kept: Mutex<VecDeque<Kept>>,
-    /// Held during a lookup, so that many callers cost a dead registry one timeout too.
+    /// This lock is held during a whole lookup, so that a dead registry costs only one timeout, however many threads ask.
     lookups: Mutex<Lookups>,
 }
 
@@ -61,12 +61,45 @@ struct Lookups {
     failures: Option<Failures>,
 }
 
-/// The failed lookups of one pause.
+/// The failed lookups of one [`PAUSE`].
 struct Failures {
+    /// When the first of them failed.
     since: Instant,
+    /// How long they have taken together.
     spent: Duration,
     reasons: BTreeMap<Key, String>,
-    last: String,
+    last_reason: String,
+}
+
+impl Lookups {
+    /// Fails without a request if this lookup has failed recently, or if recent failures have been too many or too slow.
+    fn check_recent_failures(&mut self, key: &Key, timeout: Duration) -> Result<(), String> {
+        let Some(failures) = &self.failures else { return Ok(()) };
+        if failures.since.elapsed() > PAUSE {
+            self.failures = None;
+            return Ok(());
+        }
+
+        if let Some(reason) = failures.reasons.get(key) {
+            return Err(reason.clone());
+        }
+        if failures.spent >= timeout / 2 || failures.reasons.len() >= FAILURES_MAX {
+            return Err(format!("lookups pause for a minute, because {}", failures.last_reason));
+        }
+        Ok(())
+    }
+
+    fn note_failure(&mut self, key: Key, reason: &str, took: Duration) {
+        let failures = self.failures.get_or_insert_with(|| Failures {
+            since: Instant::now(),
+            spent: Duration::ZERO,
+            reasons: BTreeMap::new(),
+            last_reason: String::new(),
+        });
+        failures.spent += took;
+        failures.reasons.insert(key, reason.to_owned());
+        reason.clone_into(&mut failures.last_reason);
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -74,67 +107,62 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Registry {
-    /// A registry whose endpoints share `timeout`. Nothing is sent yet.
+    /// Makes a registry whose endpoints each get an equal share of `timeout`. Nothing is sent yet.
     pub fn new(endpoints: Vec<Endpoint>, tls: Tls, timeout: Duration) -> Self {
-        let each = timeout / u32::try_from(endpoints.len()).unwrap_or(u32::MAX).max(1);
-        let client = Client::new(tls, each, ANSWER_BYTES_MAX);
+        let endpoint_count = u32::try_from(endpoints.len()).unwrap_or(u32::MAX).max(1);
+        let client = Client::new(tls, timeout / endpoint_count, ANSWER_BYTES_MAX);
         Self { endpoints, client, timeout, kept: Mutex::default(), lookups: Mutex::default() }
     }
 
-    /// The schema with this id for a subject such as `orders-value`. Once failed lookups have taken half the timeout, it asks nothing for the rest of a minute.
+    /// Returns the schema with this id for a subject such as `orders-value`.
+    ///
+    /// Once failed lookups have taken half the timeout, the registry is not asked for the rest of a minute.
     ///
     /// # Errors
-    /// Why there is none, in words.
+    /// If the schema cannot be fetched or parsed. The error is the reason in words.
     pub fn schema(&self, subject: &str, id: u32) -> Result<Arc<Schema>, String> {
         let key = Key { subject: subject.to_owned(), id };
-        let kept =
-            || lock(&self.kept).iter().find(|kept| kept.key == key).map(|kept| Arc::clone(&kept.schema));
-        if let Some(schema) = kept() {
+        if let Some(schema) = self.find_kept(&key) {
             return Ok(schema);
         }
+
+        // Another thread may have fetched the schema while this one waited for the lock.
         let mut lookups = lock(&self.lookups);
-        // Another thread may have got it meanwhile.
-        if let Some(schema) = kept() {
+        if let Some(schema) = self.find_kept(&key) {
             return Ok(schema);
         }
-        lookups.failures.take_if(|failures| failures.since.elapsed() > PAUSE);
-        if let Some(failures) = &lookups.failures {
-            if let Some(reason) = failures.reasons.get(&key) {
-                return Err(reason.clone());
-            }
-            if failures.spent >= self.timeout / 2 || failures.reasons.len() >= FAILURES_MAX {
-                return Err(format!("lookups pause for a minute, because {}", failures.last));
-            }
-        }
+        lookups.check_recent_failures(&key, self.timeout)?;
+
         let begun = Instant::now();
-        let source = Lookup { registry: self, learned: &mut lookups.learned, begun }.source(&key);
-        let parsed = source.and_then(|source| {
-            let schema = Schema::parse(source.format, &source.text, &source.references)
-                .map_err(|why| format!("schema {id} cannot be used: {why}"))?;
-            Ok(Kept { key: key.clone(), schema: Arc::new(schema), text_bytes: source.text_bytes() })
-        });
-        match parsed {
-            Ok(new) => Ok(self.keep(new)),
+        match self.fetch_and_parse(&key, &mut lookups.learned, begun) {
+            Ok(fetched) => Ok(self.keep(fetched)),
             Err(reason) => {
                 let reason: String = reason.chars().take(REASON_CHARS_MAX).collect();
-                let failures = lookups.failures.get_or_insert_with(|| Failures {
-                    since: Instant::now(),
-                    spent: Duration::ZERO,
-                    reasons: BTreeMap::new(),
-                    last: String::new(),
-                });
-                failures.spent += begun.elapsed();
-                failures.reasons.insert(key, reason.clone());
-                failures.last.clone_from(&reason);
+                lookups.note_failure(key, &reason, begun.elapsed());
                 Err(reason)
             }
         }
     }
 
-    fn keep(&self, new: Kept) -> Arc<Schema> {
-        let (schema, mut kept) = (Arc::clone(&new.schema), lock(&self.kept));
-        kept.push_back(new);
-        while kept.len() > KEPT_MAX || kept.iter().map(|one| one.text_bytes).sum::<usize>() > KEPT_BYTES_MAX {
+    fn find_kept(&self, key: &Key) -> Option<Arc<Schema>> {
+        lock(&self.kept).iter().find(|kept| kept.key == *key).map(|kept| Arc::clone(&kept.schema))
+    }
+
+    fn fetch_and_parse(&self, key: &Key, learned: &mut Learned, begun: Instant) -> Result<Kept, String> {
+        let source = Lookup { registry: self, learned, begun }.fetch_source(key)?;
+        let schema = Schema::parse(source.format, &source.text, &source.references)
+            .map_err(|why| format!("schema {} cannot be used: {why}", key.id))?;
+        Ok(Kept { key: key.clone(), schema: Arc::new(schema), text_bytes: source.text_bytes() })
+    }
+
+    /// Adds a schema to the kept ones, and drops the oldest ones until the limits hold again.
+    fn keep(&self, fetched: Kept) -> Arc<Schema> {
+        let schema = Arc::clone(&fetched.schema);
+        let mut kept = lock(&self.kept);
+        kept.push_back(fetched);
+
+        let text_bytes = |kept: &VecDeque<Kept>| kept.iter().map(|entry| entry.text_bytes).sum::<usize>();
+        while kept.len() > KEPT_MAX || text_bytes(&kept) > KEPT_BYTES_MAX {
             kept.pop_front();
         }
         schema
