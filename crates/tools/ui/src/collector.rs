@@ -1,4 +1,4 @@
-//! All that the pages of one principal have read.
+//! The cache of all that one principal has read. All open pages of that principal share it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -9,82 +9,61 @@ use milepost_client::Stop;
 use milepost_ops::documents::group_peek::GroupPeek;
 use serde_json::Value;
 
+use crate::board::Board;
 use crate::findings::Findings;
 use crate::listing::Index;
 use crate::model::{Checks, Key, Place, Statuses, Story};
 use crate::shared::{Pace, Seen, Shared};
 use crate::{Document, Marks, Problem, Source, lock, now_ms};
 
-/// The most histories, and the most documents, that are kept.
+/// The most entries in each cache of details about single readers: stories, documents and records.
 const DETAILS_MAX: usize = 64;
-/// Such a value is in use for this long after a request, and is then dropped.
-const IN_USE: Duration = Duration::from_secs(60);
+/// A detail for which nobody has asked in this time is dropped.
+const DETAIL_IDLE_MAX: Duration = Duration::from_secs(60);
 /// How long a view waits for fresh values, so that it appears within a second.
 const WAIT: Duration = Duration::from_millis(400);
 /// The time between two runs of `doctor`, unless eight polls are shorter.
 const SLOW_INTERVAL: Duration = Duration::from_secs(15);
 /// All open readers together get a fiftieth of a processor for their histories, and as much for their records.
-const DETAILS: Pace = Pace { interval: Duration::from_secs(5), rest: 10, cpu_rest: 50, wait: WAIT };
+const DETAIL_PACE: Pace = Pace { interval: Duration::from_secs(5), rest: 10, cpu_rest: 50, wait: WAIT };
 /// A program that asks for a document waits until it is there.
-const DOCUMENTS: Pace = Pace { wait: Duration::from_secs(60), cpu_rest: 0, ..DETAILS };
+const DOCUMENT_PACE: Pace = Pace { wait: Duration::from_secs(60), cpu_rest: 0, ..DETAIL_PACE };
 /// How often a watching thread looks whether a refresh is due.
 const TICK: Duration = Duration::from_millis(50);
 
-/// The history is asked for new events this many times between two checks, and for at most this part of the time.
+/// How often the history is asked for new events between two checks.
 const NEWS_PER_CHECK: u32 = 5;
+/// The time from one such question to the next is at least this many times as long as the question took, up to [`NEWS_PAUSE_MAX`].
 const NEWS_REST: u32 = 10;
 const NEWS_PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// The oldest list that a program gets without waiting.
+/// The age of the oldest list that a program gets without waiting for a refresh.
 const STALE_MS: i64 = 10_000;
 
-/// The time between two runs of `doctor`, and between two collections of metrics.
+/// Returns the time between two runs of `doctor`, and between two collections of metrics, if polls come at this interval.
 pub(crate) fn slow_interval(interval: Duration) -> Duration {
     SLOW_INTERVAL.min(interval * 8)
 }
 
-/// What is known about one place.
-pub(crate) struct Board {
-    pub(crate) place: Place,
-    pub(crate) poll: Seen<Statuses>,
-    pub(crate) checks: Seen<Checks>,
-    /// The findings of both, with what people have said about them.
-    pub(crate) findings: Arc<Findings>,
-}
-
-impl Board {
-    pub(crate) fn version(&self) -> Version {
-        Version(Arc::downgrade(&self.findings))
-    }
-}
-
-/// Tells whether a board has changed, without keeping its values in memory.
-#[derive(Clone)]
-pub(crate) struct Version(Weak<Findings>);
-
-impl PartialEq for Version {
-    fn eq(&self, other: &Self) -> bool {
-        self.0.ptr_eq(&other.0)
-    }
-}
-
-/// All that a list of findings is made of.
+/// All that a list of findings is made of. While these inputs stay the same, the list need not be made again.
 struct Inputs {
     poll: Weak<Statuses>,
     checks: Weak<Checks>,
     marks: Weak<Marks>,
-    problems: [Option<Problem>; 2],
-    /// A silence ends, and a recorder falls behind, also while no poll ends.
+    poll_problem: Option<Problem>,
+    check_problem: Option<Problem>,
+    /// The time counts too, because a silence can end and a recorder can fall behind while no poll ends.
     minute: i64,
 }
 
 impl Inputs {
-    fn of(poll: &Seen<Statuses>, checks: &Seen<Checks>, marks: &Arc<Marks>, now_ms: i64) -> Self {
+    fn new(poll: &Seen<Statuses>, checks: &Seen<Checks>, marks: &Arc<Marks>, now_ms: i64) -> Self {
         Self {
             poll: poll.value.as_ref().map(Arc::downgrade).unwrap_or_default(),
             checks: checks.value.as_ref().map(Arc::downgrade).unwrap_or_default(),
             marks: Arc::downgrade(marks),
-            problems: [poll.problem.clone(), checks.problem.clone()],
+            poll_problem: poll.problem.clone(),
+            check_problem: checks.problem.clone(),
             minute: now_ms / 60_000,
         }
     }
@@ -93,61 +72,76 @@ impl Inputs {
         self.poll.ptr_eq(&other.poll)
             && self.checks.ptr_eq(&other.checks)
             && self.marks.ptr_eq(&other.marks)
-            && self.problems == other.problems
+            && self.poll_problem == other.poll_problem
+            && self.check_problem == other.check_problem
             && self.minute == other.minute
     }
 }
 
-struct Watch {
+/// The last list of findings of a place, and the inputs from which it was made.
+#[derive(Default)]
+struct CachedFindings {
+    inputs: Option<Inputs>,
+    findings: Arc<Findings>,
+}
+
+/// The cached values of one place.
+struct PlaceCache {
     place: Place,
     poll: Arc<Shared<Statuses>>,
     checks: Arc<Shared<Checks>>,
-    findings: Mutex<(Option<Inputs>, Arc<Findings>)>,
+    findings: Mutex<CachedFindings>,
 }
 
-impl Watch {
+impl PlaceCache {
+    /// Makes a board of these values. It gets a new list of findings only if an input of that list has changed.
     fn board(&self, poll: Seen<Statuses>, checks: Seen<Checks>, marks: &Arc<Marks>) -> Board {
         let now_ms = now_ms();
-        let inputs = Inputs::of(&poll, &checks, marks, now_ms);
-        let (last_inputs, last) = &mut *lock(&self.findings);
-        if !last_inputs.as_ref().is_some_and(|last_inputs| last_inputs.is_same(&inputs)) {
+        let inputs = Inputs::new(&poll, &checks, marks, now_ms);
+
+        let mut cached = lock(&self.findings);
+        let is_current = cached.inputs.as_ref().is_some_and(|earlier| earlier.is_same(&inputs));
+        if !is_current {
             let mut findings = Findings::new(&self.place, &poll, &checks, marks, now_ms);
-            findings.continue_from(last, now_ms);
-            *last = Arc::new(findings);
-            *last_inputs = Some(inputs);
+            findings.continue_from(&cached.findings, now_ms);
+            *cached = CachedFindings { inputs: Some(inputs), findings: Arc::new(findings) };
         }
-        Board { place: self.place.clone(), poll, checks, findings: Arc::clone(last) }
+        Board { place: self.place.clone(), poll, checks, findings: Arc::clone(&cached.findings) }
     }
 }
 
+/// A cache of one kind of details about single readers.
 type Details<K, T> = Mutex<BTreeMap<K, Arc<Shared<T>>>>;
 
 pub(crate) struct Collector {
     pub(crate) source: Arc<dyn Source>,
+    /// The shortest time between two polls.
     pub(crate) interval: Duration,
-    watches: Vec<Watch>,
+    places: Vec<PlaceCache>,
     index: Mutex<Arc<Index>>,
+    /// The stories, by reader and span of time.
     stories: Details<(Key, i64), Story>,
     documents: Details<(Key, Document), Value>,
+    /// The records around a position, by reader and lane.
     records: Details<(Key, String), GroupPeek>,
 }
 
 impl Collector {
     pub(crate) fn new(source: Arc<dyn Source>, interval: Duration) -> Self {
+        let poll_pace = Pace { interval, rest: 2, cpu_rest: 20, wait: WAIT };
         // `doctor` reads `__consumer_offsets`, so it runs for at most a fiftieth of the time.
-        let checks = Pace { interval: slow_interval(interval), rest: 50, cpu_rest: 0, wait: WAIT };
-        let polls = Pace { interval, rest: 2, cpu_rest: 20, wait: WAIT };
-        let watch = |place| Watch {
+        let check_pace = Pace { interval: slow_interval(interval), rest: 50, cpu_rest: 0, wait: WAIT };
+
+        let new_cache = |place| PlaceCache {
             place,
-            poll: Shared::new(polls),
-            checks: Shared::new(checks),
+            poll: Shared::new(poll_pace),
+            checks: Shared::new(check_pace),
             findings: Mutex::default(),
         };
-        let watches = source.places().into_iter().map(watch).collect();
         Self {
+            places: source.places().into_iter().map(new_cache).collect(),
             source,
             interval,
-            watches,
             index: Mutex::default(),
             stories: Mutex::default(),
             documents: Mutex::default(),
@@ -156,157 +150,194 @@ impl Collector {
     }
 
     pub(crate) fn places(&self) -> impl Iterator<Item = &Place> {
-        self.watches.iter().map(|watch| &watch.place)
+        self.places.iter().map(|cache| &cache.place)
     }
 
-    /// Polls and checks all places until `stop`, whether or not anybody looks. Each has its own threads, so a slow one delays no other.
+    /// Polls and checks all places until `stop` is set, whether or not anybody looks.
+    /// Each place has one thread for its polls and one for its checks, so a slow one delays no other.
     pub(crate) fn watch(self: &Arc<Self>, stop: &Stop) -> io::Result<()> {
-        let steps: [fn(&Self, usize, &mut Instant); 2] = [
-            |this, index, _| this.watches[index].poll.watch(|| this.source.poll(index)),
-            |this, index, news_due| {
-                if this.watches[index].place.renewal.take_are_findings_outdated() {
-                    this.watches[index].checks.outdate();
-                }
-                this.check_news(index, news_due);
-                this.watches[index].checks.watch(|| this.source.check(index));
-            },
-        ];
-        for (index, step) in (0..self.watches.len()).flat_map(|index| steps.map(|step| (index, step))) {
-            let (this, stop) = (Arc::clone(self), stop.clone());
-            thread::Builder::new().name("watch".to_owned()).spawn(move || {
-                let mut news_due = Instant::now();
-                while !stop.is_set() {
-                    step(&this, index, &mut news_due);
-                    thread::sleep(TICK);
-                }
-            })?;
+        for index in 0..self.places.len() {
+            let collector = Arc::clone(self);
+            repeat_on_thread(stop, move || collector.poll_if_due(index))?;
+
+            let collector = Arc::clone(self);
+            let mut news_due = Instant::now();
+            repeat_on_thread(stop, move || collector.check_if_due(index, &mut news_due))?;
         }
         Ok(())
     }
 
-    /// On a large cluster, the check of all groups comes only every few minutes. So a group with a new event gets its own at once.
-    fn check_news(&self, index: usize, due: &mut Instant) {
-        let begun = Instant::now();
-        if begun < *due {
-            return;
-        }
-        let interval = slow_interval(self.interval);
-        // The check of all groups meets the same error, and reports it.
-        let Ok(Some(checked)) = self.source.check_news(index) else {
-            *due = Instant::now() + interval;
-            return;
-        };
-        *due = begun + (interval / NEWS_PER_CHECK).max((begun.elapsed() * NEWS_REST).min(NEWS_PAUSE_MAX));
+    fn poll_if_due(&self, index: usize) {
+        self.places[index].poll.watch(|| self.source.poll(index));
+    }
 
-        if !checked.is_empty() {
-            self.watches[index].checks.amend(|before| {
-                let mut checks = before.clone();
-                checks.readers.extend(checked);
+    fn check_if_due(&self, index: usize, news_due: &mut Instant) {
+        let cache = &self.places[index];
+
+        // A renewal of offsets may have ended findings, and a webhook must not announce a loss that is already repaired.
+        if cache.place.renewal.take_are_findings_outdated() {
+            cache.checks.outdate();
+        }
+        if Instant::now() >= *news_due {
+            *news_due = self.check_news(index);
+        }
+        cache.checks.watch(|| self.source.check(index));
+    }
+
+    /// Checks the groups that have new events in the history, and returns when to look for further events.
+    /// On a large cluster, the check of all groups comes only every few minutes, and a skip must not wait for it.
+    fn check_news(&self, index: usize) -> Instant {
+        let begun = Instant::now();
+        let check_interval = slow_interval(self.interval);
+
+        // An error can be dropped here, because the check of all groups meets the same error, and reports it.
+        let Ok(Some(checked_groups)) = self.source.check_news(index) else {
+            return Instant::now() + check_interval;
+        };
+        let pause_for_load = (begun.elapsed() * NEWS_REST).min(NEWS_PAUSE_MAX);
+        let next_due = begun + (check_interval / NEWS_PER_CHECK).max(pause_for_load);
+
+        if !checked_groups.is_empty() {
+            self.places[index].checks.amend(|earlier| {
+                let mut checks = earlier.clone();
+                checks.readers.extend(checked_groups);
                 checks
             });
         }
+        next_due
     }
 
-    /// All places as they were last read.
+    /// Returns all places as they were last read, and starts no refresh.
     pub(crate) fn peek(&self) -> Vec<Board> {
         let marks = self.source.marks();
-        self.watches.iter().map(|watch| watch.board(watch.poll.peek(), watch.checks.peek(), &marks)).collect()
+        self.places.iter().map(|cache| cache.board(cache.poll.peek(), cache.checks.peek(), &marks)).collect()
     }
 
-    /// The index of these boards. All requests between two polls share it.
+    /// Returns the index of these boards. All requests between two polls share it.
     pub(crate) fn index(&self, boards: &[Board]) -> Arc<Index> {
         let mut index = lock(&self.index);
-        if !index.is_of(boards) {
+        if !index.was_built_from(boards) {
             *index = Arc::new(Index::new(boards));
         }
         Arc::clone(&index)
     }
 
-    /// All places. They are read at the same time, so a slow one delays no other.
+    /// Starts the polls and checks that are due, and returns all places after a short wait for them.
+    /// The places are read at the same time, so a slow one delays no other.
     pub(crate) fn boards(&self) -> Vec<Board> {
         self.refresh_polls();
-        for (index, watch) in self.watches.iter().enumerate() {
+        for (index, cache) in self.places.iter().enumerate() {
             let source = Arc::clone(&self.source);
-            watch.checks.refresh(move || source.check(index));
+            cache.checks.refresh(move || source.check(index));
         }
+
         let marks = self.source.marks();
-        self.watches.iter().map(|watch| watch.board(watch.poll.get(), watch.checks.get(), &marks)).collect()
+        self.places.iter().map(|cache| cache.board(cache.poll.get(), cache.checks.get(), &marks)).collect()
     }
 
-    /// A program asks once, so it waits for the refresh of values from an earlier visit.
+    /// Refreshes the places, and waits for those whose values are left over from an earlier visit.
+    /// A browser would ask again in a moment, but a program asks only once.
     pub(crate) fn replace_stale(&self) {
-        let (until, stale_ms) = (Instant::now() + DOCUMENTS.wait, now_ms() - STALE_MS);
-        let left = || until.saturating_duration_since(Instant::now());
-        for (watch, board) in
-            self.watches.iter().zip(self.boards()).filter(|(_, board)| board.poll.problem.is_none())
-        {
-            if board.poll.value.is_some() && board.poll.time_ms < stale_ms {
-                watch.poll.settle(left());
-                watch.checks.settle(left());
+        let deadline = Instant::now() + DOCUMENT_PACE.wait;
+        let time_left = || deadline.saturating_duration_since(Instant::now());
+        let stale_before_ms = now_ms() - STALE_MS;
+
+        for (cache, board) in self.places.iter().zip(self.boards()) {
+            let is_stale = board.poll.value.is_some() && board.poll.time_ms < stale_before_ms;
+            if is_stale && board.poll.problem.is_none() {
+                cache.poll.wait_for_refresh(time_left());
+                cache.checks.wait_for_refresh(time_left());
             }
         }
     }
 
     pub(crate) fn refresh_polls(&self) {
-        for index in 0..self.watches.len() {
+        for index in 0..self.places.len() {
             self.refresh_poll(index);
         }
     }
 
-    /// Begins to read a place, if that is due.
+    /// Starts a poll of a place if one is due, and returns the value that will hold its result.
     pub(crate) fn refresh_poll(&self, index: usize) -> &Shared<Statuses> {
-        let (source, poll) = (Arc::clone(&self.source), &self.watches[index].poll);
+        let source = Arc::clone(&self.source);
+        let poll = &self.places[index].poll;
         poll.refresh(move || source.poll(index));
         poll
     }
 
+    /// Starts to read the story of a reader if that is due. It does not wait, so the caller can start other reads meanwhile.
     pub(crate) fn story(&self, key: &Key, span_ms: i64) -> Result<Arc<Shared<Story>>, Problem> {
-        let shared = entry(&self.stories, (key.clone(), span_ms), DETAILS)?;
-        let (source, key) = (Arc::clone(&self.source), key.clone());
+        let shared = find_or_add(&self.stories, (key.clone(), span_ms), DETAIL_PACE)?;
+        let source = Arc::clone(&self.source);
+        let key = key.clone();
         shared.refresh(move || source.story(&key, span_ms));
         Ok(shared)
     }
 
+    /// Returns a document about a reader, after a refresh if one is due.
     pub(crate) fn document(&self, key: &Key, document: Document) -> Result<Seen<Value>, Problem> {
-        let shared = entry(&self.documents, (key.clone(), document.clone()), DOCUMENTS)?;
-        let (source, key) = (Arc::clone(&self.source), key.clone());
+        let shared = find_or_add(&self.documents, (key.clone(), document.clone()), DOCUMENT_PACE)?;
+        let source = Arc::clone(&self.source);
+        let key = key.clone();
         shared.refresh(move || source.document(&key, &document));
         Ok(shared.get())
     }
 
+    /// Returns the records around a reader's position in one lane, after a short wait for a refresh if one is due.
     pub(crate) fn records(&self, key: &Key, lane: String) -> Result<Seen<GroupPeek>, Problem> {
-        let shared = entry(&self.records, (key.clone(), lane.clone()), DETAILS)?;
-        let (source, key) = (Arc::clone(&self.source), key.clone());
+        let shared = find_or_add(&self.records, (key.clone(), lane.clone()), DETAIL_PACE)?;
+        let source = Arc::clone(&self.source);
+        let key = key.clone();
         shared.refresh(move || source.records(&key, &lane));
         Ok(shared.get())
     }
 
-    /// After a change, no view shows the state before it for long.
+    /// Makes the next request read a place and one of its readers again, so that no view shows the state before a change for long.
     pub(crate) fn outdate(&self, source: usize, reader: Option<&Key>) {
-        self.watches[source].poll.outdate();
-        self.watches[source].checks.outdate();
-        lock(&self.stories).retain(|(known, _), _| Some(known) != reader);
-        lock(&self.records).retain(|(known, _), _| Some(known) != reader);
-        lock(&self.documents).retain(|(known, ..), _| Some(known) != reader);
+        self.places[source].poll.outdate();
+        self.places[source].checks.outdate();
+
+        if let Some(reader) = reader {
+            lock(&self.stories).retain(|(key, _), _| key != reader);
+            lock(&self.records).retain(|(key, _), _| key != reader);
+            lock(&self.documents).retain(|(key, _), _| key != reader);
+        }
     }
 }
 
-/// The shared value under a key. A new one replaces the one that nobody has asked for the longest.
-fn entry<K: Clone + Ord, T: Send + Sync + 'static>(
-    all: &Details<K, T>,
+/// Starts a thread that calls `step` at each [`TICK`] until `stop` is set.
+fn repeat_on_thread(stop: &Stop, mut step: impl FnMut() + Send + 'static) -> io::Result<()> {
+    let stop = stop.clone();
+    thread::Builder::new().name("watch".to_owned()).spawn(move || {
+        while !stop.is_set() {
+            step();
+            thread::sleep(TICK);
+        }
+    })?;
+    Ok(())
+}
+
+/// Returns the entry for a key, and adds an empty one if the cache has none.
+///
+/// In a full cache, a new entry replaces the one that has been idle the longest. This fails if all entries are being refreshed.
+fn find_or_add<K: Clone + Ord, T: Send + Sync + 'static>(
+    cache: &Details<K, T>,
     key: K,
     pace: Pace,
 ) -> Result<Arc<Shared<T>>, Problem> {
-    let mut all = lock(all);
-    all.retain(|_, shared| shared.idle().is_none_or(|idle| idle < IN_USE));
-    if all.len() >= DETAILS_MAX && !all.contains_key(&key) {
-        let oldest = all.iter().filter_map(|(key, shared)| Some((shared.idle()?, key))).max();
-        let Some(oldest) = oldest.map(|(_, key)| key.clone()) else {
+    let mut entries = lock(cache);
+    entries.retain(|_, shared| shared.idle_time().is_none_or(|idle| idle < DETAIL_IDLE_MAX));
+
+    if entries.len() >= DETAILS_MAX && !entries.contains_key(&key) {
+        let idle_entries = entries.iter().filter_map(|(key, shared)| Some((shared.idle_time()?, key)));
+        let Some((_, longest_idle)) = idle_entries.max() else {
             return Err(Problem::new(format!("{DETAILS_MAX} other views are being read; try again")));
         };
-        all.remove(&oldest);
+        let longest_idle = longest_idle.clone();
+        entries.remove(&longest_idle);
     }
-    let shared = Arc::clone(all.entry(key).or_insert_with(|| Shared::new(pace)));
-    shared.ask(u32::try_from(all.len()).expect("there are few"));
+
+    let shared = Arc::clone(entries.entry(key).or_insert_with(|| Shared::new(pace)));
+    shared.note_request(u32::try_from(entries.len()).expect("there are few"));
     Ok(shared)
 }

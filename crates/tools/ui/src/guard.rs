@@ -9,10 +9,10 @@ use hyper::{HeaderMap, Method, Uri};
 /// The address under which a proxy offers the page.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proxy {
-    /// As browsers write it in `Origin`.
+    /// The scheme, the host and the port, as browsers write them in the header `Origin`.
     origin: String,
     host: String,
-    /// The path that it adds, without a slash at its end.
+    /// The path that the proxy adds, without a slash at its end.
     path: String,
 }
 
@@ -34,8 +34,10 @@ impl FromStr for Proxy {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const EXPECTED: &str = "expected the address that people type, such as https://kafka.example.com";
         let uri: Uri = text.parse().map_err(|_| EXPECTED)?;
-        let [scheme, host] = [uri.scheme_str(), uri.host()].map(|part| part.map(str::to_ascii_lowercase));
-        let (scheme, host) = scheme.zip(host).ok_or(EXPECTED)?;
+        let scheme = uri.scheme_str().ok_or(EXPECTED)?.to_ascii_lowercase();
+        let host = uri.host().ok_or(EXPECTED)?.to_ascii_lowercase();
+
+        // Browsers leave the default port out of an origin.
         let port = match (scheme.as_str(), uri.port_u16()) {
             ("http", None | Some(80)) | ("https", None | Some(443)) => String::new(),
             ("http" | "https", Some(port)) => format!(":{port}"),
@@ -61,10 +63,13 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
+    /// Returns the reason for a refusal if the request has a foreign host name, or may come from another site.
     pub(crate) fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), String> {
+        // A value that is not ASCII must count as present and wrong, and not as missing.
         let header = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
+
         let host = header("host").unwrap_or_default();
-        if !self.is_own(host) {
+        if !self.is_own_host(host) {
             let advice = match &self.proxy {
                 Some(_) => {
                     "let the proxy pass the Host header on, in nginx with `proxy_set_header Host $http_host;`"
@@ -73,31 +78,45 @@ impl Guard {
             };
             return Err(format!("this page does not answer under the host name {host:?}; {advice}"));
         }
-        let own = format!("{}://{host}", if self.has_tls { "https" } else { "http" });
-        let is_own = |origin: &str| {
-            origin.eq_ignore_ascii_case(&own) || self.proxy.as_ref().is_some_and(|one| one.origin == origin)
-        };
+
+        let origin = header("origin");
+        let has_foreign_origin = origin.is_some_and(|origin| !self.is_own_origin(origin, host));
+        let is_from_other_site =
+            header("sec-fetch-site").is_some_and(|site| !matches!(site, "same-origin" | "none"));
         let is_reading = matches!(*method, Method::GET | Method::HEAD);
         // A link on another site may lead here, because that site cannot read what it opens.
         let is_link = is_reading && header("sec-fetch-dest") == Some("document");
-        if header("origin").is_some_and(|origin| !is_own(origin))
-            || (header("sec-fetch-site").is_some_and(|site| !matches!(site, "same-origin" | "none"))
-                && !is_link)
-        {
+        if has_foreign_origin || (is_from_other_site && !is_link) {
             return Err("another site has sent this request; open the page itself".to_owned());
         }
-        if !is_reading && header("origin").is_none() {
+
+        // A request that changes something must show where it comes from.
+        if !is_reading && origin.is_none() {
             return Err("the request has no Origin header; send the address of the page in it".to_owned());
         }
         Ok(())
     }
 
-    /// A name that somebody else controls can be made to point here. With TLS, the browser then refuses the certificate.
-    fn is_own(&self, host: &str) -> bool {
+    /// Whether `origin` is that of the page itself under this host, or that of its proxy.
+    fn is_own_origin(&self, origin: &str, host: &str) -> bool {
+        let scheme = if self.has_tls { "https" } else { "http" };
+        origin.eq_ignore_ascii_case(&format!("{scheme}://{host}"))
+            || self.proxy.as_ref().is_some_and(|proxy| proxy.origin == origin)
+    }
+
+    /// Whether the page answers under this value of the header `Host`.
+    ///
+    /// Another site can make its own name point here (DNS rebinding), so without TLS only names that nobody else controls are accepted.
+    /// With TLS, any name is safe, because the browser would refuse the certificate.
+    fn is_own_host(&self, host: &str) -> bool {
         let Ok(authority) = host.parse::<Authority>() else { return false };
+        if host.contains('@') {
+            return false;
+        }
+
         let name = authority.host().to_ascii_lowercase();
-        let is_fixed = name == "localhost" || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-        !host.contains('@')
-            && (is_fixed || self.has_tls || self.proxy.as_ref().is_some_and(|one| one.host == name))
+        let is_ip_address = name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+        let is_proxy = self.proxy.as_ref().is_some_and(|proxy| proxy.host == name);
+        self.has_tls || name == "localhost" || is_ip_address || is_proxy
     }
 }

@@ -3,7 +3,10 @@
 //!
 //! `backend` reads and changes positions through `ops`, as the commands do.
 
+mod admission;
 mod backend;
+mod board;
+mod change_request;
 mod collector;
 mod findings;
 mod guard;
@@ -30,14 +33,15 @@ mod views;
 use milepost_ops::state::stable_hash;
 
 pub use backend::{MECHANISMS, Recorded, Setup};
+pub use change_request::ChangeRequest;
 pub use guard::Proxy;
 pub use log::Log;
 pub use marks::{Marks, Silence};
 pub use notify::{Notifications, Webhooks};
-pub use people::{Network, Roles, SignOn};
+pub use people::{Access, LogIn, Network, Roles, SignOn};
 pub use rustls::sign::CertifiedKey;
 pub use server::{Options, Page};
-pub use source::{Access, Apply, Change, ChangeRequest, Document, LogIn, Problem, Reach, Source};
+pub use source::{Apply, Change, Document, Problem, Reach, Source};
 
 /// The time in milliseconds since 1970.
 fn now_ms() -> i64 {
@@ -45,7 +49,7 @@ fn now_ms() -> i64 {
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Locks a mutex. No holder leaves its value half changed.
+/// Locks a mutex, also a poisoned one. That is safe because no holder leaves its value half changed.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }

@@ -8,7 +8,7 @@ use milepost_doctor::LOST_OFFSETS;
 use milepost_ops::monitor::{Lag, Why};
 use serde::Serialize;
 
-use crate::collector::{Board, Version};
+use crate::board::{Board, Version};
 use crate::lock;
 use crate::model::{CatchUp, Check, Finding, Lane, Place, ReaderStatus, SKIPPED, Severity, Skip, When};
 use crate::people::{Act, Rights};
@@ -16,6 +16,7 @@ use crate::query::{Query, Show, Sort};
 
 /// The lines of one view. More would only make it slow.
 pub(crate) const PAGE_LINES: usize = 100;
+/// The parts of the list that a person can choose.
 const SHOWS: [Show; 4] = [Show::Losing, Show::AtRisk, Show::Behind, Show::Unknown];
 
 /// A reader, with what `doctor` knows about it.
@@ -28,7 +29,7 @@ pub(crate) struct Line<'a> {
     /// Whether its values are from before a failed poll, or incomplete.
     pub(crate) is_grey: bool,
     pub(crate) expiry: When,
-    /// `None` until it has been judged.
+    /// The findings, or `None` until the reader has been judged.
     pub(crate) findings: Option<&'a [Finding]>,
     pub(crate) skips: &'a [Skip],
 }
@@ -44,104 +45,114 @@ pub(crate) enum Health {
 
 impl<'a> Line<'a> {
     pub(crate) fn new(
-        (source, place): (usize, &'a Place),
+        source: usize,
+        place: &'a Place,
         row: &'a ReaderStatus,
         check: Option<&'a Check>,
         findings: Option<&'a [Finding]>,
-        has_failed: bool,
+        has_poll_failed: bool,
     ) -> Self {
-        let expiry =
-            if row.expiry.why().is_some() { check.map_or(row.expiry, |one| one.expiry) } else { row.expiry };
+        // If the poll does not know when the position expires, the check may.
+        let expiry = match (row.expiry, check) {
+            (When::Unknown(_), Some(check)) => check.expiry,
+            _ => row.expiry,
+        };
         Self {
             source,
             cluster: &place.name,
             row,
-            is_grey: has_failed || row.unknown.is_some(),
+            is_grey: has_poll_failed || row.unknown.is_some(),
             expiry,
             findings,
             skips: check.map_or(&[], |check| &check.skips),
         }
     }
 
-    fn of(boards: &'a [Board], entry: &Entry) -> Self {
+    fn from_entry(boards: &'a [Board], entry: &Entry) -> Self {
         let board = &boards[entry.source];
         let row = entry.row(boards);
-        let check = board.checks.value.as_ref().and_then(|checks| checks.readers.get(&row.name));
-        Self::new(
-            (entry.source, &board.place),
-            row,
-            check,
-            board.findings.of(Some(&row.name)),
-            board.poll.problem.is_some(),
-        )
+        let check = board.check_of_reader(&row.name);
+        let findings = board.findings.about(Some(&row.name));
+        Self::new(entry.source, &board.place, row, check, findings, board.poll.problem.is_some())
     }
 
-    /// The findings that nobody has acknowledged, the most severe first.
+    /// Returns the findings that nobody has acknowledged or silenced, the most severe first. They are the start of the sorted list.
     pub(crate) fn open_findings(&self) -> impl Iterator<Item = &'a Finding> + use<'a> {
-        self.findings.into_iter().flatten().take_while(|one| one.is_open())
+        self.findings.into_iter().flatten().take_while(|finding| finding.is_open())
     }
 
-    pub(crate) fn finding(&self) -> Option<&'a Finding> {
+    pub(crate) fn worst_open_finding(&self) -> Option<&'a Finding> {
         self.open_findings().next()
     }
 
-    fn severity(&self) -> Option<Severity> {
-        self.finding().map(|finding| finding.severity)
+    fn worst_severity(&self) -> Option<Severity> {
+        self.worst_open_finding().map(|finding| finding.severity)
     }
 
     pub(crate) fn has_skipped(&self) -> bool {
-        self.open_findings().any(|one| one.rule == SKIPPED)
+        self.open_findings().any(|finding| finding.rule == SKIPPED)
     }
 
     pub(crate) fn has_lost_offsets(&self) -> bool {
         self.open_findings().any(|finding| finding.rule == LOST_OFFSETS)
     }
 
-    /// Whether it has an open warning or critical finding.
+    /// Whether the reader has an open warning or critical finding.
     pub(crate) fn needs_action(&self) -> bool {
-        self.severity().is_some_and(|severity| severity > Severity::Notice)
+        self.worst_open_finding().is_some_and(Finding::is_serious)
     }
 
+    /// Whether the reader has missed records in another way than by a skip, and somebody has yet to act on that.
     pub(crate) fn has_lost(&self) -> bool {
         let is_loss = |finding: &Finding| {
-            finding.severity > Severity::Notice && finding.rule != SKIPPED && finding.missed_records.is_some()
+            finding.is_serious() && finding.rule != SKIPPED && finding.missed_records.is_some()
         };
         self.open_findings().any(is_loss) || (self.row.has_lost && self.needs_action())
     }
 
-    /// Whether it moves, and retention deletes records before it at the same time.
+    /// Whether the reader moves, but retention deletes its unread records at the same time.
     pub(crate) fn is_being_overtaken(&self) -> bool {
-        let is_at_the_limit =
-            |finding: &Finding| finding.loss_ms.is_some_and(|loss_ms| loss_ms <= self.row.read_ms);
         let is_moving = self.row.consumed_per_second.get().is_some_and(|rate| rate > 0.0);
-        is_moving && (self.has_lost() || (self.has_skipped() && self.open_findings().any(is_at_the_limit)))
+        if !is_moving {
+            return false;
+        }
+
+        // Right after a jump over deleted records, the position is inside the log again, but the next loss is due already.
+        let is_loss_due =
+            |finding: &Finding| finding.loss_ms.is_some_and(|loss_ms| loss_ms <= self.row.read_ms);
+        self.has_lost() || (self.has_skipped() && self.open_findings().any(is_loss_due))
     }
 
     fn is_losing(&self) -> bool {
         self.has_lost() || self.has_skipped() || self.has_lost_offsets()
     }
 
-    /// When it loses records or its position. An unknown expiry does not hide that it keeps up.
+    /// Returns when the reader loses records or its position, whichever comes first.
     pub(crate) fn trouble(&self) -> When {
-        if self.expiry.why().is_some() { self.row.loss } else { self.row.loss.min(self.expiry) }
+        match self.expiry {
+            // An unknown expiry must not hide that the reader keeps up with retention.
+            When::Unknown(_) => self.row.loss,
+            expiry => self.row.loss.min(expiry),
+        }
     }
 
-    /// Whether a lane may lose records before that.
+    /// Whether a lane whose time of loss is unknown may lose records before [`Line::trouble`].
     pub(crate) fn may_be_sooner(&self) -> bool {
         self.row.unknown_loss().is_some()
     }
 
-    /// Only findings colour a line.
+    /// Returns the colour of the line. Only an open finding, and never a mere forecast, makes it a warning or critical.
     pub(crate) fn health(&self) -> Health {
-        match self.severity() {
+        match self.worst_severity() {
             Some(Severity::Critical) => Health::Critical,
             Some(Severity::Warning) => Health::AtRisk,
-            Some(Severity::Notice) | None if self.is(Show::Unknown) => Health::Unknown,
+            Some(Severity::Notice) | None if self.is_in_part(Show::Unknown) => Health::Unknown,
             Some(Severity::Notice) | None => Health::Well,
         }
     }
 
-    fn is(&self, show: Show) -> bool {
+    /// Whether the line belongs to this part of the list.
+    fn is_in_part(&self, show: Show) -> bool {
         match show {
             Show::Losing => self.is_losing(),
             Show::AtRisk => self.needs_action() && !self.is_losing(),
@@ -154,83 +165,103 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// Whether records wait, and no warning could precede their loss. A near loss needs no rates.
+    /// Whether records may wait in a lane in which no warning could precede their loss.
     fn has_unguarded_lane(&self) -> bool {
         self.row.lanes.iter().any(|lane| match lane.loss.why().or(lane.unknown_limit) {
+            // The warning of a near loss needs no rates, so it does not need a forecast either.
             None | Some(Why::NoRates | Why::FarAhead) => false,
             Some(Why::NoPosition) => true,
             Some(_) => lane.lag.amount() != Some(0),
         })
     }
 
-    /// All that the filter finds, in lower case, a line each.
-    fn text(&self, place: &Place) -> String {
+    /// Returns the text that the filter searches, in lower case: the name, the state, the topics and the rules, each on its own line.
+    fn searchable_text(&self, place: &Place) -> String {
         let mut words = vec![self.row.name.as_str()];
         words.extend(self.row.state.as_deref());
         words.extend(self.row.lanes.iter().map(|lane| place.topic(&lane.name)));
         words.dedup();
+
         let mut rules: Vec<&str> = self.findings.into_iter().flatten().map(|finding| finding.rule).collect();
         rules.dedup();
         let rules = rules.join("\n");
+
+        // The page shows the rule `near-loss` as "Near loss", and people may type either.
         format!("{}\n{rules}\n{}", words.join("\n"), rules.replace('-', " ")).to_lowercase()
     }
 
-    /// The most notable first.
+    /// The key for the order by trouble: readers that lose records come first, then the worse finding, then the earlier trouble.
+    fn trouble_rank(&self) -> (bool, Reverse<Option<Severity>>, When) {
+        let serious_severity = self.worst_severity().filter(|severity| *severity > Severity::Notice);
+        (!self.is_losing(), Reverse(serious_severity), to_the_minute(self.trouble()))
+    }
+
+    /// Orders two lines by a column, the most notable first. Lines that are equal there are ordered by name and place.
     fn compare(&self, other: &Self, sort: Sort) -> Ordering {
-        let rate =
-            |one: Option<f64>, other: Option<f64>| other.unwrap_or(-1.0).total_cmp(&one.unwrap_or(-1.0));
-        let (own, theirs) = (self.row, other.row);
-        let urgency = |line: &Self| {
-            let severity = line.severity().filter(|severity| *severity > Severity::Notice);
-            (!line.is_losing(), Reverse(severity), to_the_minute(line.trouble()))
-        };
-        let first = match sort {
-            Sort::Trouble => urgency(self).cmp(&urgency(other)),
+        let own = self.row;
+        let theirs = other.row;
+        let by_column = match sort {
+            Sort::Trouble => self.trouble_rank().cmp(&other.trouble_rank()),
             Sort::Name => Ordering::Equal,
             Sort::State => own.state.cmp(&theirs.state),
-            Sort::Lag => theirs.lag.amount().cmp(&own.lag.amount()),
-            Sort::TimeLag => theirs.time_lag_ms.get().cmp(&own.time_lag_ms.get()),
-            Sort::Read => rate(own.consumed_per_second.get(), theirs.consumed_per_second.get()),
-            Sort::Written => rate(own.produced_per_second.get(), theirs.produced_per_second.get()),
+            Sort::Lag => largest_first(own.lag.amount(), theirs.lag.amount()),
+            Sort::TimeLag => largest_first(own.time_lag_ms.get(), theirs.time_lag_ms.get()),
+            Sort::Read => fastest_first(own.consumed_per_second.get(), theirs.consumed_per_second.get()),
+            Sort::Written => fastest_first(own.produced_per_second.get(), theirs.produced_per_second.get()),
             Sort::CatchUp => theirs.catch_up.cmp(&own.catch_up),
             Sort::Expiry => self.expiry.cmp(&other.expiry),
-            Sort::Finding => other.severity().cmp(&self.severity()),
+            Sort::Finding => largest_first(self.worst_severity(), other.worst_severity()),
         };
-        first.then_with(|| (&own.name, self.source).cmp(&(&theirs.name, other.source)))
+        by_column.then_with(|| own.name.cmp(&theirs.name)).then(self.source.cmp(&other.source))
     }
 }
 
-/// So that lines with the same fate do not change places at each refresh.
+/// Orders values from the largest to the smallest. A missing value comes last.
+fn largest_first<T: Ord>(left: Option<T>, right: Option<T>) -> Ordering {
+    Reverse(left).cmp(&Reverse(right))
+}
+
+/// Orders rates from the highest to the lowest. An unknown rate comes last.
+fn fastest_first(left: Option<f64>, right: Option<f64>) -> Ordering {
+    right.unwrap_or(-1.0).total_cmp(&left.unwrap_or(-1.0))
+}
+
+/// Turns a time into whole minutes for sorting, so that lines with nearly the same time do not change places at each refresh.
 const fn to_the_minute(when: When) -> When {
     if let When::At(ms) = when { When::At(ms / 60_000) } else { when }
 }
 
-/// Sorts the lane that loses records first before the others.
+/// A key that sorts lanes with the most urgent first: those that have lost records, then the earlier loss, then the larger lag.
 pub(crate) fn urgency(lane: &Lane) -> (bool, When, Reverse<Option<u64>>) {
     (!lane.has_lost, to_the_minute(lane.loss), Reverse(lane.lag.amount()))
 }
 
 /// Where a reader is on the boards, and in which parts of the list.
 struct Entry {
+    /// The index of the reader's board.
     source: usize,
+    /// The index of the reader in the poll of that board.
     row: usize,
-    shows: [bool; SHOWS.len()],
+    /// For each of [`SHOWS`], whether the reader is in that part.
+    is_in_part: [bool; SHOWS.len()],
 }
 
 impl Entry {
     fn row<'a>(&self, boards: &'a [Board]) -> &'a ReaderStatus {
-        &boards[self.source].poll.value.as_ref().expect("the index is of these boards").rows[self.row]
+        let poll = boards[self.source].poll.value.as_ref().expect("the index is of these boards");
+        &poll.rows[self.row]
     }
 }
 
 /// What the lists of all people have in common, so that a request costs little however many readers there are.
 #[derive(Default)]
 pub(crate) struct Index {
+    /// The versions of the boards from which the index was built.
     versions: Vec<Version>,
     entries: Vec<Entry>,
-    /// The entries in each order that somebody has asked for.
+    /// The indexes of the entries, in each order that somebody has asked for.
     orders: Mutex<BTreeMap<Sort, Arc<[usize]>>>,
-    /// [`Line::text`] of each entry.
+    /// The [`Line::searchable_text`] of each entry, once somebody has used the filter.
     texts: OnceLock<Vec<String>>,
 }
 
@@ -238,87 +269,109 @@ impl Index {
     pub(crate) fn new(boards: &[Board]) -> Self {
         let mut entries = Vec::new();
         for (source, board) in boards.iter().enumerate() {
-            for row in 0..board.poll.value.as_ref().map_or(0, |poll| poll.rows.len()) {
-                let entry = Entry { source, row, shows: Default::default() };
-                let line = Line::of(boards, &entry);
-                entries.push(Entry { shows: SHOWS.map(|show| line.is(show)), ..entry });
+            for row in 0..board.rows().len() {
+                let mut entry = Entry { source, row, is_in_part: Default::default() };
+                let line = Line::from_entry(boards, &entry);
+                entry.is_in_part = SHOWS.map(|show| line.is_in_part(show));
+                entries.push(entry);
             }
         }
         Self { versions: boards.iter().map(Board::version).collect(), entries, ..Self::default() }
     }
 
-    pub(crate) fn is_of(&self, boards: &[Board]) -> bool {
+    pub(crate) fn was_built_from(&self, boards: &[Board]) -> bool {
         boards.iter().map(Board::version).eq(self.versions.iter().cloned())
     }
 
+    /// Returns the indexes of the entries in this order. Each order is sorted only once.
     fn order(&self, boards: &[Board], sort: Sort) -> Arc<[usize]> {
-        let sorted = || {
-            let lines: Vec<Line<'_>> = self.entries.iter().map(|entry| Line::of(boards, entry)).collect();
+        let sort_entries = || {
+            let lines: Vec<Line<'_>> =
+                self.entries.iter().map(|entry| Line::from_entry(boards, entry)).collect();
             let mut order: Vec<usize> = (0..lines.len()).collect();
-            order.sort_by(|one, other| lines[*one].compare(&lines[*other], sort));
+            order.sort_by(|left, right| lines[*left].compare(&lines[*right], sort));
             order.into()
         };
-        Arc::clone(lock(&self.orders).entry(sort).or_insert_with(sorted))
+        Arc::clone(lock(&self.orders).entry(sort).or_insert_with(sort_entries))
     }
 
     fn texts(&self, boards: &[Board]) -> &[String] {
-        let text = |entry: &Entry| Line::of(boards, entry).text(&boards[entry.source].place);
+        let text =
+            |entry: &Entry| Line::from_entry(boards, entry).searchable_text(&boards[entry.source].place);
         self.texts.get_or_init(|| self.entries.iter().map(text).collect())
     }
 }
 
 /// One view of the list.
 pub(crate) struct Listing<'a> {
-    /// The number of all readers that the person may see in the chosen clusters, and of those in each part.
+    /// The number of all readers that the person may see in the chosen clusters.
     pub(crate) total: usize,
+    /// How many of these readers are in each part.
     pub(crate) parts: [(Show, usize); SHOWS.len()],
-    /// The number of those that pass the filters.
+    /// How many of these readers are in the chosen part and match the filter.
     pub(crate) matching: usize,
-    /// From 1.
+    /// The number of this page, counted from 1.
     pub(crate) page: usize,
     pub(crate) lines: Vec<Line<'a>>,
 }
 
+/// What a query and a person's rights say about all readers of a place, so that it need not be asked for each reader.
+struct PlaceFilter {
+    is_chosen: bool,
+    may_look_at_all: bool,
+    /// Whether all readers pass the text filter, because that filter is empty or is the name of the place.
+    all_match_text: bool,
+}
+
 impl<'a> Listing<'a> {
+    /// Counts the readers that the person may see, and picks the lines of the page that the query asks for.
     pub(crate) fn new(boards: &'a [Board], index: &Index, query: &Query, rights: &Rights<'_>) -> Self {
-        let text = query.q.as_deref().unwrap_or_default().trim().to_lowercase();
-        let texts = if text.is_empty() { &[] } else { index.texts(boards) };
-        // Whether each place is chosen, open to this person as a whole, and named by the filter.
-        let of_place = |board: &Board| {
-            let name = &board.place.name;
-            let is_chosen = query.cluster.as_ref().is_none_or(|chosen| chosen == name);
-            (is_chosen, rights.allows(Act::Look, name, None), text.is_empty() || name.to_lowercase() == text)
-        };
-        let places: Vec<_> = boards.iter().map(of_place).collect();
-        let (mut total, mut parts, mut found) = (0, SHOWS.map(|show| (show, 0)), Vec::new());
-        for at in index.order(boards, query.sort.unwrap_or_default()).iter().copied() {
-            let entry = &index.entries[at];
-            let ((is_chosen, is_open, is_named), cluster) =
-                (places[entry.source], &boards[entry.source].place.name);
-            if !is_chosen || !(is_open || rights.allows(Act::Look, cluster, Some(&entry.row(boards).name))) {
+        let wanted_text = query.q.as_deref().unwrap_or_default().trim().to_lowercase();
+        let texts = if wanted_text.is_empty() { &[] } else { index.texts(boards) };
+        let place_filters: Vec<PlaceFilter> = boards
+            .iter()
+            .map(|Board { place, .. }| PlaceFilter {
+                is_chosen: query.cluster.as_ref().is_none_or(|chosen| *chosen == place.name),
+                may_look_at_all: rights.allows(Act::Look, &place.name, None),
+                all_match_text: wanted_text.is_empty() || place.name.to_lowercase() == wanted_text,
+            })
+            .collect();
+
+        let mut total = 0;
+        let mut parts = SHOWS.map(|show| (show, 0));
+        let mut matching = Vec::new();
+        for entry_index in index.order(boards, query.sort.unwrap_or_default()).iter().copied() {
+            let entry = &index.entries[entry_index];
+            let filter = &place_filters[entry.source];
+            if !filter.is_chosen {
                 continue;
             }
-            total += 1;
-            let mut is_shown = query.show.is_none();
-            for ((show, count), _) in parts.iter_mut().zip(entry.shows).filter(|(_, is_in)| *is_in) {
-                *count += 1;
-                is_shown |= query.show == Some(*show);
+            let cluster = &boards[entry.source].place.name;
+            if !filter.may_look_at_all && !rights.allows(Act::Look, cluster, Some(&entry.row(boards).name)) {
+                continue;
             }
-            if is_shown && (is_named || texts[at].contains(&text)) {
-                found.push(entry);
+
+            // The counts do not depend on the chosen part or on the text.
+            total += 1;
+            let mut is_in_chosen_part = query.show.is_none();
+            for ((show, count), is_in_part) in parts.iter_mut().zip(entry.is_in_part) {
+                if is_in_part {
+                    *count += 1;
+                    is_in_chosen_part |= query.show == Some(*show);
+                }
+            }
+
+            if is_in_chosen_part && (filter.all_match_text || texts[entry_index].contains(&wanted_text)) {
+                matching.push(entry);
             }
         }
         if query.reverse == Some(true) {
-            found.reverse();
+            matching.reverse();
         }
-        let page = query.page.unwrap_or(1).clamp(1, found.len().div_ceil(PAGE_LINES).max(1));
-        let shown = found.iter().skip((page - 1) * PAGE_LINES).take(PAGE_LINES);
-        Self {
-            total,
-            parts,
-            matching: found.len(),
-            page,
-            lines: shown.map(|entry| Line::of(boards, entry)).collect(),
-        }
+
+        let page = query.page_within(matching.len(), PAGE_LINES);
+        let on_page = matching.iter().skip((page - 1) * PAGE_LINES).take(PAGE_LINES);
+        let lines = on_page.map(|entry| Line::from_entry(boards, entry)).collect();
+        Self { total, parts, matching: matching.len(), page, lines }
     }
 }

@@ -14,10 +14,11 @@ const VALUE_CHARS_MAX: usize = 1_200;
 pub struct Log(pub Arc<dyn Reporter>);
 
 impl Log {
-    /// Each value is quoted, so no name can add a field or a line.
+    /// Writes a line with the time, the event, and each field that has a value. Values are quoted, so none can add a field or a line.
     pub(crate) fn event(&self, event: &str, fields: &[(&str, Option<&str>)]) {
         let mut line = format!("{} {event}", write_time(clock::now()));
-        for (name, value) in fields.iter().filter_map(|(name, value)| Some((name, (*value)?))) {
+        for (name, value) in fields {
+            let Some(value) = value else { continue };
             let value: String = value.chars().take(VALUE_CHARS_MAX).collect();
             write!(line, " {name}={value:?}").expect("a string takes everything");
         }

@@ -27,9 +27,9 @@ pub struct Silence {
     pub address: String,
     /// A pattern of the names of readers. `*` also covers the findings about the place itself.
     pub readers: String,
-    /// `None`: all rules.
+    /// The only rule to silence, or `None` for all rules.
     pub rule: Option<String>,
-    /// Who has made it, why, and until when.
+    /// Who has made the silence, why, and until when.
     #[serde(flatten)]
     pub by: Acknowledged,
 }
@@ -39,7 +39,7 @@ pub struct Silence {
 pub struct Marks {
     pub(crate) acknowledgements: Vec<Acknowledgement>,
     pub(crate) silences: Vec<Silence>,
-    /// Why some may be missing.
+    /// Why some marks could not be read.
     pub(crate) problem: Option<String>,
 }
 
@@ -50,21 +50,26 @@ impl Acknowledgement {
 }
 
 impl Silence {
-    /// Names it in forms and files. A second silence for the same readers and rule replaces the first.
+    /// The name of the silence in forms and files. A second silence for the same readers and rule replaces the first.
     pub(crate) fn id(&self) -> String {
-        format!(
-            "{:016x}",
-            crate::stable_hash([&*self.address, &self.readers].into_iter().chain(self.rule.as_deref()))
-        )
+        let parts = [&*self.address, &self.readers].into_iter().chain(self.rule.as_deref());
+        format!("{:016x}", crate::stable_hash(parts))
     }
 
     pub(crate) fn is_active(&self, now_ms: i64) -> bool {
         self.by.until_ms.is_some_and(|until_ms| now_ms < until_ms)
     }
 
-    /// `None` stands for the place itself.
-    pub(crate) fn takes_reader(&self, reader: Option<&str>) -> bool {
-        reader.map_or(self.readers == "*", |reader| pattern::matches(&self.readers, reader))
+    /// Whether the silence covers this reader. `None` stands for the place itself.
+    pub(crate) fn covers_reader(&self, reader: Option<&str>) -> bool {
+        match reader {
+            Some(reader) => pattern::matches(&self.readers, reader),
+            None => self.readers == "*",
+        }
+    }
+
+    fn covers_rule(&self, rule: &str) -> bool {
+        self.rule.as_ref().is_none_or(|only_rule| only_rule == rule)
     }
 }
 
@@ -72,11 +77,11 @@ impl Marks {
     /// Whether [`Marks::apply`] could change the findings of a reader with this name.
     pub(crate) fn may_concern(&self, reader: &str) -> bool {
         self.acknowledgements.iter().any(|acknowledgement| acknowledgement.reader.as_deref() == Some(reader))
-            || self.silences.iter().any(|silence| silence.takes_reader(Some(reader)))
+            || self.silences.iter().any(|silence| silence.covers_reader(Some(reader)))
     }
 
-    /// The silences of a place that have not ended.
-    pub(crate) fn silences_of<'a>(
+    /// Returns the silences of a place that have not ended.
+    pub(crate) fn active_silences<'a>(
         &'a self,
         place: &'a Place,
         now_ms: i64,
@@ -86,25 +91,27 @@ impl Marks {
             .filter(move |silence| silence.address == place.address && silence.is_active(now_ms))
     }
 
-    /// Marks the findings of a reader, or else of the place, and sorts them: the open ones first, and the most severe of each kind.
+    /// Marks the findings of a reader, or without a reader those of the place, as acknowledged or silenced.
+    /// Then it sorts them: the open findings come before the marked ones, and within each part the most severe comes first.
     pub(crate) fn apply(&self, place: &Place, reader: Option<&str>, findings: &mut [Finding], now_ms: i64) {
-        for acknowledgement in self
-            .acknowledgements
-            .iter()
-            .filter(|known| known.reader.as_deref() == reader && known.address == place.address)
-        {
+        for acknowledgement in &self.acknowledgements {
+            if acknowledgement.reader.as_deref() != reader || acknowledgement.address != place.address {
+                continue;
+            }
             for finding in findings.iter_mut().filter(|finding| acknowledgement.covers(finding)) {
                 finding.acknowledged = Some(Box::new(acknowledgement.acknowledged.clone()));
             }
         }
-        for silence in self.silences_of(place, now_ms).filter(|silence| silence.takes_reader(reader)) {
-            for finding in findings
-                .iter_mut()
-                .filter(|finding| silence.rule.as_ref().is_none_or(|rule| rule == finding.rule))
-            {
-                finding.acknowledged.get_or_insert_with(|| Box::new(silence.by.clone()));
+
+        // A finding shows only one mark: its acknowledgement if it has one, and otherwise the first silence.
+        for silence in self.active_silences(place, now_ms).filter(|silence| silence.covers_reader(reader)) {
+            for finding in findings.iter_mut() {
+                if finding.is_open() && silence.covers_rule(finding.rule) {
+                    finding.acknowledged = Some(Box::new(silence.by.clone()));
+                }
             }
         }
+
         findings.sort_by_key(|finding| (!finding.is_open(), std::cmp::Reverse(finding.severity)));
     }
 }

@@ -6,7 +6,8 @@ use std::time::SystemTime;
 use milepost_metrics::{Health, Parts, Source, write_process};
 use milepost_ops::export::FindingSeries;
 
-use crate::collector::{Board, Collector};
+use crate::board::Board;
+use crate::collector::Collector;
 use crate::notify::Deliveries;
 
 /// Many installations of Prometheus add a label `cluster` of their own.
@@ -24,8 +25,12 @@ impl Metrics {
         Self { collector, deliveries, series_max, started: SystemTime::now() }
     }
 
+    /// Returns all metrics from the last polls and checks, as parts that write their text when they are asked.
     fn page(&self) -> Parts {
-        let (started, deliveries, series_max) = (self.started, self.deliveries.clone(), self.series_max);
+        let started = self.started;
+        let deliveries = self.deliveries.clone();
+        let series_max = self.series_max;
+
         let mut parts = Parts::default();
         parts.add(None, move |page| write_process(page, started));
         parts.add(None, move |page| deliveries.write(page));
@@ -68,9 +73,10 @@ impl Source for Metrics {
     }
 }
 
-/// Ready once any first poll has ended, also with a failure: people need the page most while a cluster is away.
+/// The page is ready once the first poll of any place has ended, even in a failure: people need the page most while a cluster is away.
 pub(crate) fn readiness(collector: &Collector) -> Health {
-    if collector.peek().iter().any(|board| board.poll.value.is_some() || board.poll.problem.is_some()) {
+    let has_ended_a_poll = |board: &Board| board.poll.value.is_some() || board.poll.problem.is_some();
+    if collector.peek().iter().any(has_ended_a_poll) {
         Health::Good("ready".to_owned())
     } else {
         Health::Bad("the first poll has not ended yet".to_owned())

@@ -23,13 +23,13 @@ pub struct Place {
     pub address: String,
     /// Its system, such as `kafka`.
     pub system: &'static str,
-    /// The parts in the path of one reader.
+    /// The number of parts in the path of a single reader.
     pub depth: usize,
-    /// The targets of a move in words, each between backticks; `None` if milepost only reads its positions.
+    /// The targets of a move in words, each between backticks; `None` if milepost only reads the positions of this system.
     pub targets: Option<&'static str>,
-    /// Its recorder, if this process has one.
+    /// The state of its recorder, if this process runs one.
     pub recorder: Option<Freshness>,
-    /// How this process keeps its offsets, if it was told to.
+    /// The state of the renewals that keep its offsets from expiring, if this process makes any.
     pub renewal: RenewalStatus,
 }
 
@@ -38,9 +38,12 @@ impl Place {
         self.system == "kafka"
     }
 
-    /// The topic of a partition. In other systems, each lane stands alone.
+    /// Returns the topic of a Kafka lane such as `orders:3`. In other systems, each lane is a topic of its own.
     pub(crate) fn topic<'a>(&self, lane: &'a str) -> &'a str {
-        lane.rsplit_once(':').filter(|_| self.is_kafka()).map_or(lane, |(topic, _)| topic)
+        match lane.rsplit_once(':') {
+            Some((topic, _partition)) if self.is_kafka() => topic,
+            _ => lane,
+        }
     }
 }
 
@@ -68,14 +71,21 @@ pub struct Statuses {
     pub unguarded: Unguarded,
 }
 
+impl Statuses {
+    /// Returns the status of the reader with this name.
+    pub(crate) fn row(&self, name: &str) -> Option<&ReaderStatus> {
+        self.rows.iter().find(|row| row.name == name)
+    }
+}
+
 /// What the check of settings and histories has found in one place.
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
-    /// By [`Key::name`].
+    /// The result for each reader, by [`Key::name`].
     pub readers: BTreeMap<String, Check>,
     /// The findings that are about no reader.
     pub general: Vec<Finding>,
-    /// What it could not check.
+    /// What the check could not see.
     pub unseen: Vec<String>,
     /// The first server that did not answer. Any finding may then be missing.
     pub unreachable: Option<String>,
@@ -86,7 +96,7 @@ pub struct Checks {
 }
 
 impl Checks {
-    /// The findings about a reader, or else about the place.
+    /// Returns the findings about a reader, or without a reader those about the place.
     pub(crate) fn findings(&self, reader: Option<&str>) -> &[Finding] {
         match reader {
             Some(reader) => self.readers.get(reader).map_or(&[], |check| &check.findings),
@@ -96,23 +106,31 @@ impl Checks {
 
     /// Whether the check would have shown a finding of this rule, so that its absence means something.
     pub(crate) fn can_tell(&self, reader: Option<&str>, rule: &str) -> bool {
-        let lacks_commits = match reader {
+        if self.unreachable.is_some() {
+            return false;
+        }
+
+        let known_rule = RULES.iter().find(|known| known.info.id == rule);
+        match known_rule.and_then(|known| known.info.needs) {
+            Some(Need::OffsetsTopic) => !self.lacks_commits(reader),
+            Some(Need::History) => !self.lacks_history,
+            _ => true,
+        }
+    }
+
+    /// Whether the check lacks the commits of this reader, or without a reader those of any reader.
+    fn lacks_commits(&self, reader: Option<&str>) -> bool {
+        match reader {
             Some(reader) => self.readers.get(reader).is_some_and(|check| check.lacks_commits),
             None => self.readers.values().any(|check| check.lacks_commits),
-        };
-        let lacks_facts = match RULES.iter().find(|one| one.info.id == rule).and_then(|one| one.info.needs) {
-            Some(Need::OffsetsTopic) => lacks_commits,
-            Some(Need::History) => self.lacks_history,
-            _ => false,
-        };
-        self.unreachable.is_none() && !lacks_facts
+        }
     }
 }
 
 /// What `doctor` knows about one reader.
 #[derive(Clone, Debug, Serialize)]
 pub struct Check {
-    /// The most severe first.
+    /// The findings, the most severe first.
     pub findings: Vec<Finding>,
     /// When its first position expires.
     pub expiry: When,
@@ -144,27 +162,27 @@ impl Default for Check {
     }
 }
 
-/// The fix for all these findings of one rule; `None` if each needs its own.
-pub(crate) fn fix_of<'a>(alike: &[&'a Finding]) -> Option<&'a str> {
-    let first = alike.first()?;
-    if alike.iter().all(|one| one.fix == first.fix) {
+/// Returns one fix for all these findings of one rule, or `None` if each needs its own.
+pub(crate) fn common_fix<'a>(findings: &[&'a Finding]) -> Option<&'a str> {
+    let first = findings.first()?;
+    if findings.iter().all(|finding| finding.fix == first.fix) {
         return Some(&first.fix);
     }
     first.merged_fix.as_deref()
 }
 
-/// The findings of each rule, in the order of their first ones. Acknowledged findings stand apart.
+/// Groups findings by rule, and keeps their order. The open findings of a rule are one group, and its acknowledged findings another.
+/// No group is empty.
 pub(crate) fn by_rule(findings: &[Finding]) -> Vec<Vec<&Finding>> {
-    let mut all: Vec<Vec<&Finding>> = Vec::new();
-    for one in findings {
-        let is_alike =
-            |alike: &&mut Vec<&Finding>| alike[0].rule == one.rule && alike[0].is_open() == one.is_open();
-        match all.iter_mut().find(is_alike) {
-            Some(alike) => alike.push(one),
-            None => all.push(vec![one]),
+    let mut groups: Vec<Vec<&Finding>> = Vec::new();
+    for finding in findings {
+        let is_alike = |other: &Finding| other.rule == finding.rule && other.is_open() == finding.is_open();
+        match groups.iter_mut().find(|group| is_alike(group[0])) {
+            Some(group) => group.push(finding),
+            None => groups.push(vec![finding]),
         }
     }
-    all
+    groups
 }
 
 /// A finding of `doctor`.
@@ -205,7 +223,7 @@ pub struct Finding {
     /// The fix as a change that the page can plan.
     #[serde(skip)]
     pub request: Option<Box<crate::ChangeRequest>>,
-    /// Tells it from the other findings of its rule and reader.
+    /// A hash that tells this finding from the others of its rule and reader.
     #[serde(skip)]
     pub identity: u64,
     /// Who has accepted or silenced it.
@@ -214,23 +232,45 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// Whether nobody has acknowledged or silenced the finding.
     pub(crate) const fn is_open(&self) -> bool {
         self.acknowledged.is_none()
+    }
+
+    /// Whether a silence, and not an acknowledgement, covers the finding.
+    pub(crate) fn is_silenced(&self) -> bool {
+        self.acknowledged.as_deref().is_some_and(Acknowledged::is_silence)
+    }
+
+    /// Whether the finding is a warning or critical.
+    pub(crate) fn is_serious(&self) -> bool {
+        self.severity > Severity::Notice
+    }
+
+    /// Whether the finding is serious and open.
+    pub(crate) fn needs_action(&self) -> bool {
+        self.is_open() && self.is_serious()
     }
 }
 
 /// A person's word that a finding is known.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acknowledged {
-    /// `None` on a page without logins.
+    /// The person, or `None` on a page without logins.
     pub user: Option<String>,
-    /// Why it may stay.
+    /// Why the finding may stay.
     pub reason: String,
-    /// When.
+    /// When the person said so.
     pub time_ms: i64,
     /// For a silence: when it ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<i64>,
+}
+
+impl Acknowledged {
+    pub(crate) const fn is_silence(&self) -> bool {
+        self.until_ms.is_some()
+    }
 }
 
 /// How bad a finding is.
@@ -270,11 +310,11 @@ impl From<Severity> for milepost_doctor::Severity {
 pub struct Skip {
     /// See [`Lane::name`].
     pub lane: String,
-    /// The first.
+    /// The first skipped offset.
     pub from: u64,
-    /// The one after the last.
+    /// The offset after the last skipped one.
     pub until: u64,
-    /// The event that caused it; `None` for retention, which causes one each time that it runs.
+    /// The event that caused the skip. It is `None` for retention, which causes a skip each time that it runs.
     #[serde(skip)]
     pub event: Option<String>,
 }
@@ -284,9 +324,9 @@ pub struct Skip {
 pub struct Story {
     /// What a check of this reader alone says now.
     pub check: Check,
-    /// The oldest first.
+    /// The events, the oldest first.
     pub events: Vec<Event>,
-    /// The oldest first.
+    /// The samples, the oldest first.
     pub samples: Vec<Sample>,
     /// What the history or the check lacks.
     pub notes: Vec<String>,

@@ -1,11 +1,13 @@
 //! Patterns of names, in roles and in the routes of notifications.
 
+use std::collections::BTreeSet;
+
 use milepost_ops::pattern::matches;
 use serde::Deserialize;
 
 use crate::model::Place;
 
-/// Each matches a whole name. `*` stands for any text, and every other character for itself.
+/// A list of patterns, each of which must match a whole name. `*` stands for any text, and every other character for itself.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Patterns(Vec<String>);
@@ -27,9 +29,12 @@ impl Patterns {
         self.0.iter().any(|pattern| matches(pattern, name))
     }
 
-    /// As [`Patterns::matches`]; `None` stands for all names.
+    /// Like [`Patterns::matches`], but `None` stands for all names, which only the pattern `*` covers.
     pub(crate) fn covers(&self, name: Option<&str>) -> bool {
-        name.map_or_else(|| self.is_all(), |name| self.matches(name))
+        match name {
+            Some(name) => self.matches(name),
+            None => self.is_all(),
+        }
     }
 
     /// Refuses a pattern of clusters that matches none, because a typing error would silently take rights or alerts away.
@@ -41,7 +46,7 @@ impl Patterns {
     }
 }
 
-/// Patterns of which those with a leading `!` exclude names. Exclusions alone leave all other names.
+/// A list of patterns in which a leading `!` excludes names. A list with only exclusions takes all other names.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(from = "Vec<String>")]
 pub(crate) struct Selector {
@@ -51,13 +56,19 @@ pub(crate) struct Selector {
 
 impl From<Vec<String>> for Selector {
     fn from(patterns: Vec<String>) -> Self {
-        let excluded: Vec<String> =
-            patterns.iter().filter_map(|pattern| pattern.strip_prefix('!')).map(str::to_owned).collect();
-        let included: Vec<String> =
-            patterns.into_iter().filter(|pattern| !pattern.starts_with('!')).collect();
-        let included =
-            if included.is_empty() && !excluded.is_empty() { Patterns::all() } else { Patterns(included) };
-        Self { included, excluded: Patterns(excluded) }
+        let mut included = Patterns::default();
+        let mut excluded = Patterns::default();
+        for pattern in patterns {
+            match pattern.strip_prefix('!') {
+                Some(exclusion) => excluded.0.push(exclusion.to_owned()),
+                None => included.0.push(pattern),
+            }
+        }
+
+        if included.is_empty() && !excluded.is_empty() {
+            included = Patterns::all();
+        }
+        Self { included, excluded }
     }
 }
 
@@ -66,14 +77,14 @@ impl Selector {
         Self { included: Patterns::all(), excluded: Patterns::default() }
     }
 
-    /// `None` stands for the cluster itself, which no exclusion of a name removes.
+    /// Whether the name is included and not excluded. `None` stands for the cluster itself, which no exclusion of a name removes.
     pub(crate) fn takes(&self, name: Option<&str>) -> bool {
         self.included.covers(name) && !name.is_some_and(|name| self.excluded.matches(name))
     }
 
-    /// The first pattern that matches none of these names.
-    pub(crate) fn unused<'a>(&self, names: &(impl Iterator<Item = &'a str> + Clone)) -> Option<&str> {
-        let mut patterns = self.included.0.iter().chain(&self.excluded.0);
-        patterns.find(|pattern| !names.clone().any(|name| matches(pattern, name))).map(String::as_str)
+    /// Returns the first pattern that matches none of these names.
+    pub(crate) fn first_unused_pattern(&self, names: &BTreeSet<&str>) -> Option<&str> {
+        let mut patterns = self.included.0.iter().chain(&self.excluded.0).map(String::as_str);
+        patterns.find(|pattern| !names.iter().any(|name| matches(pattern, name)))
     }
 }

@@ -3,15 +3,17 @@
 use serde::{Deserialize, Serialize};
 
 use crate::ChangeRequest;
+use crate::change_request::Begin;
 use crate::model::Key;
-use crate::source::Begin;
 
+/// The parameters in the address of a view. The names of the fields are those in the address.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Query {
+    /// The name of a reader.
     pub(crate) name: Option<String>,
     /// The name of a place.
     pub(crate) cluster: Option<String>,
-    /// Its index. Links have the name, which does not depend on the order of the places.
+    /// The index of a place. The page's own links use `cluster`, which does not depend on the order of the places.
     #[serde(skip_serializing)]
     pub(crate) source: Option<usize>,
     /// Text that the names, topics or findings in the list contain.
@@ -19,7 +21,7 @@ pub(crate) struct Query {
     pub(crate) show: Option<Show>,
     pub(crate) sort: Option<Sort>,
     pub(crate) reverse: Option<bool>,
-    /// From 1.
+    /// The page of a table, counted from 1.
     pub(crate) page: Option<usize>,
     /// The topic whose partitions a reader shows.
     pub(crate) topic: Option<String>,
@@ -27,6 +29,7 @@ pub(crate) struct Query {
     /// The rule whose findings to acknowledge or silence.
     pub(crate) rule: Option<String>,
     pub(crate) span: Option<Span>,
+    /// The target of a move. This field and the following ones stand for those of a [`ChangeRequest`].
     pub(crate) to: Option<String>,
     pub(crate) event: Option<String>,
     pub(crate) snapshot: Option<String>,
@@ -79,22 +82,27 @@ pub(crate) enum Span {
 
 impl Span {
     pub(crate) const fn ms(self) -> i64 {
-        3_600_000
-            * match self {
-                Self::Hour => 1,
-                Self::Day => 24,
-                Self::Week => 7 * 24,
-                Self::Quarter => 90 * 24,
-            }
+        let hours = match self {
+            Self::Hour => 1,
+            Self::Day => 24,
+            Self::Week => 7 * 24,
+            Self::Quarter => 90 * 24,
+        };
+        hours * 3_600_000
     }
 }
 
 impl Query {
-    pub(crate) fn of(key: &Key) -> Self {
-        Self { cluster: Some(key.cluster.clone()), name: Some(key.name.clone()), ..Self::default() }
+    pub(crate) fn for_cluster(name: &str) -> Self {
+        Self { cluster: Some(name.to_owned()), ..Self::default() }
     }
 
-    pub(crate) fn of_request(key: &Key, request: ChangeRequest) -> Self {
+    pub(crate) fn for_reader(key: &Key) -> Self {
+        Self { name: Some(key.name.clone()), ..Self::for_cluster(&key.cluster) }
+    }
+
+    /// Returns the query that asks for the plan of this change. Flags that are off are left out of the address.
+    pub(crate) fn for_change(key: &Key, request: ChangeRequest) -> Self {
         let ChangeRequest { target, event, snapshot, skip, lane, force, live, only_back, begin } = request;
         Self {
             to: target,
@@ -106,19 +114,20 @@ impl Query {
             live: live.then_some(true),
             only_back: only_back.then_some(true),
             begin,
-            ..Self::of(key)
+            ..Self::for_reader(key)
         }
     }
 
+    /// Returns the change that this query asks for. A form also sends its empty fields, which count as missing.
     pub(crate) fn request(&self) -> ChangeRequest {
-        let given = |text: &Option<String>| {
+        let unless_blank = |text: &Option<String>| {
             text.as_deref().map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned)
         };
         ChangeRequest {
-            target: given(&self.to),
-            event: given(&self.event),
-            snapshot: given(&self.snapshot),
-            skip: given(&self.skip),
+            target: unless_blank(&self.to),
+            event: unless_blank(&self.event),
+            snapshot: unless_blank(&self.snapshot),
+            skip: unless_blank(&self.skip),
             lane: self.lane.clone().filter(|lane| !lane.is_empty()),
             force: self.drastic == Some(true),
             live: self.live == Some(true),
@@ -127,7 +136,13 @@ impl Query {
         }
     }
 
-    /// A relative link, which also works below the path of a proxy.
+    /// Returns the page that the query asks for, or the nearest one that a table with this many rows has.
+    pub(crate) fn page_within(&self, rows: usize, rows_per_page: usize) -> usize {
+        let last_page = rows.div_ceil(rows_per_page).max(1);
+        self.page.unwrap_or(1).clamp(1, last_page)
+    }
+
+    /// Returns a link to `path` with this query. The link is relative, so it also works below the path of a proxy.
     pub(crate) fn link(&self, path: &str) -> String {
         let query = serde_urlencoded::to_string(self).expect("it has only text and numbers");
         if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }

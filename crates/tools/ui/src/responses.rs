@@ -29,13 +29,12 @@ pub(crate) struct Refusal(pub(crate) StatusCode, pub(crate) String);
 
 impl From<Problem> for Refusal {
     fn from(problem: Problem) -> Self {
-        Self(
-            if problem.is_denied { StatusCode::UNAUTHORIZED } else { StatusCode::BAD_GATEWAY },
-            problem.message,
-        )
+        let status = if problem.is_denied { StatusCode::UNAUTHORIZED } else { StatusCode::BAD_GATEWAY };
+        Self(status, problem.message)
     }
 }
 
+/// Parses a query or the body of a form.
 pub(crate) fn parse<T: DeserializeOwned>(form: &[u8]) -> Result<T, Refusal> {
     serde_urlencoded::from_bytes(form)
         .map_err(|error| Refusal(StatusCode::BAD_REQUEST, format!("invalid request: {error}")))
@@ -45,10 +44,10 @@ pub(crate) fn not_found(what: &str) -> Refusal {
     Refusal(StatusCode::NOT_FOUND, format!("there is nothing at {what}; start from the list"))
 }
 
-pub(crate) fn response(status: StatusCode, kind: &'static str, body: Bytes) -> Response {
+pub(crate) fn response(status: StatusCode, content_type: &'static str, body: Bytes) -> Response {
     let mut response = Response::new(body);
     *response.status_mut() = status;
-    for (name, value) in HEADERS.into_iter().chain([("content-type", kind)]) {
+    for (name, value) in HEADERS.into_iter().chain([("content-type", content_type)]) {
         response.headers_mut().insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
     response
@@ -62,10 +61,10 @@ pub(crate) fn as_json(status: StatusCode, document: &Value) -> Response {
     response(status, "application/json", format!("{document}\n").into())
 }
 
+/// Sends the browser to a relative link, or to the list if the link is no valid header.
 pub(crate) fn redirect(link: &str) -> Response {
+    let location = HeaderValue::try_from(link).unwrap_or(HeaderValue::from_static("./"));
     let mut response = text(StatusCode::SEE_OTHER, "see other");
-    response
-        .headers_mut()
-        .insert(LOCATION, HeaderValue::try_from(link).unwrap_or(HeaderValue::from_static("./")));
+    response.headers_mut().insert(LOCATION, location);
     response
 }

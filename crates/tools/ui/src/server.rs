@@ -18,6 +18,7 @@ use milepost_client::Stop;
 use rustls::ServerConfig;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -48,19 +49,19 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// How the page behaves.
 pub struct Options {
-    /// What it reads with the login of the profile.
+    /// The source with the login of the profile.
     pub source: Arc<dyn Source>,
-    /// Who may see it.
+    /// Who may see the page.
     pub access: Access,
-    /// What each of them may do; `None` for everything.
+    /// What each person may do. Without roles, everybody may do everything.
     pub roles: Option<Roles>,
     /// The port for metrics, and the most series about the groups and topics of one cluster.
     pub metrics: Option<(TcpListener, usize)>,
-    /// Whom it notifies.
+    /// The webhooks to notify.
     pub webhooks: Option<Notifications>,
-    /// Gets logins and changes.
+    /// The log of logins and changes.
     pub log: Log,
-    /// Whether it applies plans.
+    /// Whether people may apply plans, acknowledge findings and silence them.
     pub allows_changes: bool,
     /// The time between two polls.
     pub interval: Duration,
@@ -74,6 +75,7 @@ pub struct Options {
 
 /// A page that is being served. Dropping it closes its port, and waits for notifications that are on their way.
 pub struct Page {
+    /// The thread of the page ends when this sender is dropped.
     _closing: tokio::sync::oneshot::Sender<()>,
     stop: Stop,
     notifier: Notifier,
@@ -94,8 +96,11 @@ impl Page {
     pub fn serve(socket: TcpListener, options: Options) -> io::Result<Self> {
         let Options { source, access, roles, metrics, webhooks, log, allows_changes, proxy, visible, .. } =
             options;
-        let tls = options.certificate.map(acceptor).transpose()?;
-        let (shared, stop) = (Arc::new(Collector::new(source, options.interval)), Stop::default());
+        let tls = options.certificate.map(tls_acceptor).transpose()?;
+        let shared = Arc::new(Collector::new(source, options.interval));
+        let stop = Stop::default();
+
+        // Metrics and webhooks need polls all the time. Otherwise, requests drive the polls.
         let is_watching = metrics.is_some() || webhooks.is_some();
         if is_watching {
             shared.watch(&stop)?;
@@ -103,11 +108,16 @@ impl Page {
             // One poll at the start gives the first view its lines, however large the cluster is.
             shared.refresh_polls();
         }
-        let notifier = webhooks.map(|all| all.start(&shared, &log, &stop)).transpose()?.unwrap_or_default();
+
+        let notifier = match webhooks {
+            Some(webhooks) => webhooks.start(&shared, &log, &stop)?,
+            None => Notifier::default(),
+        };
         if let Some((port, series_max)) = metrics {
             let metrics = Metrics::new(Arc::clone(&shared), notifier.deliveries.clone(), series_max);
             milepost_metrics::serve(port, Arc::new(metrics))?;
         }
+
         let site = Arc::new(Site {
             guard: Guard { has_tls: tls.is_some(), proxy },
             access,
@@ -117,30 +127,41 @@ impl Page {
             deliveries: notifier.deliveries.clone(),
             sessions: Default::default(),
             plans: Default::default(),
-            logins: Default::default(),
-            cookie: format!("milepost-{}", socket.local_addr()?.port()),
+            running_logins: Default::default(),
+            cookie_name: format!("milepost-{}", socket.local_addr()?.port()),
             allows_changes,
             log,
             visible,
         });
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .max_blocking_threads(THREADS_MAX)
-            .build()?;
-        socket.set_nonblocking(true)?;
-        let socket = runtime.block_on(async { tokio::net::TcpListener::from_std(socket) })?;
-        let (closing, stopped) = tokio::sync::oneshot::channel::<()>();
-        std::thread::Builder::new().name("page".to_owned()).spawn(move || {
-            runtime.spawn(accept(socket, tls, site));
-            // Nothing is ever sent: the end of the sender is the signal.
-            let _ = runtime.block_on(stopped);
-            runtime.shutdown_background();
-        })?;
+        let closing = start_listening(socket, tls, site)?;
         Ok(Self { _closing: closing, stop, notifier })
     }
 }
 
-fn acceptor(certificate: CertifiedKey) -> io::Result<TlsAcceptor> {
+/// Starts the thread that serves connections. It runs until the returned sender is dropped.
+fn start_listening(
+    socket: TcpListener,
+    tls: Option<TlsAcceptor>,
+    site: Arc<Site>,
+) -> io::Result<tokio::sync::oneshot::Sender<()>> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .max_blocking_threads(THREADS_MAX)
+        .build()?;
+    socket.set_nonblocking(true)?;
+    let socket = runtime.block_on(async { tokio::net::TcpListener::from_std(socket) })?;
+
+    let (closing, closed) = tokio::sync::oneshot::channel::<()>();
+    std::thread::Builder::new().name("page".to_owned()).spawn(move || {
+        runtime.spawn(accept_connections(socket, tls, site));
+        // Nothing is ever sent: the end of the sender is the signal.
+        let _ = runtime.block_on(closed);
+        runtime.shutdown_background();
+    })?;
+    Ok(closing)
+}
+
+fn tls_acceptor(certificate: CertifiedKey) -> io::Result<TlsAcceptor> {
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(io::Error::other)?
@@ -149,13 +170,11 @@ fn acceptor(certificate: CertifiedKey) -> io::Result<TlsAcceptor> {
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-async fn accept(socket: tokio::net::TcpListener, tls: Option<TlsAcceptor>, site: Arc<Site>) {
-    let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    while let Ok(permit) = Arc::clone(&room).acquire_owned().await {
-        let accepted = socket.accept().await;
-        let (stream, peer) = match accepted
-            .and_then(|(stream, peer)| stream.set_nodelay(true).map(|()| (stream, peer.ip())))
-        {
+/// Serves each connection in a task of its own, up to [`CONNECTIONS_MAX`] at a time.
+async fn accept_connections(socket: tokio::net::TcpListener, tls: Option<TlsAcceptor>, site: Arc<Site>) {
+    let free_slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    while let Ok(slot) = Arc::clone(&free_slots).acquire_owned().await {
+        let (stream, peer) = match accept(&socket).await {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!("the page cannot accept a connection: {error}");
@@ -163,25 +182,37 @@ async fn accept(socket: tokio::net::TcpListener, tls: Option<TlsAcceptor>, site:
                 continue;
             }
         };
-        let (tls, site) = (tls.clone(), Arc::clone(&site));
+
+        let tls = tls.clone();
+        let site = Arc::clone(&site);
         tokio::spawn(async move {
-            let served = async {
-                match tls {
-                    Some(tls) => {
-                        converse(timeout(CLIENT_TIMEOUT, tls.accept(stream)).await??, peer, site).await
-                    }
-                    None => converse(stream, peer, site).await,
-                }
-            };
-            if let Err(error) = served.await {
+            if let Err(error) = serve_connection(stream, tls, peer, site).await {
                 tracing::debug!("a connection to the page has ended: {error}");
             }
-            drop(permit);
+            drop(slot);
         });
     }
 }
 
-async fn converse(
+async fn accept(socket: &tokio::net::TcpListener) -> io::Result<(TcpStream, IpAddr)> {
+    let (stream, peer) = socket.accept().await?;
+    stream.set_nodelay(true)?;
+    Ok((stream, peer.ip()))
+}
+
+async fn serve_connection(
+    stream: TcpStream,
+    tls: Option<TlsAcceptor>,
+    peer: IpAddr,
+    site: Arc<Site>,
+) -> io::Result<()> {
+    let Some(tls) = tls else { return serve_http(stream, peer, site).await };
+    let encrypted = timeout(CLIENT_TIMEOUT, tls.accept(stream)).await??;
+    serve_http(encrypted, peer, site).await
+}
+
+/// Answers requests until the client closes the connection, or the connection is too old.
+async fn serve_http(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     peer: IpAddr,
     site: Arc<Site>,
@@ -196,31 +227,37 @@ async fn converse(
     if let Ok(ended) = timeout(CONNECTION_LIFETIME, connection.as_mut()).await {
         return ended.map_err(io::Error::other);
     }
+
+    // The lifetime is over, but a request that is being answered may still finish.
     connection.as_mut().graceful_shutdown();
     timeout(LAST_ANSWER_TIMEOUT, connection).await?.map_err(io::Error::other)
 }
 
+/// Reads the body of a request, and lets the site answer it on a thread that may block.
 async fn answer(
     request: Request<Incoming>,
     peer: IpAddr,
     site: Arc<Site>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
+    let error = |status, message| Ok(responses::text(status, message).map(Full::new));
+
     let (head, body) = request.into_parts();
-    let response = match timeout(CLIENT_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await {
-        Ok(Ok(body)) => {
-            let request = Request::from_parts(head, body.to_bytes());
-            let answered = tokio::task::spawn_blocking(move || site.answer(&request, peer)).await;
-            answered.unwrap_or_else(|_| {
-                responses::text(StatusCode::INTERNAL_SERVER_ERROR, "this is a bug; please report it")
-            })
+    let body = match timeout(CLIENT_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await {
+        Ok(Ok(body)) => body.to_bytes(),
+        Ok(Err(_)) => {
+            return error(
+                StatusCode::PAYLOAD_TOO_LARGE,
+                "the body is too large or damaged; send a short form",
+            );
         }
-        Ok(Err(_)) => responses::text(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "the body is too large or damaged; send a short form",
-        ),
         Err(_) => {
-            responses::text(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time; send it again")
+            return error(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time; send it again");
         }
     };
-    Ok(response.map(Full::new))
+
+    let request = Request::from_parts(head, body);
+    match tokio::task::spawn_blocking(move || site.answer(&request, peer)).await {
+        Ok(response) => Ok(response.map(Full::new)),
+        Err(_panic) => error(StatusCode::INTERNAL_SERVER_ERROR, "this is a bug; please report it"),
+    }
 }

@@ -22,13 +22,13 @@ pub(crate) struct Pace {
     pub(crate) interval: Duration,
     /// That time is also at least this many times as long as the refresh took, which limits the load on a large cluster.
     pub(crate) rest: u32,
-    /// The same for the processor time of the refresh, which limits the load on this machine.
+    /// That time is also at least this many times the processor time of the refresh, which limits the load on this machine.
     pub(crate) cpu_rest: u32,
-    /// For how long after its start requests wait for a refresh. Then they get the older value.
+    /// For how long after its start requests wait for a refresh. After that, they get the older value.
     pub(crate) wait: Duration,
 }
 
-/// The last value, and the problem of the refreshes since.
+/// The value of the last successful refresh, and the problem of the last refresh if that has failed.
 #[derive(Debug)]
 pub(crate) struct Seen<T> {
     pub(crate) value: Option<Arc<T>>,
@@ -58,39 +58,40 @@ pub(crate) struct Shared<T> {
 
 struct State<T> {
     seen: Seen<T>,
+    /// When the next refresh may begin.
     due: Instant,
     running_since: Option<Instant>,
-    /// A change has happened since the last refresh began.
+    /// Whether a change has happened since the last refresh began. The next refresh then need not wait until it is due.
     is_outdated: bool,
-    /// The last refresh took longer than requests wait, so they do not wait for the next.
+    /// Whether the last refresh took longer than requests wait. They then do not wait for the next one at all.
     is_slow: bool,
-    /// A thread refreshes it, so a request does that only after a change.
+    /// Whether a thread refreshes the value. A request then starts a refresh only after a change.
     is_watched: bool,
-    /// When a request last wanted it, and how many such values share its part of the processor.
-    asked: Instant,
+    /// When a request last wanted the value.
+    last_request: Instant,
+    /// How many values share the processor time that [`Pace::cpu_rest`] allows.
     sharers: u32,
 }
 
 /// A refresh that has begun.
 #[derive(Clone, Copy)]
 struct Run {
-    /// From when the time to the next one counts.
-    from: Instant,
+    /// The time from which the period until the next refresh counts.
+    period_start: Instant,
     begun: Instant,
 }
 
 impl<T: Send + Sync + 'static> Shared<T> {
     pub(crate) fn new(pace: Pace) -> Arc<Self> {
-        let (seen, now) =
-            (Seen { value: None, time_ms: 0, problem: None, period: pace.interval }, Instant::now());
+        let now = Instant::now();
         let state = State {
-            seen,
+            seen: Seen { value: None, time_ms: 0, problem: None, period: pace.interval },
             due: now,
             running_since: None,
             is_outdated: true,
             is_slow: false,
             is_watched: false,
-            asked: now,
+            last_request: now,
             sharers: 1,
         };
         Arc::new(Self { pace, state: Mutex::new(state), ended: Condvar::new() })
@@ -102,109 +103,132 @@ impl<T: Send + Sync + 'static> Shared<T> {
         if state.is_watched && !state.is_outdated {
             return;
         }
-        let (Some(run), shared) = (self.begin(&mut state), Arc::clone(self)) else { return };
-        if let Err(error) =
-            thread::Builder::new().name("collector".to_owned()).spawn(move || shared.run(run, read))
-        {
+        let Some(run) = self.begin_if_due(&mut state) else { return };
+
+        let shared = Arc::clone(self);
+        let spawned =
+            thread::Builder::new().name("collector".to_owned()).spawn(move || shared.run(run, read));
+        if let Err(error) = spawned {
             state.running_since = None;
             state.seen.problem = Some(Problem::new(format!("cannot start a thread: {error}")));
         }
     }
 
-    /// The same on this thread, which takes the refreshes over. The allocator then reuses the same memory for each.
+    /// Runs `read` on the calling thread, if a refresh is due and none runs. The caller takes the regular refreshes over from the
+    /// requests, and must call this again and again. With one thread for all refreshes, the allocator reuses the same memory.
     pub(crate) fn watch(&self, read: impl FnOnce() -> Result<T, Problem>) {
         let mut state = lock(&self.state);
         state.is_watched = true;
-        if let Some(run) = self.begin(&mut state) {
+        if let Some(run) = self.begin_if_due(&mut state) {
             drop(state);
             self.run(run, read);
         }
     }
 
-    fn begin(&self, state: &mut State<T>) -> Option<Run> {
+    /// Marks a refresh as running. Returns `None` if one runs already, or none is due.
+    fn begin_if_due(&self, state: &mut State<T>) -> Option<Run> {
         let now = Instant::now();
-        if state.running_since.is_some() || (now < state.due && !state.is_outdated) {
+        let is_due = now >= state.due || state.is_outdated;
+        if state.running_since.is_some() || !is_due {
             return None;
         }
-        // Counting from the due time keeps the rate independent of how often pages ask.
-        let is_in_step = !state.is_outdated && now < state.due + self.pace.interval;
-        (state.running_since, state.is_outdated) = (Some(now), false);
-        Some(Run { from: if is_in_step { state.due } else { now }, begun: now })
+
+        // Counting from the due time keeps the rate independent of how often pages ask. After a change or a long pause, it starts anew.
+        let is_on_schedule = !state.is_outdated && now < state.due + self.pace.interval;
+        let period_start = if is_on_schedule { state.due } else { now };
+
+        state.running_since = Some(now);
+        state.is_outdated = false;
+        Some(Run { period_start, begun: now })
     }
 
-    fn run(&self, Run { from, begun }: Run, read: impl FnOnce() -> Result<T, Problem>) {
+    /// Calls `read`, stores its result, schedules the next refresh, and wakes the requests that wait.
+    fn run(&self, Run { period_start, begun }: Run, read: impl FnOnce() -> Result<T, Problem>) {
         let cpu_before = thread_cpu_time();
         let result = read();
-        let cpu = thread_cpu_time().saturating_sub(cpu_before);
+        let cpu_time = thread_cpu_time().saturating_sub(cpu_before);
+
         let mut state = lock(&self.state);
-        let replaced = match result {
+        let mut old_value = None;
+        match result {
             Ok(value) => {
-                let cpu_pause = (cpu * self.pace.cpu_rest * state.sharers).min(CPU_PAUSE_MAX);
-                let period =
-                    self.pace.interval.max((begun.elapsed() * self.pace.rest).min(PAUSE_MAX)).max(cpu_pause);
-                state.due = from + period;
-                let seen = Seen { value: Some(Arc::new(value)), time_ms: now_ms(), problem: None, period };
-                std::mem::replace(&mut state.seen, seen).value
+                let period = self.period_after(begun.elapsed(), cpu_time, state.sharers);
+                state.due = period_start + period;
+                old_value = state.seen.value.take();
+                state.seen = Seen { value: Some(Arc::new(value)), time_ms: now_ms(), problem: None, period };
             }
-            // Its time was spent waiting, so it says nothing about load.
             Err(problem) => {
-                (state.seen.problem, state.due) = (Some(problem), from + self.pace.interval);
-                None
+                // A failed refresh has spent its time waiting, which says nothing about load. So the next one comes soon.
+                state.due = period_start + self.pace.interval;
+                state.seen.problem = Some(problem);
             }
-        };
-        (state.running_since, state.is_slow) = (None, begun.elapsed() > self.pace.wait);
+        }
+        state.running_since = None;
+        state.is_slow = begun.elapsed() > self.pace.wait;
         self.ended.notify_all();
-        // Freeing a large value must not keep requests waiting.
+
+        // Freeing a large value must not keep requests waiting, so the lock is released first.
         drop(state);
-        drop(replaced);
+        drop(old_value);
     }
 
-    /// Replaces the value between two refreshes, if there is one. Only the thread that watches it may do that.
+    /// Returns the time from the start of a refresh with these costs to the start of the next one.
+    fn period_after(&self, took: Duration, cpu_time: Duration, sharers: u32) -> Duration {
+        let to_spare_cluster = (took * self.pace.rest).min(PAUSE_MAX);
+        let to_spare_processor = (cpu_time * self.pace.cpu_rest * sharers).min(CPU_PAUSE_MAX);
+        self.pace.interval.max(to_spare_cluster).max(to_spare_processor)
+    }
+
+    /// Replaces the value, if there is one, between two refreshes. Only the thread that calls [`Shared::watch`] may do this.
     pub(crate) fn amend(&self, change: impl FnOnce(&T) -> T) {
         let Some(value) = self.peek().value else { return };
         let amended = Arc::new(change(&value));
         lock(&self.state).seen.value = Some(amended);
     }
 
-    /// The value, without a wait.
+    /// Returns the value at once.
     pub(crate) fn peek(&self) -> Seen<T> {
         lock(&self.state).seen.clone()
     }
 
-    /// The value, after a short wait for a refresh that runs.
+    /// Returns the value. If a refresh runs, it first waits for that refresh, up to [`Pace::wait`] after its start.
     pub(crate) fn get(&self) -> Seen<T> {
         let state = lock(&self.state);
-        let left = state
-            .running_since
-            .filter(|_| !state.is_slow)
-            .map(|since| self.pace.wait.saturating_sub(since.elapsed()));
-        let waited = self
-            .ended
-            .wait_timeout_while(state, left.unwrap_or_default(), |state| state.running_since.is_some());
-        waited.unwrap_or_else(PoisonError::into_inner).0.seen.clone()
+        let timeout = match state.running_since {
+            Some(since) if !state.is_slow => self.pace.wait.saturating_sub(since.elapsed()),
+            _ => Duration::ZERO,
+        };
+
+        let waited = self.ended.wait_timeout_while(state, timeout, |state| state.running_since.is_some());
+        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        state.seen.clone()
     }
 
     /// Waits for the refresh that runs, however slow the last one was.
-    pub(crate) fn settle(&self, timeout: Duration) {
-        drop(
-            self.ended.wait_timeout_while(lock(&self.state), timeout, |state| state.running_since.is_some()),
-        );
+    pub(crate) fn wait_for_refresh(&self, timeout: Duration) {
+        let state = lock(&self.state);
+        let waited = self.ended.wait_timeout_while(state, timeout, |state| state.running_since.is_some());
+        drop(waited);
     }
 
-    /// Makes the next request refresh it.
+    /// Makes the next request start a refresh, even if none is due.
     pub(crate) fn outdate(&self) {
         lock(&self.state).is_outdated = true;
     }
 
-    /// Notes that a request wants it. `sharers` is the number of values that share the budget.
-    pub(crate) fn ask(&self, sharers: u32) {
+    /// Notes that a request wants the value. `sharers` is the number of values that share its budget of processor time.
+    pub(crate) fn note_request(&self, sharers: u32) {
         let mut state = lock(&self.state);
-        (state.asked, state.sharers) = (Instant::now(), sharers);
+        state.last_request = Instant::now();
+        state.sharers = sharers;
     }
 
-    /// For how long nobody has wanted it; `None` while a refresh runs.
-    pub(crate) fn idle(&self) -> Option<Duration> {
+    /// Returns for how long nobody has wanted the value, or `None` while a refresh runs.
+    pub(crate) fn idle_time(&self) -> Option<Duration> {
         let state = lock(&self.state);
-        state.running_since.is_none().then(|| state.asked.elapsed())
+        if state.running_since.is_some() {
+            return None;
+        }
+        Some(state.last_request.elapsed())
     }
 }

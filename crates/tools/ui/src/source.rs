@@ -1,4 +1,4 @@
-//! What the views need. `backend` provides it, and tests count what they ask.
+//! The trait through which the views read and change positions. `backend` implements it, and tests count its calls.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::model::{Acknowledged, Check, Checks, Finding, Key, Place, Statuses, Story};
-use crate::{Marks, SignOn, Silence};
+use crate::{ChangeRequest, Marks, Silence};
 
 /// Why something could not be read or done.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,12 +24,12 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// Any problem but a refused login.
+    /// Makes any problem but a refused login.
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), is_denied: false }
     }
 
-    /// The same words for a wrong name and a wrong password.
+    /// Makes the problem of a refused login. It has the same words for a wrong name and for a wrong password.
     pub(crate) fn denied() -> Self {
         Self { message: "the name or the password is wrong".to_owned(), is_denied: true }
     }
@@ -42,6 +42,8 @@ impl<E: Into<Error>> From<E> for Problem {
 }
 
 /// Reads and changes positions with the rights of one principal. Each call blocks, and has a timeout.
+///
+/// An argument `source` is the index of a place in [`Source::places`].
 pub trait Source: Send + Sync {
     /// The clusters and servers. They never change.
     fn places(&self) -> Vec<Place>;
@@ -58,7 +60,8 @@ pub trait Source: Send + Sync {
     /// If nothing could be read.
     fn check(&self, source: usize) -> Result<Checks, Problem>;
 
-    /// Checks the groups of a place whose skips have changed in its history since the last call. `None` if it has no such history.
+    /// Checks the groups of a place whose skips have changed in its history since the last call.
+    /// Returns `None` if the place has no such history.
     ///
     /// # Errors
     /// If nothing could be read.
@@ -73,7 +76,7 @@ pub trait Source: Send + Sync {
     /// What a command prints about a reader with `--format json`.
     ///
     /// # Errors
-    /// If it prints nothing.
+    /// If the command would print nothing.
     fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem>;
 
     /// The records around the position in a partition.
@@ -82,7 +85,7 @@ pub trait Source: Send + Sync {
     /// If they cannot be read.
     fn records(&self, key: &Key, lane: &str) -> Result<GroupPeek, Problem>;
 
-    /// Plans a change. It returns the way to apply it only if `may_apply`, and if nothing speaks against it.
+    /// Plans a change. It also returns the function that applies the plan, if `may_apply` is set and nothing speaks against the plan.
     fn plan(
         &self,
         key: &Key,
@@ -91,10 +94,11 @@ pub trait Source: Send + Sync {
         may_apply: bool,
     ) -> (Change, Option<Apply>);
 
-    /// Accepts the findings of one rule about a reader, or else about the place. Returns a sentence for each skip that this ends.
+    /// Acknowledges the findings of one rule about a reader, or without a reader about the place.
+    /// Returns a sentence for each skip that this ends.
     ///
     /// # Errors
-    /// If that cannot be stored.
+    /// If the acknowledgement cannot be stored.
     fn acknowledge(
         &self,
         source: usize,
@@ -103,10 +107,10 @@ pub trait Source: Send + Sync {
         acknowledged: Acknowledged,
     ) -> Result<Vec<String>, Problem>;
 
-    /// Takes that back.
+    /// Takes an acknowledgement back.
     ///
     /// # Errors
-    /// If that cannot be stored.
+    /// If the acknowledgement cannot be removed.
     fn withdraw(&self, source: usize, reader: Option<&Key>, rule: &str) -> Result<(), Problem>;
 
     /// The acknowledgements and silences of all places.
@@ -115,23 +119,24 @@ pub trait Source: Send + Sync {
     /// Stores a silence.
     ///
     /// # Errors
-    /// If that fails, or there are too many.
+    /// If the silence cannot be stored, or there are too many.
     fn add_silence(&self, silence: &Silence) -> Result<(), Problem>;
 
-    /// Removes it.
+    /// Ends a silence before its time.
     ///
     /// # Errors
-    /// If that fails.
+    /// If the silence cannot be removed.
     fn end_silence(&self, silence: &Silence) -> Result<(), Problem>;
 
     /// The metrics that the polls of a place have collected.
     fn metrics(&self, source: usize) -> Option<Arc<Polled>>;
 }
 
-/// What a change may bring into a reader. A target can name another group or a snapshot, and a new topic would show its records.
+/// From where a change may take its positions. The limit matters because a target can name another group or a snapshot, and because the
+/// page would show the records of a new topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// Anything.
+    /// Any topic, group or snapshot.
     Everything,
     /// Only the reader's own topics and past.
     Limited,
@@ -139,19 +144,6 @@ pub enum Reach {
 
 /// Applies exactly the plan with which it came, unless a position has moved. Dropping it changes nothing.
 pub type Apply = Box<dyn FnOnce(Approval) -> Change + Send>;
-
-/// Checks a name and a password, and returns a source with that person's rights.
-pub type LogIn = Box<dyn Fn(&str, &str) -> Result<Arc<dyn Source>, Problem> + Send + Sync>;
-
-/// Who may see the page.
-pub enum Access {
-    /// Everybody who can connect.
-    Open,
-    /// Those whom a proxy names.
-    SignOn(SignOn),
-    /// Those who log in. People who get the same source share what it has read.
-    Login(LogIn),
-}
 
 /// The commands whose documents the page serves.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -170,29 +162,6 @@ pub enum Document {
     Doctor,
 }
 
-/// A change that a person asks for.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ChangeRequest {
-    /// A target of `group reset`.
-    pub target: Option<String>,
-    /// Or an event for `group undo`.
-    pub event: Option<String>,
-    /// Or a snapshot to restore.
-    pub snapshot: Option<String>,
-    /// Or the offset of a record for `group skip`.
-    pub skip: Option<String>,
-    /// Only this lane.
-    pub lane: Option<String>,
-    /// Whether it may be impossible to undo, or recreate the reader.
-    pub force: bool,
-    /// Whether a Kafka group moves while its consumers run.
-    pub live: bool,
-    /// Whether lanes stay in which the move would skip records.
-    pub only_back: bool,
-    /// Where a running group begins in partitions without an offset.
-    pub begin: Option<Begin>,
-}
-
 /// A plan, or its result.
 #[derive(Debug, Default, Serialize)]
 pub struct Change {
@@ -203,7 +172,7 @@ pub struct Change {
     /// The snapshot that the change has saved.
     #[serde(skip)]
     pub snapshot: Option<String>,
-    /// The command that restores it.
+    /// The command that restores that snapshot.
     #[serde(skip)]
     pub undo: Option<String>,
     /// What the reader has to do afterwards.
@@ -213,25 +182,15 @@ pub struct Change {
     /// What may go wrong, or has.
     #[serde(skip)]
     pub warnings: Vec<Remark>,
-    /// The remedies of its refusals.
+    /// The remedies for the refusals of the plan.
     #[serde(skip)]
     pub remedies: Vec<Remedy>,
-    /// The records that it passes, in words.
+    /// How many unread records the change passes, in words.
     #[serde(skip)]
     pub unread: Option<String>,
     /// The command that sends the good records that a skip has passed to a topic.
     #[serde(skip)]
     pub resend: Option<String>,
-    /// Why it fails.
+    /// Why the plan or the change has failed.
     pub error: Option<String>,
-}
-
-/// Where a running group begins in partitions without an offset.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Begin {
-    /// At the first record.
-    Earliest,
-    /// At the present end.
-    Latest,
 }

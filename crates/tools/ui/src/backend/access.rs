@@ -1,56 +1,68 @@
 //! The sources of a page: that of the profile, and one for each user of the cluster who logs in.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use milepost_client::{Hash, Login, User};
 use milepost_ops::Error;
 
 use super::principal::Principal;
 use super::setup::Setup;
-use crate::people::is_same;
-use crate::{Access, LogIn, Problem, Source};
+use crate::people::is_same_secret;
+use crate::{Access, LogIn, Problem, Source, lock};
 
 /// The mechanisms that take a name and a password, the best first.
 pub const MECHANISMS: [&str; 3] = ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
 
 impl Access {
-    /// People log in as users of the cluster, with the first of these [`MECHANISMS`] that works.
+    /// Lets people log in as users of the cluster, with the first of these [`MECHANISMS`] that works.
     ///
     /// # Errors
-    /// If the page has more than one Kafka cluster, or its settings are invalid.
+    /// If the page shows anything but one Kafka cluster, or the settings of that cluster are invalid.
+    #[deprecated(note = "RENAME with_cluster_logins")]
     pub fn of_cluster(setup: &Arc<Setup>, mechanisms: Vec<String>) -> Result<Self, Error> {
         setup.check_for_logins()?;
-        Ok(Self::Login(of_cluster(Arc::clone(setup), mechanisms)))
+        Ok(Self::Login(cluster_login(Arc::clone(setup), mechanisms)))
     }
 }
 
 impl Setup {
-    /// What the login of the profile sees. It connects only when it is asked.
+    /// Returns the source that uses the login of the profile. It connects only when it is asked for something.
     pub fn source(self: &Arc<Self>) -> Arc<dyn Source> {
         Arc::new(Principal::new(Arc::clone(self), None))
     }
 }
 
-/// A password, and the source that was opened with it.
-type SharedSource = (String, Weak<dyn Source>);
+/// A source that sessions use, and the password with which it was opened.
+struct OpenSource {
+    password: String,
+    source: Weak<dyn Source>,
+}
 
-/// Sessions with the same name and password share a source, and no others do.
-fn of_cluster(setup: Arc<Setup>, mechanisms: Vec<String>) -> LogIn {
-    let known: Mutex<BTreeMap<String, SharedSource>> = Mutex::default();
+/// Returns the function that logs a person in to the cluster. Sessions with the same name and password share a source, and no others do.
+fn cluster_login(setup: Arc<Setup>, mechanisms: Vec<String>) -> LogIn {
+    let sources_by_user: Mutex<BTreeMap<String, OpenSource>> = Mutex::default();
     Box::new(move |name, password| {
-        let principal =
-            try_each(&setup, &mechanisms, &User { name: name.to_owned(), password: password.to_owned() })?;
-        let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.retain(|_, (_, source)| source.strong_count() > 0);
-        let same = known.get(name).filter(|(earlier, _)| is_same(earlier, password));
-        let source = same.and_then(|(_, source)| source.upgrade()).unwrap_or_else(|| Arc::new(principal));
-        known.insert(name.to_owned(), (password.to_owned(), Arc::downgrade(&source)));
+        // The cluster checks each login, also if the user has a source already.
+        let user = User { name: name.to_owned(), password: password.to_owned() };
+        let principal = try_mechanisms(&setup, &mechanisms, &user)?;
+
+        let mut sources_by_user = lock(&sources_by_user);
+        sources_by_user.retain(|_, open| open.source.strong_count() > 0);
+        let existing = match sources_by_user.get(name) {
+            Some(open) if is_same_secret(&open.password, password) => open.source.upgrade(),
+            _ => None,
+        };
+
+        let source = existing.unwrap_or_else(|| Arc::new(principal));
+        sources_by_user
+            .insert(user.name, OpenSource { password: user.password, source: Arc::downgrade(&source) });
         Ok(source)
     })
 }
 
-fn try_each(setup: &Arc<Setup>, mechanisms: &[String], user: &User) -> Result<Principal, Problem> {
+/// Returns a principal with the first mechanism with which the cluster accepts the user.
+fn try_mechanisms(setup: &Arc<Setup>, mechanisms: &[String], user: &User) -> Result<Principal, Problem> {
     for mechanism in mechanisms {
         let login = match mechanism.as_str() {
             "SCRAM-SHA-512" => Login::Scram(Hash::Sha512, user.clone()),
@@ -58,8 +70,11 @@ fn try_each(setup: &Arc<Setup>, mechanisms: &[String], user: &User) -> Result<Pr
             _ => Login::Plain(user.clone()),
         };
         let principal = Principal::new(Arc::clone(setup), Some(login));
+
+        // A page with such logins has only one place.
         match principal.connect(0) {
             Ok(_) => return Ok(principal),
+            // The user may have a password for only one of the mechanisms.
             Err(problem) if problem.is_denied => {}
             Err(problem) => return Err(problem),
         }

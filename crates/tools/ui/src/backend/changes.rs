@@ -11,12 +11,16 @@ use milepost_ops::{Error, Remark, Session, clock, quote};
 use milepost_positions::Consent;
 
 use super::setup::Subject;
-use crate::source::Begin;
+use crate::change_request::Begin;
 use crate::{Apply, Change, ChangeRequest, Problem, Reach};
 
 /// A browser waits for the result, so the page watches a live move for less time than a command.
 const WATCH: Duration = Duration::from_secs(15);
 
+/// Plans the change that a person asks for.
+///
+/// Returns the description of the plan. If `may_apply` is set and nothing speaks against the plan, it also returns the function that
+/// applies the plan. A failure of the planning is part of the description; only an invalid request is an error.
 pub(super) fn plan(
     mut subject: Subject,
     asked: &ChangeRequest,
@@ -25,52 +29,85 @@ pub(super) fn plan(
 ) -> Result<(Change, Option<Apply>), Problem> {
     // A change has the client id of the commands, by which the server knows that a person has confirmed it.
     subject.session.identity.client_id = None;
-    let (request, options) = (request(&subject, asked, reach)?, options(&subject, asked)?);
-    let mut change = Change { command: command(&subject, asked), ..Change::default() };
-    let planned = change::plan(&subject.session, request, &options).and_then(|mut prepared| {
-        describe(&subject.session, &mut prepared, &mut change)?;
-        if may_apply && !prepared.subjects().is_empty() && prepared.refusals().is_empty() {
-            prepared.errors().iter().for_each(|error| subject.session.reporter.note(&error.to_string()));
-            return Ok(Some(prepared));
-        }
-        subject.session.fail(prepared.errors()).map(|()| None)
-    });
-    change.notes = notes(&subject, &change);
-    change.error = planned.as_ref().err().map(Error::to_string);
+    let request = ops_request(&subject, asked, reach)?;
+    let options = ops_options(&subject, asked)?;
+
+    let mut change = Change { command: equivalent_command(&subject, asked), ..Change::default() };
+    let prepared = prepare(&subject.session, request, &options, may_apply, &mut change);
+    change.notes = take_notes(&subject, &change);
+    change.error = prepared.as_ref().err().map(Error::to_string);
+
+    let Ok(Some(prepared)) = prepared else { return Ok((change, None)) };
     let command = change.command.clone();
-    let on_click = |prepared| -> Apply {
-        Box::new(move |approval| {
-            let mut change = Change { command, ..Change::default() };
-            let error =
-                apply(&subject.session, prepared, approval, &mut change).err().map(|error| error.to_string());
-            Change { notes: notes(&subject, &change), error, ..change }
-        })
-    };
-    Ok((change, planned.ok().flatten().map(on_click)))
+    let on_click: Apply = Box::new(move |approval| {
+        let mut applied = Change { command, ..Change::default() };
+        let result = apply(&subject.session, prepared, approval, &mut applied);
+        applied.error = result.err().map(|error| error.to_string());
+        applied.notes = take_notes(&subject, &applied);
+        applied
+    });
+    Ok((change, Some(on_click)))
 }
 
-/// All that a command says on standard error. The warnings come last.
-fn notes(subject: &Subject, change: &Change) -> Vec<String> {
+/// Makes the plan, and describes it in `change`. Returns the plan only if it may be applied.
+fn prepare(
+    session: &Session,
+    request: Request,
+    options: &Options,
+    may_apply: bool,
+    change: &mut Change,
+) -> Result<Option<Prepared>, Error> {
+    let mut prepared = change::plan(session, request, options)?;
+    describe(session, &mut prepared, change)?;
+
+    let is_applicable = may_apply && !prepared.subjects().is_empty() && prepared.refusals().is_empty();
+    if !is_applicable {
+        session.fail(prepared.errors())?;
+        return Ok(None);
+    }
+
+    // Without refusals, the errors only say what the plan leaves out. The rest can be applied, so they become notes.
+    for error in prepared.errors() {
+        session.reporter.note(&error.to_string());
+    }
+    Ok(Some(prepared))
+}
+
+/// Returns all that a command would have said on standard error so far. The warnings come last.
+fn take_notes(subject: &Subject, change: &Change) -> Vec<String> {
     let mut notes = subject.notes.take();
     notes.extend(change.warnings.iter().map(ToString::to_string));
     notes
 }
 
+/// Fills `change` with the description of a plan, and reports the plan's notes to the session.
 fn describe(session: &Session, prepared: &mut Prepared, change: &mut Change) -> Result<(), Error> {
-    prepared.take_notes().iter().for_each(|note| session.reporter.note(note));
+    for note in prepared.take_notes() {
+        session.reporter.note(&note);
+    }
+
     change.warnings = Remark::fold(prepared.warnings());
     change.remedies = prepared.refusals().into_iter().map(|refusal| refusal.remedy).collect();
     change.unread = prepared.unread().map(|unread| unread.amount);
     change.forecast = prepared.forecasts()?.pop().map(|forecast| forecast.message);
-    if let Document::Moves(moves) = &change.document.insert(prepared.document()).change {
-        for one in &moves.readers {
-            one.sentences().iter().for_each(|sentence| session.reporter.note(sentence));
+
+    let document = prepared.document();
+    if let Document::Moves(moves) = &document.change {
+        for reader in &moves.readers {
+            for sentence in reader.sentences() {
+                session.reporter.note(&sentence);
+            }
         }
     }
-    prepared.noop_note().into_iter().for_each(|note| session.reporter.note(note));
+    change.document = Some(document);
+
+    if let Some(note) = prepared.noop_note() {
+        session.reporter.note(note);
+    }
     Ok(())
 }
 
+/// Applies a plan, and fills `change` with the result. After an error, `change` still has whatever was done.
 fn apply(
     session: &Session,
     prepared: Prepared,
@@ -79,111 +116,169 @@ fn apply(
 ) -> Result<(), Error> {
     let outcome = prepared.apply(approval, &mut |notice| match notice {
         Notice::Keeper(_) => session.reporter.note(&notice.to_string()),
-        // The outcome has it too.
+        // The report of the outcome has the command for the undo too.
         Notice::Undo(_) => {}
     })?;
+
     let report = outcome.report;
-    (change.document, change.snapshot, change.undo) = (Some(outcome.document), report.snapshot, report.undo);
+    change.document = Some(outcome.document);
+    change.snapshot = report.snapshot;
+    change.undo = report.undo;
     change.warnings = Remark::fold(&report.warnings);
     change.resend = report.resend;
-    report.notes.iter().chain(&report.keepers).for_each(|note| session.reporter.note(note));
+
+    for note in report.notes.iter().chain(&report.keepers) {
+        session.reporter.note(note);
+    }
     session.fail(report.errors)
 }
 
-fn request(subject: &Subject, asked: &ChangeRequest, reach: Reach) -> Result<Request, Problem> {
+/// Translates what the person asks for into a request of `ops`. It must be exactly one of a skip, a target, an event and a snapshot.
+fn ops_request(subject: &Subject, asked: &ChangeRequest, reach: Reach) -> Result<Request, Problem> {
     let name = subject.name.clone();
-    if asked.skip.is_some() && (asked.target.is_some() || asked.event.is_some() || asked.snapshot.is_some()) {
-        return Err(Problem::new("the address names a skip and another change; give only one"));
-    }
     if asked.skip.is_some() {
+        if asked.target.is_some() || asked.event.is_some() || asked.snapshot.is_some() {
+            return Err(Problem::new("the address names a skip and another change; give only one"));
+        }
         return Ok(Request::Skip { name, offset: asked.skip.clone() });
     }
-    Ok(match (asked.target.clone(), &asked.event, asked.snapshot.clone()) {
+
+    match (asked.target.clone(), &asked.event, asked.snapshot.clone()) {
         (Some(target), None, None) => {
             check_target(&subject.session, &target, reach)?;
-            Request::Reset(Reset {
+            Ok(Request::Reset(Reset {
                 selection: Selection::one(&name),
                 target,
                 all_topics: asked.lane.is_none(),
                 metadata: Metadata::Cleared,
                 unchanged: Unchanged::Skipped,
-            })
+            }))
         }
         (None, Some(event), None) => {
             let event =
                 event.parse().map_err(|why| Problem::new(format!("invalid event {event:?}: {why}")))?;
-            Request::Undo { name, event: Some(event) }
+            Ok(Request::Undo { name, event: Some(event) })
         }
-        (None, None, Some(snapshot)) if subject.address.is_none() => {
-            Request::RestoreGroup { snapshot, group: name }
+        (None, None, Some(snapshot)) if subject.is_group() => {
+            Ok(Request::RestoreGroup { snapshot, group: name })
         }
-        (None, None, Some(snapshot)) => Request::Restore { snapshot, names: vec![name] },
-        _ => return Err(Problem::new("the address names no change; give a target, such as to=earliest")),
-    })
+        (None, None, Some(snapshot)) => Ok(Request::Restore { snapshot, names: vec![name] }),
+        _ => Err(Problem::new("the address names no change; give a target, such as to=earliest")),
+    }
 }
 
-fn options(subject: &Subject, asked: &ChangeRequest) -> Result<Options, Problem> {
-    let begin = asked.begin.map(|begin| match begin {
-        Begin::Earliest => change::Begin::Earliest,
-        Begin::Latest => change::Begin::Latest,
-    });
-    let is_live = asked.live || asked.skip.is_some();
+/// Translates the flags and the lane that the person asks for into options of `ops`.
+fn ops_options(subject: &Subject, asked: &ChangeRequest) -> Result<Options, Problem> {
     let mut options = Options {
         only_back: asked.only_back,
         consent: Consent { irreversible: asked.force, recreate: asked.force },
-        live: is_live.then(|| change::Live { watch: Some(WATCH), begin, ..change::Live::default() }),
         ..Options::default()
     };
-    match (&asked.lane, &subject.address) {
-        (Some(lane), None) => options.topics.push(lane.parse().map_err(Problem::new)?),
-        (lane, _) => options.lanes.extend(lane.clone()),
+
+    // A skip is always planned as a live move.
+    if asked.live || asked.skip.is_some() {
+        let begin = asked.begin.map(|begin| match begin {
+            Begin::Earliest => change::Begin::Earliest,
+            Begin::Latest => change::Begin::Latest,
+        });
+        options.live = Some(change::Live { watch: Some(WATCH), begin, ..change::Live::default() });
+    }
+
+    if let Some(lane) = &asked.lane {
+        if subject.is_group() {
+            options.topics.push(lane.parse().map_err(Problem::new)?);
+        } else {
+            options.lanes.push(lane.clone());
+        }
     }
     Ok(options)
 }
 
-/// The command that does the same; `None` if no shell can pass it.
-fn command(Subject { name, session, address, .. }: &Subject, asked: &ChangeRequest) -> Option<String> {
-    let mut flags = session.cluster_flags();
-    flags.extend(session.timeout.map(|timeout| format!(" --timeout {}", timeout.as_secs_f64())));
-    let (command, operands) = match (&asked.target, &asked.snapshot) {
-        (Some(target), _) => ("group reset", vec![name, target]),
-        (_, Some(snapshot)) => ("group snapshot restore", vec![snapshot, name]),
-        _ if asked.skip.is_some() => ("group skip", vec![name]),
-        _ => ("group undo", vec![name]),
+/// Returns the command that makes the same change, or `None` if no shell can pass its operands.
+fn equivalent_command(subject: &Subject, asked: &ChangeRequest) -> Option<String> {
+    let name = subject.name.as_str();
+    let (command, operands) = if let Some(target) = &asked.target {
+        ("group reset", vec![name, target])
+    } else if let Some(snapshot) = &asked.snapshot {
+        ("group snapshot restore", vec![snapshot, name])
+    } else if asked.skip.is_some() {
+        ("group skip", vec![name])
+    } else {
+        ("group undo", vec![name])
     };
-    flags.extend(asked.skip.iter().map(|offset| quote::flag("--offset", offset)));
-    flags.extend(asked.event.iter().map(|event| quote::flag("--event", event)));
-    match &asked.lane {
-        Some(lane) => flags += &quote::flag(if address.is_none() { "--topic" } else { "--lane" }, lane),
-        None => flags.extend((address.is_none() && asked.target.is_some()).then_some(" --all-topics")),
+
+    let flags = command_flags(subject, asked);
+    if !operands.iter().copied().all(quote::can_be_passed) {
+        return None;
     }
-    flags.extend(asked.force.then_some(" --irreversible --recreate"));
-    flags.extend(asked.live.then_some(" --live"));
-    flags.extend((asked.only_back && asked.target.is_some()).then_some(" --only-back"));
-    flags.extend(asked.begin.map(|begin| match begin {
-        Begin::Earliest => " --begin-at earliest",
-        Begin::Latest => " --begin-at latest",
-    }));
-    flags.extend([session.history_flag(), session.snapshots_flag()]);
-    let operands = operands.iter().map(|operand| operand.as_str());
-    operands.clone().all(quote::can_be_passed).then(|| quote::command(command, operands, &flags))
+    Some(quote::command(command, operands, &flags))
 }
 
-/// Files, snapshots and kept histories know no rights, so people get only what the cluster and their roles let them see.
+/// Returns the flags of [`equivalent_command`], each with a space before it.
+fn command_flags(subject: &Subject, asked: &ChangeRequest) -> String {
+    let session = &subject.session;
+    let is_reset = asked.target.is_some();
+
+    let mut flags = session.cluster_flags();
+    if let Some(timeout) = session.timeout {
+        flags += &format!(" --timeout {}", timeout.as_secs_f64());
+    }
+    if let Some(offset) = &asked.skip {
+        flags += &quote::flag("--offset", offset);
+    }
+    if let Some(event) = &asked.event {
+        flags += &quote::flag("--event", event);
+    }
+
+    if let Some(lane) = &asked.lane {
+        let flag = if subject.is_group() { "--topic" } else { "--lane" };
+        flags += &quote::flag(flag, lane);
+    } else if subject.is_group() && is_reset {
+        flags += " --all-topics";
+    }
+
+    if asked.force {
+        flags += " --irreversible --recreate";
+    }
+    if asked.live {
+        flags += " --live";
+    }
+    if asked.only_back && is_reset {
+        flags += " --only-back";
+    }
+    match asked.begin {
+        Some(Begin::Earliest) => flags += " --begin-at earliest",
+        Some(Begin::Latest) => flags += " --begin-at latest",
+        None => {}
+    }
+
+    flags += &session.history_flag();
+    flags += &session.snapshots_flag();
+    flags
+}
+
+/// Refuses a target that could reveal offsets which the person may not see.
+///
+/// Neither the cluster's ACLs nor the page's roles guard files, snapshots and kept histories, so the page must guard them here.
 fn check_target(session: &Session, text: &str, reach: Reach) -> Result<(), Problem> {
-    let is_shared = session.identity.login.is_none() && reach == Reach::Everything;
+    let may_see_everything = session.identity.login.is_none() && reach == Reach::Everything;
     match Target::parse(text, clock::now()) {
         Ok(Target::File(_)) => Err(Problem::new(format!(
             "invalid target {text:?}: the page reads no files; use the command line"
         ))),
-        Ok(Target::Snapshot(_)) if !is_shared => Err(of_others(text)),
-        Ok(Target::Position(past)) if past.group.is_some() && !is_shared => Err(of_others(text)),
-        Ok(Target::Group(_)) if reach == Reach::Limited => Err(of_others(text)),
+        Ok(Target::Snapshot(_)) if !may_see_everything => Err(forbidden_target(text)),
+        Ok(Target::Position(past)) if past.group.is_some() && !may_see_everything => {
+            Err(forbidden_target(text))
+        }
+        // The cluster checks a person's own login when the other group is read, but it knows nothing of the page's roles.
+        Ok(Target::Group(_)) if reach == Reach::Limited => Err(forbidden_target(text)),
+        // The planner refuses a target that is invalid in the reader's system.
         _ => Ok(()),
     }
 }
 
-pub(super) fn of_others(text: &str) -> Problem {
+/// The refusal of a target that may have the offsets of other people's groups.
+pub(super) fn forbidden_target(text: &str) -> Problem {
     Problem::new(format!(
         "invalid target {text:?}: it may have offsets that you may not see; use the command line"
     ))

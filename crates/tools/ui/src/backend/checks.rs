@@ -1,4 +1,4 @@
-//! The results of the check of settings and histories, by reader.
+//! Runs the check of `doctor` on settings and histories, and sorts its results by reader.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use super::findings::by_reader;
 use crate::Problem;
 use crate::model::{Check, Checks, Finding, Skip, When, Why};
 
-/// A check with its notes. The most severe findings come first.
+/// The result of a check, with the notes that the check has printed. The most severe findings come first.
 pub(super) struct Checked {
     examined: Examined,
     notes: Vec<String>,
@@ -24,11 +24,12 @@ pub(super) struct Checked {
 
 impl Checked {
     fn new(mut examined: Examined, notes: &Notes) -> Self {
-        examined.found.sort_by_key(|one| std::cmp::Reverse(one.severity));
+        examined.found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         Self { examined, notes: notes.take() }
     }
 }
 
+/// Checks the readers at all addresses of a pipeline. `continuity` carries the findings over from one check to the next.
 pub(super) fn check_readers(pipeline: &Pipeline, continuity: &mut Continuity) -> Result<Checked, Problem> {
     let (session, notes) = pipeline.session.with_notes();
     let mut pipeline = pipeline.clone();
@@ -40,9 +41,10 @@ pub(super) fn check_readers(pipeline: &Pipeline, continuity: &mut Continuity) ->
     Ok(Checked::new(examined, &notes))
 }
 
-/// Checks these groups of a cluster, or all if there are no names. `observer` gets all that the check has read, and may add to its
-/// findings. The check reads no past of the groups in `well_known`.
-pub(super) fn of_groups(
+/// Checks the named groups of a cluster, or all groups if there are no names.
+///
+/// The check reads no recorded commits of the groups in `well_known`. `observer` gets all that the check has read, and may add findings.
+pub(super) fn check_groups(
     session: &Session,
     names: &[String],
     well_known: BTreeSet<String>,
@@ -54,89 +56,112 @@ pub(super) fn of_groups(
     let mut examined = examine_cluster(&session, &query)?;
     observer(&mut examined);
 
-    let checked = &Checked::new(examined, &notes);
-    let mut checks = without_findings(checked, "");
-    for group in &checked.examined.facts.groups {
-        let skip = |skip: &doctor::SkipFacts| Skip {
-            lane: format!("{}:{}", skip.topic, skip.partition),
-            from: skip.offsets.start.0.max(0).unsigned_abs(),
-            until: skip.offsets.end.0.max(0).unsigned_abs(),
-            event: (!skip.is_overtaken).then(|| skip.event.clone()),
-        };
-        let is_committed = |one: &&doctor::PartitionFacts| one.position != doctor::Position::Never;
-        let check = Check {
-            findings: Vec::new(),
-            lacks_commits: group.partitions.iter().filter(is_committed).any(|one| one.commits.is_none()),
-            expiry: expiry(checked, group),
-            skips: group.skips.iter().map(skip).collect(),
-            removals: BTreeSet::new(),
-        };
-        checks.readers.insert(group.group.clone(), check);
+    let checked = Checked::new(examined, &notes);
+    let Examined { facts, found, flags, .. } = &checked.examined;
+    let mut checks = with_only_gaps(&checked, "");
+    for group in &facts.groups {
+        checks.readers.insert(group.group.clone(), check_without_findings(&checked, group));
     }
-    let Examined { found, flags, .. } = &checked.examined;
-    for (group, findings) in
-        by_reader(found.iter().filter(|finding| finding.subject.group.is_some()), flags, true)
-    {
+
+    // A group that no longer exists has no facts, but can have findings.
+    let about_groups = found.iter().filter(|finding| finding.subject.group.is_some());
+    for (group, findings) in by_reader(about_groups, flags, true) {
         checks.readers.entry(group).or_default().findings = findings;
     }
-    for (group, removed) in &checked.examined.facts.removed {
+    for (group, removals) in &facts.removed {
         if let Some(check) = checks.readers.get_mut(group) {
-            check.removals = removed.iter().map(|removed| removed.event.clone()).collect();
+            check.removals = removals.iter().map(|removal| removal.event.clone()).collect();
         }
     }
-    let general = found.iter().filter(|finding| finding.subject.group.is_none());
-    checks.general.extend(general.map(|finding| Finding::new(finding, flags)));
+
+    let about_cluster = found.iter().filter(|finding| finding.subject.group.is_none());
+    checks.general.extend(about_cluster.map(|finding| Finding::new(finding, flags)));
     Ok(checks)
 }
 
-/// Those below one address.
-pub(super) fn of_readers(checked: &Checked, base: &Address) -> Checks {
-    let mut checks = without_findings(checked, &base.to_string());
-    let is_shown = |address: &Address| address.is_within(base) || base.is_within(address);
-    let readers = checked.examined.readers.iter().filter(|address| is_shown(address));
-    checks.readers.extend(readers.map(|address| (name_of(address), Check::default())));
-    for found in &checked.examined.found {
-        let address = found.subject.group.as_deref().and_then(|address| Address::parse(address).ok());
-        let Some(address) = address.filter(is_shown) else { continue };
-        if System::of(&address).is_ok_and(|system| system.names_one(&address)) {
-            checks
-                .readers
-                .entry(name_of(&address))
-                .or_default()
-                .findings
-                .push(Finding::new(found, &checked.examined.flags));
+/// Collects what the check has learned about a group besides findings: its expiry and its skips.
+fn check_without_findings(checked: &Checked, group: &GroupFacts) -> Check {
+    let lacks_commits = group
+        .partitions
+        .iter()
+        .any(|partition| partition.position != doctor::Position::Never && partition.commits.is_none());
+    Check {
+        findings: Vec::new(),
+        lacks_commits,
+        expiry: first_expiry(checked, group),
+        skips: group.skips.iter().map(convert_skip).collect(),
+        removals: BTreeSet::new(),
+    }
+}
+
+fn convert_skip(skip: &doctor::SkipFacts) -> Skip {
+    Skip {
+        lane: format!("{}:{}", skip.topic, skip.partition),
+        from: skip.offsets.start.0.max(0).unsigned_abs(),
+        until: skip.offsets.end.0.max(0).unsigned_abs(),
+        event: if skip.is_overtaken { None } else { Some(skip.event.clone()) },
+    }
+}
+
+/// Picks the results about one place from a check of a whole pipeline. `base` is the address of the place.
+pub(super) fn results_for_address(checked: &Checked, base: &Address) -> Checks {
+    let Examined { readers, found, flags, .. } = &checked.examined;
+    let concerns_place = |address: &Address| address.is_within(base) || base.is_within(address);
+
+    let mut checks = with_only_gaps(checked, &base.to_string());
+    for address in readers.iter().filter(|address| concerns_place(address)) {
+        checks.readers.insert(name_of(address), Check::default());
+    }
+
+    for finding in found {
+        // In these systems, the `group` of a finding is the address of a reader, or of something that has readers, such as a server.
+        let Some(Ok(address)) = finding.subject.group.as_deref().map(Address::parse) else { continue };
+        if !concerns_place(&address) {
+            continue;
+        }
+
+        let finding = Finding::new(finding, flags);
+        let is_about_one_reader = System::of(&address).is_ok_and(|system| system.names_one(&address));
+        if is_about_one_reader {
+            checks.readers.entry(name_of(&address)).or_default().findings.push(finding);
         } else {
-            checks.general.push(Finding::new(found, &checked.examined.flags));
+            checks.general.push(finding);
         }
     }
     checks
 }
 
-/// One check covers several addresses, and each of its gaps begins with its own.
-fn without_findings(checked: &Checked, address: &str) -> Checks {
-    let gaps = || checked.examined.unseen.iter().filter(|reason| reason.message.starts_with(address));
-    let unreachable = gaps().find(|reason| reason.cause == Cause::Unreachable);
-    let refusal = checked.examined.refusal().filter(|reason| reason.message.starts_with(address));
+/// Returns [`Checks`] that say only what the check could not see.
+///
+/// One check can cover several addresses, and the message of each gap begins with its address. Only the gaps that begin with `address`
+/// make the place count as unreachable or as refusing.
+fn with_only_gaps(checked: &Checked, address: &str) -> Checks {
+    let Checked { examined, notes } = checked;
+    let is_here = |reason: &&Reason| reason.message.starts_with(address);
+    let unreachable =
+        examined.unseen.iter().filter(is_here).find(|reason| reason.cause == Cause::Unreachable);
+    let refusal = examined.refusal().filter(is_here);
+
     let message = |reason: &Reason| reason.message.clone();
-    let unseen = checked
-        .examined
-        .unseen
-        .iter()
-        .map(|reason| reason.message.clone())
-        .chain(checked.notes.iter().cloned());
+    let mut unseen: Vec<String> = examined.unseen.iter().map(message).collect();
+    unseen.extend_from_slice(notes);
+
     Checks {
-        unseen: unseen.collect(),
+        unseen,
         unreachable: unreachable.map(message),
         refusal: refusal.map(message),
-        lacks_history: checked.examined.lacks_history,
+        lacks_history: examined.lacks_history,
         ..Checks::default()
     }
 }
 
-fn expiry(checked: &Checked, group: &GroupFacts) -> When {
-    let first = group.partitions.iter().filter_map(|one| expires(&checked.examined.facts, group, one)).min();
-    first.map_or(
-        if group.retention == Retention::Forever { When::Never } else { When::Unknown(Why::NotTold) },
-        |time| When::At(time.0),
-    )
+/// Returns when the first offset of the group expires.
+fn first_expiry(checked: &Checked, group: &GroupFacts) -> When {
+    let facts = &checked.examined.facts;
+    let first = group.partitions.iter().filter_map(|partition| expires(facts, group, partition)).min();
+    match first {
+        Some(time) => When::At(time.0),
+        None if group.retention == Retention::Forever => When::Never,
+        None => When::Unknown(Why::NotTold),
+    }
 }

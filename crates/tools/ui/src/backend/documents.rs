@@ -1,4 +1,4 @@
-//! The documents of the commands, for programs. A document names what it lacks, so the errors beside it are left out.
+//! The JSON documents of the commands, for programs. A document names what it lacks, so the errors that `ops` returns beside it are dropped.
 
 use milepost_ops::documents::Groups;
 use milepost_ops::documents::group_describe::GroupDescribe;
@@ -8,36 +8,23 @@ use milepost_ops::inspect::{self, describe, history, peek};
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::select::Selection;
 use milepost_ops::{Error, doctor, forecast, recorded};
-use milepost_positions::Effort;
+use milepost_positions::{Address, Effort};
 use serde_json::{Value, json};
 
 use super::setup::Subject;
 use crate::{Document, Problem};
 
-/// The most keys and values that the page keeps for one view.
+/// The most bytes of keys and values that the page keeps for one view.
 const RECORDS_BYTES_MAX: usize = 32 << 20;
 
-pub(super) fn of(subject: &Subject, document: &Document) -> Result<Value, Problem> {
-    let (session, selection) = (&subject.session, Selection::one(&subject.name));
-    Ok(match (document, &subject.address) {
-        (Document::Describe, None) => {
-            let mut groups = Vec::new();
-            let described = describe::describe(
-                session,
-                &describe::Query { selection, ..describe::Query::default() },
-                |group| {
-                    groups.push(group);
-                    Ok::<_, Error>(())
-                },
-            )?;
-            json!(GroupDescribe(Groups::new(groups, &described.errors)))
-        }
-        (Document::Describe, Some(address)) => {
-            let poll =
-                Poller::new(&Pipeline::with(session, vec![address.clone()])?)?.poll(Effort::Thorough)?;
-            let readers = poll.readers().map(|(system, reader)| Reader::new(system, reader)).collect();
-            json!(Readers::new(&poll, readers))
-        }
+/// Returns what a command prints about the reader with `--format json`.
+pub(super) fn read(subject: &Subject, document: &Document) -> Result<Value, Problem> {
+    let session = &subject.session;
+    let selection = Selection::one(&subject.name);
+
+    match (document, &subject.address) {
+        (Document::Describe, None) => describe_group(subject),
+        (Document::Describe, Some(address)) => describe_reader(subject, address),
         (Document::History, None) => {
             let query = history::Query {
                 group: Some(subject.name.clone()),
@@ -45,32 +32,59 @@ pub(super) fn of(subject: &Subject, document: &Document) -> Result<Value, Proble
                 limit: history::LIMIT,
                 is_for_people: false,
             };
-            json!(history::history(session, &query)?.0)
+            let (history, _) = history::history(session, &query)?;
+            Ok(json!(history))
         }
         (Document::History, Some(address)) => {
-            json!(recorded::readers::history(session, std::slice::from_ref(address), None, history::LIMIT)?)
+            let history =
+                recorded::readers::history(session, std::slice::from_ref(address), None, history::LIMIT)?;
+            Ok(json!(history))
         }
-        (Document::Members, _) => json!(inspect::members(session, &selection)?.0),
-        (Document::Forecast, _) => json!(forecast::of_group(session, &subject.name, None, &[])?.document),
-        (Document::Peek(lane), _) => json!(records(subject, lane.as_deref())?),
+        (Document::Members, _) => {
+            let (members, _) = inspect::members(session, &selection)?;
+            Ok(json!(members))
+        }
+        (Document::Forecast, _) => {
+            let forecast = forecast::of_group(session, &subject.name, None, &[])?;
+            Ok(json!(forecast.document))
+        }
+        (Document::Peek(lane), _) => Ok(json!(records(subject, lane.as_deref())?)),
         (Document::Doctor, _) => {
             let query = doctor::Query { selection, ..doctor::Query::default() };
-            json!(doctor::examine(session, &query)?.document())
+            Ok(json!(doctor::examine(session, &query)?.document()))
         }
-    })
+    }
 }
 
-/// The records around the position, in one partition or in all.
+fn describe_group(subject: &Subject) -> Result<Value, Problem> {
+    let query = describe::Query { selection: Selection::one(&subject.name), ..describe::Query::default() };
+    let mut groups = Vec::new();
+    let described = describe::describe(&subject.session, &query, |group| {
+        groups.push(group);
+        Ok::<_, Error>(())
+    })?;
+    Ok(json!(GroupDescribe(Groups::new(groups, &described.errors))))
+}
+
+fn describe_reader(subject: &Subject, address: &Address) -> Result<Value, Problem> {
+    let pipeline = Pipeline::with(&subject.session, vec![address.clone()])?;
+    let poll = Poller::new(&pipeline)?.poll(Effort::Thorough)?;
+    let readers = poll.readers().map(|(system, reader)| Reader::new(system, reader)).collect();
+    Ok(json!(Readers::new(&poll, readers)))
+}
+
+/// Reads the records around the group's position, in one partition or in all.
 pub(super) fn records(subject: &Subject, lane: Option<&str>) -> Result<GroupPeek, Problem> {
-    let topic = lane.map(str::parse).transpose().map_err(Problem::new)?;
+    let topic_filter = lane.map(str::parse).transpose().map_err(Problem::new)?;
     let query = peek::Query {
         group: &subject.name,
-        topics: topic.as_slice(),
+        topics: topic_filter.as_slice(),
         before: peek::BEFORE,
         after: peek::AFTER,
         is_for_people: false,
     };
-    let document = peek::peek(&subject.session, &query)?.0;
+
+    let (document, _) = peek::peek(&subject.session, &query)?;
     if document.size_bytes() > RECORDS_BYTES_MAX {
         return Err(Problem::new("the answer is too large for the page; use the command line"));
     }

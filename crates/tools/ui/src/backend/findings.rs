@@ -13,8 +13,14 @@ use crate::model::{Finding, SKIPPED};
 use crate::{ChangeRequest, stable_hash};
 
 impl Finding {
+    /// Converts a finding of `doctor`. `flags` are added to its commands, so that they reach the same cluster.
     pub(crate) fn new(found: &doctor::Finding, flags: &FixFlags) -> Self {
         let doctor::Subject { group, topic, partition } = &found.subject;
+        let lane = match (topic, partition) {
+            (Some(topic), Some(partition)) => Some(format!("{topic}:{partition}")),
+            (Some(topic), None) => Some(topic.clone()),
+            (None, _) => None,
+        };
         Self {
             rule: found.rule,
             severity: found.severity.into(),
@@ -28,44 +34,45 @@ impl Finding {
             loss_ms: found.extent.loss_at.map(|time| time.0),
             missed_records: found.extent.missed_records,
             subject: group.clone(),
-            lane: topic.as_ref().map(|topic| {
-                partition.map_or_else(|| topic.clone(), |partition| format!("{topic}:{partition}"))
-            }),
-            request: request(found).map(Box::new),
+            lane,
+            request: fix_as_request(found).map(Box::new),
             identity: identity(found),
             acknowledged: None,
         }
     }
 }
 
-/// The findings of a monitor or a check, by the names that their readers have on the page.
+/// Converts the findings of a monitor or a check, and groups them by the names that their readers have on the page.
 pub(crate) fn by_reader<'a>(
     found: impl Iterator<Item = &'a doctor::Finding>,
     flags: &FixFlags,
     is_kafka: bool,
 ) -> BTreeMap<String, Vec<Finding>> {
-    let mut all: BTreeMap<String, Vec<&doctor::Finding>> = BTreeMap::new();
+    let mut by_name: BTreeMap<String, Vec<&doctor::Finding>> = BTreeMap::new();
     for finding in found {
-        let reader = finding.subject.group.clone().unwrap_or_default();
-        let name = if is_kafka {
-            reader
-        } else {
-            Address::parse(&reader).map_or(reader, |address| name_of(&address))
-        };
-        all.entry(name).or_default().push(finding);
+        let mut name = finding.subject.group.clone().unwrap_or_default();
+        // In other systems, a finding has the whole address of its reader, and the page shows only the path.
+        if !is_kafka && let Ok(address) = Address::parse(&name) {
+            name = name_of(&address);
+        }
+        by_name.entry(name).or_default().push(finding);
     }
-    all.into_iter().map(|(name, found)| (name, of_one_reader(&found, flags))).collect()
+    by_name.into_iter().map(|(name, found)| (name, convert_with_merged_fixes(&found, flags))).collect()
 }
 
-fn of_one_reader(found: &[&doctor::Finding], flags: &FixFlags) -> Vec<Finding> {
-    let mut fixes: BTreeMap<&str, Vec<&Fix>> = BTreeMap::new();
+/// Converts the findings of one reader. If one command can do all the fixes of a rule, each finding of that rule gets the command.
+fn convert_with_merged_fixes(found: &[&doctor::Finding], flags: &FixFlags) -> Vec<Finding> {
+    let mut fixes_by_rule: BTreeMap<&str, Vec<&Fix>> = BTreeMap::new();
     for finding in found {
-        fixes.entry(finding.rule).or_default().push(&finding.fix);
+        fixes_by_rule.entry(finding.rule).or_default().push(&finding.fix);
     }
+
     // With 500 partitions, one command is of more use than 500.
     let mut merged_fixes: BTreeMap<&str, Arc<str>> = BTreeMap::new();
-    for (rule, of_rule) in fixes.into_iter().filter(|(_, of_rule)| of_rule.len() > 1) {
-        if let Some(merged) = Fix::merged(&of_rule) {
+    for (rule, fixes) in fixes_by_rule {
+        if fixes.len() > 1
+            && let Some(merged) = Fix::merged(&fixes)
+        {
             merged_fixes.insert(rule, flags.fix(&merged).into());
         }
     }
@@ -77,51 +84,68 @@ fn of_one_reader(found: &[&doctor::Finding], flags: &FixFlags) -> Vec<Finding> {
     found.iter().map(convert).collect()
 }
 
-/// Another partition or severity is another finding, and so is a further loss.
+/// Hashes what tells a finding from the others of its rule and reader. An acknowledgement holds only while this hash stays the same,
+/// so another partition, another severity or a further loss is reported again.
 fn identity(found: &doctor::Finding) -> u64 {
     let severity = found.severity.word();
+
     // These findings are about a reader as a whole. The lane that they name can change.
     if [over_time::STOPPED.id, over_time::NEAR_LOSS.id, over_time::BEHIND_LIMIT.id].contains(&found.rule) {
         return stable_hash(["", "", severity, ""]);
     }
+
     let topic = found.subject.topic.as_deref().unwrap_or_default();
     let partition = found.subject.partition.map(|index| index.to_string()).unwrap_or_default();
-
-    // The text of a loss tells of a further one. But a loss that is added up changes its text while it goes on, so only its size counts.
-    let of_systems = SYSTEMS.iter().flat_map(|system| system.rules).find(|rule| rule.info.id == found.rule);
-    let is_loss = of_systems.map_or(found.rule == SKIPPED, |rule| rule.is_loss);
-    let is_certain_loss = is_loss && found.severity == doctor::Severity::Critical;
-    let size = match found.extent.missed_records {
+    let extent = match found.extent.missed_records {
+        // A count of missed records grows while the loss goes on, so only its order of magnitude makes a new finding.
         Some(missed) => format!("{} digits", missed.to_string().len()),
-        None if is_certain_loss => found.message.clone(),
+        // Without a count, only a change of the message tells of a further loss.
+        None if is_certain_loss(found) => found.message.clone(),
         None => String::new(),
     };
-    stable_hash([topic, &partition, severity, &size])
+    stable_hash([topic, &partition, severity, &extent])
 }
 
-/// The fix as a change, if the page would run exactly that command.
-fn request(found: &doctor::Finding) -> Option<ChangeRequest> {
+fn is_certain_loss(found: &doctor::Finding) -> bool {
+    let mut rules_of_systems = SYSTEMS.iter().flat_map(|system| system.rules);
+    let is_loss = match rules_of_systems.find(|rule| rule.info.id == found.rule) {
+        Some(rule) => rule.is_loss,
+        None => found.rule == SKIPPED,
+    };
+    is_loss && found.severity == doctor::Severity::Critical
+}
+
+/// Translates the fix of a finding into a change that the page can plan.
+/// Returns `None` unless the page would do exactly what the command does, and to the finding's own reader.
+fn fix_as_request(found: &doctor::Finding) -> Option<ChangeRequest> {
     let Fix::Milepost(command) = &found.fix else { return None };
-    let (reader, rest) = command.operands.split_first()?;
+    let (reader, other_operands) = command.operands.split_first()?;
     if Some(reader) != found.subject.group.as_ref() {
         return None;
     }
-    let mut request = match (command.name, rest) {
-        ("group reset", [target]) => {
-            ChangeRequest { target: Some(target.clone()), ..ChangeRequest::default() }
-        }
-        ("group undo" | "group skip", []) => ChangeRequest::default(),
+
+    let mut request = ChangeRequest::default();
+    match (command.name, other_operands) {
+        ("group reset", [target]) => request.target = Some(target.clone()),
+        ("group undo" | "group skip", []) => {}
         _ => return None,
-    };
+    }
     for (flag, value) in &command.flags {
         match *flag {
             "--event" => request.event.clone_from(value),
             "--offset" => request.skip.clone_from(value),
+            // A request has room for only one lane.
             "--topic" | "--lane" if request.lane.is_none() => request.lane.clone_from(value),
             "--live" => request.live = true,
+            // A request without a lane means all topics.
             "--all-topics" => {}
             _ => return None,
         }
     }
-    (request.target.is_some() || request.event.is_some() || request.skip.is_some()).then_some(request)
+
+    // The page plans no undo without its event, and no skip without its offset.
+    if request.target.is_none() && request.event.is_none() && request.skip.is_none() {
+        return None;
+    }
+    Some(request)
 }

@@ -6,41 +6,50 @@ use crate::model::Place;
 
 const NAME_CHARS_MAX: usize = 64;
 
-/// Splits an operand `NAME=ADDRESS`.
-pub(super) fn split(operand: &str) -> Result<(Option<&str>, &str), Error> {
-    match operand.split_once('=').filter(|(name, _)| !name.contains("://")) {
-        Some((name, address)) if is_plain(name) => Ok((Some(name), address)),
-        Some((name, _)) => Err(Error::Usage(format!(
-            "invalid name {name:?} for a cluster: use up to {NAME_CHARS_MAX} letters, digits, '.', '_' and '-'"
-        ))),
-        None => Ok((None, operand)),
+/// Splits an operand `NAME=ADDRESS` into its two parts. An operand can also be an address alone.
+pub(super) fn split_operand(operand: &str) -> Result<(Option<&str>, &str), Error> {
+    let Some((name, address)) = operand.split_once('=') else { return Ok((None, operand)) };
+
+    // A `=` after the scheme is a part of the address.
+    if name.contains("://") {
+        return Ok((None, operand));
     }
+    if !is_valid(name) {
+        return Err(Error::Usage(format!(
+            "invalid name {name:?} for a cluster: use up to {NAME_CHARS_MAX} letters, digits, '.', '_' and '-'"
+        )));
+    }
+    Ok((Some(name), address))
 }
 
-fn is_plain(name: &str) -> bool {
+fn is_valid(name: &str) -> bool {
     (1..=NAME_CHARS_MAX).contains(&name.chars().count())
         && name.chars().all(|letter| letter.is_alphanumeric() || "._-".contains(letter))
 }
 
-/// Gives the profile's name to its own brokers, or to its only address. The only server of another system gets `PROFILE-SYSTEM`.
-/// All others keep their address.
-pub(super) fn after_profile(profile: &str, places: &mut [Place], has_brokers: bool) {
+/// Names the places of one profile. If `has_brokers` is set, the first place is the profile's own Kafka cluster.
+///
+/// That cluster, or a profile's only place, gets the name of the profile. The only server of another system gets `PROFILE-SYSTEM`.
+/// All other places keep their address as their name.
+pub(super) fn name_after_profile(profile: &str, places: &mut [Place], has_brokers: bool) {
     let systems: Vec<&str> = places.iter().map(|place| place.system).collect();
     for (index, place) in places.iter_mut().enumerate() {
-        if systems.len() == 1 || (index == 0 && has_brokers) {
+        let is_own_cluster = index == 0 && has_brokers;
+        let places_of_system = systems.iter().filter(|system| **system == place.system).count();
+        if systems.len() == 1 || is_own_cluster {
             profile.clone_into(&mut place.name);
-        } else if systems.iter().filter(|system| **system == place.system).count() == 1 {
+        } else if places_of_system == 1 {
             place.name = format!("{profile}-{}", place.system);
         }
     }
 }
 
-/// Refuses a name that two places have. Replaces the characters that the label of a metric would have to escape.
-pub(super) fn check(places: &mut [Place]) -> Result<(), Error> {
+/// Replaces the characters that the label of a metric would have to escape, and refuses a name that two places then have.
+pub(super) fn sanitize_and_check(places: &mut [Place]) -> Result<(), Error> {
+    let needs_escape = |letter: char| letter.is_control() || "\"\\".contains(letter);
     for index in 0..places.len() {
-        let name =
-            places[index].name.replace(|letter: char| letter.is_control() || "\"\\".contains(letter), "_");
-        if places[..index].iter().any(|other| other.name == name) {
+        let name = places[index].name.replace(needs_escape, "_");
+        if places[..index].iter().any(|earlier| earlier.name == name) {
             return Err(Error::Usage(format!(
                 "two clusters have the name {name:?}; name each once, or write NAME=ADDRESS"
             )));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use milepost_client::Cluster;
-use milepost_history::{EventKind, Evidence, Tier};
+use milepost_history::{EventKind, Evidence, History, Tier};
 use milepost_kafka_admin::recorded::{progress, words};
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{GroupFacts, gather};
@@ -19,99 +19,132 @@ use super::setup::Subject;
 use crate::Problem;
 use crate::model::{Checks, Event, Sample, Story};
 
-/// The most samples and events of a story.
+/// The most samples of a story.
 const SAMPLES_MAX: usize = 120;
+/// The most events of a story.
 const EVENTS_MAX: usize = 100;
-/// The most events that are read for those lines.
-const RUN_MAX: usize = 5_000;
-/// How long it reads `__consumer_offsets` if no history is current.
+/// The most events that are read from the history. It exceeds [`EVENTS_MAX`], because many may be folded into one.
+const UNFOLDED_EVENTS_MAX: usize = 5_000;
+/// For how long `__consumer_offsets` is read if no history is current.
 const OFFSETS_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The facts of a group. A kept history knows no rights, so the cluster must first show the group.
+/// Returns the facts of a group, or an error if the cluster does not show the group to this login.
+/// No ACL guards a kept history, so this check must come before any use of one.
 pub(super) fn visible_group(cluster: &mut Cluster, name: &str) -> Result<GroupFacts, Problem> {
     let group = gather::group(cluster, name)?;
-    group.unknown.clone().map_or(Ok(group), |why| Err(why.into()))
+    if let Some(why) = group.unknown {
+        return Err(why.into());
+    }
+    Ok(group)
 }
 
-fn target(time: Timestamp) -> String {
+/// The target of `group reset` that leads back to the positions at this time.
+fn target_at(time: Timestamp) -> String {
     format!("position@{}", write_time(time))
 }
 
-fn gap(gap: &milepost_history::Gap) -> Event {
-    Event { time_ms: gap.until.0, kind: "gap", message: words::gap(gap), id: None, has_skipped: false }
-}
-
-/// `check` checks the group.
-pub(super) fn of_group(
+/// Reads the story of a Kafka group, with the samples of the last `span_ms`. `check` runs `doctor` on the group.
+pub(super) fn group_story(
     mut cluster: Cluster,
     subject: &Subject,
     span_ms: i64,
     check: impl FnOnce(&Session) -> Result<Checks, Problem>,
 ) -> Result<Story, Problem> {
-    let (session, name, now) = (&subject.session, subject.name.as_str(), clock::now());
-    let (group, since) = (visible_group(&mut cluster, name)?, now.plus_ms(-span_ms));
+    let Subject { session, name, .. } = subject;
+    let now = clock::now();
+    let since = now.plus_ms(-span_ms);
+    let group = visible_group(&mut cluster, name)?;
+
+    let fine_since = since.max(now.plus_ms(-Tier::Fine.default_retention_ms()));
     let wanted = Wanted {
-        groups: Some([name.to_owned()].into()),
+        groups: Some([name.clone()].into()),
         topics: group.topics().into_iter().map(str::to_owned).collect(),
         coarse: Some(since..now),
-        fine: Some(since.max(now.plus_ms(-Tier::Fine.default_retention_ms()))..now),
+        fine: Some(fine_since..now),
         offsets_log: OffsetsLog::IfNeeded(Some(OFFSETS_LOG_TIMEOUT)),
     };
     let found = recorded::load(session, &mut cluster, &wanted)?;
     let causes = Causes::read(session, &mut cluster, &found.history)?;
     let mut checks = check(session)?;
-    let history = &found.history;
-    let skipping: BTreeSet<String> = history
-        .skips(now)
-        .iter()
-        .filter(|skip| skip.evidence != Evidence::Unverified)
-        .map(|skip| skip.event.id().to_string())
-        .collect();
-    let event =
-        |event: &milepost_history::Event| {
-            let id = event.id().to_string();
-            Event {
-                time_ms: event.time.0,
-                kind: event.kind.name(),
-                message: event.actor.iter().fold(words::what(event), |message, actor| {
-                    format!("{message}, by {}", words::who(actor))
-                }) + &causes.of(event).map(Operation::explanation).unwrap_or_default(),
-                has_skipped: skipping.contains(&id),
-                id: (!matches!(event.kind, EventKind::Start | EventKind::Overtaken)).then_some(id),
-            }
-        };
-    let own: Vec<Event> = history.events_of(name).rev().take(RUN_MAX).map(event).collect();
-    let mut events = with_overtakings_folded(&own);
-    events.extend(history.gaps_of(name).map(gap));
-    events.sort_by_key(|event| event.time_ms);
-    events.drain(..events.len().saturating_sub(EVENTS_MAX));
-    let sample = |sums: progress::Sums| Sample {
-        time_ms: sums.time.0,
-        position: sums.offsets,
-        end: sums.offsets.zip(sums.lag).map(|(offsets, lag)| offsets.saturating_add(lag)),
-        lag: sums.lag,
-        target: sums.offsets.map(|_| target(sums.time)),
-    };
+
+    let events = group_events(&found.history, &causes, name, now);
+    let sums = progress::sums(&found.history, name, since, SAMPLES_MAX);
+    let samples = sums.iter().map(group_sample).collect();
+
     let has_gaps = !checks.unseen.is_empty();
-    let mut notes: BTreeSet<String> =
-        found.notes.iter().cloned().chain(subject.notes.take()).chain(checks.unseen).collect();
-    if found.sources.is_empty() || found.sources == [Source::OffsetsLog] {
+    let mut notes: BTreeSet<String> = found.notes.iter().cloned().collect();
+    notes.extend(subject.notes.take());
+    notes.extend(checks.unseen);
+    let is_unrecorded = found.sources.is_empty() || found.sources == [Source::OffsetsLog];
+    if is_unrecorded {
         notes.insert(
             "nothing records this cluster, so compaction erases its history; `milepost record` keeps one"
                 .to_owned(),
         );
     }
+
     Ok(Story {
         check: checks.readers.remove(name).unwrap_or_default(),
         events,
-        samples: progress::sums(history, name, since, SAMPLES_MAX).into_iter().map(sample).collect(),
+        samples,
         notes: notes.into_iter().collect(),
         has_gaps,
     })
 }
 
-/// Retention overtakes a slow group again and again. Such a run is one line. `events` has the newest first.
-fn with_overtakings_folded(events: &[Event]) -> Vec<Event> {
+/// Returns the newest events of a group together with the gaps in its history, the oldest first.
+fn group_events(history: &History, causes: &Causes, group: &str, now: Timestamp) -> Vec<Event> {
+    let ids_with_skips: BTreeSet<String> = history
+        .skips(now)
+        .iter()
+        .filter(|skip| skip.evidence != Evidence::Unverified)
+        .map(|skip| skip.event.id().to_string())
+        .collect();
+
+    let mut newest_first = Vec::new();
+    for event in history.events_of(group).rev().take(UNFOLDED_EVENTS_MAX) {
+        let mut message = words::what(event);
+        if let Some(actor) = &event.actor {
+            message = format!("{message}, by {}", words::who(actor));
+        }
+        if let Some(operation) = causes.of(event) {
+            message += &Operation::explanation(operation);
+        }
+
+        let id = event.id().to_string();
+        let can_be_undone = !matches!(event.kind, EventKind::Start | EventKind::Overtaken);
+        newest_first.push(Event {
+            time_ms: event.time.0,
+            kind: event.kind.name(),
+            message,
+            has_skipped: ids_with_skips.contains(&id),
+            id: can_be_undone.then_some(id),
+        });
+    }
+
+    let mut events = fold_overtakings(&newest_first);
+    events.extend(history.gaps_of(group).map(gap_as_event));
+    events.sort_by_key(|event| event.time_ms);
+    events.drain(..events.len().saturating_sub(EVENTS_MAX));
+    events
+}
+
+fn gap_as_event(gap: &milepost_history::Gap) -> Event {
+    Event { time_ms: gap.until.0, kind: "gap", message: words::gap(gap), id: None, has_skipped: false }
+}
+
+fn group_sample(sums: &progress::Sums) -> Sample {
+    let mut sample =
+        Sample { time_ms: sums.time.0, position: sums.offsets, lag: sums.lag, ..Sample::default() };
+    if let Some(offsets) = sums.offsets {
+        sample.end = sums.lag.map(|lag| offsets.saturating_add(lag));
+        sample.target = Some(target_at(sums.time));
+    }
+    sample
+}
+
+/// Retention overtakes a slow group again and again. This makes one event of each such run. `events` has the newest first.
+fn fold_overtakings(events: &[Event]) -> Vec<Event> {
     let is_overtaking = |event: &Event| event.kind == EventKind::Overtaken.name();
     let fold = |run: &[Event]| match run {
         [newest, .., oldest] => Event {
@@ -129,32 +162,44 @@ fn with_overtakings_folded(events: &[Event]) -> Vec<Event> {
     events.chunk_by(|event, next| is_overtaking(event) && is_overtaking(next)).map(fold).collect()
 }
 
-pub(super) fn of_reader(subject: &Subject, address: &Address, span_ms: i64) -> Result<Story, Problem> {
-    let mut events =
-        readers::history(&subject.session, std::slice::from_ref(address), None, usize::MAX)?.events;
-    let samples = readers::positions(&subject.session, address, clock::now().plus_ms(-span_ms))?;
-    events.retain(|event| event.kind != "progress");
-    events.drain(..events.len().saturating_sub(EVENTS_MAX));
-    let event = |event: milepost_ops::documents::positions::past::Event| Event {
+/// Reads the events of a reader in another system than Kafka, and its samples of the last `span_ms`. The story has no check yet.
+pub(super) fn reader_story(subject: &Subject, address: &Address, span_ms: i64) -> Result<Story, Problem> {
+    let history = readers::history(&subject.session, std::slice::from_ref(address), None, usize::MAX)?;
+    let positions = readers::positions(&subject.session, address, clock::now().plus_ms(-span_ms))?;
+
+    // The chart shows ordinary progress, so the list of events leaves it out.
+    let mut recorded_events = history.events;
+    recorded_events.retain(|event| event.kind != "progress");
+    recorded_events.drain(..recorded_events.len().saturating_sub(EVENTS_MAX));
+    let events = recorded_events.into_iter().map(|event| Event {
         time_ms: event.time_ms,
         kind: event.kind,
         message: event.words(),
         has_skipped: event.kind == "loss",
         id: event.id,
-    };
-    let sample = |(time_ms, (_, lanes)): &(i64, (Address, Vec<SavedLane>))| Sample {
+    });
+
+    let stride = positions.len().div_ceil(SAMPLES_MAX).max(1);
+    let samples = positions.iter().step_by(stride).map(|(time_ms, (_, lanes))| Sample {
         time_ms: *time_ms,
-        position: lanes
-            .iter()
-            .try_fold(0_u64, |sum, lane| Some(sum.saturating_add(lane.position.place()?.number()?))),
-        target: Some(target(Timestamp(*time_ms))),
+        position: sum_of_positions(lanes),
+        target: Some(target_at(Timestamp(*time_ms))),
         ..Sample::default()
-    };
-    let thinned = samples.iter().step_by(samples.len().div_ceil(SAMPLES_MAX).max(1));
+    });
+
     Ok(Story {
-        events: events.into_iter().map(event).collect(),
-        samples: thinned.map(sample).collect(),
+        events: events.collect(),
+        samples: samples.collect(),
         notes: subject.notes.take(),
         ..Story::default()
     })
+}
+
+/// Returns `None` if the position in any lane is no number.
+fn sum_of_positions(lanes: &[SavedLane]) -> Option<u64> {
+    let mut sum = 0_u64;
+    for lane in lanes {
+        sum = sum.saturating_add(lane.position.place()?.number()?);
+    }
+    Some(sum)
 }

@@ -21,16 +21,19 @@ use super::trails::GAP_MS;
 use crate::Problem;
 use crate::model::Statuses;
 
-/// After this time it logs in again, which ends the access of a removed user.
-const RENEWAL: Duration = Duration::from_secs(60);
+/// After this time, a poll connects and logs in again, which ends the access of a removed user.
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(60);
 
-/// What the metrics of one place need.
+/// The state of the metrics of one place.
 pub(super) struct Exporting {
+    /// The time between two collections of a Kafka cluster's metrics.
     interval: Duration,
     recorder: Option<Freshness>,
-    /// `None` in other systems.
+    /// Only a Kafka cluster has an exporter.
     exporter: Option<Exporter>,
+    /// When a poll of the Kafka cluster next collects metrics.
     due: Instant,
+    /// The metrics of the last collection, until [`Polling::take_metrics`] takes them.
     fresh: Option<Polled>,
 }
 
@@ -39,23 +42,33 @@ impl Exporting {
         Self { interval, recorder, exporter, due: Instant::now(), fresh: None }
     }
 
-    /// After a failure, the next poll collects at once.
-    fn note(&mut self, begun: Instant, polled: Polled) {
+    /// Keeps the metrics of a poll that began at `begun`, and schedules the next collection.
+    fn store(&mut self, begun: Instant, polled: Polled) {
+        // After a failure, the next poll collects at once.
         self.due = if polled.is_up() { begun + self.interval } else { begun };
+
         let is_recorder_current = self.recorder.as_ref().map(Freshness::is_current);
         self.fresh =
             Some(Polled { time: clock::now(), took: begun.elapsed(), is_recorder_current, ..polled });
     }
 }
 
+/// What the polls of one place keep from one to the next.
 pub(super) struct Polling {
     monitor: Monitor,
     flags: FixFlags,
-    /// When the last poll with an answer ended.
-    ended: Instant,
-    cluster: Option<(Instant, Cluster)>,
+    /// When the last successful poll ended.
+    last_success: Instant,
+    /// For a Kafka cluster: the connection of the last poll, unless that poll failed.
+    connection: Option<Connection>,
+    /// For another system: the poller of the last poll, unless that poll failed.
     poller: Option<Poller>,
     exporting: Option<Exporting>,
+}
+
+struct Connection {
+    opened: Instant,
+    cluster: Cluster,
 }
 
 impl Polling {
@@ -63,44 +76,45 @@ impl Polling {
         Self {
             monitor: Monitor::without_lags().assessing(memory),
             flags,
-            ended: Instant::now(),
-            cluster: None,
+            last_success: Instant::now(),
+            connection: None,
             poller: None,
             exporting,
         }
     }
 
-    /// Nothing may be polled while no page is open, and a rate across that time would not be the present one.
-    fn forget_after_gap(&mut self) {
-        if self.ended.elapsed() >= Duration::from_millis(GAP_MS.unsigned_abs()) {
+    /// Polls may stop while no page is open, and a rate across such a gap would not be the present rate.
+    fn forget_rates_after_gap(&mut self) {
+        if self.last_success.elapsed() >= Duration::from_millis(GAP_MS.unsigned_abs()) {
             self.monitor.forget_rates();
         }
     }
 
-    /// Whether a finding waits for the next poll.
+    /// Whether the monitor holds a finding back until the next poll confirms it.
     pub(super) fn needs_second_look(&self) -> bool {
         self.monitor.memory().unconfirmed().next().is_some()
     }
 
-    /// The groups whose past a check need not read.
+    /// Returns the groups that the monitor knows so well that a check need not read their recorded commits.
     pub(super) fn well_known(&self) -> BTreeSet<String> {
         self.monitor.memory().well_known(clock::now().0)
     }
 
-    /// Takes the past of suspects from a check.
+    /// Gives the monitor the recorded commits that a check has read.
     pub(super) fn add_pasts(&mut self, examined: &Examined) {
         for (group, past) in &examined.pasts {
             self.monitor.memory_mut().add_past(group, past, clock::now().0);
         }
     }
 
-    /// The metrics take skips and expiries from the checks of all groups.
-    pub(super) fn learn(&mut self, examined: &Examined) {
-        if let Some(exporter) = self.exporting.as_mut().and_then(|exporting| exporting.exporter.as_mut()) {
+    /// Gives the metrics the skips and expiries that a check of all groups has found.
+    pub(super) fn add_check_to_metrics(&mut self, examined: &Examined) {
+        if let Some(Exporting { exporter: Some(exporter), .. }) = &mut self.exporting {
             exporter.learn(examined);
         }
     }
 
+    /// Adds the monitor's findings to the result of a poll, and notes the readers for which no warning can precede a loss.
     fn add_findings(&self, statuses: &mut Statuses, is_kafka: bool) {
         statuses.findings = Arc::new(findings::by_reader(self.monitor.findings(), &self.flags, is_kafka));
         for row in &statuses.rows {
@@ -108,103 +122,165 @@ impl Polling {
         }
     }
 
-    /// The metrics of the last poll, if it has collected any.
+    /// Returns the metrics of the last poll, if that poll has collected any.
     pub(super) fn take_metrics(&mut self) -> Option<Polled> {
         self.exporting.as_mut()?.fresh.take()
     }
 
-    /// All groups, or only this one.
-    pub(super) fn groups(
+    /// Polls all groups of a Kafka cluster, or only the named one. `connect` is called if no connection is kept.
+    pub(super) fn poll_groups(
         &mut self,
         connect: impl FnOnce() -> Result<Cluster, Problem>,
-        only: Option<&str>,
+        only_group: Option<&str>,
     ) -> Result<Statuses, Problem> {
         let begun = Instant::now();
-        let kept = self.cluster.take().filter(|(since, _)| since.elapsed() < RENEWAL);
-        let polled = kept.map_or_else(|| Ok((begun, connect()?)), Ok).and_then(|(since, mut cluster)| {
-            let mut statuses = self.poll_groups(&mut cluster, only)?;
-            self.add_findings(&mut statuses, true);
-            (self.cluster, self.ended) = (Some((since, cluster)), Instant::now());
-            Ok::<_, Problem>(statuses)
-        });
-        if polled.is_err() {
+        let result = self.connect_and_read_groups(connect, only_group, begun);
+
+        if let Err(problem) = &result {
             self.monitor.fail_poll();
+            if let Some(exporting) = &mut self.exporting {
+                let failure = Polled { collected: Some(Err(problem.message.clone())), ..Polled::default() };
+                exporting.store(begun, failure);
+            }
         }
-        if let (Err(problem), Some(exporting)) = (&polled, &mut self.exporting) {
-            exporting
-                .note(begun, Polled { collected: Some(Err(problem.message.clone())), ..Polled::default() });
-        }
-        polled
+        result
     }
 
-    fn poll_groups(&mut self, cluster: &mut Cluster, only: Option<&str>) -> Result<Statuses, ClientError> {
-        self.forget_after_gap();
-        let scope = Scope { selection: only.map(Selection::one).unwrap_or_default(), topics: Vec::new() };
-        let (begun, monitor, mut statuses) = (Instant::now(), &mut self.monitor, Statuses::default());
-        let mut poll = |cluster: &mut Cluster, on_facts: &mut dyn FnMut(&[GroupFacts])| {
-            let rows = &mut statuses.rows;
-            rows.reserve_exact(monitor.groups().groups().len());
-            let ended = monitor.poll_groups_with(cluster, &scope, on_facts, |part, _| rows.extend(part))?;
-            rows.retain(|row| only.is_none() || !ended.errors.contains(&Reason::no_such_group(&row.name)));
-            statuses.problems = ended.gaps;
-            Ok::<_, ClientError>(())
+    /// Reads the groups, and keeps the connection for the next poll only if that succeeds.
+    fn connect_and_read_groups(
+        &mut self,
+        connect: impl FnOnce() -> Result<Cluster, Problem>,
+        only_group: Option<&str>,
+        begun: Instant,
+    ) -> Result<Statuses, Problem> {
+        let kept = self.connection.take().filter(|kept| kept.opened.elapsed() < CONNECTION_LIFETIME);
+        let mut connection = match kept {
+            Some(kept) => kept,
+            None => Connection { opened: begun, cluster: connect()? },
         };
-        let due = self.exporting.as_mut().filter(|exporting| begun >= exporting.due);
-        let Some(exporter) = due.and_then(|exporting| exporting.exporter.as_mut()) else {
-            return poll(cluster, &mut |_| {}).map(|()| statuses);
+
+        let mut statuses = self.read_groups(&mut connection.cluster, only_group)?;
+        self.add_findings(&mut statuses, true);
+
+        self.connection = Some(connection);
+        self.last_success = Instant::now();
+        Ok(statuses)
+    }
+
+    /// Reads the statuses of the groups. If metrics are due, the exporter collects them from the same answers.
+    fn read_groups(
+        &mut self,
+        cluster: &mut Cluster,
+        only_group: Option<&str>,
+    ) -> Result<Statuses, ClientError> {
+        self.forget_rates_after_gap();
+        let begun = Instant::now();
+
+        let due_exporting = self.exporting.as_mut().filter(|exporting| begun >= exporting.due);
+        let Some(exporter) = due_exporting.and_then(|exporting| exporting.exporter.as_mut()) else {
+            return poll_monitor(&mut self.monitor, cluster, only_group, &mut |_| {});
         };
-        let mut exported = exporter
-            .beside(cluster, |cluster, collecting| poll(cluster, &mut |facts| collecting.add(facts)))?;
+
+        let mut statuses = Statuses::default();
+        let mut exported = exporter.beside(cluster, |cluster, collecting| {
+            statuses =
+                poll_monitor(&mut self.monitor, cluster, only_group, &mut |facts| collecting.add(facts))?;
+            Ok(())
+        })?;
         exported.missing += statuses.problems.len();
         exported.reasons.extend(statuses.problems.iter().map(Reason::other));
+
         let mut polled =
             Polled { collected: Some(Ok(exported)), blind: exporter.blind(), ..Polled::default() };
-        statuses.rows.iter().for_each(|row| polled.statuses.add("kafka", &row.name, row));
+        for row in &statuses.rows {
+            polled.statuses.add("kafka", &row.name, row);
+        }
         if let Some(exporting) = &mut self.exporting {
-            exporting.note(begun, polled);
+            exporting.store(begun, polled);
         }
         Ok(statuses)
     }
 
-    pub(super) fn readers(
+    /// Polls the readers below an address in another system than Kafka. `open` is called if no poller is kept.
+    pub(super) fn poll_readers(
         &mut self,
         address: &Address,
         open: impl FnOnce() -> Result<Poller, Error>,
     ) -> Result<Statuses, Problem> {
-        // For offsets that another system keeps, only a thorough poll asks Kafka how near retention is. Such readers are few.
-        let has_offsets = System::of(address).is_ok_and(|system| system.moves == Moves::Copy);
-        let (begun, effort) = (Instant::now(), if has_offsets { Effort::Thorough } else { Effort::Routine });
-        let polled = self.poller.take().map_or_else(open, Ok).and_then(|mut poller| {
-            let poll = poller.poll(effort)?;
-            self.poller = poll.failed.is_empty().then_some(poller);
-            Ok(poll)
+        // For Kafka offsets that another system keeps, only a thorough poll asks Kafka how near retention is. Such readers are few.
+        let has_kafka_offsets = System::of(address).is_ok_and(|system| system.moves == Moves::Copy);
+        let effort = if has_kafka_offsets { Effort::Thorough } else { Effort::Routine };
+
+        let begun = Instant::now();
+        let poll = Arc::new(match self.open_and_poll(open, effort) {
+            Ok(poll) => poll,
+            // The metrics must show the failure too, so it becomes a poll in which the address has failed.
+            Err(error) => Poll {
+                time: clock::now(),
+                listings: Vec::new(),
+                failed: vec![(address.clone(), error.into_problem())],
+            },
         });
-        let poll = Arc::new(polled.unwrap_or_else(|error| Poll {
-            time: clock::now(),
-            listings: Vec::new(),
-            failed: vec![(address.clone(), error.into_problem())],
-        }));
+
         let mut rows = Vec::new();
         if poll.failed.is_empty() {
-            self.forget_after_gap();
-            (rows, self.ended) = (self.monitor.observe_readers(&poll), Instant::now());
+            self.forget_rates_after_gap();
+            rows = self.monitor.observe_readers(&poll);
+            self.last_success = Instant::now();
         } else {
             self.monitor.fail_poll();
         }
+
         if let Some(exporting) = &mut self.exporting {
             let mut polled = Polled { poll: Some(Arc::clone(&poll)), ..Polled::default() };
             for ((system, reader), row) in poll.readers().zip(&rows) {
                 polled.statuses.add(system, &reader.address, row);
             }
-            exporting.note(begun, polled);
+            exporting.store(begun, polled);
         }
         if let Some((_, why)) = poll.failed.last() {
             return Err(why.clone().into());
         }
+
         rows.truncate(READERS_MAX);
         let problems = poll.errors().into_iter().map(|problem| problem.message).collect();
         let mut statuses = Statuses { rows, problems, ..Statuses::default() };
         self.add_findings(&mut statuses, false);
         Ok(statuses)
     }
+
+    /// Polls once, and keeps the poller with its connections for the next poll only if nothing has failed.
+    fn open_and_poll(
+        &mut self,
+        open: impl FnOnce() -> Result<Poller, Error>,
+        effort: Effort,
+    ) -> Result<Poll, Error> {
+        let mut poller = match self.poller.take() {
+            Some(kept) => kept,
+            None => open()?,
+        };
+        let poll = poller.poll(effort)?;
+        if poll.failed.is_empty() {
+            self.poller = Some(poller);
+        }
+        Ok(poll)
+    }
+}
+
+/// Lets the monitor poll the groups once. `on_facts` sees what the brokers have answered about them.
+fn poll_monitor(
+    monitor: &mut Monitor,
+    cluster: &mut Cluster,
+    only_group: Option<&str>,
+    on_facts: &mut dyn FnMut(&[GroupFacts]),
+) -> Result<Statuses, ClientError> {
+    let scope = Scope { selection: only_group.map(Selection::one).unwrap_or_default(), topics: Vec::new() };
+    let mut rows = Vec::with_capacity(monitor.groups().groups().len());
+    let ended = monitor.poll_groups_with(cluster, &scope, on_facts, |part, _| rows.extend(part))?;
+
+    // A group that is asked for by name gets a row even if it does not exist. The list shows no such row.
+    if only_group.is_some() {
+        rows.retain(|row| !ended.errors.contains(&Reason::no_such_group(&row.name)));
+    }
+    Ok(Statuses { rows, problems: ended.gaps, ..Statuses::default() })
 }

@@ -1,4 +1,4 @@
-//! The rights of one principal to what a page shows.
+//! Reads and changes the places of a page with the rights of one principal: the profile's login, or that of a person.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -14,12 +14,13 @@ use milepost_ops::export::{Exporter, Polled};
 use milepost_ops::recorded::SkipNews;
 use milepost_ops::recorded::acknowledge::acknowledge;
 use milepost_ops::{Identity, Session, clock};
+use milepost_positions::Address;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 use super::checks::{self, Checked};
 use super::polling::{Exporting, Polling};
-use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject};
+use super::setup::{Export, Origin, POLL_TIMEOUT, Setup, Subject};
 use super::trails::Trails;
 use super::{changes, documents, past};
 use crate::marks::Acknowledgement;
@@ -31,24 +32,24 @@ use crate::{Apply, Change, ChangeRequest, Document, Marks, Problem, Reach, Silen
 type FindingsByReader = BTreeMap<String, Vec<Finding>>;
 
 /// The rules whose acknowledgement is stored with the history, so that it holds for everybody.
-const OF_HISTORY: [&str; 3] = [SKIPPED, LOST_OFFSETS, OVERWRITTEN_MOVE];
-/// One check covers all systems but Kafka, because rules compare them. It serves those that ask within this time.
-const SHARED_CHECK: Duration = Duration::from_secs(4);
-/// The most groups that one event in the history has checked at once. The next check of all groups covers the rest.
-const NEWS_MAX: usize = 500;
-/// How many of the latest changes people can undo who may not see all groups.
+const RULES_ACKNOWLEDGED_IN_HISTORY: [&str; 3] = [SKIPPED, LOST_OFFSETS, OVERWRITTEN_MOVE];
+/// One check covers all systems but Kafka, because rules compare them. All places that ask within this time share its result.
+const SHARED_CHECK_LIFETIME: Duration = Duration::from_secs(4);
+/// The most groups that are checked at once because of new events in the history. The next check of all groups covers the rest.
+const CHANGED_GROUPS_MAX: usize = 500;
+/// The most snapshots that are remembered for people who may restore only the snapshots of this page's changes.
 const OWN_SNAPSHOTS_MAX: usize = 1_000;
 
 pub(super) struct Principal {
     setup: Arc<Setup>,
-    /// `None`: that of the profile.
+    /// The login of a person, or `None` for the login of the profile.
     login: Option<Login>,
-    /// One for each origin.
+    /// The state of each place, in the order of [`Setup::places`].
     places: Vec<PlaceState>,
-    /// One for each pipeline.
-    readers_checked: Vec<Mutex<LastCheck>>,
-    /// The snapshots that its own changes have saved, each with its reader, the latest last.
-    snapshots: Arc<Mutex<VecDeque<(String, Key)>>>,
+    /// The last check of each pipeline, in the order of [`Setup::pipelines`].
+    pipeline_checks: Vec<Mutex<LastCheck>>,
+    /// The snapshots that this principal's changes have saved, each with its reader, the latest last.
+    own_snapshots: Arc<Mutex<VecDeque<(String, Key)>>>,
 }
 
 /// What a principal keeps of one place between its polls and checks.
@@ -56,70 +57,82 @@ struct PlaceState {
     polling: Mutex<Polling>,
     trails: Mutex<Trails>,
     metrics: Mutex<Option<Arc<Polled>>>,
-    /// The findings of the last poll, if that was complete.
+    /// The findings of the last poll, if that poll was complete.
     polled_findings: Mutex<Option<Arc<FindingsByReader>>>,
     continuity: Mutex<Continuity>,
     /// The groups that have lost offsets. The list keeps a line for each, although the cluster may no longer have the group.
     without_offsets: Mutex<BTreeSet<String>>,
-    /// With the connection that reads the history.
-    news: Mutex<(SkipNews, Option<Cluster>)>,
+    /// What tells which groups have new skips, and the connection over which it reads the history.
+    skip_news: Mutex<(SkipNews, Option<Cluster>)>,
+}
+
+impl PlaceState {
+    fn new(setup: &Setup, source: usize, is_profile: bool) -> Self {
+        // The metrics show what the profile's login sees, so the polls of other principals collect none.
+        let mut exporting = None;
+        if is_profile && let Some(Export { series_max, interval }) = setup.export {
+            let exporter = match &setup.origins[source] {
+                Origin::Kafka { session, .. } => {
+                    Some(Exporter::new(Session::clone(session), series_max, Duration::ZERO))
+                }
+                Origin::Other { .. } => None,
+            };
+            exporting = Some(Exporting::new(exporter, interval, setup.places[source].recorder.clone()));
+        }
+
+        let polling = Polling::new(setup.memory(source, is_profile), setup.fix_flags(source), exporting);
+        Self {
+            polling: Mutex::new(polling),
+            trails: Mutex::default(),
+            metrics: Mutex::default(),
+            polled_findings: Mutex::default(),
+            continuity: Mutex::default(),
+            without_offsets: Mutex::default(),
+            skip_news: Mutex::default(),
+        }
+    }
 }
 
 #[derive(Default)]
 struct LastCheck {
+    /// When the check ended, and its result.
     result: Option<(Instant, Arc<Checked>)>,
     continuity: Continuity,
 }
 
 impl Principal {
     pub(super) fn new(setup: Arc<Setup>, login: Option<Login>) -> Self {
-        let export = setup.export.filter(|_| login.is_none());
-        let state = |source: usize| {
-            let exporter = |series_max| match &setup.origins[source] {
-                Origin::Kafka { session, .. } => {
-                    Some(Exporter::new(Session::clone(session), series_max, Duration::ZERO))
-                }
-                Origin::Other { .. } => None,
-            };
-            let exporting = export.map(|(series_max, interval)| {
-                Exporting::new(exporter(series_max), interval, setup.places[source].recorder.clone())
-            });
-            PlaceState {
-                polling: Mutex::new(Polling::new(
-                    setup.memory(source, login.is_none()),
-                    setup.fix_flags(source),
-                    exporting,
-                )),
-                trails: Mutex::default(),
-                metrics: Mutex::default(),
-                polled_findings: Mutex::default(),
-                continuity: Mutex::default(),
-                without_offsets: Mutex::default(),
-                news: Mutex::default(),
-            }
-        };
+        let is_profile = login.is_none();
         Self {
-            places: (0..setup.places.len()).map(state).collect(),
-            readers_checked: setup.pipelines.iter().map(|_| Mutex::default()).collect(),
-            snapshots: Arc::default(),
+            places: (0..setup.places.len())
+                .map(|source| PlaceState::new(&setup, source, is_profile))
+                .collect(),
+            pipeline_checks: setup.pipelines.iter().map(|_| Mutex::default()).collect(),
+            own_snapshots: Arc::default(),
             setup,
             login,
         }
     }
 
-    /// Snapshots know no rights, so a person with a login or a limited reach gets only those of this page's changes to this reader.
+    /// No ACL or role guards a snapshot. So a person with a login of their own or a limited reach may restore only the snapshots that
+    /// this page has saved when it changed this reader.
     fn may_restore(&self, snapshot: &str, key: &Key, reach: Reach) -> bool {
-        (self.login.is_none() && reach == Reach::Everything)
-            || lock(&self.snapshots).iter().any(|(own, of)| own == snapshot && of == key)
+        if self.login.is_none() && reach == Reach::Everything {
+            return true;
+        }
+        lock(&self.own_snapshots).iter().any(|(saved, reader)| saved == snapshot && reader == key)
     }
 
-    /// A reset can give a group any topic, whose records the page would then show.
+    /// Keeps a person with a limited reach from giving a group a new topic, because the page would then show that topic's records.
     fn check_topic(&self, key: &Key, request: &ChangeRequest, reach: Reach) -> Result<(), Problem> {
-        let is_limited = reach == Reach::Limited && self.setup.places[key.source].is_kafka();
-        let Some(lane) = request.lane.as_deref().filter(|_| is_limited) else { return Ok(()) };
+        if reach == Reach::Everything || !self.setup.places[key.source].is_kafka() {
+            return Ok(());
+        }
+        let Some(lane) = &request.lane else { return Ok(()) };
         let TopicFilter { topic, .. } = lane.parse().map_err(Problem::new)?;
-        if past::visible_group(&mut self.connect(key.source)?, &key.name)?.topics().contains(&topic.as_str())
-        {
+
+        let group = past::visible_group(&mut self.connect(key.source)?, &key.name)?;
+        if group.topics().contains(&topic.as_str()) {
             return Ok(());
         }
         Err(Problem::new(format!(
@@ -127,89 +140,108 @@ impl Principal {
         )))
     }
 
-    /// Lets a change note its snapshot.
-    fn remembering(&self, key: Key, apply: Apply) -> Apply {
-        let snapshots = Arc::clone(&self.snapshots);
+    /// Checks that the person may ask for this change, and plans it.
+    fn try_to_plan(
+        &self,
+        key: &Key,
+        request: &ChangeRequest,
+        reach: Reach,
+        may_apply: bool,
+    ) -> Result<(Change, Option<Apply>), Problem> {
+        let subject = self.visible_subject(key)?;
+        if let Some(snapshot) = &request.snapshot
+            && !self.may_restore(snapshot, key, reach)
+        {
+            return Err(changes::forbidden_target(snapshot));
+        }
+        self.check_topic(key, request, reach)?;
+
+        let (change, apply) = changes::plan(subject, request, reach, may_apply)?;
+        Ok((change, apply.map(|apply| self.remember_snapshot_after(apply, key.clone()))))
+    }
+
+    /// Wraps `apply`, so that the snapshot which it saves is remembered for [`Principal::may_restore`].
+    fn remember_snapshot_after(&self, apply: Apply, key: Key) -> Apply {
+        let own_snapshots = Arc::clone(&self.own_snapshots);
         Box::new(move |approval| {
             let change = apply(approval);
-            let mut snapshots = lock(&snapshots);
-            snapshots.extend(change.snapshot.clone().map(|snapshot| (snapshot, key)));
-            if snapshots.len() > OWN_SNAPSHOTS_MAX {
-                snapshots.pop_front();
+
+            let mut own_snapshots = lock(&own_snapshots);
+            if let Some(snapshot) = &change.snapshot {
+                own_snapshots.push_back((snapshot.clone(), key));
+            }
+            if own_snapshots.len() > OWN_SNAPSHOTS_MAX {
+                own_snapshots.pop_front();
             }
             change
         })
     }
 
-    /// As [`Principal::subject`], if the cluster shows the group to this login.
+    /// Like [`Principal::subject`], but fails if the cluster does not show the group to this person's login.
     fn visible_subject(&self, key: &Key) -> Result<Subject, Problem> {
         let subject = self.subject(key)?;
-        if subject.address.is_none() && self.login.is_some() {
+        if subject.is_group() && self.login.is_some() {
             past::visible_group(&mut self.connect(key.source)?, &key.name)?;
         }
         Ok(subject)
     }
 
-    /// A session with this login, for all but changes. By its client id, quotas and the verdict of `milepost test` tell it from commands.
-    fn reading(&self, session: &Session) -> Session {
-        Session {
-            identity: Identity {
-                login: self.login.clone(),
-                client_id: Some(PAGE_CLIENT_ID),
-                is_confined: true,
-            },
-            ..session.clone()
-        }
+    /// Returns the session with this principal's login and the page's client id.
+    /// By that id, quotas and the verdict of `milepost test` tell the page's reads from commands.
+    fn own_session(&self, session: &Session) -> Session {
+        let identity =
+            Identity { login: self.login.clone(), client_id: Some(PAGE_CLIENT_ID), is_confined: true };
+        Session { identity, ..session.clone() }
     }
 
+    /// Connects to a Kafka cluster with this principal's login.
     pub(super) fn connect(&self, source: usize) -> Result<Cluster, Problem> {
         let Origin::Kafka { session, .. } = &self.setup.origins[source] else {
             return Err(Problem::new("this is not a Kafka cluster"));
         };
-        let connected = self.reading(session).try_to_connect(POLL_TIMEOUT)?;
+        let connected = self.own_session(session).try_to_connect(POLL_TIMEOUT)?;
         connected.map_err(|error| Problem {
             is_denied: matches!(error, ClientError::Authentication { .. }),
             ..error.into()
         })
     }
 
-    /// The reader that a request names, if the page shows it or could.
+    /// Returns the reader that a request names. It need not exist, but it must lie within its place.
     fn subject(&self, key: &Key) -> Result<Subject, Problem> {
-        let outside = || {
-            Problem::new(format!("{:?} is not within {}", key.name, self.setup.places[key.source].address))
-        };
-        let subject = |name, session, address| {
-            let (session, notes) = self.reading(session).with_notes();
-            Ok(Subject { name, session, notes, address })
-        };
-        let (base, pipeline) = match &self.setup.origins[key.source] {
-            Origin::Kafka { group: Some(only), .. } if *only != key.name => return Err(outside()),
+        let place = &self.setup.places[key.source];
+        let outside = || Problem::new(format!("{:?} is not within {}", key.name, place.address));
+
+        match &self.setup.origins[key.source] {
+            Origin::Kafka { group: Some(only_group), .. } if *only_group != key.name => Err(outside()),
             Origin::Kafka { session, .. } => {
-                return subject(key.name.clone(), session, None);
+                let (session, notes) = self.own_session(session).with_notes();
+                Ok(Subject { name: key.name.clone(), session, notes, address: None })
             }
-            Origin::Other { address, pipeline } => (address, &self.setup.pipelines[*pipeline]),
-        };
-        let path = key.name.split('/').map(|name| percent_decode_str(name).decode_utf8_lossy().into_owned());
-        let address = base.with_path(path.filter(|name| !name.is_empty()));
-        // The path of an address without a host is that of a file.
-        let is_plain = |name: &String| !base.hosts.is_empty() || (name != ".." && !name.contains('/'));
-        if !address.is_within(base) || !address.path[base.path.len()..].iter().all(is_plain) {
-            return Err(outside());
+            Origin::Other { address: base, pipeline } => {
+                let address = address_within(base, &key.name).ok_or_else(outside)?;
+                // With `--bootstrap`, an operation would take the address for the name of a group.
+                let session = self.setup.pipelines[*pipeline].session.with_bootstrap(None);
+                let (session, notes) = self.own_session(&session).with_notes();
+                Ok(Subject { name: address.to_string(), session, notes, address: Some(address) })
+            }
         }
-        subject(address.to_string(), &pipeline.session.with_bootstrap(None), Some(address))
     }
 
+    /// Checks all readers of a pipeline, or returns the result of a check that has just ended.
     fn check_readers(&self, pipeline: usize) -> Result<Arc<Checked>, Problem> {
-        let mut last = lock(&self.readers_checked[pipeline]);
-        if let Some((_, checked)) = last.result.as_ref().filter(|(time, _)| time.elapsed() < SHARED_CHECK) {
+        let mut last = lock(&self.pipeline_checks[pipeline]);
+        if let Some((ended, checked)) = &last.result
+            && ended.elapsed() < SHARED_CHECK_LIFETIME
+        {
             return Ok(Arc::clone(checked));
         }
+
         let checked = Arc::new(checks::check_readers(&self.setup.pipelines[pipeline], &mut last.continuity)?);
         last.result = Some((Instant::now(), Arc::clone(&checked)));
         Ok(checked)
     }
 
-    /// Checks groups of a Kafka cluster, and gives its monitor what the check has read about their past.
+    /// Checks groups of a Kafka cluster, and gives the cluster's monitor the recorded commits that the check has read.
     fn check_groups(
         &self,
         source: usize,
@@ -219,27 +251,42 @@ impl Principal {
     ) -> Result<Checks, Problem> {
         let polling = &self.places[source].polling;
         let well_known = lock(polling).well_known();
-        checks::of_groups(session, names, well_known, |examined| {
+        checks::check_groups(session, names, well_known, |examined| {
             lock(polling).add_pasts(examined);
             observer(examined);
         })
     }
 
-    /// Reads the marks again. An acknowledgement ends with its findings, if this principal sees all that the place has.
-    fn renew_marks(&self, source: usize, checks: &Checks) {
-        let sees_all = self.login.is_none()
-            && !matches!(self.setup.origins[source], Origin::Kafka { group: Some(_), .. });
-        let polled = lock(&self.places[source].polled_findings).clone().filter(|_| sees_all);
+    /// Reads the marks again, and ends this place's acknowledgements whose findings are proven to be gone.
+    fn reload_marks(&self, source: usize, checks: &Checks) {
+        let shows_one_group = matches!(self.setup.origins[source], Origin::Kafka { group: Some(_), .. });
+        let sees_all_readers = self.login.is_none() && !shows_one_group;
+        let polled_findings = lock(&self.places[source].polled_findings).clone();
+
         self.setup.marks.reload(|acknowledgement: &Acknowledgement| {
-            let Some(polled) = &polled else { return false };
-            let reader = acknowledgement.reader.as_deref();
-            let of_poll = reader.and_then(|reader| polled.get(reader)).into_iter().flatten();
-            let is_judged = acknowledgement.address == self.setup.places[source].address
-                && !milepost_doctor::visibility::includes(&acknowledgement.rule)
-                && checks.can_tell(reader, &acknowledgement.rule);
-            is_judged
-                && !of_poll.chain(checks.findings(reader)).any(|finding| acknowledgement.covers(finding))
+            // Only a complete poll by a principal that sees all readers proves that a finding is gone.
+            let Some(polled_findings) = &polled_findings else { return false };
+            if !sees_all_readers || acknowledgement.address != self.setup.places[source].address {
+                return false;
+            }
+            are_findings_gone(acknowledgement, polled_findings, checks)
         });
+    }
+
+    /// Keeps the metrics of a poll, and writes a line to the log if the reasons for their gaps have changed.
+    fn store_metrics(&self, source: usize, metrics: Polled) {
+        let reasons = metrics.reasons();
+        let earlier = lock(&self.places[source].metrics).replace(Arc::new(metrics));
+        let earlier_reasons = earlier.map(|earlier| earlier.reasons()).unwrap_or_default();
+        if reasons == earlier_reasons {
+            return;
+        }
+
+        let event = if reasons.is_empty() { "poll complete again" } else { "poll incomplete" };
+        let cluster = self.setup.places[source].name.as_str();
+        self.setup
+            .log
+            .event(event, &[("cluster", Some(cluster)), ("why", reasons.first().map(String::as_str))]);
     }
 }
 
@@ -249,96 +296,112 @@ impl Source for Principal {
     }
 
     fn poll(&self, source: usize) -> Result<Statuses, Problem> {
-        let mut poller = lock(&self.places[source].polling);
-        let polled = match &self.setup.origins[source] {
-            Origin::Kafka { group, .. } => poller.groups(|| self.connect(source), group.as_deref()),
+        let state = &self.places[source];
+        let mut polling = lock(&state.polling);
+        let result = match &self.setup.origins[source] {
+            Origin::Kafka { group, .. } => polling.poll_groups(|| self.connect(source), group.as_deref()),
             Origin::Other { address, pipeline } => {
-                poller.readers(address, || self.setup.poller(address, *pipeline))
+                polling.poll_readers(address, || self.setup.poller(address, *pipeline))
             }
         };
-        if let Some(metrics) = poller.take_metrics() {
-            let reasons = metrics.reasons();
-            let before = lock(&self.places[source].metrics).replace(Arc::new(metrics));
-            if before.map(|before| before.reasons()).unwrap_or_default() != reasons {
-                let cluster = ("cluster", Some(self.setup.places[source].name.as_str()));
-                let event = if reasons.is_empty() { "poll complete again" } else { "poll incomplete" };
-                self.setup.log.event(event, &[cluster, ("why", reasons.first().map(String::as_str))]);
-            }
+        if let Some(metrics) = polling.take_metrics() {
+            self.store_metrics(source, metrics);
         }
-        // After a start, an acknowledged finding is missing until its second look.
-        let complete =
-            polled.as_ref().ok().filter(|polled| polled.problems.is_empty() && !poller.needs_second_look());
-        *lock(&self.places[source].polled_findings) = complete.map(|polled| Arc::clone(&polled.findings));
 
-        let mut polled = polled?;
-        lock(&self.places[source].trails).note(&mut polled);
-        add_gone_groups(&mut polled, lock(&self.places[source].without_offsets).clone());
-        Ok(polled)
+        // After a start, a finding is missing until a second poll confirms it. That absence must not end its acknowledgement.
+        *lock(&state.polled_findings) = match &result {
+            Ok(statuses) if statuses.problems.is_empty() && !polling.needs_second_look() => {
+                Some(Arc::clone(&statuses.findings))
+            }
+            _ => None,
+        };
+
+        let mut statuses = result?;
+        lock(&state.trails).note(&mut statuses);
+        add_rows_for_gone_groups(&mut statuses, lock(&state.without_offsets).clone());
+        Ok(statuses)
     }
 
     fn check(&self, source: usize) -> Result<Checks, Problem> {
         let state = &self.places[source];
         let mut checks = match &self.setup.origins[source] {
             Origin::Kafka { session, group } => {
-                self.check_groups(source, &self.reading(session), group.as_slice(), |examined| {
+                self.check_groups(source, &self.own_session(session), group.as_slice(), |examined| {
                     lock(&state.continuity).apply(examined, clock::now());
-                    lock(&state.polling).learn(examined);
+                    lock(&state.polling).add_check_to_metrics(examined);
                 })?
             }
             Origin::Other { address, pipeline } => {
-                checks::of_readers(&*self.check_readers(*pipeline)?, address)
+                let checked = self.check_readers(*pipeline)?;
+                checks::results_for_address(&checked, address)
             }
         };
-        *lock(&state.without_offsets) = without_offsets(&checks.readers).collect();
-        self.renew_marks(source, &checks);
-        checks.unseen.extend(self.setup.marks.get().problem.clone());
+        *lock(&state.without_offsets) = groups_without_offsets(&checks.readers).collect();
+
+        self.reload_marks(source, &checks);
+        if let Some(problem) = &self.setup.marks.get().problem {
+            checks.unseen.push(problem.clone());
+        }
         Ok(checks)
     }
 
     fn check_news(&self, source: usize) -> Result<Option<BTreeMap<String, Check>>, Problem> {
-        let Origin::Kafka { session, group: only } = &self.setup.origins[source] else { return Ok(None) };
-        // The check of all groups has the notes about the history.
-        let (session, _) = self.reading(session).with_notes();
-        let (news, kept) = &mut *lock(&self.places[source].news);
-        let mut cluster = kept.take().map_or_else(|| self.connect(source), Ok)?;
-        let changed = news.changed_groups(&session, &mut cluster)?;
-        *kept = Some(cluster);
+        let Origin::Kafka { session, group: only_group } = &self.setup.origins[source] else {
+            return Ok(None);
+        };
+        let state = &self.places[source];
+
+        // The notes about the history are dropped, because the check of all groups reports them.
+        let (session, _) = self.own_session(session).with_notes();
+        let (skip_news, kept_cluster) = &mut *lock(&state.skip_news);
+        let mut cluster = match kept_cluster.take() {
+            Some(cluster) => cluster,
+            None => self.connect(source)?,
+        };
+        let changed = skip_news.changed_groups(&session, &mut cluster)?;
+        *kept_cluster = Some(cluster);
 
         let Some(mut changed) = changed else { return Ok(None) };
-        changed.retain(|group| only.as_ref().is_none_or(|only| only == group));
-        changed.truncate(NEWS_MAX);
+        if let Some(only_group) = only_group {
+            changed.retain(|group| group == only_group);
+        }
+        changed.truncate(CHANGED_GROUPS_MAX);
         if changed.is_empty() {
             return Ok(Some(BTreeMap::new()));
         }
-        let mut checks = checks::of_groups(&session, &changed, BTreeSet::from_iter(changed.clone()), |_| {})?;
+
+        // Naming all these groups as well known keeps the check from reading their recorded commits.
+        let well_known = changed.iter().cloned().collect();
+        let mut checks = checks::check_groups(&session, &changed, well_known, |_| {})?;
         // A check that lacks facts could end a finding that still holds.
         if checks.unreachable.is_some() || checks.lacks_history {
             return Ok(Some(BTreeMap::new()));
         }
 
-        let mut gone = lock(&self.places[source].without_offsets);
+        let mut without_offsets = lock(&state.without_offsets);
         for group in changed {
-            // The findings of a group that does not exist end only with a check of its own.
-            if gone.remove(&group) {
+            // A check has no entry for a group that does not exist and has no findings. An empty entry ends its earlier findings.
+            if without_offsets.remove(&group) {
                 checks.readers.entry(group).or_default();
             }
         }
-        gone.extend(without_offsets(&checks.readers));
+        without_offsets.extend(groups_without_offsets(&checks.readers));
         Ok(Some(checks.readers))
     }
 
     fn story(&self, key: &Key, span_ms: i64) -> Result<Story, Problem> {
         let subject = self.subject(key)?;
-        let check = |session: &Session| {
-            self.check_groups(key.source, session, std::slice::from_ref(&key.name), |_| {})
-        };
         let mut story = match &subject.address {
-            None => past::of_group(self.connect(key.source)?, &subject, span_ms, check)?,
+            None => {
+                let names = std::slice::from_ref(&key.name);
+                let check = |session: &Session| self.check_groups(key.source, session, names, |_| {});
+                past::group_story(self.connect(key.source)?, &subject, span_ms, check)?
+            }
             Some(address) => {
-                let mut story = past::of_reader(&subject, address, span_ms)?;
+                let mut story = past::reader_story(&subject, address, span_ms)?;
                 let mut checks = self.check(key.source)?;
-                (story.check, story.has_gaps) =
-                    (checks.readers.remove(&key.name).unwrap_or_default(), checks.unreachable.is_some());
+                story.check = checks.readers.remove(&key.name).unwrap_or_default();
+                story.has_gaps = checks.unreachable.is_some();
                 story
             }
         };
@@ -347,7 +410,7 @@ impl Source for Principal {
     }
 
     fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem> {
-        documents::of(&self.visible_subject(key)?, document)
+        documents::read(&self.visible_subject(key)?, document)
     }
 
     fn records(&self, key: &Key, lane: &str) -> Result<GroupPeek, Problem> {
@@ -361,15 +424,10 @@ impl Source for Principal {
         reach: Reach,
         may_apply: bool,
     ) -> (Change, Option<Apply>) {
-        let planned = self.visible_subject(key).and_then(|subject| match &request.snapshot {
-            Some(snapshot) if !self.may_restore(snapshot, key, reach) => Err(changes::of_others(snapshot)),
-            _ => self
-                .check_topic(key, request, reach)
-                .and_then(|()| changes::plan(subject, request, reach, may_apply)),
-        });
-        let planned =
-            planned.map(|(change, apply)| (change, apply.map(|apply| self.remembering(key.clone(), apply))));
-        planned.unwrap_or_else(|problem| (Change { error: Some(problem.message), ..Change::default() }, None))
+        match self.try_to_plan(key, request, reach, may_apply) {
+            Ok(planned) => planned,
+            Err(problem) => (Change { error: Some(problem.message), ..Change::default() }, None),
+        }
     }
 
     fn acknowledge(
@@ -380,22 +438,25 @@ impl Source for Principal {
         acknowledged: Acknowledged,
     ) -> Result<Vec<String>, Problem> {
         let place = &self.setup.places[source];
-        match reader.map(|key| self.visible_subject(key)).transpose()? {
-            Some(subject)
-                if place.is_kafka() && findings.iter().any(|finding| OF_HISTORY.contains(&finding.rule)) =>
-            {
-                let user = acknowledged.user.as_deref().unwrap_or("the page");
-                Ok(acknowledge(&subject.session, &subject.name, &[], user, &acknowledged.reason)?)
-            }
-            _ => {
-                let name = reader.map(|key| key.name.as_str());
-                self.setup.marks.acknowledge(place, name, findings, acknowledged).map(|()| Vec::new())
-            }
+        let subject = reader.map(|key| self.visible_subject(key)).transpose()?;
+
+        let is_kept_in_history = place.is_kafka()
+            && findings.iter().any(|finding| RULES_ACKNOWLEDGED_IN_HISTORY.contains(&finding.rule));
+        if is_kept_in_history && let Some(subject) = &subject {
+            let user = acknowledged.user.as_deref().unwrap_or("the page");
+            return Ok(acknowledge(&subject.session, &subject.name, &[], user, &acknowledged.reason)?);
         }
+
+        let name = reader.map(|key| key.name.as_str());
+        self.setup.marks.acknowledge(place, name, findings, acknowledged)?;
+        Ok(Vec::new())
     }
 
     fn withdraw(&self, source: usize, reader: Option<&Key>, rule: &str) -> Result<(), Problem> {
-        reader.map(|key| self.visible_subject(key)).transpose()?;
+        // Nobody may change the marks of a reader that they cannot see.
+        if let Some(key) = reader {
+            self.visible_subject(key)?;
+        }
         self.setup.marks.withdraw(&self.setup.places[source], reader.map(|key| key.name.as_str()), rule)
     }
 
@@ -416,19 +477,57 @@ impl Source for Principal {
     }
 }
 
-fn without_offsets(checks: &BTreeMap<String, Check>) -> impl Iterator<Item = String> {
+/// Turns the name of a reader, which is a percent-encoded path, into its address. Returns `None` if that lies outside `base`.
+fn address_within(base: &Address, reader_name: &str) -> Option<Address> {
+    let parts = reader_name.split('/').map(|part| percent_decode_str(part).decode_utf8_lossy().into_owned());
+    let address = base.with_path(parts.filter(|part| !part.is_empty()));
+    if !address.is_within(base) {
+        return None;
+    }
+
+    // The path of an address without a host is that of a file, where `..` or an encoded slash could lead out of the folder.
+    let added_parts = &address.path[base.path.len()..];
+    if base.hosts.is_empty() && added_parts.iter().any(|part| part == ".." || part.contains('/')) {
+        return None;
+    }
+    Some(address)
+}
+
+/// Whether a complete poll and a check together prove that none of the acknowledged findings holds any more.
+fn are_findings_gone(
+    acknowledgement: &Acknowledgement,
+    polled_findings: &FindingsByReader,
+    checks: &Checks,
+) -> bool {
+    let reader = acknowledgement.reader.as_deref();
+
+    // Neither list has the findings about milepost's own view, and a check with gaps may have missed a finding.
+    if milepost_doctor::visibility::includes(&acknowledgement.rule)
+        || !checks.can_tell(reader, &acknowledgement.rule)
+    {
+        return false;
+    }
+
+    let polled = reader.and_then(|reader| polled_findings.get(reader));
+    let mut present = polled.into_iter().flatten().chain(checks.findings(reader));
+    !present.any(|finding| acknowledgement.covers(finding))
+}
+
+fn groups_without_offsets(checks: &BTreeMap<String, Check>) -> impl Iterator<Item = String> {
     checks.iter().filter(|(_, check)| check.has_lost_offsets()).map(|(name, _)| name.clone())
 }
 
-fn add_gone_groups(polled: &mut Statuses, mut names: BTreeSet<String>) {
+/// Adds a row for each of the named groups that the poll lacks. A group can vanish with its offsets, and its finding needs a line.
+fn add_rows_for_gone_groups(statuses: &mut Statuses, mut names: BTreeSet<String>) {
     if names.is_empty() {
         return;
     }
-    for row in &polled.rows {
+    for row in &statuses.rows {
         names.remove(&row.name);
     }
+
     let now_ms = clock::now().0;
-    polled.rows.extend(names.into_iter().map(|name| ReaderStatus {
+    statuses.rows.extend(names.into_iter().map(|name| ReaderStatus {
         state: Some("Dead".to_owned()),
         lag: Lag::NeverCommitted,
         loss: When::Never,

@@ -1,6 +1,7 @@
-//! What a page shows. Nothing in a request can lead it to another server or to a file.
+//! The clusters and servers that a page shows. They are fixed at the start, so no request can lead the page to another server or file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,33 +26,41 @@ use crate::model::Place;
 /// The default of `--timeout` for polls. It is short because the next poll tries again.
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A cluster, or an address in another system.
+/// How a place is reached: as a Kafka cluster, or as an address in another system.
 pub(super) enum Origin {
     Kafka {
-        /// It always has its brokers, so that no name of a group counts as an address.
+        /// The session always names its brokers, so that no name of a group is taken for an address.
         session: Box<Session>,
         /// The only group to show.
         group: Option<String>,
     },
     Other {
         address: Address,
-        /// The index of its profile in [`Setup::pipelines`].
+        /// The index of the address's profile in [`Setup::pipelines`].
         pipeline: usize,
     },
 }
 
 /// The clusters and servers of a page.
 pub struct Setup {
+    /// How each of the `places` is reached, in the same order.
     pub(super) origins: Vec<Origin>,
     pub(super) places: Vec<Place>,
-    /// One for each profile with addresses.
+    /// A pipeline for each profile with addresses.
     pub(super) pipelines: Vec<Pipeline>,
     pub(super) marks: StoredMarks,
     /// Whether the process polls all the time, and so learns rhythms that are worth keeping.
     pub(super) is_watching: bool,
     pub(super) log: Log,
-    /// The most series that the polls collect for metrics, and how often.
-    pub(super) export: Option<(usize, Duration)>,
+    /// How the polls collect metrics, if they do.
+    pub(super) export: Option<Export>,
+}
+
+/// The settings for collecting metrics.
+#[derive(Clone, Copy)]
+pub(super) struct Export {
+    pub(super) series_max: usize,
+    pub(super) interval: Duration,
 }
 
 /// What one recorder records.
@@ -62,7 +71,8 @@ pub enum Recorded {
     Others(Box<Pipeline>),
 }
 
-fn place(address: String, system: &System) -> Place {
+/// Returns a place whose name is its address.
+fn new_place(address: String, system: &System) -> Place {
     let targets = match system.moves {
         Moves::Reset(targets) | Moves::Stored(targets) => Some(targets),
         Moves::Copy => None,
@@ -79,101 +89,132 @@ fn place(address: String, system: &System) -> Place {
 }
 
 impl Setup {
-    /// These addresses, each with an optional `NAME=` before it, or else what the session and its included profiles name.
+    /// Sets up a page for the addresses in `operands`, each with an optional `NAME=` before it.
+    /// Without operands, the page shows what the session's profile and its included profiles name.
     ///
     /// # Errors
     /// If an address, a name or a profile is invalid.
+    #[deprecated(note = "RENAME new")]
     pub fn of(session: &Session, operands: &[String]) -> Result<Self, Error> {
         let mut setup = Self {
             origins: Vec::new(),
             places: Vec::new(),
             pipelines: Vec::new(),
-            marks: StoredMarks::of(session),
+            marks: StoredMarks::load(session),
             is_watching: false,
             log: Log(Arc::clone(&session.reporter)),
             export: None,
         };
         if operands.is_empty() {
-            for (profile, own) in session.with_included()? {
-                let (first, pipeline) = (setup.places.len(), Pipeline::of(&own, &[])?);
-                if pipeline.is_none() && own.profile != session.profile && own.named_brokers()?.is_none() {
-                    // Otherwise an included profile without brokers would stand for the default address.
-                    own.check()?;
-                }
-                setup.add(&own, pipeline)?;
-                let has_brokers = own.named_brokers()?.is_some() && setup.places[first].is_kafka();
-                profile
-                    .iter()
-                    .for_each(|name| names::after_profile(name, &mut setup.places[first..], has_brokers));
-            }
+            setup.add_profiles(session)?;
         } else {
             setup.add_operands(session, operands)?;
         }
+
         if setup.places.is_empty() {
             return Err(Error::Usage(
                 "the profile includes nothing; list the profiles of the clusters in `include`".to_owned(),
             ));
         }
-        if session.schema_registry.is_some()
-            && setup.places.iter().filter(|place| place.is_kafka()).count() > 1
-        {
+        let kafka_clusters = setup.places.iter().filter(|place| place.is_kafka()).count();
+        if session.schema_registry.is_some() && kafka_clusters > 1 {
             return Err(Error::Usage(
                 "--schema-registry would apply to several clusters, whose ids of schemas may differ; set schema.registry.url in the profile of each"
                     .to_owned(),
             ));
         }
-        names::check(&mut setup.places)?;
+        names::sanitize_and_check(&mut setup.places)?;
+
+        // Invalid lag limits are refused here, although only the polls use them.
         for origin in &setup.origins {
-            setup.session_of(origin).lag_limits()?;
+            setup.session_for(origin).lag_limits()?;
         }
         Ok(setup)
     }
 
-    /// The brokers of `--bootstrap` are shown too. Elsewhere, that flag turns addresses into names of groups.
+    /// Adds the places of the session's profile, and of each profile that it includes.
+    fn add_profiles(&mut self, session: &Session) -> Result<(), Error> {
+        for (profile_name, profile_session) in session.with_included()? {
+            let pipeline = Pipeline::of(&profile_session, &[])?;
+
+            // Without this check, an included profile that names neither brokers nor addresses would stand for the default address.
+            let is_included = profile_session.profile != session.profile;
+            if is_included && pipeline.is_none() && profile_session.named_brokers()?.is_none() {
+                profile_session.check()?;
+            }
+
+            let first_index = self.places.len();
+            self.add(&profile_session, pipeline)?;
+
+            let added = &mut self.places[first_index..];
+            let has_brokers = profile_session.named_brokers()?.is_some() && added[0].is_kafka();
+            if let Some(profile_name) = &profile_name {
+                names::name_after_profile(profile_name, added, has_brokers);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a place for each distinct operand, and one for the brokers of `--bootstrap`.
+    /// In other commands, that flag turns addresses into names of groups.
     fn add_operands(&mut self, session: &Session, operands: &[String]) -> Result<(), Error> {
-        let brokers = |text: &str| {
-            if text.contains("://") { addresses::parse(text) } else { addresses::of_brokers(text) }
-        };
-        let mut all = Vec::from_iter(
-            session.bootstrap.as_deref().map(brokers).transpose()?.map(|address| (None, address)),
-        );
+        let mut named_addresses = Vec::new();
+        if let Some(bootstrap) = &session.bootstrap {
+            let is_address = bootstrap.contains("://");
+            let address =
+                if is_address { addresses::parse(bootstrap)? } else { addresses::of_brokers(bootstrap)? };
+            named_addresses.push((None, address));
+        }
+
         for operand in operands {
             if !operand.contains("://") {
                 return Err(Error::Usage(format!(
                     "{operand:?} is not an address; name a Kafka cluster with --bootstrap or as kafka://HOST, and filter groups on the page"
                 )));
             }
-            let (name, address) = names::split(operand)?;
-            let one = (name, addresses::parse(address)?);
-            all.extend((!all.contains(&one)).then_some(one));
+            let (name, address) = names::split_operand(operand)?;
+            let named_address = (name, addresses::parse(address)?);
+            if !named_addresses.contains(&named_address) {
+                named_addresses.push(named_address);
+            }
         }
-        let (names, addresses): (Vec<_>, _) = all.into_iter().unzip();
+
+        let (names, addresses): (Vec<_>, _) = named_addresses.into_iter().unzip();
         self.add(session, Some(Pipeline::with(session, addresses)?))?;
         for (place, name) in self.places.iter_mut().zip(names) {
-            name.iter().for_each(|name| (*name).clone_into(&mut place.name));
+            if let Some(name) = name {
+                name.clone_into(&mut place.name);
+            }
         }
         Ok(())
     }
 
+    /// Adds a place for each address of the pipeline. Without a pipeline, it adds the session's Kafka cluster.
     fn add(&mut self, session: &Session, pipeline: Option<Pipeline>) -> Result<(), Error> {
         let Some(pipeline) = pipeline else { return self.add_kafka(session, None) };
+
+        let pipeline_index = self.pipelines.len();
         for address in &pipeline.addresses {
             if is_kafka(address) {
-                self.add_kafka(&pipeline.kafka_session(address), address.path.first().cloned())?;
+                let only_group = address.path.first().cloned();
+                self.add_kafka(&pipeline.kafka_session(address), only_group)?;
             } else {
-                self.places.push(place(address.to_string(), System::of(address)?));
-                self.origins.push(Origin::Other { address: address.clone(), pipeline: self.pipelines.len() });
+                self.places.push(new_place(address.to_string(), System::of(address)?));
+                self.origins.push(Origin::Other { address: address.clone(), pipeline: pipeline_index });
             }
         }
         self.pipelines.push(pipeline.with_timeout(POLL_TIMEOUT));
         Ok(())
     }
 
-    fn add_kafka(&mut self, session: &Session, group: Option<String>) -> Result<(), Error> {
+    fn add_kafka(&mut self, session: &Session, only_group: Option<String>) -> Result<(), Error> {
         let brokers = session.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
-        let address = group.iter().fold(brokers.clone(), |address, group| format!("{address}/{group}"));
-        self.places.push(place(address, &kafka::SYSTEM));
-        self.origins.push(Origin::Kafka { session: Box::new(session.pinned(brokers)), group });
+        let address = match &only_group {
+            Some(group) => format!("{brokers}/{group}"),
+            None => brokers.clone(),
+        };
+        self.places.push(new_place(address, &kafka::SYSTEM));
+        self.origins.push(Origin::Kafka { session: Box::new(session.pinned(brokers)), group: only_group });
         Ok(())
     }
 
@@ -185,7 +226,7 @@ impl Setup {
 
     /// Lets the polls, which come at this interval, collect metrics too.
     pub fn export(&mut self, series_max: usize, interval: Duration) {
-        self.export = Some((series_max, slow_interval(interval)));
+        self.export = Some(Export { series_max, interval: slow_interval(interval) });
     }
 
     /// Lets the polls keep what they learn about the readers across a restart.
@@ -193,33 +234,29 @@ impl Setup {
         self.is_watching = true;
     }
 
-    /// What the caller has to record. The page learns from each [`Freshness`] whether that works.
+    /// Returns the recorders that the caller has to run. The page learns from the [`Freshness`] of each whether it works.
     ///
     /// # Errors
-    /// If two Kafka clusters would share a folder.
+    /// If the histories of two Kafka clusters would share a folder.
     pub fn record(&mut self) -> Result<Vec<(Recorded, Freshness)>, Error> {
-        let (mut all, mut folders) = (Vec::new(), Vec::new());
-        let mut recorders: Vec<(String, Freshness)> = Vec::new();
+        let mut recorders = Vec::new();
+        let mut freshness_by_id: BTreeMap<String, Freshness> = BTreeMap::new();
+        let mut used_folders = Vec::new();
+
         for (origin, place) in self.origins.iter().zip(&mut self.places) {
-            let id = match origin {
+            // Places share a recorder if they are in the same Kafka cluster, or in the other systems of the same profile.
+            let recorder_id = match origin {
                 Origin::Kafka { session, .. } => session.bootstrap.clone().unwrap_or_default(),
                 Origin::Other { pipeline, .. } => pipeline.to_string(),
             };
-            if let Some((_, freshness)) = recorders.iter().find(|(known, _)| *known == id) {
+            if let Some(freshness) = freshness_by_id.get(&recorder_id) {
                 place.recorder = Some(freshness.clone());
                 continue;
             }
+
             let recorded = match origin {
                 Origin::Kafka { session, .. } => {
-                    if let Some(Location::Folder(folder)) = session.named_history()? {
-                        if folders.contains(&folder) {
-                            return Err(Error::Usage(format!(
-                                "the folder {} can keep the history of only one Kafka cluster; set `recorded` in the profile of each, or leave it out",
-                                folder.display()
-                            )));
-                        }
-                        folders.push(folder);
-                    }
+                    claim_history_folder(session, &mut used_folders)?;
                     Recorded::Cluster(place.name.clone(), Box::new(Session::clone(session)))
                 }
                 Origin::Other { pipeline, .. } => {
@@ -228,23 +265,28 @@ impl Setup {
                     Recorded::Others(Box::new(pipeline))
                 }
             };
-            let freshness = place.recorder.insert(Freshness::default()).clone();
-            recorders.push((id, freshness.clone()));
-            all.push((recorded, freshness));
+            let freshness = Freshness::default();
+            place.recorder = Some(freshness.clone());
+            freshness_by_id.insert(recorder_id, freshness.clone());
+            recorders.push((recorded, freshness));
         }
-        Ok(all)
+        Ok(recorders)
     }
 
-    /// One for each Kafka cluster in which the caller has to keep offsets.
+    /// Returns a renewer for each Kafka cluster in which the caller has to keep offsets from expiring.
     #[must_use]
     pub fn renewers(&self) -> Vec<Renewer> {
         let mut clusters = BTreeSet::new();
         let mut renewers = Vec::new();
         for (origin, place) in self.origins.iter().zip(&self.places) {
-            if let Origin::Kafka { session, .. } = origin
-                && !session.kept_groups.is_empty()
-                && clusters.insert(&session.bootstrap)
-            {
+            let Origin::Kafka { session, .. } = origin else { continue };
+            if session.kept_groups.is_empty() {
+                continue;
+            }
+
+            // Several places can show single groups of the same cluster.
+            let is_new_cluster = clusters.insert(&session.bootstrap);
+            if is_new_cluster {
                 renewers.push(Renewer::new(Session::clone(session), place.renewal.clone()));
             }
         }
@@ -254,57 +296,66 @@ impl Setup {
     /// Checks the settings at the start. A server that does not answer is no reason to stop.
     ///
     /// # Errors
-    /// The first invalid one.
+    /// If a setting is invalid.
     pub fn check(&self) -> Result<(), Error> {
         for origin in &self.origins {
             match origin {
                 Origin::Kafka { session, .. } => session.check()?,
-                Origin::Other { address, pipeline } => drop(self.poller(address, *pipeline)?),
+                Origin::Other { address, pipeline } => {
+                    // Making a poller checks the settings of its address.
+                    self.poller(address, *pipeline)?;
+                }
             }
         }
         Ok(())
     }
 
-    /// A login at one cluster proves nothing about rights elsewhere.
+    /// Checks that people can log in to the page as users of the cluster.
     pub(super) fn check_for_logins(&self) -> Result<(), Error> {
+        // A login at one cluster proves nothing about rights elsewhere.
         let [Origin::Kafka { session, .. }] = &self.origins[..] else {
             return Err(Error::Usage(
                 "--login works with a single Kafka cluster; for other addresses, use --users".to_owned(),
             ));
         };
-        let nobody = Login::Plain(milepost_client::User { name: String::new(), password: String::new() });
-        Session {
-            identity: Identity { login: Some(nobody), ..Identity::default() },
-            ..Session::clone(session)
-        }
-        .check()
+
+        // A person's login will replace that of the profile, so the settings are checked with a placeholder for it.
+        let placeholder =
+            Login::Plain(milepost_client::User { name: String::new(), password: String::new() });
+        let identity = Identity { login: Some(placeholder), ..Identity::default() };
+        Session { identity, ..Session::clone(session) }.check()
     }
 
-    pub(super) fn session_of<'a>(&'a self, origin: &'a Origin) -> &'a Session {
+    fn session_for<'a>(&'a self, origin: &'a Origin) -> &'a Session {
         match origin {
             Origin::Kafka { session, .. } => session,
             Origin::Other { pipeline, .. } => &self.pipelines[*pipeline].session,
         }
     }
 
-    /// What is known about the readers of a place before its first poll. Only one principal, the profile's, may save it.
-    pub(super) fn memory(&self, source: usize, is_of_profile: bool) -> Memory {
-        let (origin, address) = (&self.origins[source], &self.places[source].address);
-        let session = self.session_of(origin);
+    /// Loads what earlier runs have learned about the readers of a place.
+    /// The memory is saved again only for the profile's principal, and only if the process polls all the time.
+    pub(super) fn memory(&self, source: usize, is_profile: bool) -> Memory {
+        let origin = &self.origins[source];
+        let address = &self.places[source].address;
+        let session = self.session_for(origin);
         let owner = match origin {
             Origin::Kafka { .. } => Owner::Cluster(address),
             Origin::Other { .. } => Owner::Addresses(address),
         };
+
         // The start has checked the limits, but somebody may have edited the profile since.
         let limits =
             session.lag_limits().inspect_err(|error| self.log.0.note(&error.to_string())).unwrap_or_default();
-        if self.is_watching && is_of_profile {
+
+        if self.is_watching && is_profile {
             Memory::keep(session, owner, limits)
         } else {
             Memory::load(session, owner, limits)
         }
     }
 
+    /// Returns the flags with which the command of a fix reaches this place.
     pub(super) fn fix_flags(&self, source: usize) -> FixFlags {
         match &self.origins[source] {
             Origin::Kafka { session, .. } => FixFlags::of_cluster(session),
@@ -312,20 +363,40 @@ impl Setup {
         }
     }
 
-    /// A poller of this address alone.
+    /// Returns a poller for only this address of a pipeline.
     pub(super) fn poller(&self, address: &Address, pipeline: usize) -> Result<Poller, Error> {
         let mut pipeline = self.pipelines[pipeline].clone();
-        pipeline.keep(|one| one == address);
+        pipeline.keep(|candidate| candidate == address);
         Poller::new(&pipeline)
     }
 }
 
-/// A reader as operations name it.
+/// If the cluster's history is kept in a folder, adds that folder to `used_folders`. Fails if another cluster has it already.
+fn claim_history_folder(session: &Session, used_folders: &mut Vec<PathBuf>) -> Result<(), Error> {
+    let Some(Location::Folder(folder)) = session.named_history()? else { return Ok(()) };
+    if used_folders.contains(&folder) {
+        return Err(Error::Usage(format!(
+            "the folder {} can keep the history of only one Kafka cluster; set `recorded` in the profile of each, or leave it out",
+            folder.display()
+        )));
+    }
+    used_folders.push(folder);
+    Ok(())
+}
+
+/// A reader, with all that an operation of `ops` needs to read or change it.
 pub(super) struct Subject {
+    /// The id of a Kafka group, or the whole address of another reader.
     pub(super) name: String,
-    /// It has the login of the person, and keeps its notes in `notes`.
+    /// The session has the person's login, and collects its notes in `notes`.
     pub(super) session: Session,
     pub(super) notes: Arc<Notes>,
-    /// `None` for a group.
+    /// The address of a reader in another system, or `None` for a Kafka group.
     pub(super) address: Option<Address>,
+}
+
+impl Subject {
+    pub(super) const fn is_group(&self) -> bool {
+        self.address.is_none()
+    }
 }

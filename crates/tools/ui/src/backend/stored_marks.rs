@@ -1,5 +1,5 @@
-//! The files of acknowledgements and silences, one for each. The acknowledged skips of Kafka's groups are not here: the history has
-//! them, for the command line too.
+//! Keeps each acknowledgement and each silence in a file of its own. The acknowledged skips of Kafka groups are not here: the history
+//! has them, so that the command line sees them too.
 
 use std::sync::{Arc, Mutex};
 
@@ -11,24 +11,26 @@ use crate::marks::{Acknowledgement, Marks, Silence};
 use crate::model::{Acknowledged, Finding, Place};
 use crate::{Problem, lock, now_ms, stable_hash};
 
-/// Nothing may have looked whether a finding ended and returned meanwhile, so an acknowledgement does not last longer.
+/// The longest life of an acknowledgement. While nothing watches, a finding can end and return unnoticed, and would stay acknowledged.
 const LIFETIME_MS: i64 = 7 * 86_400_000;
-/// Each finding is compared with each silence.
+/// The most silences. Each finding is compared with each of them.
 const SILENCES_MAX: usize = 1_000;
 
 pub(super) struct StoredMarks {
-    /// The error is that of a page without a folder, which has no marks.
+    /// The two kinds of files. A page without a folder for its state has errors here: it shows no marks, and refuses to store any.
     acknowledgements: Result<Files, Error>,
     silences: Result<Files, Error>,
+    /// What the files held when they were last read.
     loaded: Mutex<Arc<Marks>>,
 }
 
+/// The name of the file of an acknowledgement. A second one for the same place, reader and rule replaces the first.
 fn file_name(place: &Place, reader: Option<&str>, rule: &str) -> String {
     format!("{:016x}", stable_hash([&*place.address, rule].into_iter().chain(reader)))
 }
 
 impl StoredMarks {
-    pub(super) fn of(session: &Session) -> Self {
+    pub(super) fn load(session: &Session) -> Self {
         let stored = Self {
             acknowledgements: Files::of(session, "acknowledged"),
             silences: Files::of(session, "silence"),
@@ -42,6 +44,7 @@ impl StoredMarks {
         Arc::clone(&lock(&self.loaded))
     }
 
+    /// Stores an acknowledgement of these findings, which are all of one rule.
     pub(super) fn acknowledge(
         &self,
         place: &Place,
@@ -57,13 +60,16 @@ impl StoredMarks {
             findings: findings.iter().map(|finding| finding.identity).collect(),
             acknowledged,
         };
-        self.after_change(
-            self.acknowledgements.clone()?.write(&file_name(place, reader, rule), &acknowledgement),
-        )
+
+        let files = self.acknowledgements.clone()?;
+        let written = files.write(&file_name(place, reader, rule), &acknowledgement);
+        self.reload_after(written)
     }
 
     pub(super) fn withdraw(&self, place: &Place, reader: Option<&str>, rule: &str) -> Result<(), Problem> {
-        self.after_change(self.acknowledgements.clone()?.remove(&file_name(place, reader, rule)))
+        let files = self.acknowledgements.clone()?;
+        let removed = files.remove(&file_name(place, reader, rule));
+        self.reload_after(removed)
     }
 
     pub(super) fn add_silence(&self, silence: &Silence) -> Result<(), Problem> {
@@ -72,47 +78,71 @@ impl StoredMarks {
                 "there are {SILENCES_MAX} silences already; end some, or cover several readers with a pattern"
             )));
         }
-        self.after_change(self.silences.clone()?.write(&silence.id(), silence))
+
+        let files = self.silences.clone()?;
+        let written = files.write(&silence.id(), silence);
+        self.reload_after(written)
     }
 
     pub(super) fn end_silence(&self, silence: &Silence) -> Result<(), Problem> {
-        self.after_change(self.silences.clone()?.remove(&silence.id()))
+        let files = self.silences.clone()?;
+        let removed = files.remove(&silence.id());
+        self.reload_after(removed)
     }
 
-    fn after_change(&self, result: Result<(), String>) -> Result<(), Problem> {
+    /// Reads the files again, whether or not a change to them has succeeded, and returns the result of that change.
+    fn reload_after(&self, change: Result<(), String>) -> Result<(), Problem> {
         self.reload(|_| false);
-        result.map_err(Problem::new)
+        change.map_err(Problem::new)
     }
 
-    /// Reads the files again, and removes the marks that have ended. A file that cannot be read hides no finding.
+    /// Reads the files again, and deletes the marks that have ended: the expired ones, and the acknowledgements for which
+    /// `has_lost_its_findings` is true. A file that cannot be read is left out, and so hides no finding.
     pub(super) fn reload(&self, has_lost_its_findings: impl Fn(&Acknowledgement) -> bool) {
         let mut loaded = lock(&self.loaded);
         let now_ms = now_ms();
-        let mut errors = Vec::new();
 
         let has_ended = |acknowledgement: &Acknowledgement| {
-            now_ms.saturating_sub(acknowledgement.acknowledged.time_ms) >= LIFETIME_MS
-                || has_lost_its_findings(acknowledgement)
+            let age_ms = now_ms.saturating_sub(acknowledgement.acknowledged.time_ms);
+            age_ms >= LIFETIME_MS || has_lost_its_findings(acknowledgement)
         };
-        let acknowledgements = read_current(&self.acknowledgements, has_ended, &mut errors);
-        let silences =
-            read_current(&self.silences, |silence: &Silence| !silence.is_active(now_ms), &mut errors);
+        let has_expired = |silence: &Silence| !silence.is_active(now_ms);
+
+        let mut errors = Vec::new();
+        let acknowledgements = read_and_prune(&self.acknowledgements, has_ended, &mut errors);
+        let silences = read_and_prune(&self.silences, has_expired, &mut errors);
+
         let problem = errors.first().map(|why| format!("some acknowledgements or silences: {why}"));
         *loaded = Arc::new(Marks { acknowledgements, silences, problem });
     }
 }
 
-fn read_current<T: DeserializeOwned>(
+/// Returns the marks that have not ended, and deletes the files of the others. Whatever fails is added to `errors`.
+fn read_and_prune<T: DeserializeOwned>(
     files: &Result<Files, Error>,
     has_ended: impl Fn(&T) -> bool,
     errors: &mut Vec<String>,
 ) -> Vec<T> {
     let Ok(files) = files else { return Vec::new() };
+    let names = match files.names() {
+        Ok(names) => names,
+        Err(why) => {
+            errors.push(why);
+            return Vec::new();
+        }
+    };
+
     let mut current = Vec::new();
-    for name in files.names().map_err(|why| errors.push(why)).unwrap_or_default() {
+    for name in names {
         match files.read(&name) {
-            Ok(Some(mark)) if has_ended(&mark) => errors.extend(files.remove(&name).err()),
-            Ok(mark) => current.extend(mark),
+            Ok(Some(mark)) if has_ended(&mark) => {
+                if let Err(why) = files.remove(&name) {
+                    errors.push(why);
+                }
+            }
+            Ok(Some(mark)) => current.push(mark),
+            // The file was deleted after the folder was listed.
+            Ok(None) => {}
             Err(Unread::Damaged(why) | Unread::Refused(why)) => errors.push(why),
         }
     }

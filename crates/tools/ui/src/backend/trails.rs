@@ -9,23 +9,23 @@ use crate::model::{ReaderStatus, Sample, Statuses, Story};
 
 /// After this time without a poll, trends begin again.
 pub(super) const GAP_MS: i64 = 120_000;
-/// The polls that are kept: as many as a spark line shows.
+/// The most polls that are kept for a reader: as many as a spark line shows.
 const DOTS_MAX: usize = 40;
 
-/// There are 40 for each reader, so it keeps each number in half the size of an `Option`.
+/// What one poll showed of one reader, summed over its lanes.
 #[derive(Clone, Copy)]
 struct Dot {
     time_ms: i64,
-    position: Number,
-    end: Number,
-    lag: Number,
+    position: PackedNumber,
+    end: PackedNumber,
+    lag: PackedNumber,
 }
 
-/// One more than the number, if there is one.
+/// An `Option<u64>` in half its size, because each reader has 120 of them. It stores the number plus one, which leaves zero for `None`.
 #[derive(Clone, Copy)]
-struct Number(Option<NonZeroU64>);
+struct PackedNumber(Option<NonZeroU64>);
 
-impl Number {
+impl PackedNumber {
     fn new(number: Option<u64>) -> Self {
         Self(number.and_then(|number| NonZeroU64::new(number.saturating_add(1))))
     }
@@ -35,80 +35,102 @@ impl Number {
     }
 }
 
+/// The last polls of one reader.
 #[derive(Default)]
 struct Trail {
+    /// The oldest first.
     dots: VecDeque<Dot>,
-    /// The time of the last poll that had it.
-    known_ms: i64,
+    /// The time of the last poll that showed the reader.
+    last_seen_ms: i64,
 }
 
+/// The trail of each reader of a place, by its name.
 #[derive(Default)]
 pub(super) struct Trails(BTreeMap<String, Trail>);
 
 impl Trails {
-    /// Adds the recent lags to the rows. A reader that an incomplete poll lacks keeps a row, which says that it is unknown.
+    /// Adds a poll to the trails, and gives each row of the poll its recent lags.
+    ///
+    /// If the poll is incomplete, a known reader that it lacks may still exist. Such a reader gets a row which says that it is unknown.
     pub(super) fn note(&mut self, poll: &mut Statuses) {
-        let mut before = std::mem::take(&mut self.0);
+        let mut missing = std::mem::take(&mut self.0);
         for row in &mut poll.rows {
-            let mut trail = before.remove(&row.name).unwrap_or_default();
+            let mut trail = missing.remove(&row.name).unwrap_or_default();
             trail.add(row);
             row.lags = trail.dots.iter().map(|dot| dot.lag.get()).collect();
             self.0.insert(row.name.clone(), trail);
         }
+
+        // A complete poll proves that the missing readers are gone.
         if poll.problems.is_empty() {
             return;
         }
-        for (name, trail) in before.into_iter().take(READERS_MAX.saturating_sub(self.0.len())) {
+
+        let room = READERS_MAX.saturating_sub(self.0.len());
+        for (name, trail) in missing.into_iter().take(room) {
             poll.rows.push(ReaderStatus {
-                // The problem itself may name other readers.
+                // The row does not quote the poll's problem, which may name other readers.
                 unknown: Some("the last poll was incomplete, and did not show it".to_owned()),
-                ..ReaderStatus::unread(name.clone(), trail.known_ms)
+                ..ReaderStatus::unread(name.clone(), trail.last_seen_ms)
             });
             self.0.insert(name, trail);
         }
     }
 
-    /// Adds the polls that are newer than the history. A history without lags gives way to them where both have samples, and a poll that
-    /// found a recorded position leads back to it.
+    /// Continues the recorded samples of a story with the polls that are newer.
     pub(super) fn add_to(&self, story: &mut Story, name: &str) {
-        let dots = self.0.get(name).into_iter().flat_map(|trail| &trail.dots);
-        let (first_ms, recorded) =
-            (dots.clone().next().map_or(i64::MAX, |dot| dot.time_ms), story.samples.clone());
-        story.samples.retain(|sample| sample.time_ms < first_ms || sample.lag.is_some());
-        let last_ms = story.samples.last().map(|sample| sample.time_ms);
-        let sample = |dot: &Dot| {
-            let same = recorded
-                .iter()
-                .rfind(|one| one.time_ms <= dot.time_ms)
-                .filter(|one| one.position == dot.position.get());
-            let target = same.and_then(|one| one.target.clone());
-            Sample {
-                time_ms: dot.time_ms,
-                position: dot.position.get(),
-                end: dot.end.get(),
-                lag: dot.lag.get(),
-                target,
+        let Some(trail) = self.0.get(name) else { return };
+        let Some(first_dot) = trail.dots.front() else { return };
+        let recorded = story.samples.clone();
+
+        // Some histories have no lags. The polls have them, and so replace such samples for the time that both cover.
+        story.samples.retain(|sample| sample.time_ms < first_dot.time_ms || sample.lag.is_some());
+
+        let last_recorded_ms = story.samples.last().map(|sample| sample.time_ms);
+        for dot in &trail.dots {
+            if last_recorded_ms.is_none_or(|last_ms| dot.time_ms > last_ms) {
+                story.samples.push(dot.to_sample(&recorded));
             }
+        }
+    }
+}
+
+impl Dot {
+    /// If the last recorded sample before this poll has the same position, its target leads back to this poll too.
+    fn to_sample(self, recorded: &[Sample]) -> Sample {
+        let position = self.position.get();
+        let target = match recorded.iter().rfind(|sample| sample.time_ms <= self.time_ms) {
+            Some(previous) if previous.position == position => previous.target.clone(),
+            _ => None,
         };
-        story.samples.extend(dots.filter(|dot| Some(dot.time_ms) > last_ms).map(sample));
+        Sample { time_ms: self.time_ms, position, end: self.end.get(), lag: self.lag.get(), target }
     }
 }
 
 impl Trail {
     fn add(&mut self, row: &ReaderStatus) {
-        if self.dots.back().is_some_and(|last| row.read_ms - last.time_ms >= GAP_MS) {
+        let follows_gap = self.dots.back().is_some_and(|last| row.read_ms - last.time_ms >= GAP_MS);
+        if follows_gap {
             self.dots.clear();
         }
         if self.dots.len() >= DOTS_MAX {
             self.dots.pop_front();
         }
-        // A sum over some of the lanes would look like a jump.
-        let (sums, lag) =
-            if row.unknown.is_none() { (sums(&row.lanes), row.lag.amount()) } else { ((None, None), None) };
-        let [position, end, lag] = [sums.0, sums.1, lag].map(Number::new);
+
+        // A reader that was read only in part has no sums, because a sum over some of its lanes would look like a jump.
+        let is_complete = row.unknown.is_none();
+        let (position, end) = if is_complete { sums(&row.lanes) } else { (None, None) };
+        let lag = if is_complete { row.lag.amount() } else { None };
+
+        // Growing by doubling would leave room for 64 dots.
         self.dots.reserve_exact(DOTS_MAX - self.dots.len());
-        self.dots.push_back(Dot { time_ms: row.read_ms, position, end, lag });
-        self.known_ms = row.read_ms;
+        self.dots.push_back(Dot {
+            time_ms: row.read_ms,
+            position: PackedNumber::new(position),
+            end: PackedNumber::new(end),
+            lag: PackedNumber::new(lag),
+        });
+        self.last_seen_ms = row.read_ms;
     }
 }
 

@@ -7,20 +7,20 @@ use milepost_doctor::LOST_OFFSETS;
 use milepost_doctor::over_time::NEAR_LOSS;
 use serde::{Deserialize, Serialize};
 
-use crate::collector::Board;
-use crate::model::{Finding, Lane, Point, SKIPPED, Severity, When, by_rule};
+use crate::board::Board;
+use crate::model::{Finding, Lane, Point, SKIPPED, Severity, When, by_rule, common_fix};
 use crate::stable_hash;
 use crate::views::words;
 
 /// The rule about a position before the start of its log.
-const LOST: &str = "below-log-start";
+const BELOW_LOG_START: &str = "below-log-start";
 /// The most characters of a text in an alert.
 const TEXT_CHARS_MAX: usize = 2_000;
 
 /// All findings of one rule about one reader, or about a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Alert {
-    /// The same for the same cluster, reader and rule.
+    /// A hash of the cluster, the rule and the reader.
     pub(super) id: u64,
     pub(super) cluster: String,
     pub(super) reader: Option<String>,
@@ -32,106 +32,122 @@ pub(super) struct Alert {
     /// The command that shows the records in question.
     #[serde(skip)]
     pub(super) read: Option<String>,
-    /// Since when the first of its findings holds.
+    /// Since when the oldest of the findings holds.
     #[serde(skip)]
     pub(super) holds_since_ms: Option<i64>,
-    /// When records may be deleted, and where.
+    /// When unread records may be deleted.
     pub(super) loss_ms: Option<i64>,
+    /// For a near loss: the lane that the finding names.
     pub(super) lane: Option<String>,
-    /// The reader's positions in all lanes that are in danger, sorted by [`lane_id`].
+    /// For a near loss: the [`lane_id`] and the reader's position for each lane that is in danger, sorted by id.
     pub(super) positions: Vec<(u64, u64)>,
-    /// Whether it is news even if it ends before it is sent.
+    /// Whether the alert is news even if it ends before it is sent.
     pub(super) is_lasting: bool,
-    /// The events that caused its skips, or removed its offsets. Another one is news, although the alert has not ended.
+    /// The events that caused the reader's skips, or removed its offsets. A further event is news, although the alert is still open.
     pub(super) events: BTreeSet<String>,
 }
 
-/// The alerts of a board with at least this severity.
-pub(super) fn of_board(board: &Board, least: Severity) -> Vec<Arc<Alert>> {
+/// Returns the alerts of a board that have at least this severity.
+pub(super) fn from_board(board: &Board, least_severity: Severity) -> Vec<Arc<Alert>> {
     let mut alerts = Vec::new();
     for (reader, findings) in board.findings.all() {
-        if findings.first().is_none_or(|worst| worst.severity < least) {
+        // Most readers have only notices, and need no grouping by rule.
+        if findings.first().is_none_or(|worst| worst.severity < least_severity) {
             continue;
         }
-        let wanted =
-            by_rule(findings).into_iter().filter(|alike| alike[0].is_open() && alike[0].severity >= least);
-        alerts.extend(wanted.map(|alike| Arc::new(alert(board, reader, &alike))));
+        for same_rule in by_rule(findings) {
+            let worst = same_rule[0];
+            if worst.is_open() && worst.severity >= least_severity {
+                alerts.push(Arc::new(from_findings(board, reader, &same_rule)));
+            }
+        }
     }
     alerts
 }
 
-/// `alike` has the findings of one rule, the most severe first.
-fn alert(board: &Board, reader: Option<&str>, alike: &[&Finding]) -> Alert {
-    let first = alike[0];
+/// Makes one alert of `findings`, which are all of one rule and begin with the most severe.
+fn from_findings(board: &Board, reader: Option<&str>, findings: &[&Finding]) -> Alert {
+    let worst = findings[0];
     let cluster = &board.place.name;
-    let check = reader.and_then(|reader| board.checks.value.as_ref()?.readers.get(reader));
 
-    let fix = crate::model::fix_of(alike).unwrap_or(&first.fix).to_owned();
-    // Half a command would do something else.
-    let fix = if fix.chars().count() > TEXT_CHARS_MAX { "the page has the command".to_owned() } else { fix };
-    let skips = check.filter(|_| first.rule == SKIPPED).into_iter().flat_map(|check| &check.skips);
+    // A long command is left out and not shortened, because half a command would do something else.
+    let fits = |command: &str| command.chars().count() <= TEXT_CHARS_MAX;
+    let fix = common_fix(findings).unwrap_or(&worst.fix);
+    let fix = if fits(fix) { fix } else { "the page has the command" };
+    let read = worst.read.clone().filter(|command| fits(command));
 
     let mut alert = Alert {
-        id: stable_hash([cluster, first.rule].into_iter().chain(reader)),
+        id: stable_hash([cluster, worst.rule].into_iter().chain(reader)),
         cluster: cluster.clone(),
         reader: reader.map(str::to_owned),
-        rule: first.rule.to_owned(),
-        severity: first.severity,
-        cost: words::shortened(&cost(alike), TEXT_CHARS_MAX),
-        fix,
-        read: first.read.clone().filter(|read| read.chars().count() <= TEXT_CHARS_MAX),
-        holds_since_ms: alike.iter().filter_map(|finding| finding.since_ms).min(),
-        loss_ms: first.loss_ms,
+        rule: worst.rule.to_owned(),
+        severity: worst.severity,
+        cost: words::shortened(&describe_cost(findings), TEXT_CHARS_MAX),
+        fix: fix.to_owned(),
+        read,
+        holds_since_ms: findings.iter().filter_map(|finding| finding.since_ms).min(),
+        loss_ms: worst.loss_ms,
         lane: None,
         positions: Vec::new(),
-        is_lasting: first.rule == LOST,
-        events: skips.filter_map(|skip| skip.event.clone()).collect(),
+        is_lasting: worst.rule == BELOW_LOG_START,
+        events: causing_events(board, reader, worst.rule),
     };
-    if first.rule == LOST_OFFSETS {
-        alert.events = check.map(|check| check.removals.clone()).unwrap_or_default();
-    }
-    if first.rule == NEAR_LOSS.id {
-        alert.lane.clone_from(&first.lane);
+    if worst.rule == NEAR_LOSS.id {
+        alert.lane.clone_from(&worst.lane);
         alert.positions = positions_in_danger(board, reader);
     }
     alert
 }
 
-/// The total comes first, because the first finding may be the smallest.
-fn cost(alike: &[&Finding]) -> String {
-    let Finding { message, why, .. } = alike[0];
-    if alike.len() == 1 {
-        return format!("{message}; {why}");
+/// Returns the ids of the events that caused a reader's skips or the loss of its offsets. Other rules have no events.
+fn causing_events(board: &Board, reader: Option<&str>, rule: &str) -> BTreeSet<String> {
+    let Some(check) = reader.and_then(|reader| board.check_of_reader(reader)) else { return BTreeSet::new() };
+    match rule {
+        SKIPPED => check.skips.iter().filter_map(|skip| skip.event.clone()).collect(),
+        LOST_OFFSETS => check.removals.clone(),
+        _ => BTreeSet::new(),
     }
-    let missed: Option<u64> = alike.iter().map(|finding| finding.missed_records).sum();
-    let total = match missed {
-        // The finding about a skip has the total of its event.
-        Some(missed) if alike[0].rule != SKIPPED => {
-            format!("up to {} records in all: ", words::number(missed))
-        }
-        _ => String::new(),
-    };
-    format!("{total}{message} (and {} more like this); {why}", alike.len() - 1)
 }
 
-/// They tell later whether the reader has passed these records in time.
-fn positions_in_danger(board: &Board, reader: Option<&str>) -> Vec<(u64, u64)> {
-    let row =
-        board.poll.value.iter().flat_map(|poll| &poll.rows).find(|row| Some(row.name.as_str()) == reader);
-    let lanes = row.into_iter().flat_map(|row| &row.lanes);
-    let in_danger =
-        lanes.filter(|lane| !lane.has_lost && lane.loss != When::Never && lane.lag.amount() != Some(0));
+/// Says what the findings of one rule cost. The total comes first, because the first finding may be the smallest.
+fn describe_cost(findings: &[&Finding]) -> String {
+    let Finding { rule, message, why, .. } = findings[0];
+    if findings.len() == 1 {
+        return format!("{message}; {why}");
+    }
 
-    let mut positions: Vec<_> =
-        in_danger.filter_map(|lane| Some((lane_id(lane), number(lane.position.as_ref())?))).collect();
+    // The finding about a skip already names the total of its event.
+    let missed: Option<u64> = findings.iter().map(|finding| finding.missed_records).sum();
+    let total = match missed {
+        Some(missed) if *rule != SKIPPED => format!("up to {} records in all: ", words::number(missed)),
+        _ => String::new(),
+    };
+    format!("{total}{message} (and {} more like this); {why}", findings.len() - 1)
+}
+
+/// Returns the reader's position in each lane that may lose records. A later poll tells from these positions whether the reader has
+/// passed the records in time.
+fn positions_in_danger(board: &Board, reader: Option<&str>) -> Vec<(u64, u64)> {
+    let row = board.rows().iter().find(|row| Some(row.name.as_str()) == reader);
+    let Some(row) = row else { return Vec::new() };
+
+    let mut positions = Vec::new();
+    for lane in &row.lanes {
+        let is_in_danger = !lane.has_lost && lane.loss != When::Never && lane.lag.amount() != Some(0);
+        if is_in_danger && let Some(position) = point_number(lane.position.as_ref()) {
+            positions.push((lane_id(lane), position));
+        }
+    }
     positions.sort_unstable();
     positions
 }
 
+/// A hash of the lane's name, which stands for the lane in saved alerts.
 pub(super) fn lane_id(lane: &Lane) -> u64 {
     stable_hash([lane.name.as_str()])
 }
 
-pub(super) fn number(point: Option<&Point>) -> Option<u64> {
+/// A place in a log as a number, if the place is known and its system numbers places.
+pub(super) fn point_number(point: Option<&Point>) -> Option<u64> {
     point?.number
 }

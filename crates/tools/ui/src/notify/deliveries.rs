@@ -1,4 +1,4 @@
-//! How the webhooks fare, for the page and the metrics.
+//! Counts the messages and failures of the webhooks, for the page and the metrics.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -39,16 +39,18 @@ pub(crate) struct Sent {
     pub(crate) cost: String,
 }
 
+/// The record of one webhook.
 #[derive(Default)]
 struct Delivery {
-    /// The newest first.
+    /// The last alerts that the webhook has accepted, the newest first.
     sent: VecDeque<Sent>,
     messages: u64,
     failures: u64,
+    /// Why the last attempt has failed, if it has.
     problem: Option<String>,
 }
 
-/// By the name of the webhook. Clones share it.
+/// The record of each webhook, by its name. Clones share the records.
 #[derive(Clone, Default)]
 pub(crate) struct Deliveries(Arc<Mutex<BTreeMap<String, Delivery>>>);
 
@@ -57,19 +59,26 @@ impl Deliveries {
         lock(&self.0).insert(name.to_owned(), Delivery::default());
     }
 
-    /// Counts an attempt, which has failed if it has a problem. Returns whether its result differs from the last one.
-    pub(super) fn note(&self, name: &str, problem: Option<&str>) -> bool {
+    /// Counts a failed attempt. Returns whether its problem differs from the result of the attempt before.
+    pub(super) fn note_failure(&self, name: &str, problem: &str) -> bool {
         let mut all = lock(&self.0);
         let delivery = all.entry(name.to_owned()).or_default();
-        *if problem.is_none() { &mut delivery.messages } else { &mut delivery.failures } += 1;
-        std::mem::replace(&mut delivery.problem, problem.map(str::to_owned)).as_deref() != problem
+        delivery.failures += 1;
+
+        let earlier_problem = delivery.problem.replace(problem.to_owned());
+        earlier_problem.as_deref() != Some(problem)
     }
 
-    pub(super) fn note_sent(&self, name: &str, lines: &[News], time_ms: i64) {
+    /// Counts an accepted message, and remembers its lines.
+    pub(super) fn note_success(&self, name: &str, lines: &[News], time_ms: i64) {
         let mut all = lock(&self.0);
-        let sent = &mut all.entry(name.to_owned()).or_default().sent;
+        let delivery = all.entry(name.to_owned()).or_default();
+        delivery.messages += 1;
+        delivery.problem = None;
+
+        // The lines are added in reverse, so that they keep the order of the message.
         for News { kind, alert, .. } in lines.iter().take(SENT_MAX).rev() {
-            sent.push_front(Sent {
+            delivery.sent.push_front(Sent {
                 time_ms,
                 webhook: name.to_owned(),
                 status: status(kind),
@@ -80,9 +89,10 @@ impl Deliveries {
                 cost: alert.cost.clone(),
             });
         }
-        sent.truncate(SENT_MAX);
+        delivery.sent.truncate(SENT_MAX);
     }
 
+    /// Returns the last alerts of all webhooks.
     pub(crate) fn sent(&self) -> Vec<Sent> {
         lock(&self.0).values().flat_map(|delivery| &delivery.sent).cloned().collect()
     }
@@ -91,21 +101,26 @@ impl Deliveries {
         !lock(&self.0).is_empty()
     }
 
-    /// A sentence for each webhook whose last message did not arrive.
+    /// Returns a sentence for each webhook whose last message did not arrive.
     pub(crate) fn failing(&self) -> Vec<String> {
-        let sentence = |(name, delivery): (&String, &Delivery)| {
-            Some(format!("The webhook {name} did not get its last message: {}", delivery.problem.as_ref()?))
-        };
-        lock(&self.0).iter().filter_map(sentence).collect()
+        let mut sentences = Vec::new();
+        for (name, delivery) in lock(&self.0).iter() {
+            if let Some(problem) = &delivery.problem {
+                sentences.push(format!("The webhook {name} did not get its last message: {problem}"));
+            }
+        }
+        sentences
     }
 
+    /// Writes the metrics of all webhooks.
     pub(crate) fn write(&self, page: &mut Page<'_>) -> fmt::Result {
         let all = lock(&self.0);
-        let mut write = |metric, value: fn(&Delivery) -> u64| {
-            page.write(metric, all.iter().map(|(name, one)| ([name.as_str().into()], value(one).into())))
+        let mut write_metric = |metric, value: fn(&Delivery) -> u64| {
+            let series = all.iter().map(|(name, delivery)| ([name.as_str().into()], value(delivery).into()));
+            page.write(metric, series)
         };
-        write(&MESSAGES, |one| one.messages)?;
-        write(&FAILURES, |one| one.failures)?;
-        write(&FAILING, |one| one.problem.is_some().into())
+        write_metric(&MESSAGES, |delivery| delivery.messages)?;
+        write_metric(&FAILURES, |delivery| delivery.failures)?;
+        write_metric(&FAILING, |delivery| delivery.problem.is_some().into())
     }
 }

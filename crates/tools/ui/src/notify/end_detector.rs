@@ -1,147 +1,220 @@
-//! Whether an alert has ended, and how. Pure.
+//! Decides whether an alert has ended, and how. Pure.
+//!
+//! An alert can vanish from the boards only because a poll has failed. So it ends only on evidence: a poll or check that would have
+//! shown its finding, and does not.
 
+use std::cell::OnceCell;
 use std::collections::HashMap;
 
 use milepost_doctor::{LOST_OFFSETS, NEAR_EXPIRY, is_about_position, over_time, visibility};
 use serde::{Deserialize, Serialize};
 
-use super::alerts::{Alert, lane_id, number};
-use crate::collector::Board;
-use crate::model::{Acknowledged, Check, Finding, ReaderStatus, SKIPPED, Why};
+use super::alerts::{Alert, lane_id, point_number};
+use crate::board::Board;
+use crate::model::{Acknowledged, Check, ReaderStatus, SKIPPED, Statuses, Why};
 
-/// What the boards say about an alert that is not among their alerts.
+/// What the boards say about an alert that they no longer raise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Evidence {
-    /// It may be there.
+    /// The boards cannot tell, so the finding may still hold.
     None,
-    /// A poll or check at this time would have shown it.
-    Absent(i64, Outcome),
+    /// A poll or check at this time would have shown the finding, and did not.
+    Absent { time_ms: i64, outcome: Outcome },
+    /// The finding still holds, but a person has acknowledged or silenced it.
     Acknowledged(Acknowledged),
 }
 
-/// How an alert has ended, the best first.
+/// How an alert has ended, the best outcome first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Outcome {
-    /// Its reader or cluster no longer has it.
+    /// The reader or cluster no longer has the finding.
     Cleared,
     /// The danger is over, but the reader may not have read the records.
     Unknown,
-    /// Its reader no longer exists, or milepost may no longer see it.
+    /// The reader no longer exists, or milepost may no longer see it.
     Gone,
     /// The danger has become a loss.
     Lost,
 }
 
-/// Finds the evidence about many alerts on the same boards.
-pub(super) struct Witness<'a> {
+/// Looks for evidence that alerts have ended. One detector serves many alerts on the same boards.
+pub(super) struct EndDetector<'a> {
     boards: &'a [Board],
-    /// By place, filled when the first alert needs it.
-    rows: Vec<std::cell::OnceCell<HashMap<&'a str, &'a ReaderStatus>>>,
+    /// For each board, its readers by name. A map is built when the first alert needs it.
+    rows_by_name: Vec<OnceCell<HashMap<&'a str, &'a ReaderStatus>>>,
 }
 
-impl<'a> Witness<'a> {
+/// The last poll of an alert's cluster, which has succeeded.
+struct LastPoll<'a> {
+    board: &'a Board,
+    statuses: &'a Statuses,
+    /// The alert's reader. It is `None` if the poll lacks the reader, or if the alert is about the cluster.
+    row: Option<&'a ReaderStatus>,
+}
+
+impl<'a> EndDetector<'a> {
     pub(super) fn new(boards: &'a [Board]) -> Self {
-        Self { boards, rows: boards.iter().map(|_| Default::default()).collect() }
+        Self { boards, rows_by_name: boards.iter().map(|_| OnceCell::new()).collect() }
     }
 
-    pub(super) fn about(&self, alert: &Alert) -> Evidence {
+    /// Explains why the boards no longer raise this alert.
+    pub(super) fn evidence(&self, alert: &Alert) -> Evidence {
         let board = self.boards.iter().find(|board| board.place.name == alert.cluster);
-        let findings = board.and_then(|board| board.findings.of(alert.reader.as_deref())).unwrap_or_default();
-        // Open findings come first. One that is open, but too mild to be an alert, ends the alert as if it were gone.
-        match findings.iter().find(|finding| finding.rule == alert.rule) {
-            Some(Finding { acknowledged: Some(by), .. }) => Evidence::Acknowledged(Acknowledged::clone(by)),
-            _ => self.absence(alert).unwrap_or(Evidence::None),
+        let findings =
+            board.and_then(|board| board.findings.about(alert.reader.as_deref())).unwrap_or_default();
+
+        // Open findings come first in the list, so this finding is acknowledged only if all findings of the rule are.
+        let finding = findings.iter().find(|finding| finding.rule == alert.rule);
+        if let Some(by) = finding.and_then(|finding| finding.acknowledged.as_deref()) {
+            return Evidence::Acknowledged(by.clone());
         }
+
+        // An open finding that is too mild to be an alert ends the alert in the same way as a finding that is gone.
+        self.evidence_of_absence(alert)
     }
 
-    /// What has become of the records at which the reader of this alert stood. `None`: the poll does not tell.
-    pub(super) fn fate(&self, alert: &Alert) -> Option<Outcome> {
-        let (_, row) = self.find(alert).filter(|_| !alert.positions.is_empty())?;
-        let row = row.filter(|row| row.unknown.is_none())?;
-        let (mut worst, mut found) = (Outcome::Cleared, 0);
+    /// Tells what has become of the records at which the reader stood when the alert last saw it in danger.
+    /// Returns `None` if the alert has no positions, or if the last poll does not tell.
+    pub(super) fn fate_of_records(&self, alert: &Alert) -> Option<Outcome> {
+        let poll = self.last_poll(alert)?;
+        let row = poll.row?;
+        if alert.positions.is_empty() || row.unknown.is_some() {
+            return None;
+        }
+
+        let mut outcome = Outcome::Cleared;
+        let mut lanes_found = 0;
         for lane in &row.lanes {
             let Ok(index) = alert.positions.binary_search_by_key(&lane_id(lane), |(id, _)| *id) else {
                 continue;
             };
-            let kept = number(lane.start.as_ref())?..=number(lane.end.as_ref())?;
-            // Between two polls, a reader that jumps over deleted records looks like one that reads them just in time.
+            let (_, earlier_position) = alert.positions[index];
+            let log = point_number(lane.start.as_ref())?..=point_number(lane.end.as_ref())?;
             if lane.has_lost {
                 return Some(Outcome::Lost);
-            } else if !kept.contains(&alert.positions[index].1) {
-                worst = Outcome::Unknown;
             }
-            found += 1;
+            // Between two polls, a reader that jumps over deleted records looks like one that reads them just in time.
+            if !log.contains(&earlier_position) {
+                outcome = Outcome::Unknown;
+            }
+            lanes_found += 1;
         }
-        Some(if found < alert.positions.len() { Outcome::Unknown } else { worst })
+
+        // The reader no longer has a lane that was in danger, so nothing shows that it has read that lane's records.
+        if lanes_found < alert.positions.len() {
+            return Some(Outcome::Unknown);
+        }
+        Some(outcome)
     }
 
-    /// The alert's board if its last poll has succeeded, and its reader there.
-    fn find(&self, alert: &Alert) -> Option<(&'a Board, Option<&'a ReaderStatus>)> {
-        let (source, board) =
-            self.boards.iter().enumerate().find(|(_, board)| board.place.name == alert.cluster)?;
-        let poll = board.poll.value.as_ref().filter(|_| board.poll.problem.is_none())?;
-        let rows =
-            || self.rows[source].get_or_init(|| poll.rows.iter().map(|row| (&*row.name, row)).collect());
-        Some((board, alert.reader.as_deref().and_then(|reader| rows().get(reader).copied())))
-    }
-
-    fn absence(&self, alert: &Alert) -> Option<Evidence> {
-        let (board, row) = self.find(alert)?;
-        let (poll, reader) = (board.poll.value.as_ref()?, alert.reader.as_deref());
-        if visibility::includes(&alert.rule) {
-            return Some(Evidence::Absent(board.poll.time_ms, Outcome::Cleared));
-        }
-        // A worse finding can replace a finding.
-        let otherwise = if row.is_some_and(|row| row.has_lost) { Outcome::Lost } else { Outcome::Cleared };
-        if row.map_or(!poll.problems.is_empty(), |row| row.unknown.is_some()) {
+    /// Returns `None` if the alert's cluster has not been polled yet, or if its last poll has failed.
+    fn last_poll(&self, alert: &Alert) -> Option<LastPoll<'a>> {
+        let source = self.boards.iter().position(|board| board.place.name == alert.cluster)?;
+        let board = &self.boards[source];
+        if board.poll.problem.is_some() {
             return None;
         }
-        // Other systems can delete from the middle of a log, or replace a reader, and no poll shows it.
-        let at_best = if board.place.is_kafka() { Outcome::Cleared } else { Outcome::Unknown };
-        let polled = |outcome| Some(Evidence::Absent(board.poll.time_ms, outcome));
-        let check = reader.and_then(|reader| board.checks.value.as_ref()?.readers.get(reader));
-        // An expiry ends the warning of it, and a consumer's first commit ends the lack of offsets. Neither is good news.
+        let statuses = board.poll.value.as_deref()?;
+
+        let index_rows = || statuses.rows.iter().map(|row| (row.name.as_str(), row)).collect();
+        let row = match alert.reader.as_deref() {
+            Some(reader) => self.rows_by_name[source].get_or_init(index_rows).get(reader).copied(),
+            None => None,
+        };
+        Some(LastPoll { board, statuses, row })
+    }
+
+    /// Tells whether the last poll or check would have shown the alert's finding if it still held.
+    fn evidence_of_absence(&self, alert: &Alert) -> Evidence {
+        let Some(LastPoll { board, statuses, row }) = self.last_poll(alert) else { return Evidence::None };
+        let reader = alert.reader.as_deref();
+        let absent_from_poll = |outcome| Evidence::Absent { time_ms: board.poll.time_ms, outcome };
+
+        // These findings report the gaps in milepost's own view, so no gap can hide them.
+        if visibility::includes(&alert.rule) {
+            return absent_from_poll(Outcome::Cleared);
+        }
+
+        // A poll proves nothing if it has read only a part of the reader, or may have missed the reader.
+        let is_incomplete = match row {
+            Some(row) => row.unknown.is_some(),
+            None => !statuses.problems.is_empty(),
+        };
+        if is_incomplete {
+            return Evidence::None;
+        }
+
+        // An expiry ends the warning of that expiry, which is no good news.
+        let check = reader.and_then(|reader| board.check_of_reader(reader));
         if alert.rule == NEAR_EXPIRY && check.is_some_and(Check::has_lost_offsets) {
-            return polled(Outcome::Lost);
+            return absent_from_poll(Outcome::Lost);
         }
+        // A consumer's first commit ends the lack of offsets, even if the consumer has begun after unread records.
         if alert.rule == LOST_OFFSETS && has_skips(board, reader) {
-            return polled(Outcome::Unknown);
+            return absent_from_poll(Outcome::Unknown);
         }
-        match (row, reader) {
-            (None, Some(_)) => return polled(Outcome::Gone),
-            (Some(row), _) if alert.lane.is_some() => {
-                return match row.lanes.iter().find(|lane| Some(&lane.name) == alert.lane.as_ref()) {
-                    Some(lane) if lane.has_lost => polled(Outcome::Lost),
-                    Some(lane)
-                        if lane.loss.why().or(lane.unknown_limit).is_some_and(hides_margin)
-                            && lane.lag.amount() != Some(0) =>
-                    {
-                        None
-                    }
-                    Some(_) if !has_skips(board, reader) => polled(at_best),
-                    _ => polled(Outcome::Unknown),
-                };
-            }
-            (Some(_), _) if is_of_poll(&alert.rule) => return polled(otherwise),
-            _ => {}
+        if reader.is_some() && row.is_none() {
+            return absent_from_poll(Outcome::Gone);
         }
-        let checks = board.checks.value.as_ref().filter(|_| board.checks.problem.is_none())?;
-        checks.can_tell(reader, &alert.rule).then_some(Evidence::Absent(board.checks.time_ms, otherwise))
+        if let (Some(row), Some(lane)) = (row, &alert.lane) {
+            return outcome_of_near_loss(board, row, lane).map_or(Evidence::None, absent_from_poll);
+        }
+
+        // A finding also vanishes when the worse finding of a loss replaces it.
+        let outcome = if row.is_some_and(|row| row.has_lost) { Outcome::Lost } else { Outcome::Cleared };
+        if row.is_some() && is_decided_by_polls(&alert.rule) {
+            return absent_from_poll(outcome);
+        }
+
+        // The findings of all other rules come from the check of `doctor`.
+        let Some(checks) = &board.checks.value else { return Evidence::None };
+        if board.checks.problem.is_some() || !checks.can_tell(reader, &alert.rule) {
+            return Evidence::None;
+        }
+        Evidence::Absent { time_ms: board.checks.time_ms, outcome }
     }
 }
 
-/// Whether each poll decides the findings of this rule.
-fn is_of_poll(rule: &str) -> bool {
+/// Tells how the danger of a loss in this lane has ended. Returns `None` if the danger may still be there.
+fn outcome_of_near_loss(board: &Board, row: &ReaderStatus, lane_name: &str) -> Option<Outcome> {
+    let Some(lane) = row.lanes.iter().find(|lane| lane.name == lane_name) else {
+        return Some(Outcome::Unknown);
+    };
+    if lane.has_lost {
+        return Some(Outcome::Lost);
+    }
+
+    // Records may still wait, and the poll could not measure how near their deletion is.
+    let is_margin_unknown = lane.loss.why().or(lane.unknown_limit).is_some_and(hides_margin);
+    if is_margin_unknown && lane.lag.amount() != Some(0) {
+        return None;
+    }
+
+    // A skip ends the danger too, but without a read.
+    if has_skips(board, Some(&row.name)) {
+        return Some(Outcome::Unknown);
+    }
+    // Other systems can delete from the middle of a log, or replace a reader, and no poll shows it.
+    if !board.place.is_kafka() {
+        return Some(Outcome::Unknown);
+    }
+    Some(Outcome::Cleared)
+}
+
+/// Whether each poll decides the findings of this rule anew.
+fn is_decided_by_polls(rule: &str) -> bool {
     is_about_position(rule) || over_time::ALL.iter().any(|info| info.id == rule)
 }
 
-/// A margin needs no rates.
+/// Whether this reason for an unknown time of loss also hides how near the reader is to the limit of retention.
+/// That margin is a share of the limit, so it needs no rates.
 const fn hides_margin(why: Why) -> bool {
     !matches!(why, Why::NoRates | Why::FarAhead | Why::Tombstones)
 }
 
-/// A skip ends a danger too, without a read.
+/// Whether the last check has found that the reader skipped records.
 fn has_skips(board: &Board, reader: Option<&str>) -> bool {
-    board.checks.value.iter().flat_map(|checks| checks.findings(reader)).any(|one| one.rule == SKIPPED)
+    let Some(checks) = &board.checks.value else { return false };
+    checks.findings(reader).iter().any(|finding| finding.rule == SKIPPED)
 }

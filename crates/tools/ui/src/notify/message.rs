@@ -8,15 +8,16 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::alerts::Alert;
+use super::end_detector::Outcome;
 use super::tracker::{Kind, News};
-use super::witness::Outcome;
 use crate::query::Query;
 use crate::views::words;
 
 /// nginx refuses a larger body by default.
 pub(super) const JSON_BYTES_MAX: usize = 1_000_000;
-/// Slack takes 50 blocks with 3,000 characters each, and an alert has five.
+/// Slack takes 50 blocks in a message, and an alert has five.
 const SLACK_ALERTS_MAX: usize = 8;
+/// Slack takes 3,000 characters in a block.
 const SLACK_CHARS_MAX: usize = 2_900;
 /// The most rules that a summary names.
 const RULES_MAX: usize = 8;
@@ -30,15 +31,16 @@ pub(super) enum Format {
 }
 
 pub(super) struct Message<'a> {
-    /// The address of the list, which ends with a slash.
+    /// The address of the page's list of readers, which ends with a slash.
     pub(super) page: &'a str,
     pub(super) time_ms: i64,
-    /// Of the JSON for programs.
+    /// The largest size of the JSON for programs. Alerts that do not fit are left out.
     pub(super) bytes_max: usize,
-    /// None in a test.
+    /// The news. A message without lines is a test message.
     pub(super) lines: &'a [News],
 }
 
+/// The value of the field `status` in JSON.
 pub(super) const fn status(kind: &Kind) -> &'static str {
     match kind {
         Kind::Begins => "begins",
@@ -48,12 +50,13 @@ pub(super) const fn status(kind: &Kind) -> &'static str {
     }
 }
 
+/// What the summary says that an alert does.
 const fn verb(kind: &Kind) -> &'static str {
     match kind {
         Kind::Ends(Outcome::Gone) => "ends because the reader is gone",
         Kind::Ends(Outcome::Unknown) => "ends, perhaps in a loss,",
         Kind::Ends(Outcome::Lost) => "ends in a loss",
-        Kind::Acknowledged(by) if by.until_ms.is_some() => "is silenced",
+        Kind::Acknowledged(by) if by.is_silence() => "is silenced",
         Kind::Acknowledged(_) => "is acknowledged",
         other => status(other),
     }
@@ -68,61 +71,64 @@ impl Message<'_> {
         body.to_string().into_bytes()
     }
 
-    /// It has no name of a group, so it is safe wherever it is shown.
+    /// Sums up the message in one line, such as `milepost: near-loss begins for 2 readers in eu`.
+    /// The line names no group, so it is safe wherever it is shown.
     pub(super) fn summary(&self) -> String {
-        let (mut counts, mut order) = (BTreeMap::new(), Vec::new());
+        if self.lines.is_empty() {
+            return "milepost: this is a test message".to_owned();
+        }
+
+        // Lines with the same rule, verb and cluster become one clause. The clauses keep the order of their first lines.
+        let mut clauses = Vec::new();
+        let mut reader_counts = BTreeMap::new();
         for News { kind, alert, .. } in self.lines {
-            let key = (alert.rule.as_str(), verb(kind), alert.cluster.as_str());
-            order.extend((!counts.contains_key(&key)).then_some(key));
-            *counts.entry(key).or_insert(0) += usize::from(alert.reader.is_some());
+            let clause = Clause { rule: &alert.rule, verb: verb(kind), cluster: &alert.cluster };
+            if !reader_counts.contains_key(&clause) {
+                clauses.push(clause);
+            }
+            let count = reader_counts.entry(clause).or_insert(0);
+            if alert.reader.is_some() {
+                *count += 1;
+            }
         }
-        let part = |key: &(&str, &str, &str)| {
-            let readers = Some(counts[key]).filter(|count| *count > 0);
-            let readers =
-                readers.map(|count| format!(" for {}", words::counted(count, "reader"))).unwrap_or_default();
-            format!("{} {}{readers} in {}", key.0, key.1, key.2)
-        };
-        let mut parts: Vec<String> = order.iter().take(RULES_MAX).map(part).collect();
-        parts.extend((order.len() > RULES_MAX).then(|| "and more".to_owned()));
-        if parts.is_empty() {
-            "milepost: this is a test message".to_owned()
-        } else {
-            format!("milepost: {}", parts.join("; "))
+
+        let mut parts = Vec::new();
+        for clause in clauses.iter().take(RULES_MAX) {
+            let readers = match reader_counts[clause] {
+                0 => String::new(),
+                count => format!(" for {}", words::counted(count, "reader")),
+            };
+            parts.push(format!("{} {}{readers} in {}", clause.rule, clause.verb, clause.cluster));
         }
+        if clauses.len() > RULES_MAX {
+            parts.push("and more".to_owned());
+        }
+        format!("milepost: {}", parts.join("; "))
     }
 
+    /// The address of the alert's reader on the page, or else that of the list of its cluster.
     fn link(&self, alert: &Alert) -> String {
-        let query =
-            Query { name: alert.reader.clone(), cluster: Some(alert.cluster.clone()), ..Query::default() };
-        format!("{}{}", self.page, query.link(if alert.reader.is_some() { "reader" } else { "" }))
+        let query = Query { name: alert.reader.clone(), ..Query::for_cluster(&alert.cluster) };
+        let path = if alert.reader.is_some() { "reader" } else { "" };
+        format!("{}{}", self.page, query.link(path))
     }
 
     fn json(&self) -> Value {
-        let line = |News { kind, alert, since_ms, .. }: &News| {
-            json!({
-                "id": format!("{:016x}", alert.id),
-                "status": status(kind),
-                "severity": alert.severity,
-                "cluster": alert.cluster,
-                "reader": alert.reader,
-                "rule": alert.rule,
-                "cost": alert.cost,
-                "fix": alert.fix,
-                "read": alert.read,
-                "link": self.link(alert),
-                "since_ms": since_ms,
-                "loss_ms": alert.loss_ms,
-                "outcome": if let Kind::Ends(outcome) = kind { Some(outcome) } else { None },
-                "acknowledged": if let Kind::Acknowledged(by) = kind { Some(by) } else { None },
-            })
-        };
-        let (summary, mut bytes) = (self.summary(), 0);
+        let summary = self.summary();
+
+        // The other fields at the top of the document need less than 1,000 bytes.
         let room = self.bytes_max.saturating_sub(summary.len() + self.page.len() + 1_000);
-        let fits = |line: &Value| {
-            bytes += line.to_string().len() + 1;
-            bytes <= room
-        };
-        let alerts: Vec<Value> = self.lines.iter().map(line).take_while(fits).collect();
+        let mut alerts = Vec::new();
+        let mut bytes = 0;
+        for news in self.lines {
+            let alert = self.alert_as_json(news);
+            bytes += alert.to_string().len() + 1;
+            if bytes > room {
+                break;
+            }
+            alerts.push(alert);
+        }
+
         json!({
             "version": 1,
             "is_test": self.lines.is_empty(),
@@ -134,77 +140,137 @@ impl Message<'_> {
         })
     }
 
-    /// Names appear only in `plain_text`, where Slack finds neither mentions nor links.
+    fn alert_as_json(&self, news: &News) -> Value {
+        let News { kind, alert, since_ms, .. } = news;
+        json!({
+            "id": format!("{:016x}", alert.id),
+            "status": status(kind),
+            "severity": alert.severity,
+            "cluster": alert.cluster,
+            "reader": alert.reader,
+            "rule": alert.rule,
+            "cost": alert.cost,
+            "fix": alert.fix,
+            "read": alert.read,
+            "link": self.link(alert),
+            "since_ms": since_ms,
+            "loss_ms": alert.loss_ms,
+            "outcome": if let Kind::Ends(outcome) = kind { Some(outcome) } else { None },
+            "acknowledged": if let Kind::Acknowledged(by) = kind { Some(by) } else { None },
+        })
+    }
+
     fn slack(&self) -> Value {
-        let plain = |text: &str| json!({ "type": "section", "text": { "type": "plain_text", "text": for_slack(text), "emoji": false } });
-        let link = |url: &str, label: &str| {
-            let url = Some(url.replace('&', "&amp;")).filter(|url| url.len() < SLACK_CHARS_MAX);
-            let text = format!("<{}|{label}>", url.as_deref().unwrap_or(self.page));
-            json!({ "type": "context", "elements": [{ "type": "mrkdwn", "text": text, "verbatim": true }] })
-        };
-        let mut blocks = vec![plain(&self.summary())];
+        let summary = self.summary();
+        let mut blocks = vec![slack_text_block(&summary)];
+
         for News { kind, alert, .. } in self.lines.iter().take(SLACK_ALERTS_MAX) {
-            let Alert { cluster, rule, cost, fix, .. } = &**alert;
-            let whom =
-                alert.reader.as_deref().map(|name| format!("{} in ", words::name(name))).unwrap_or_default();
-            let severity = words::severity(alert.severity).to_uppercase();
-            let (title, lines) = match kind {
-                Kind::Begins | Kind::Worsens => {
-                    let read = alert
-                        .read
-                        .as_ref()
-                        .map(|read| format!("See the records: {read} · "))
-                        .unwrap_or_default();
-                    (&*severity, [format!("Cost: {cost}"), format!("{read}Fix: {fix}")])
-                }
-                Kind::Ends(outcome) => {
-                    let (title, now) = match outcome {
-                        Outcome::Cleared => ("ENDED", "milepost no longer finds it."),
-                        Outcome::Unknown => (
-                            "ENDED",
-                            "The danger is over, but the reader may not have read the records. Check its history.",
-                        ),
-                        Outcome::Gone => (
-                            "GONE",
-                            "The reader has expired, was deleted, or is hidden from milepost. Its history can bring it back.",
-                        ),
-                        Outcome::Lost if rule == NEAR_EXPIRY => {
-                            ("EXPIRED", "It has happened: the offsets are gone.")
-                        }
-                        Outcome::Lost => ("LOST", "It has happened: the log now begins after the position."),
-                    };
-                    (title, [format!("It was: {cost}"), now.to_owned()])
-                }
-                Kind::Acknowledged(by) => {
-                    let user = by.user.as_deref().unwrap_or("the page");
-                    (
-                        if by.until_ms.is_some() { "SILENCED" } else { "ACKNOWLEDGED" },
-                        [format!("It is: {cost}"), format!("Reason of {user}: {}", by.reason)],
-                    )
-                }
+            let SlackWording { label, cost, advice } = SlackWording::new(kind, alert);
+            let whom = match &alert.reader {
+                Some(name) => format!("{} in ", words::name(name)),
+                None => String::new(),
             };
+            let title = format!("{label}: {}, {whom}{}", words::rule(&alert.rule), alert.cluster);
             blocks.extend([
                 json!({ "type": "divider" }),
-                plain(&format!("{title}: {}, {whom}{cluster}", words::rule(rule))),
+                slack_text_block(&title),
+                slack_text_block(&cost),
+                slack_text_block(&advice),
+                self.slack_link_block(&self.link(alert), "Open in milepost"),
             ]);
-            blocks.extend(lines.iter().map(|line| plain(line)));
-            blocks.push(link(&self.link(alert), "Open in milepost"));
         }
-        let more = self.lines.len().saturating_sub(SLACK_ALERTS_MAX);
-        if more > 0 || self.lines.is_empty() {
-            let label = if more > 0 {
-                format!("{} more on the page", words::number(more as u64))
-            } else {
-                "Open milepost".to_owned()
-            };
-            blocks.push(link(self.page, &label));
+
+        let omitted = self.lines.len().saturating_sub(SLACK_ALERTS_MAX);
+        if omitted > 0 {
+            let label = format!("{} more on the page", words::number(omitted as u64));
+            blocks.push(self.slack_link_block(self.page, &label));
+        } else if self.lines.is_empty() {
+            blocks.push(self.slack_link_block(self.page, "Open milepost"));
         }
-        json!({ "text": for_slack(&self.summary()), "mrkdwn": false, "unfurl_links": false, "blocks": blocks })
+        json!({ "text": escape_for_slack(&summary), "mrkdwn": false, "unfurl_links": false, "blocks": blocks })
+    }
+
+    /// A block with a link. If the address is too long for a block, the link leads to the list.
+    fn slack_link_block(&self, url: &str, label: &str) -> Value {
+        let escaped = url.replace('&', "&amp;");
+        let target = if escaped.len() < SLACK_CHARS_MAX { &escaped } else { self.page };
+        let text = format!("<{target}|{label}>");
+        json!({ "type": "context", "elements": [{ "type": "mrkdwn", "text": text, "verbatim": true }] })
     }
 }
 
-/// One line, with Slack's three escapes, and without characters that are invisible or turn the text around.
-fn for_slack(text: &str) -> String {
+/// The words of one clause of a summary.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Clause<'a> {
+    rule: &'a str,
+    verb: &'static str,
+    cluster: &'a str,
+}
+
+/// What a message to Slack says about one alert.
+struct SlackWording {
+    /// The word in capitals with which the title begins.
+    label: String,
+    /// The line about what is lost, or will be.
+    cost: String,
+    /// The line with the fix, or with the reason why the alert is over.
+    advice: String,
+}
+
+impl SlackWording {
+    fn new(kind: &Kind, alert: &Alert) -> Self {
+        let Alert { rule, cost, fix, .. } = alert;
+        match kind {
+            Kind::Begins | Kind::Worsens => {
+                let read = match &alert.read {
+                    Some(read) => format!("See the records: {read} · "),
+                    None => String::new(),
+                };
+                Self {
+                    label: words::severity(alert.severity).to_uppercase(),
+                    cost: format!("Cost: {cost}"),
+                    advice: format!("{read}Fix: {fix}"),
+                }
+            }
+            Kind::Ends(outcome) => {
+                let (label, advice) = match outcome {
+                    Outcome::Cleared => ("ENDED", "milepost no longer finds it."),
+                    Outcome::Unknown => (
+                        "ENDED",
+                        "The danger is over, but the reader may not have read the records. Check its history.",
+                    ),
+                    Outcome::Gone => (
+                        "GONE",
+                        "The reader has expired, was deleted, or is hidden from milepost. Its history can bring it back.",
+                    ),
+                    Outcome::Lost if rule == NEAR_EXPIRY => {
+                        ("EXPIRED", "It has happened: the offsets are gone.")
+                    }
+                    Outcome::Lost => ("LOST", "It has happened: the log now begins after the position."),
+                };
+                Self { label: label.to_owned(), cost: format!("It was: {cost}"), advice: advice.to_owned() }
+            }
+            Kind::Acknowledged(by) => {
+                let label = if by.is_silence() { "SILENCED" } else { "ACKNOWLEDGED" };
+                let user = by.user.as_deref().unwrap_or("the page");
+                Self {
+                    label: label.to_owned(),
+                    cost: format!("It is: {cost}"),
+                    advice: format!("Reason of {user}: {}", by.reason),
+                }
+            }
+        }
+    }
+}
+
+/// A block of `plain_text`, in which Slack finds neither mentions nor links. Names appear only in such blocks.
+fn slack_text_block(text: &str) -> Value {
+    json!({ "type": "section", "text": { "type": "plain_text", "text": escape_for_slack(text), "emoji": false } })
+}
+
+/// Makes one line that fits into a block. It escapes Slack's three special characters, and all characters that are invisible or turn
+/// the text around.
+fn escape_for_slack(text: &str) -> String {
     let mut escaped = String::new();
     for letter in text.chars() {
         if escaped.len() >= SLACK_CHARS_MAX {
@@ -214,8 +280,8 @@ fn for_slack(text: &str) -> String {
             '&' => escaped += "&amp;",
             '<' => escaped += "&lt;",
             '>' => escaped += "&gt;",
-            _ if is_hidden(letter) => escaped.extend(letter.escape_default()),
-            _ => escaped.push(letter),
+            hidden if is_hidden(hidden) => escaped.extend(hidden.escape_default()),
+            visible => escaped.push(visible),
         }
     }
     escaped

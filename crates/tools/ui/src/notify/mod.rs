@@ -1,7 +1,8 @@
-//! Notifications: tells webhooks when a finding begins and ends. Each has a thread, so a dead one delays nothing else.
+//! Notifications: tells webhooks when a finding begins and ends. Each webhook has a thread, so a dead one delays nothing else.
 
 mod alerts;
 mod deliveries;
+mod end_detector;
 mod message;
 #[cfg(test)]
 mod tests;
@@ -9,7 +10,6 @@ mod tracker;
 mod webhook;
 #[cfg(test)]
 mod week;
-mod witness;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -24,25 +24,28 @@ use milepost_ops::state::{Files, Unread};
 use milepost_ops::{Error, Session, clock, settings};
 use serde::Deserialize;
 
-use crate::collector::{Board, Collector, Version};
+use crate::board::{Board, Version};
+use crate::collector::Collector;
 use crate::model::{Place, Severity};
 use crate::{Log, Proxy, lock, now_ms};
 use alerts::Alert;
+use end_detector::EndDetector;
 use message::{JSON_BYTES_MAX, Message};
-use tracker::{Heard, Timing, Tracker};
+use tracker::{Heard, News, Timing, Tracker};
 use webhook::{TOO_LARGE, Undelivered, Webhook};
-use witness::Witness;
 
 pub(crate) use deliveries::{Deliveries, Sent};
 
-/// Each has a thread.
+/// The most webhooks, each of which has a thread.
 const WEBHOOKS_MAX: usize = 256;
-/// How often each looks for news.
+/// How often the thread of a webhook looks for news.
 const TICK: Duration = Duration::from_millis(500);
-/// The pauses after failures double within this range. Slack takes one message a second.
-const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
+/// The shortest pause between two messages. Slack takes one message a second.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+/// The pause doubles after each failure, up to this length.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// The least to which a receiver can reduce messages. It has room for the summary.
+/// The smallest size to which a receiver can reduce messages by refusing them. It leaves room for the summary.
 const JSON_BYTES_MIN: usize = 2_000;
 
 /// The file of `--notify`.
@@ -60,7 +63,8 @@ struct Settings {
 pub struct Webhooks {
     all: Vec<Webhook>,
     timing: Timing,
-    page: Option<String>,
+    /// The address of the page for the links in messages, if the file sets one.
+    page_url: Option<String>,
 }
 
 /// The webhooks, each with the open alerts that it has accepted.
@@ -69,86 +73,110 @@ pub struct Notifications {
 }
 
 impl Webhooks {
-    /// Reads and checks the file.
+    /// Reads and checks the file of `--notify`.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// If the file cannot be read, or is invalid.
     pub fn read(path: &Path, places: &[Place]) -> Result<Self, Error> {
-        let wrong = |why: String| Error::Usage(format!("{}: {why}", path.display()));
+        let invalid = |why: String| Error::Usage(format!("{}: {why}", path.display()));
         let Settings { page_url, begin_after_seconds, end_after_seconds, webhooks } =
             settings::toml_file(path)?;
         if !(1..=WEBHOOKS_MAX).contains(&webhooks.len()) {
-            return Err(wrong(format!(
+            return Err(invalid(format!(
                 "it has {} webhooks; expected 1 to {WEBHOOKS_MAX} tables [webhooks.NAME]",
                 webhooks.len()
             )));
         }
-        let resolved = |(name, one): (String, Webhook)| {
-            one.resolved(&name, places).map_err(|why| wrong(format!("the webhook {name:?}: {why}")))
+
+        let mut all = Vec::new();
+        for (name, webhook) in webhooks {
+            let resolved = webhook.resolved(&name, places);
+            all.push(resolved.map_err(|why| invalid(format!("the webhook {name:?}: {why}")))?);
+        }
+
+        let page_url = match page_url {
+            Some(url) => {
+                let proxy: Proxy = url.parse().map_err(|why| invalid(format!("page_url {url:?}: {why}")))?;
+                Some(proxy.url())
+            }
+            None => None,
         };
-        let page =
-            page_url.map(|url| url.parse::<Proxy>().map_err(|why| wrong(format!("page_url {url:?}: {why}"))));
-        Ok(Self {
-            all: webhooks.into_iter().map(resolved).collect::<Result<_, _>>()?,
-            timing: Timing {
-                begin_after_ms: i64::from(begin_after_seconds.unwrap_or(30)) * 1000,
-                end_after_ms: i64::from(end_after_seconds.unwrap_or(300)) * 1000,
-            },
-            page: page.transpose()?.as_ref().map(Proxy::url),
-        })
+        let timing = Timing {
+            begin_after_ms: i64::from(begin_after_seconds.unwrap_or(30)) * 1000,
+            end_after_ms: i64::from(end_after_seconds.unwrap_or(300)) * 1000,
+        };
+        Ok(Self { all, timing, page_url })
     }
 
-    /// Sends a test message to each, and returns their names with the results. `page` is the default for the address of the list.
+    /// Sends a test message to all webhooks at once, and returns their names with the results.
     #[must_use]
-    pub fn test(&self, page: &str) -> Vec<(&str, Result<(), String>)> {
+    pub fn test(&self, default_page_url: &str) -> Vec<(&str, Result<(), String>)> {
         let message = &Message {
-            page: self.page.as_deref().unwrap_or(page),
+            page: self.page_url.as_deref().unwrap_or(default_page_url),
             time_ms: now_ms(),
             bytes_max: JSON_BYTES_MAX,
             lines: &[],
         };
-        let send = |webhook: &Webhook| webhook.send(message).map_err(|undelivered| undelivered.why);
         thread::scope(|scope| {
-            let threads: Vec<_> =
-                self.all.iter().map(|webhook| scope.spawn(move || (&*webhook.name, send(webhook)))).collect();
+            let mut threads = Vec::new();
+            for webhook in &self.all {
+                threads.push(scope.spawn(move || {
+                    let result = webhook.send(message).map_err(|undelivered| undelivered.why);
+                    (webhook.name.as_str(), result)
+                }));
+            }
             threads.into_iter().map(|thread| thread.join().expect("a panic ends the program")).collect()
         })
     }
 
-    /// Reads what each has heard, and keeps other processes from sending the same.
+    /// Reads the alerts that each webhook has heard, and locks its file, so that no other process sends the same messages.
     ///
     /// # Errors
-    /// If the folder cannot be used.
+    /// If the folder of those files cannot be used.
     pub fn open(
         self,
         session: &Session,
         places: &[Place],
-        page: &str,
+        default_page_url: &str,
         log: &Log,
     ) -> Result<Notifications, Error> {
         let files = Files::of(session, "notified")?;
-        let route = |webhook: Webhook| {
+        let page_url = self.page_url.as_deref().unwrap_or(default_page_url);
+
+        let mut routes = Vec::new();
+        for webhook in self.all {
             let lock = files.lock(&webhook.name).map_err(Error::Failed)?;
-            let mut heard: Vec<Heard> = match files.read(&webhook.name) {
-                Ok(heard) => heard.unwrap_or_default(),
-                Err(Unread::Damaged(why)) => {
-                    log.0.note(&format!("{why}; the webhook hears of all open alerts again"));
-                    Vec::new()
-                }
-                Err(Unread::Refused(why)) => return Err(Error::Failed(why)),
-            };
-            heard.retain(|one| {
-                webhook.takes(&one.alert) && places.iter().any(|place| place.name == one.alert.cluster)
+            let mut heard = read_heard(&files, &webhook.name, log)?;
+
+            // Since the last run, somebody may have changed the webhook's filters or the clusters of the page.
+            heard.retain(|Heard { alert, .. }| {
+                webhook.takes(alert) && places.iter().any(|place| place.name == alert.cluster)
             });
-            let (tracker, page) =
-                (Tracker::new(self.timing, heard), self.page.as_deref().unwrap_or(page).to_owned());
-            Ok(Route { webhook, tracker, page, files: files.clone(), _lock: lock })
-        };
-        Ok(Notifications { routes: self.all.into_iter().map(route).collect::<Result<_, _>>()? })
+            routes.push(Route {
+                webhook,
+                tracker: Tracker::new(self.timing, heard),
+                page_url: page_url.to_owned(),
+                files: files.clone(),
+                _lock: lock,
+            });
+        }
+        Ok(Notifications { routes })
     }
 }
 
-/// The threads that notify.
+/// Reads the open alerts that a webhook had accepted when the last process ended.
+fn read_heard(files: &Files, webhook_name: &str, log: &Log) -> Result<Vec<Heard>, Error> {
+    match files.read(webhook_name) {
+        Ok(heard) => Ok(heard.unwrap_or_default()),
+        Err(Unread::Damaged(why)) => {
+            log.0.note(&format!("{why}; the webhook hears of all open alerts again"));
+            Ok(Vec::new())
+        }
+        Err(Unread::Refused(why)) => Err(Error::Failed(why)),
+    }
+}
+
+/// The running threads of the webhooks.
 #[derive(Default)]
 pub(crate) struct Notifier {
     pub(crate) deliveries: Deliveries,
@@ -156,16 +184,22 @@ pub(crate) struct Notifier {
 }
 
 impl Notifications {
+    /// Starts a thread for each webhook, which runs until `stop` is set.
     pub(crate) fn start(self, collector: &Arc<Collector>, log: &Log, stop: &Stop) -> io::Result<Notifier> {
-        let least =
-            self.routes.iter().map(|route| route.webhook.severity).min().unwrap_or(Severity::Critical);
-        let (alerting, mut notifier) =
-            (Arc::new(Alerting { least, last: Mutex::default() }), Notifier::default());
+        let severities = self.routes.iter().map(|route| route.webhook.severity);
+        let least_severity = severities.min().unwrap_or(Severity::Critical);
+        let cache = Arc::new(AlertCache::new(least_severity));
+
+        let mut notifier = Notifier::default();
         for route in self.routes {
             notifier.deliveries.add(&route.webhook.name);
-            let (collector, alerting) = (Arc::clone(collector), Arc::clone(&alerting));
-            let (deliveries, log, stop) = (notifier.deliveries.clone(), log.clone(), stop.clone());
-            let run = move || route.run(&collector, &alerting, &deliveries, &log, &stop);
+
+            let collector = Arc::clone(collector);
+            let cache = Arc::clone(&cache);
+            let deliveries = notifier.deliveries.clone();
+            let log = log.clone();
+            let stop = stop.clone();
+            let run = move || route.run(&collector, &cache, &deliveries, &log, &stop);
             notifier.threads.push(thread::Builder::new().name("webhook".to_owned()).spawn(run)?);
         }
         Ok(notifier)
@@ -173,31 +207,42 @@ impl Notifications {
 }
 
 impl Notifier {
-    /// After the stop: waits until a message on its way is noted, so that the next start does not repeat it.
+    /// Waits for the threads after the stop. A message on its way is thus saved as heard, and the next start does not repeat it.
     pub(crate) fn finish(&mut self) {
-        self.threads.drain(..).for_each(|thread| thread.join().expect("a panic ends the program"));
+        for thread in self.threads.drain(..) {
+            thread.join().expect("a panic ends the program");
+        }
     }
 }
 
-/// Turns boards into alerts, once for all webhooks.
-struct Alerting {
-    least: Severity,
-    last: Mutex<BTreeMap<usize, (Version, Alerts)>>,
+/// Turns each version of a board into alerts only once, however many webhooks ask.
+struct AlertCache {
+    /// The lowest severity that any webhook wants.
+    least_severity: Severity,
+    /// The last alerts, by the index of their board.
+    by_source: Mutex<BTreeMap<usize, (Version, Alerts)>>,
 }
 
+/// The alerts of one board.
 type Alerts = Arc<[Arc<Alert>]>;
 
-impl Alerting {
+impl AlertCache {
+    fn new(least_severity: Severity) -> Self {
+        Self { least_severity, by_source: Mutex::default() }
+    }
+
+    /// Returns the alerts of each board.
     fn alerts(&self, boards: &[Board]) -> Vec<Alerts> {
-        let mut last = lock(&self.last);
+        let mut by_source = lock(&self.by_source);
         let mut all = Vec::new();
         for (source, board) in boards.iter().enumerate() {
             let version = board.version();
-            let unchanged = last.remove(&source).filter(|(before, _)| *before == version);
-            let alerts =
-                unchanged.map_or_else(|| alerts::of_board(board, self.least).into(), |(_, alerts)| alerts);
+            let alerts = match by_source.remove(&source) {
+                Some((cached_version, alerts)) if cached_version == version => alerts,
+                _ => alerts::from_board(board, self.least_severity).into(),
+            };
             all.push(Arc::clone(&alerts));
-            last.insert(source, (version, alerts));
+            by_source.insert(source, (version, alerts));
         }
         all
     }
@@ -207,79 +252,102 @@ impl Alerting {
 struct Route {
     webhook: Webhook,
     tracker: Tracker,
-    page: String,
+    page_url: String,
+    /// The folder in which the heard alerts are saved.
     files: Files,
     _lock: File,
 }
 
 impl Route {
+    /// Watches the boards, and sends each message that is due, until `stop` is set.
     fn run(
         mut self,
         collector: &Collector,
-        alerting: &Alerting,
+        cache: &AlertCache,
         deliveries: &Deliveries,
         log: &Log,
         stop: &Stop,
     ) {
-        let (mut seen, mut pause, mut next_attempt) = (Vec::new(), PAUSES[0], Instant::now());
+        let mut seen_versions = Vec::new();
+        let mut next_attempt = Instant::now();
+        let mut pause_after_failure = PAUSE_MIN;
         let mut bytes_max = JSON_BYTES_MAX;
+
         while clock::pause_until(Instant::now() + TICK, stop) {
-            self.observe(&collector.peek(), alerting, &mut seen);
-            let lines = if Instant::now() < next_attempt { Vec::new() } else { self.tracker.due(now_ms()) };
+            self.observe_if_changed(&collector.peek(), cache, &mut seen_versions);
+            if Instant::now() < next_attempt {
+                continue;
+            }
+            let lines = self.tracker.due(now_ms());
             if lines.is_empty() {
                 continue;
             }
-            let (name, message) = (
-                &*self.webhook.name,
-                Message { page: &self.page, time_ms: now_ms(), bytes_max, lines: &lines },
-            );
-            let result = self.webhook.send(&message);
-            let is_new = deliveries.note(name, result.as_ref().err().map(|undelivered| &*undelivered.why));
-            match result {
+
+            match self.deliver(&lines, bytes_max, deliveries, log) {
                 Ok(()) => {
-                    self.tracker.delivered(&lines);
-                    deliveries.note_sent(name, &lines, message.time_ms);
-                    let unsaved = self.files.write(name, &self.tracker.heard()).err();
-                    let unsaved = unsaved.map(|why| format!("a restart may repeat it: {why}"));
-                    let summary = message.summary();
-                    log.event(
-                        "message sent",
-                        &[
-                            ("webhook", Some(name)),
-                            ("summary", Some(&summary)),
-                            ("error", unsaved.as_deref()),
-                        ],
-                    );
-                    (next_attempt, pause) = (Instant::now() + PAUSES[0], PAUSES[0]);
+                    next_attempt = Instant::now() + PAUSE_MIN;
+                    pause_after_failure = PAUSE_MIN;
                 }
                 Err(Undelivered { why, retry_after }) => {
                     if why == TOO_LARGE {
                         bytes_max = (bytes_max / 4).max(JSON_BYTES_MIN);
                     }
-                    if is_new {
-                        log.event(
-                            "message failed, and will be sent again",
-                            &[("webhook", Some(name)), ("why", Some(&why))],
-                        );
-                    }
-                    next_attempt = Instant::now() + pause.max(retry_after);
-                    pause = (pause * 2).min(PAUSES[1]);
+                    next_attempt = Instant::now() + pause_after_failure.max(retry_after);
+                    pause_after_failure = (pause_after_failure * 2).min(PAUSE_MAX);
                 }
             }
         }
     }
 
-    fn observe(&mut self, boards: &[Board], alerting: &Alerting, seen: &mut Vec<Version>) {
+    /// Sends one message, and counts and logs the attempt. If the receiver accepts the message, its alerts are saved as heard.
+    fn deliver(
+        &mut self,
+        lines: &[News],
+        bytes_max: usize,
+        deliveries: &Deliveries,
+        log: &Log,
+    ) -> Result<(), Undelivered> {
+        let name = self.webhook.name.as_str();
+        let message = Message { page: &self.page_url, time_ms: now_ms(), bytes_max, lines };
+
+        if let Err(undelivered) = self.webhook.send(&message) {
+            // A dead receiver fails in the same way at each attempt, and the log says so only once.
+            let why = undelivered.why.as_str();
+            let is_new_problem = deliveries.note_failure(name, why);
+            if is_new_problem {
+                log.event(
+                    "message failed, and will be sent again",
+                    &[("webhook", Some(name)), ("why", Some(why))],
+                );
+            }
+            return Err(undelivered);
+        }
+
+        deliveries.note_success(name, lines, message.time_ms);
+        self.tracker.delivered(lines);
+        let saved = self.files.write(name, &self.tracker.heard());
+
+        let save_error = saved.err().map(|why| format!("a restart may repeat it: {why}"));
+        let summary = message.summary();
+        let fields =
+            [("webhook", Some(name)), ("summary", Some(summary.as_str())), ("error", save_error.as_deref())];
+        log.event("message sent", &fields);
+        Ok(())
+    }
+
+    /// Shows the tracker this webhook's alerts, unless the boards still have the versions that it has seen.
+    fn observe_if_changed(&mut self, boards: &[Board], cache: &AlertCache, seen_versions: &mut Vec<Version>) {
         let versions: Vec<Version> = boards.iter().map(Board::version).collect();
-        if std::mem::replace(seen, versions) == *seen {
+        if versions == *seen_versions {
             return;
         }
-        let (alerts, witness, webhook) = (alerting.alerts(boards), Witness::new(boards), &self.webhook);
-        self.tracker.observe(
-            alerts.iter().flat_map(|part| part.iter()).filter(|alert| webhook.takes(alert)),
-            |alert| alert.severity >= webhook.severity,
-            &witness,
-            now_ms(),
-        );
+        *seen_versions = versions;
+
+        let webhook = &self.webhook;
+        let alerts_by_board = cache.alerts(boards);
+        let alerts =
+            alerts_by_board.iter().flat_map(|alerts| alerts.iter()).filter(|alert| webhook.takes(alert));
+        let is_severe_enough = |alert: &Alert| alert.severity >= webhook.severity;
+        self.tracker.observe(alerts, is_severe_enough, &EndDetector::new(boards), now_ms());
     }
 }

@@ -3,9 +3,9 @@
 use milepost_ops::assess::visibility::Unguarded;
 use serde_json::Value;
 
+use super::end_detector::Outcome;
 use super::message::Format;
 use super::tracker::{Kind, News};
-use super::witness::Outcome;
 use super::*;
 use crate::Problem;
 use crate::model::{Acknowledged, Checks, Finding, Lane, Point, ReaderStatus, Skip, Statuses, When, Why};
@@ -83,14 +83,16 @@ impl World {
         let mut messages = Vec::new();
         for _ in 0..seconds / 2 {
             self.now_ms += 2_000;
-            self.rows.iter_mut().for_each(|row| row.read_ms = self.now_ms);
+            for row in &mut self.rows {
+                row.read_ms = self.now_ms;
+            }
             let mut poll = seen(self.statuses(), self.now_ms);
             poll.problem = self.is_away.then(|| Problem::new("no answer"));
             let place = Place { system: self.system, ..place() };
             let boards = [board(place, poll, seen(self.checks.clone(), self.now_ms))];
-            let alerts = Alerting { least: Severity::Warning, last: Mutex::default() }.alerts(&boards);
-            let (alerts, witness) = (alerts.iter().flat_map(|part| part.iter()), Witness::new(&boards));
-            self.tracker.observe(alerts, |_| true, &witness, self.now_ms);
+            let alerts_by_board = AlertCache::new(Severity::Warning).alerts(&boards);
+            let alerts = alerts_by_board.iter().flat_map(|alerts| alerts.iter());
+            self.tracker.observe(alerts, |_| true, &EndDetector::new(&boards), self.now_ms);
             let due = self.tracker.due(self.now_ms);
             if !due.is_empty() && !self.is_receiver_dead {
                 self.tracker.delivered(&due);
@@ -183,7 +185,7 @@ fn nothing_ends_without_evidence() {
         world.find("g", Vec::new());
         blind(&mut world);
         let ends =
-            world.messages(1_000).concat().iter().filter(|one| matches!(one.kind, Kind::Ends(_))).count();
+            world.messages(1_000).concat().iter().filter(|news| matches!(news.kind, Kind::Ends(_))).count();
         assert_eq!(ends, if index == 5 { 2 } else { 0 }, "{index}");
     }
 }
@@ -253,7 +255,7 @@ fn a_danger_is_cleared_only_if_the_reader_was_seen_to_pass_records_that_were_sti
         stand(&mut world, None, [100, 100, 100]);
         let lines = world.messages(600).concat();
         let kinds: Vec<_> =
-            lines.iter().filter(|one| one.alert.rule == "near-loss").map(|one| &one.kind).collect();
+            lines.iter().filter(|news| news.alert.rule == "near-loss").map(|news| &news.kind).collect();
         assert_eq!(kinds, [&Kind::Ends(expected)], "{index}");
     }
 }
@@ -296,7 +298,7 @@ fn a_loss_that_cannot_be_foreseen_is_one_notice_for_the_cluster() {
         assert_eq!(world.hears(100), "");
 
         let board = board(place(), seen(world.statuses(), 0), seen(Checks::default(), 0));
-        let alerts = alerts::of_board(&board, Severity::Notice);
+        let alerts = alerts::from_board(&board, Severity::Notice);
         assert_eq!(alerts.len(), expected);
         assert!(alerts.iter().all(|alert| alert.rule == "loss-unknown" && alert.cost.contains("2 readers")));
     }

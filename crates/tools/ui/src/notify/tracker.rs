@@ -1,17 +1,30 @@
 //! Decides what one webhook hears, and when. Pure.
 //!
-//! It keeps what the receiver has heard, and a message is the difference to the present. So nothing queues up for a dead receiver.
+//! The tracker keeps the alerts that the receiver has heard. A message is the difference between those and the present alerts, so
+//! nothing queues up for a dead receiver. With the default delays of 30 and 300 seconds, one alert goes like this:
+//!
+//! ```text
+//!   0 s  the alert appears          `observe` notes the news "begins"
+//!  30 s  it is still there          `due` returns the news, and `delivered` makes the alert a heard one
+//! 100 s  a poll shows it is gone    `observe` notes since when it is absent
+//! 400 s  polls still show that      `observe` notes the news "ends"
+//! 430 s                             `due` returns the news, and `delivered` forgets the alert
+//! ```
+//!
+//! If the alert had returned before 430 s, the receiver would have heard nothing after "begins".
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::alerts::Alert;
-use super::witness::{Evidence, Outcome, Witness};
+use super::end_detector::{EndDetector, Evidence, Outcome};
 use crate::model::Acknowledged;
 
-/// How long an alert must last, and stay away, before that is news.
+/// How long an alert must last, and how long it must stay away, before that is news.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timing {
     pub(super) begin_after_ms: i64,
@@ -22,55 +35,77 @@ pub(super) struct Timing {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Heard {
     pub(super) alert: Alert,
+    /// When the alert began.
     pub(super) since_ms: i64,
-    /// When it was last sent.
+    /// When the alert was last sent.
     told_ms: i64,
-    /// The worst that has become of its records since it began.
+    /// The worst that has become of the endangered records since the alert began.
     fate: Outcome,
 }
 
+/// What has happened to an alert.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Begins,
-    /// It is more severe, or has another skip.
+    /// The alert is more severe, or has another skip.
     Worsens,
     Ends(Outcome),
     Acknowledged(Acknowledged),
 }
 
-/// A line of a message.
+impl Kind {
+    const fn is_bad_news(&self) -> bool {
+        matches!(self, Self::Begins | Self::Worsens)
+    }
+}
+
+/// A change of an alert that the receiver has not heard yet. It becomes one line of a message.
 #[derive(Clone, Debug)]
 pub(super) struct News {
     pub(super) kind: Kind,
     pub(super) alert: Arc<Alert>,
     /// When the alert began.
     pub(super) since_ms: i64,
-    /// When this change was first and last seen.
-    seen_ms: (i64, i64),
+    seen: Sightings,
 }
 
+/// When a change was first and last seen.
+#[derive(Clone, Copy, Debug)]
+struct Sightings {
+    first_ms: i64,
+    last_ms: i64,
+}
+
+/// The evidence so far that a heard alert is gone.
+#[derive(Clone, Copy)]
+struct Absence {
+    /// The time of the first poll or check that lacked the alert.
+    since_ms: i64,
+    /// The worst outcome that any evidence has shown.
+    outcome: Outcome,
+}
+
+/// The state of one webhook. The key of each map is the id of an alert.
 pub(super) struct Tracker {
     timing: Timing,
     heard: BTreeMap<u64, Heard>,
     news: BTreeMap<u64, News>,
-    /// The beginnings of alerts that have just vanished. One that returns soon does not wait again, or it could flap unheard for ever.
-    paused: BTreeMap<u64, (i64, i64)>,
-    /// For heard alerts: the time of the first evidence of their absence, and the worst outcome since.
-    absent_since: BTreeMap<u64, (i64, Outcome)>,
-    /// For those that are less severe than was heard: since when.
-    milder_since: BTreeMap<u64, i64>,
+    /// Bad news that vanished before it was sent. If it returns soon, it does not wait again, or it could flap unheard for ever.
+    vanished: BTreeMap<u64, Sightings>,
+    absences: BTreeMap<u64, Absence>,
+    /// Since when each alert has been less severe than the receiver has heard.
+    milder_since_ms: BTreeMap<u64, i64>,
 }
 
 impl Tracker {
     pub(super) fn new(timing: Timing, heard: Vec<Heard>) -> Self {
-        let heard = heard.into_iter().map(|one| (one.alert.id, one)).collect();
         Self {
             timing,
-            heard,
+            heard: heard.into_iter().map(|heard| (heard.alert.id, heard)).collect(),
             news: BTreeMap::new(),
-            paused: BTreeMap::new(),
-            absent_since: BTreeMap::new(),
-            milder_since: BTreeMap::new(),
+            vanished: BTreeMap::new(),
+            absences: BTreeMap::new(),
+            milder_since_ms: BTreeMap::new(),
         }
     }
 
@@ -78,125 +113,221 @@ impl Tracker {
         self.heard.values().collect()
     }
 
-    /// Takes the present alerts. `is_wanted` says which are severe enough to begin, and `witness` explains those that are missing.
+    /// Compares the present alerts with those that the receiver has heard, and replaces the news with the difference.
+    ///
+    /// `is_wanted` says which alerts are severe enough to begin. `ends` explains the heard alerts that are missing.
     pub(super) fn observe<'a>(
         &mut self,
         alerts: impl Iterator<Item = &'a Arc<Alert>>,
         is_wanted: impl Fn(&Alert) -> bool,
-        witness: &Witness<'_>,
+        ends: &EndDetector<'_>,
         now_ms: i64,
     ) {
+        self.note_fates(ends);
+
+        let mut earlier_news = mem::take(&mut self.news);
+        let earlier_milder_since_ms = mem::take(&mut self.milder_since_ms);
+
+        // A loss must be told even if the reader has moved on, so a lasting alert counts as present until it is sent.
+        let unsent_lasting: Vec<Arc<Alert>> = earlier_news
+            .values()
+            .filter(|news| news.alert.is_lasting && news.kind == Kind::Begins)
+            .map(|news| Arc::clone(&news.alert))
+            .collect();
+
+        let mut present = BTreeSet::new();
+        for alert in alerts.cloned().chain(unsent_lasting) {
+            let is_first_occurrence = present.insert(alert.id);
+            if !is_first_occurrence {
+                continue;
+            }
+            self.update_heard(&alert, earlier_milder_since_ms.get(&alert.id).copied(), now_ms);
+
+            let kind = match self.heard.get(&alert.id) {
+                None if is_wanted(&alert) => Kind::Begins,
+                Some(heard) if self.has_worsened(heard, &alert, now_ms) => Kind::Worsens,
+                _ => continue,
+            };
+            let earlier = earlier_news.remove(&alert.id);
+            self.add_bad_news(kind, alert, earlier, now_ms);
+        }
+
+        self.add_news_of_missing_alerts(&present, ends, &mut earlier_news, now_ms);
+        self.remember_vanished(earlier_news, now_ms);
+    }
+
+    /// Notes for each heard alert whether its reader has passed the endangered records in time.
+    fn note_fates(&mut self, ends: &EndDetector<'_>) {
         for heard in self.heard.values_mut() {
-            if let Some(fate) = witness.fate(&heard.alert) {
-                // The log may go on to delete what the reader has passed by now.
+            if let Some(fate) = ends.fate_of_records(&heard.alert) {
+                // Each position is judged once, because the log may go on to delete records that the reader has read.
                 heard.alert.positions.clear();
                 heard.fate = heard.fate.max(fate);
             }
         }
-        let (mut before, mut present) = (std::mem::take(&mut self.news), BTreeSet::new());
-        let lasting = before.values().filter(|one| one.alert.is_lasting && one.kind == Kind::Begins);
-        let lasting: Vec<Arc<Alert>> = lasting.map(|one| Arc::clone(&one.alert)).collect();
-        let milder_before = std::mem::take(&mut self.milder_since);
-        for alert in alerts.cloned().chain(lasting).filter(|alert| present.insert(alert.id)) {
-            if let Some(heard) = self.heard.get_mut(&alert.id).filter(|_| alert.lane.is_some()) {
-                heard.alert.lane.clone_from(&alert.lane);
-                heard.alert.positions.clone_from(&alert.positions);
-            }
-            // After a time at a lower severity, a return to the higher one is news again.
-            if let Some(heard) =
-                self.heard.get_mut(&alert.id).filter(|heard| alert.severity < heard.alert.severity)
-            {
-                let since_ms = *self
-                    .milder_since
-                    .entry(alert.id)
-                    .or_insert(*milder_before.get(&alert.id).unwrap_or(&now_ms));
-                if now_ms - since_ms >= self.timing.end_after_ms {
-                    heard.alert.severity = alert.severity;
-                }
-            }
-            let (kind, since_ms) = match self.heard.get(&alert.id) {
-                None if is_wanted(&alert) => (Kind::Begins, None),
-                Some(heard)
-                    if alert.severity > heard.alert.severity
-                        // A reader that keeps losing records has a skip every few seconds.
-                        || (!alert.events.is_subset(&heard.alert.events)
-                            && now_ms - heard.told_ms >= self.timing.end_after_ms) =>
-                {
-                    (Kind::Worsens, Some(heard.since_ms))
-                }
-                _ => continue,
-            };
-            let earlier = before.remove(&alert.id).filter(|one| one.kind == kind).map(|one| one.seen_ms);
-            let first_ms = earlier.or(self.paused.remove(&alert.id)).map_or(now_ms, |seen| seen.0);
-            let since_ms = since_ms.or(alert.holds_since_ms).unwrap_or(first_ms);
-            self.news.insert(alert.id, News { kind, alert, since_ms, seen_ms: (first_ms, now_ms) });
-        }
-        let mut absent_since = BTreeMap::new();
-        for (id, heard) in self.heard.iter().filter(|(id, _)| !present.contains(id)) {
-            let kind = match witness.about(&heard.alert) {
-                Evidence::None => continue,
-                Evidence::Acknowledged(by) => Kind::Acknowledged(by),
-                Evidence::Absent(time_ms, outcome) => {
-                    let (first_ms, earlier) =
-                        self.absent_since.get(id).copied().unwrap_or((time_ms, heard.fate));
-                    absent_since.insert(*id, (first_ms, outcome.max(earlier)));
-                    if time_ms - first_ms < self.timing.end_after_ms {
-                        continue;
-                    }
-                    Kind::Ends(outcome.max(earlier))
-                }
-            };
-            let news = before.remove(id).filter(|one| one.kind == kind).unwrap_or_else(|| News {
-                kind,
-                alert: Arc::new(heard.alert.clone()),
-                since_ms: heard.since_ms,
-                seen_ms: (now_ms, now_ms),
-            });
-            self.news.insert(*id, news);
-        }
-        self.absent_since = absent_since;
-        let vanished = before.into_iter().filter(|(_, one)| matches!(one.kind, Kind::Begins | Kind::Worsens));
-        self.paused.extend(vanished.map(|(id, one)| (id, one.seen_ms)));
-        self.paused.retain(|_, (_, last_ms)| now_ms - *last_ms < self.timing.begin_after_ms);
     }
 
-    /// The lines of the message that is due now, the worst first.
-    ///
-    /// Each is ripe after its delay. It then waits as long again for others that ripen meanwhile, so that a flood is one message.
-    pub(super) fn due(&self, now_ms: i64) -> Vec<News> {
-        let times = |one: &News| {
-            let loss_ms = one.alert.loss_ms.filter(|_| matches!(one.kind, Kind::Begins | Kind::Worsens));
-            // A near loss leaves no time to wait.
-            let delay_ms = loss_ms.map_or(i64::MAX, |ms| ms.saturating_sub(one.seen_ms.0) / 8);
-            let delay_ms = delay_ms.clamp(0, self.timing.begin_after_ms);
-            (one.seen_ms.0 + delay_ms, one.seen_ms.0 + 2 * delay_ms)
+    /// Brings a heard alert up to date with the changes that are no news.
+    fn update_heard(&mut self, alert: &Alert, milder_since_ms: Option<i64>, now_ms: i64) {
+        let Some(heard) = self.heard.get_mut(&alert.id) else { return };
+
+        // The end of a near loss is judged by the lane and the positions that were last in danger.
+        if alert.lane.is_some() {
+            heard.alert.lane.clone_from(&alert.lane);
+            heard.alert.positions.clone_from(&alert.positions);
+        }
+
+        // After a time at a lower severity, a return to the higher one is news again.
+        if alert.severity < heard.alert.severity {
+            let since_ms = milder_since_ms.unwrap_or(now_ms);
+            self.milder_since_ms.insert(alert.id, since_ms);
+            if now_ms - since_ms >= self.timing.end_after_ms {
+                heard.alert.severity = alert.severity;
+            }
+        }
+    }
+
+    fn has_worsened(&self, heard: &Heard, alert: &Alert, now_ms: i64) -> bool {
+        if alert.severity > heard.alert.severity {
+            return true;
+        }
+
+        // A reader that keeps losing records has a skip every few seconds, so a further event is news only after a pause.
+        let has_new_event = !alert.events.is_subset(&heard.alert.events);
+        has_new_event && now_ms - heard.told_ms >= self.timing.end_after_ms
+    }
+
+    /// Notes that an alert begins or worsens. `earlier` is the unsent news about this alert from the last observation.
+    fn add_bad_news(&mut self, kind: Kind, alert: Arc<Alert>, earlier: Option<News>, now_ms: i64) {
+        // The delay before a message counts from the first sighting of the change.
+        let before_vanishing = self.vanished.remove(&alert.id);
+        let first_ms = match earlier {
+            Some(earlier) if earlier.kind == kind => earlier.seen.first_ms,
+            _ => before_vanishing.map_or(now_ms, |seen| seen.first_ms),
         };
-        let Some(latest_ms) = self.news.values().map(|one| times(one).1).min() else { return Vec::new() };
-        if self.news.values().map(|one| times(one).0).any(|ripe_ms| now_ms < ripe_ms && ripe_ms <= latest_ms)
-        {
+
+        let since_ms = match self.heard.get(&alert.id) {
+            Some(heard) => heard.since_ms,
+            None => alert.holds_since_ms.unwrap_or(first_ms),
+        };
+        let seen = Sightings { first_ms, last_ms: now_ms };
+        self.news.insert(alert.id, News { kind, alert, since_ms, seen });
+    }
+
+    /// Notes which of the heard alerts that are not `present` have ended or have been acknowledged.
+    fn add_news_of_missing_alerts(
+        &mut self,
+        present: &BTreeSet<u64>,
+        ends: &EndDetector<'_>,
+        earlier_news: &mut BTreeMap<u64, News>,
+        now_ms: i64,
+    ) {
+        // An absence must be unbroken. It begins again if the alert returns, or if an observation has no evidence.
+        let earlier_absences = mem::take(&mut self.absences);
+
+        for (id, heard) in &self.heard {
+            if present.contains(id) {
+                continue;
+            }
+            let kind = match ends.evidence(&heard.alert) {
+                Evidence::None => continue,
+                Evidence::Acknowledged(by) => Kind::Acknowledged(by),
+                Evidence::Absent { time_ms, outcome } => {
+                    let new_absence = Absence { since_ms: time_ms, outcome: heard.fate };
+                    let mut absence = earlier_absences.get(id).copied().unwrap_or(new_absence);
+                    absence.outcome = absence.outcome.max(outcome);
+                    self.absences.insert(*id, absence);
+
+                    if time_ms - absence.since_ms < self.timing.end_after_ms {
+                        continue;
+                    }
+                    Kind::Ends(absence.outcome)
+                }
+            };
+
+            let news = match earlier_news.remove(id) {
+                Some(earlier) if earlier.kind == kind => earlier,
+                _ => News {
+                    kind,
+                    alert: Arc::new(heard.alert.clone()),
+                    since_ms: heard.since_ms,
+                    seen: Sightings { first_ms: now_ms, last_ms: now_ms },
+                },
+            };
+            self.news.insert(*id, news);
+        }
+    }
+
+    /// Remembers for a short time the unsent bad news that no longer holds.
+    fn remember_vanished(&mut self, outdated_news: BTreeMap<u64, News>, now_ms: i64) {
+        for (id, news) in outdated_news {
+            if news.kind.is_bad_news() {
+                self.vanished.insert(id, news.seen);
+            }
+        }
+        self.vanished.retain(|_, seen| now_ms - seen.last_ms < self.timing.begin_after_ms);
+    }
+
+    /// Returns the lines of the message that is due now, the worst first. Returns no lines if no message is due.
+    ///
+    /// A piece of news is ready after its delay. It then waits up to as long again for other news that becomes ready meanwhile, so
+    /// that a flood of alerts is one message.
+    pub(super) fn due(&self, now_ms: i64) -> Vec<News> {
+        let ready_ms = |news: &News| news.seen.first_ms + self.delay_ms(news);
+        let deadline_ms = |news: &News| news.seen.first_ms + 2 * self.delay_ms(news);
+
+        let Some(first_deadline_ms) = self.news.values().map(deadline_ms).min() else { return Vec::new() };
+        let is_worth_waiting_for =
+            |news: &News| now_ms < ready_ms(news) && ready_ms(news) <= first_deadline_ms;
+        if self.news.values().any(is_worth_waiting_for) {
             return Vec::new();
         }
-        let mut due: Vec<News> = self.news.values().filter(|one| times(one).0 <= now_ms).cloned().collect();
-        due.sort_by_cached_key(|one| {
-            let Alert { severity, loss_ms, cluster, reader, .. } = &*one.alert;
-            let is_over = matches!(one.kind, Kind::Ends(_) | Kind::Acknowledged(_));
-            (is_over, std::cmp::Reverse(*severity), *loss_ms, cluster.clone(), reader.clone())
+
+        let mut due: Vec<News> =
+            self.news.values().filter(|news| ready_ms(news) <= now_ms).cloned().collect();
+        due.sort_by_cached_key(|news| {
+            let Alert { severity, loss_ms, cluster, reader, .. } = &*news.alert;
+            let is_over = !news.kind.is_bad_news();
+            (is_over, Reverse(*severity), *loss_ms, cluster.clone(), reader.clone())
         });
         due
     }
 
-    /// The receiver has accepted these lines.
-    pub(super) fn delivered(&mut self, lines: &[News]) {
-        for News { kind, alert, since_ms, seen_ms } in lines {
-            self.news.remove(&alert.id);
-            let before = self.heard.remove(&alert.id);
-            if matches!(kind, Kind::Begins | Kind::Worsens) {
-                let mut alert = Alert::clone(alert);
-                let fate = before.as_ref().map_or(Outcome::Cleared, |before| before.fate);
-                alert.severity =
-                    before.map_or(alert.severity, |before| before.alert.severity.max(alert.severity));
-                self.heard.insert(alert.id, Heard { alert, since_ms: *since_ms, told_ms: seen_ms.1, fate });
+    /// How long a change must last before it is sent.
+    fn delay_ms(&self, news: &News) -> i64 {
+        let usual_ms = self.timing.begin_after_ms;
+        match news.alert.loss_ms {
+            // A near loss leaves no time to wait, so its delay is at most an eighth of the time that is left.
+            Some(loss_ms) if news.kind.is_bad_news() => {
+                let left_ms = loss_ms.saturating_sub(news.seen.first_ms);
+                (left_ms / 8).clamp(0, usual_ms)
             }
+            _ => usual_ms,
+        }
+    }
+
+    /// Notes that the receiver has accepted these lines.
+    pub(super) fn delivered(&mut self, lines: &[News]) {
+        for news in lines {
+            let id = news.alert.id;
+            self.news.remove(&id);
+            let earlier = self.heard.remove(&id);
+            if !news.kind.is_bad_news() {
+                continue;
+            }
+
+            let mut heard = Heard {
+                alert: Alert::clone(&news.alert),
+                since_ms: news.since_ms,
+                told_ms: news.seen.last_ms,
+                fate: Outcome::Cleared,
+            };
+            // An alert that worsens by a further event may be milder than before. The receiver has still heard the higher severity.
+            if let Some(earlier) = earlier {
+                heard.alert.severity = heard.alert.severity.max(earlier.alert.severity);
+                heard.fate = earlier.fate;
+            }
+            self.heard.insert(id, heard);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! One receiver: its route, its secret address, and the request to it.
+//! One receiver of notifications: its filters, its secret address, and the request to it.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::message::{Format, Message};
 use crate::model::{Place, Severity};
 use crate::patterns::{Patterns, Selector};
 
-/// Their alerts name no reader, but any team's readers may be among those that they hit.
+/// The alerts of these rules name no reader, but they may hit the readers of any team.
 const RULES_FOR_ALL_TEAMS: [&str; 2] = [POLL_FAILED.id, "partition-offline"];
 
 /// How long a request may take.
@@ -26,20 +26,20 @@ pub(super) const TOO_LARGE: &str = "it answered with the status 413, so the next
 
 /// A message that a receiver has not accepted.
 pub(super) struct Undelivered {
-    /// It has neither the address nor the answer, which may repeat the address.
+    /// The reason. It quotes neither the secret address nor the answer, which may repeat the address.
     pub(super) why: String,
     /// The pause for which the receiver has asked, or zero.
     pub(super) retry_after: Duration,
 }
 
-/// It has no `Debug`, because its address is a secret.
+/// A table `[webhooks.NAME]` in the file of `--notify`. The type has no `Debug`, because the address is a secret.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Webhook {
     #[serde(skip)]
     pub(super) name: String,
     url: String,
-    /// The value of that header.
+    /// The value of the header `Authorization`.
     authorization: Option<String>,
     #[serde(default)]
     format: Format,
@@ -49,79 +49,75 @@ pub(super) struct Webhook {
     groups: Selector,
     #[serde(default = "Selector::all")]
     rules: Selector,
-    #[serde(default = "warning")]
+    /// The lowest severity with which an alert begins for this webhook.
+    #[serde(default = "default_severity")]
     pub(super) severity: Severity,
 }
 
-const fn warning() -> Severity {
+const fn default_severity() -> Severity {
     Severity::Warning
 }
 
 impl Webhook {
-    /// Resolves its placeholders, and checks it. No error repeats a secret.
+    /// Gives the webhook its name, replaces the placeholders of secrets, and checks all settings. No error repeats a secret.
     pub(super) fn resolved(mut self, name: &str, places: &[Place]) -> Result<Self, String> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
         if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
             return Err(format!("use a name of up to {NAME_BYTES_MAX} letters, digits, '_' and '-'"));
         }
         name.clone_into(&mut self.name);
-        for (setting, value) in [("url", Some(&mut self.url)), ("authorization", self.authorization.as_mut())]
-        {
-            if let Some(value) = value {
-                *value =
-                    settings::secret(value).map_err(|why| format!("{setting}: {why}"))?.trim().to_owned();
-            }
+
+        self.url = resolve_secret("url", &self.url)?;
+        if let Some(authorization) = &mut self.authorization {
+            *authorization = resolve_secret("authorization", authorization)?;
         }
-        let is_http = |uri: Uri| {
-            matches!(uri.scheme_str(), Some("http" | "https"))
-                && uri.host().is_some_and(|host| !host.is_empty())
-        };
-        if !self.url.parse().is_ok_and(is_http) {
-            return Err("url: expected https://HOST/PATH or http://HOST/PATH".to_owned());
-        }
-        // The client would send it without decoding it.
-        let has_escaped_login = |host: &str| host.contains('@') && host.contains('%');
-        if self.url.split('/').nth(2).is_some_and(has_escaped_login) {
-            return Err(
-                "url: its login has a `%`; give the login as `authorization = \"Basic …\"`".to_owned()
-            );
-        }
-        if self
-            .authorization
-            .as_ref()
-            .is_some_and(|value| !value.bytes().all(|byte| (b' '..=b'~').contains(&byte)))
+
+        check_url(&self.url)?;
+        if let Some(authorization) = &self.authorization
+            && !authorization.bytes().all(|byte| (b' '..=b'~').contains(&byte))
         {
             return Err("authorization: expected one line of ASCII, such as `Bearer TOKEN`".to_owned());
         }
+        self.check_filters(places)?;
+        Ok(self)
+    }
+
+    /// Refuses filters that would silently keep alerts away.
+    fn check_filters(&self, places: &[Place]) -> Result<(), String> {
         if self.groups.included.is_empty() || self.rules.included.is_empty() || self.clusters.is_empty() {
             return Err(
                 "an empty list of groups, rules or clusters matches nothing; leave it out for all".to_owned()
             );
         }
-        if let Some(unused) = self.rules.unused(&milepost_systems::rules::ids().iter().copied()) {
+        if let Some(unused) = self.rules.first_unused_pattern(&milepost_systems::rules::ids()) {
             return Err(format!(
                 "rules: no rule has the id {unused:?}; use the ids that `milepost doctor` prints, such as near-loss"
             ));
         }
-        self.clusters.check_clusters(places).map(|()| self)
+        self.clusters.check_clusters(places)
     }
 
-    /// Whether it is on this route, at any severity. Every team must know that nothing guards the cluster.
+    /// Whether the alert passes this webhook's filters of clusters, rules and groups. The severity does not count here.
     pub(super) fn takes(&self, alert: &Alert) -> bool {
+        // Every team must know when nothing guards the cluster, whichever groups the team has chosen.
         let is_for_all_teams = alert.reader.is_none() && RULES_FOR_ALL_TEAMS.contains(&alert.rule.as_str());
         self.clusters.matches(&alert.cluster)
             && self.rules.takes(Some(&alert.rule))
             && (is_for_all_teams || self.groups.takes(alert.reader.as_deref()))
     }
 
+    /// Posts a message once, and waits for the answer.
     pub(super) fn send(&self, message: &Message<'_>) -> Result<(), Undelivered> {
         let mut headers = vec![("content-type", "application/json")];
-        headers.extend(self.authorization.as_deref().map(|value| ("authorization", value)));
+        if let Some(authorization) = &self.authorization {
+            headers.push(("authorization", authorization));
+        }
+
         // Messages are rare, so a kept connection would mostly be a dead one.
         let client = Client::new(Tls::default(), TIMEOUT, ANSWER_BYTES_MAX);
         let answer = client.send("POST", &self.url, &headers, Some(&message.body(self.format)));
 
-        let asked = answer.as_ref().ok().and_then(Response::retry_after).unwrap_or_default();
+        let requested_pause = answer.as_ref().ok().and_then(Response::retry_after).unwrap_or_default();
         let why = match answer {
             Ok(response) if (200..300).contains(&response.status) => return Ok(()),
             Ok(response) if response.status == 413 => TOO_LARGE.to_owned(),
@@ -130,6 +126,28 @@ impl Webhook {
             Err(HttpError::Authorities(error)) => error.to_string(),
             Err(HttpError::Refused { status, .. }) => format!("it answered with the status {status}"),
         };
-        Err(Undelivered { why, retry_after: asked.min(RETRY_AFTER_MAX) })
+        Err(Undelivered { why, retry_after: requested_pause.min(RETRY_AFTER_MAX) })
     }
+}
+
+/// Replaces the placeholders in the value of a setting, and trims the result.
+fn resolve_secret(setting: &str, value: &str) -> Result<String, String> {
+    let resolved = settings::secret(value).map_err(|why| format!("{setting}: {why}"))?;
+    Ok(resolved.trim().to_owned())
+}
+
+fn check_url(url: &str) -> Result<(), String> {
+    let is_http = |uri: Uri| {
+        matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some_and(|host| !host.is_empty())
+    };
+    if !url.parse().is_ok_and(is_http) {
+        return Err("url: expected https://HOST/PATH or http://HOST/PATH".to_owned());
+    }
+
+    // The HTTP client would send a login such as `user:p%40ss@host` without decoding its escapes.
+    let authority = url.split('/').nth(2).unwrap_or_default();
+    if authority.contains('@') && authority.contains('%') {
+        return Err("url: its login has a `%`; give the login as `authorization = \"Basic …\"`".to_owned());
+    }
+    Ok(())
 }

@@ -1,27 +1,29 @@
-//! The people in a file of users.
+//! Logins with the passwords in a file of users.
 
-use std::hash::{BuildHasher as _, RandomState};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use milepost_ops::Error;
 use milepost_ops::settings::{self, Password};
 
+use super::is_same_secret;
 use crate::{Access, Log, Problem, Source};
 
-/// A hash with a higher cost takes seconds, and each attempt to log in would keep a processor busy for that long.
+/// The accepted costs of bcrypt. A hash with a higher cost takes seconds, and each attempt to log in would keep a processor that busy.
 const COSTS: std::ops::RangeInclusive<u32> = 4..=14;
 
 impl Access {
-    /// The people in this file, who all get this source.
+    /// Lets the people in a file of users log in. They all get the same source.
     ///
     /// # Errors
     /// If the file is invalid.
+    #[deprecated(note = "RENAME with_users_file")]
     pub fn of_file(path: &Path, source: Arc<dyn Source>, log: &Log) -> Result<Self, Error> {
         let users = settings::users(path)?;
         for (name, password) in &users {
             match password {
-                Password::Hashed(hash) if !is_hash(hash) => {
+                Password::Hashed(hash) if !is_usable_hash(hash) => {
                     return Err(Error::Usage(format!(
                         "{}: {name:?} has no hash of bcrypt with a cost from {} to {}; make one with `htpasswd -nB -C 10 NAME`",
                         path.display(),
@@ -29,33 +31,40 @@ impl Access {
                         COSTS.end()
                     )));
                 }
-                Password::Plain(text) if is_hash(text) => log.0.note(&format!(
+                Password::Plain(text) if is_usable_hash(text) => log.0.note(&format!(
                     "{}: the password of {name:?} looks like a hash, but counts as the password itself; put hashes below a line [hashed]",
                     path.display()
                 )),
                 _ => {}
             }
         }
+
         Ok(Self::Login(Box::new(move |name, password| {
-            let is_right = |known: &Password| match known {
-                Password::Plain(known) => is_same(known, password),
-                Password::Hashed(hash) => bcrypt::verify(password, hash).unwrap_or(false),
-            };
-            // An unknown name takes as long as a known one.
-            let like =
-                users.get(name).or_else(|| users.values().find(|one| matches!(one, Password::Hashed(_))));
-            let is_accepted = like.is_some_and(is_right) && users.contains_key(name);
-            is_accepted.then(|| Arc::clone(&source)).ok_or_else(Problem::denied)
+            if is_accepted(&users, name, password) { Ok(Arc::clone(&source)) } else { Err(Problem::denied()) }
         })))
     }
 }
 
-fn is_hash(text: &str) -> bool {
-    text.parse::<bcrypt::HashParts>().is_ok_and(|parts| COSTS.contains(&parts.get_cost()))
+/// Whether the user exists, and has this password.
+fn is_accepted(users: &BTreeMap<String, Password>, name: &str, attempt: &str) -> bool {
+    if let Some(password) = users.get(name) {
+        return verify(password, attempt);
+    }
+
+    // An unknown name must take as long as a known one, so the attempt is checked against another user's hash, and then refused.
+    if let Some(decoy) = users.values().find(|password| matches!(password, Password::Hashed(_))) {
+        std::hint::black_box(verify(decoy, attempt));
+    }
+    false
 }
 
-/// Compares hashes under a new key, so that the time tells nothing about a secret.
-pub(crate) fn is_same(one: &str, other: &str) -> bool {
-    let key = RandomState::new();
-    key.hash_one(one) == key.hash_one(other) && one == other
+fn verify(password: &Password, attempt: &str) -> bool {
+    match password {
+        Password::Plain(text) => is_same_secret(text, attempt),
+        Password::Hashed(hash) => bcrypt::verify(attempt, hash).unwrap_or(false),
+    }
+}
+
+fn is_usable_hash(text: &str) -> bool {
+    text.parse::<bcrypt::HashParts>().is_ok_and(|parts| COSTS.contains(&parts.get_cost()))
 }

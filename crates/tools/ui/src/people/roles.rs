@@ -23,7 +23,7 @@ pub(crate) enum Act {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Roles {
-    /// For people without a role, and for roles that do not say; `None` for everything.
+    /// The readers at which people may look if they have no role, or a role without its own `look`. `None` stands for all readers.
     look: Option<Patterns>,
     #[serde(default)]
     roles: BTreeMap<String, Role>,
@@ -39,6 +39,7 @@ struct Role {
     user_groups: Patterns,
     #[serde(default = "Patterns::all")]
     clusters: Patterns,
+    /// The readers at which the role may look. The next two fields name those whose records it may see, and those that it may move.
     look: Option<Patterns>,
     #[serde(default)]
     records: Patterns,
@@ -47,21 +48,22 @@ struct Role {
 }
 
 impl Roles {
-    /// Reads and checks the file.
+    /// Reads and checks the file of `--roles`.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// If the file cannot be read, or is invalid.
     pub fn read(path: &Path, places: &[Place], log: &Log) -> Result<Self, Error> {
         let roles: Self = settings::toml_file(path)?;
         for (name, role) in &roles.roles {
-            let wrong = |why: String| Error::Usage(format!("{}: the role {name:?}: {why}", path.display()));
+            let invalid = |why: String| Error::Usage(format!("{}: the role {name:?}: {why}", path.display()));
             if role.users.is_empty() && role.user_groups.is_empty() {
-                return Err(wrong("nobody has it; set users or user_groups".to_owned()));
+                return Err(invalid("nobody has it; set users or user_groups".to_owned()));
             }
-            role.clusters.check_clusters(places).map_err(wrong)?;
+            role.clusters.check_clusters(places).map_err(invalid)?;
         }
-        let is_narrow = |role: &Role| role.look.as_ref().is_some_and(|look| !look.is_all());
-        if roles.look.is_none() && roles.roles.values().any(is_narrow) {
+
+        let limits_looking = |role: &Role| role.look.as_ref().is_some_and(|look| !look.is_all());
+        if roles.look.is_none() && roles.roles.values().any(limits_looking) {
             log.0.note(&format!(
                 "{}: people without a role may look at all groups, which is more than some roles may; `look = []` in the first line changes that",
                 path.display()
@@ -69,64 +71,91 @@ impl Roles {
         }
         Ok(roles)
     }
+
+    /// Whether the `look` at the top of the file covers this reader.
+    fn may_look_by_default(&self, reader: Option<&str>) -> bool {
+        self.look.as_ref().is_none_or(|look| look.covers(reader))
+    }
+
+    /// Whether one role allows an act. `reader` is as in [`Rights::allows`].
+    fn role_allows(&self, role: &Role, act: Act, cluster: &str, reader: Option<&str>) -> bool {
+        let applies_to_cluster = role.clusters.matches(cluster);
+        let grants = |readers: &Patterns| applies_to_cluster && readers.covers(reader);
+        match act {
+            Act::Look => {
+                let may_look = match &role.look {
+                    Some(look) => grants(look),
+                    None => self.may_look_by_default(reader),
+                };
+                // Whoever may see the records of a reader, or move it, may also look at it.
+                may_look || grants(&role.records) || grants(&role.moves)
+            }
+            Act::SeeRecords => grants(&role.records),
+            Act::Move => grants(&role.moves),
+        }
+    }
 }
 
 /// What one person may do.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rights<'a> {
-    /// `None` on a page without roles, where everybody may do everything.
+    /// The file of roles. It is `None` on a page without roles, where everybody may do everything.
     roles: Option<&'a Roles>,
-    own: Vec<(&'a str, &'a Role)>,
+    /// The roles that the person has, with their names.
+    own_roles: Vec<(&'a str, &'a Role)>,
 }
 
 impl<'a> Rights<'a> {
-    pub(crate) fn of(roles: Option<&'a Roles>, user: Option<&str>, groups: &[&str]) -> Self {
-        let is_own = |role: &Role| {
-            user.is_some_and(|user| role.users.matches(user))
-                || groups.iter().any(|group| role.user_groups.matches(group))
-        };
-        let all = roles.into_iter().flat_map(|roles| &roles.roles);
-        Self {
-            roles,
-            own: all.filter(|(_, role)| is_own(role)).map(|(name, role)| (&**name, role)).collect(),
+    /// Finds the roles of a person by their name, and by the groups of people in which a proxy says that they are.
+    pub(crate) fn new(roles: Option<&'a Roles>, user: Option<&str>, user_groups: &[&str]) -> Self {
+        let Some(file) = roles else { return Self::default() };
+
+        let mut own_roles = Vec::new();
+        for (name, role) in &file.roles {
+            let names_user = user.is_some_and(|user| role.users.matches(user));
+            if names_user || user_groups.iter().any(|group| role.user_groups.matches(group)) {
+                own_roles.push((name.as_str(), role));
+            }
         }
+        Self { roles, own_roles }
     }
 
-    /// The names of the person's roles; `None` on a page without roles.
-    pub(crate) fn names(&self) -> Option<String> {
-        self.roles.map(|_| self.own.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(","))
+    /// Returns the names of the person's roles with commas between them, or `None` on a page without roles.
+    pub(crate) fn role_names(&self) -> Option<String> {
+        let names: Vec<&str> = self.own_roles.iter().map(|(name, _)| *name).collect();
+        self.roles.is_some().then(|| names.join(","))
     }
 
-    /// `reader` is `None` for all readers of the cluster, and for what concerns the cluster itself.
+    /// Whether the person may do this with a reader. `None` stands for all readers of the cluster, and for the cluster itself.
     pub(crate) fn allows(&self, act: Act, cluster: &str, reader: Option<&str>) -> bool {
         let Some(roles) = self.roles else { return true };
-        let by_default = || roles.look.as_ref().is_none_or(|look| look.covers(reader));
-        if self.own.is_empty() {
-            return act == Act::Look && by_default();
+        if self.own_roles.is_empty() {
+            return act == Act::Look && roles.may_look_by_default(reader);
         }
-        self.own.iter().any(|(_, role)| {
-            let is_here = role.clusters.matches(cluster);
-            let has = |patterns: &Patterns| is_here && patterns.covers(reader);
-            match act {
-                Act::Look => {
-                    role.look.as_ref().map_or_else(by_default, has) || has(&role.records) || has(&role.moves)
-                }
-                Act::SeeRecords => has(&role.records),
-                Act::Move => has(&role.moves),
-            }
-        })
+        self.own_roles.iter().any(|(_, role)| roles.role_allows(role, act, cluster, reader))
     }
 
+    /// Whether the person may move any reader at all.
     pub(crate) fn may_move_any(&self) -> bool {
-        self.roles.is_none() || self.own.iter().any(|(_, role)| !role.moves.is_empty())
+        self.roles.is_none() || self.own_roles.iter().any(|(_, role)| !role.moves.is_empty())
     }
 
-    /// The reach of the person's changes in a cluster.
+    /// Returns the reach of the person's changes in a cluster. It is unlimited only if no change could show them something forbidden.
     pub(crate) fn reach<'p>(&self, cluster: &str, mut places: impl Iterator<Item = &'p Place>) -> Reach {
-        let has_some_records = self.own.iter().any(|(_, role)| !role.records.is_empty());
-        let is_free = self.allows(Act::Move, cluster, None)
-            && (self.allows(Act::SeeRecords, cluster, None) || !has_some_records)
-            && places.all(|place| self.allows(Act::Look, &place.name, None));
-        if is_free { Reach::Everything } else { Reach::Limited }
+        if !self.allows(Act::Move, cluster, None) {
+            return Reach::Limited;
+        }
+
+        // A person who may see the records of only some groups could give one of those groups any topic, and then read that topic.
+        let may_see_some_records = self.own_roles.iter().any(|(_, role)| !role.records.is_empty());
+        if may_see_some_records && !self.allows(Act::SeeRecords, cluster, None) {
+            return Reach::Limited;
+        }
+
+        // A snapshot can have the offsets of any reader in any place.
+        if !places.all(|place| self.allows(Act::Look, &place.name, None)) {
+            return Reach::Limited;
+        }
+        Reach::Everything
     }
 }

@@ -4,15 +4,15 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::is_same;
+use super::{is_same_secret, new_secret};
 use crate::collector::Collector;
 use crate::{Problem, Source, lock};
 
 /// The most sessions in all, and of one user. A further login ends the oldest.
 const SESSIONS_MAX: usize = 256;
-const OF_ONE_USER_MAX: usize = 16;
-/// A working day.
-pub(crate) const LIFETIME: Duration = Duration::from_secs(12 * 3600);
+const SESSIONS_PER_USER_MAX: usize = 16;
+/// A session lasts for a working day.
+pub(crate) const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
 
 #[derive(Clone)]
 pub(crate) struct Session {
@@ -22,51 +22,62 @@ pub(crate) struct Session {
     pub(crate) collector: Arc<Collector>,
 }
 
-/// The oldest first.
+/// All sessions, the oldest first.
 #[derive(Default)]
 pub(crate) struct Sessions(Mutex<VecDeque<Session>>);
 
 impl Sessions {
-    /// Returns the id of the new session.
+    /// Begins a session for a person who has logged in and got this source. Returns the id of the session.
     pub(crate) fn begin(
         &self,
         user: &str,
         source: Arc<dyn Source>,
-        of_profile: &Arc<Collector>,
+        profile_collector: &Arc<Collector>,
     ) -> Result<String, Problem> {
-        let (id, mut all) = (secret()?, lock(&self.0));
-        let collectors = || all.iter().map(|one| &one.collector).chain([of_profile]);
-        let same = collectors().find(|one| Arc::ptr_eq(&one.source, &source)).cloned();
-        let collector = same.unwrap_or_else(|| Arc::new(Collector::new(source, of_profile.interval)));
-        let own: Vec<usize> = (0..all.len()).filter(|index| all[*index].user == user).collect();
-        if own.len() >= OF_ONE_USER_MAX {
-            all.remove(own[0]);
-        } else if all.len() >= SESSIONS_MAX {
-            all.pop_front();
+        let id = new_secret()?;
+        let mut sessions = lock(&self.0);
+
+        // Each source has only one collector, so that more sessions cause no more polls.
+        let existing = sessions
+            .iter()
+            .map(|session| &session.collector)
+            .chain([profile_collector])
+            .find(|collector| Arc::ptr_eq(&collector.source, &source));
+        let collector = match existing {
+            Some(existing) => Arc::clone(existing),
+            None => Arc::new(Collector::new(source, profile_collector.interval)),
+        };
+
+        let own_indexes: Vec<usize> =
+            (0..sessions.len()).filter(|index| sessions[*index].user == user).collect();
+        if own_indexes.len() >= SESSIONS_PER_USER_MAX {
+            sessions.remove(own_indexes[0]);
+        } else if sessions.len() >= SESSIONS_MAX {
+            sessions.pop_front();
         }
-        all.push_back(Session { id: id.clone(), begun: Instant::now(), user: user.to_owned(), collector });
+
+        sessions.push_back(Session {
+            id: id.clone(),
+            begun: Instant::now(),
+            user: user.to_owned(),
+            collector,
+        });
         Ok(id)
     }
 
+    /// Ends the sessions that are too old, and then returns the one with this id.
     pub(crate) fn find(&self, id: &str) -> Option<Session> {
-        let mut all = lock(&self.0);
-        all.retain(|one| one.begun.elapsed() < LIFETIME);
-        all.iter().find(|one| is_same(&one.id, id)).cloned()
+        let mut sessions = lock(&self.0);
+        sessions.retain(|session| session.begun.elapsed() < SESSION_LIFETIME);
+        sessions.iter().find(|session| is_same_secret(&session.id, id)).cloned()
     }
 
     pub(crate) fn end(&self, id: &str) {
-        lock(&self.0).retain(|one| !is_same(&one.id, id));
+        lock(&self.0).retain(|session| !is_same_secret(&session.id, id));
     }
 
-    /// Ends the sessions of a login that the cluster no longer accepts.
+    /// Ends all sessions that use this collector, because the cluster no longer accepts their login.
     pub(crate) fn end_all(&self, collector: &Arc<Collector>) {
-        lock(&self.0).retain(|one| !Arc::ptr_eq(&one.collector, collector));
+        lock(&self.0).retain(|session| !Arc::ptr_eq(&session.collector, collector));
     }
-}
-
-/// An id that nobody can guess.
-pub(crate) fn secret() -> Result<String, Problem> {
-    let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).map_err(|error| Problem::new(format!("cannot get random bytes: {error}")))?;
-    Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
 }

@@ -14,6 +14,7 @@ use crate::{findings, now_ms, stable_hash, views};
 
 #[derive(Deserialize)]
 pub(super) struct ApplyForm {
+    /// The secret id of a plan that waits.
     plan: String,
     reason: Option<String>,
 }
@@ -25,92 +26,131 @@ pub(super) struct AcknowledgeForm {
     reason: String,
 }
 
+/// Plans a change and shows the plan. A plan that can be applied is kept until the person clicks.
 pub(super) fn plan(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal> {
     let Visit { site, collector, frame } = visit;
-    let (key, asked) = (visit.mover(query)?, query.request());
+    let key = visit.reader_for_plan(query)?;
+    let asked = query.request();
     let reach = frame.rights.reach(&key.cluster, collector.places());
     let (mut change, apply) = collector.source.plan(&key, &asked, reach, site.allows_changes);
-    let kept = apply.map(|apply| site.plans.keep(frame.user, key.clone(), apply)).transpose();
-    let id = kept.unwrap_or_else(|problem| {
-        change.error = Some(problem.message);
-        None
-    });
-    Ok(visit.view(views::plan::planned(frame, visit.place(query)?.1, &key, &asked, &change, id.as_deref())))
+
+    let mut plan_id = None;
+    if let Some(apply) = apply {
+        match site.plans.keep(frame.user, key.clone(), apply) {
+            Ok(id) => plan_id = Some(id),
+            // The person still sees the plan and its command, but gets no button.
+            Err(problem) => change.error = Some(problem.message),
+        }
+    }
+
+    let (_, place) = visit.place(query)?;
+    Ok(visit.view(views::plan::planned(frame, place, &key, &asked, &change, plan_id.as_deref())))
 }
 
-pub(super) fn check_changes(visit: &Visit<'_>) -> Result<(), Refusal> {
-    let why = match (visit.site.allows_changes, visit.frame.rights.may_move_any()) {
-        (true, true) => return Ok(()),
-        (false, _) => "this page is read-only; start it with --allow-changes, or use the command line",
-        (_, false) => "no role lets you change a reader; ask the owner of this page for one",
-    };
-    Err(Refusal(StatusCode::FORBIDDEN, why.to_owned()))
+/// Refuses the request if the page is read-only, or if the person may change no reader at all.
+pub(super) fn require_changes_allowed(visit: &Visit<'_>) -> Result<(), Refusal> {
+    let forbidden = |why: &str| Err(Refusal(StatusCode::FORBIDDEN, why.to_owned()));
+    if !visit.site.allows_changes {
+        return forbidden("this page is read-only; start it with --allow-changes, or use the command line");
+    }
+    if !visit.frame.rights.may_move_any() {
+        return forbidden("no role lets you change a reader; ask the owner of this page for one");
+    }
+    Ok(())
 }
 
+/// Applies a plan that was kept, and shows the result.
 pub(super) fn apply(visit: &Visit<'_>, form: &ApplyForm) -> Result<Response, Refusal> {
     let Visit { site, frame, .. } = visit;
-    check_changes(visit)?;
-    let (key, apply) = site.plans.take(frame.user, &form.plan).ok_or_else(|| {
+    require_changes_allowed(visit)?;
+    let Some((key, apply)) = site.plans.take(frame.user, &form.plan) else {
         let why = "this plan was applied already, or is too old; look at the reader, and plan again";
-        Refusal(StatusCode::CONFLICT, why.to_owned())
-    })?;
-    // The person may have lost a role since the plan.
-    let query = Query::of(&key);
+        return Err(Refusal(StatusCode::CONFLICT, why.to_owned()));
+    };
+
+    // The person may have lost a role since the plan was made.
+    let query = Query::for_reader(&key);
     visit.reader(Act::Move, &query)?;
+
     let reason = form.reason.clone().filter(|reason| !reason.trim().is_empty());
-    let change =
-        apply(Approval { user: frame.user.map(str::to_owned), origin: Origin::Page, reason: reason.clone() });
+    let approval =
+        Approval { user: frame.user.map(str::to_owned), origin: Origin::Page, reason: reason.clone() };
+    let change = apply(approval);
+
+    // A failed change that has an undo may have moved some positions.
     let result = match (&change.error, &change.undo) {
         (None, _) => "applied",
         (Some(_), Some(_)) => "incomplete",
         (Some(_), None) => "not applied",
     };
-    let more = [
+    let fields = [
         ("result", Some(result)),
         ("reason", reason.as_deref()),
         ("command", change.command.as_deref()),
         ("snapshot", change.snapshot.as_deref()),
         ("error", change.error.as_deref()),
     ];
-    note(visit, "change", &query, Some(&key), &more)?;
+    log_and_refresh(visit, "change", &query, Some(&key), &fields)?;
+
     let status = if change.error.is_some() { StatusCode::CONFLICT } else { StatusCode::OK };
-    Ok(site.html(status, views::plan::applied(frame, visit.place(&query)?.1, &key, &change)))
+    let (_, place) = visit.place(&query)?;
+    Ok(site.html(status, views::plan::applied(frame, place, &key, &change)))
 }
 
-/// Logs a change, and lets the views show it.
-pub(super) fn note(
+/// Logs a change with its person, place, reader and `fields`, and outdates the cached values, so that the next views show the change.
+pub(super) fn log_and_refresh(
     visit: &Visit<'_>,
     event: &str,
     query: &Query,
     key: Option<&Key>,
-    more: &[(&str, Option<&str>)],
+    fields: &[(&str, Option<&str>)],
 ) -> Result<(), Refusal> {
     let (source, place) = visit.place(query)?;
-    let who =
-        [("user", visit.frame.user), ("cluster", Some(&*place.name)), ("reader", key.map(|key| &*key.name))];
-    visit.site.log.event(event, &[&who[..], more].concat());
+    let mut all_fields = vec![
+        ("user", visit.frame.user),
+        ("cluster", Some(place.name.as_str())),
+        ("reader", key.map(|key| key.name.as_str())),
+    ];
+    all_fields.extend_from_slice(fields);
+    visit.site.log.event(event, &all_fields);
+
+    // A person with their own login has their own collector, but the webhooks and the metrics read the shared one.
     visit.collector.outdate(source, key);
     visit.site.shared.outdate(source, key);
     Ok(())
 }
 
-/// The reader, or `None` for the cluster itself, and the rule whose findings the person may acknowledge.
-fn subject<'q>(visit: &Visit<'_>, query: &'q Query) -> Result<(Option<Key>, &'q str), Refusal> {
-    check_changes(visit)?;
-    let key = query.name.as_ref().map(|_| visit.reader(Act::Move, query)).transpose()?;
-    visit.allow(Act::Move, visit.place(query)?.1, key.as_ref())?;
-    let rule = query.rule.as_deref().ok_or_else(|| {
-        Refusal(StatusCode::BAD_REQUEST, "the address names no finding; add rule=RULE".to_owned())
-    })?;
-    // The cluster checks who acknowledges a skip.
+/// Checks that the person may acknowledge the findings that the query names.
+/// Returns their reader, or `None` if they are about the cluster itself, and their rule.
+fn authorize_acknowledgement<'q>(
+    visit: &Visit<'_>,
+    query: &'q Query,
+) -> Result<(Option<Key>, &'q str), Refusal> {
+    require_changes_allowed(visit)?;
+    let key = if query.name.is_some() {
+        Some(visit.reader(Act::Move, query)?)
+    } else {
+        let (_, place) = visit.place(query)?;
+        visit.require_right(Act::Move, place, None)?;
+        None
+    };
+
+    let Some(rule) = &query.rule else {
+        return Err(Refusal(
+            StatusCode::BAD_REQUEST,
+            "the address names no finding; add rule=RULE".to_owned(),
+        ));
+    };
+    // For a skip, the cluster checks who acknowledges it.
     if rule != SKIPPED {
-        check_role_for_marks(visit)?;
+        require_role_for_marks(visit)?;
     }
     Ok((key, rule))
 }
 
-/// The cluster never hears of an acknowledgement or a silence, so its ACLs cannot allow one.
-pub(super) fn check_role_for_marks(visit: &Visit<'_>) -> Result<(), Refusal> {
+/// With `--login` and without roles, only the cluster's ACLs limit a person. But the cluster never hears of an acknowledgement or a
+/// silence, so its ACLs cannot allow one, and the request is refused.
+pub(super) fn require_role_for_marks(visit: &Visit<'_>) -> Result<(), Refusal> {
     if visit.has_own_login() && visit.site.roles.is_none() {
         let why = "with --login, only a role lets you acknowledge or silence this finding; start the page with --roles";
         return Err(Refusal(StatusCode::FORBIDDEN, why.to_owned()));
@@ -118,81 +158,99 @@ pub(super) fn check_role_for_marks(visit: &Visit<'_>) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Without a form, it shows the findings and asks for a reason.
+/// Acknowledges the findings of one rule. Without a form, it shows these findings and asks for a reason.
 pub(super) fn acknowledge(
     visit: &Visit<'_>,
     query: &Query,
     form: Option<&AcknowledgeForm>,
 ) -> Result<Response, Refusal> {
-    let ((key, rule), (source, place)) = (subject(visit, query)?, visit.place(query)?);
-    let board = visit.collector.boards().swap_remove(source);
-    let check = match &key {
-        Some(key) => {
-            let mut check = visit.collector.source.story(key, Span::Hour.ms())?.check;
-            let marks = visit.collector.source.marks();
-            check.findings =
-                findings::of_reader(place, &key.name, &board.poll, &check.findings, &marks, now_ms());
-            check
-        }
-        None => Check { findings: board.findings.of(None).unwrap_or_default().to_vec(), ..Check::default() },
-    };
-    let findings: Vec<&Finding> = check.findings.iter().filter(|one| one.rule == rule).collect();
+    let (key, rule) = authorize_acknowledgement(visit, query)?;
+    let key = key.as_ref();
+    let (source, place) = visit.place(query)?;
+
+    let check = present_check(visit, source, key)?;
+    let findings: Vec<&Finding> = check.findings.iter().filter(|finding| finding.rule == rule).collect();
     if findings.is_empty() {
         return Err(Refusal(StatusCode::CONFLICT, format!("there is no finding {rule:?} now; look again")));
     }
+
     let seen = fingerprint(&check, &findings);
-    let ask = |status, error| {
-        let view = views::findings::asking(&visit.frame, place, key.as_ref(), &findings, seen, error);
+    let show_form = |status, error| {
+        let view = views::findings::acknowledge_form(&visit.frame, place, key, &findings, seen, error);
         Ok(visit.site.html(status, view))
     };
-    let reason = match form {
-        None => return ask(StatusCode::OK, None),
-        Some(form) if form.seen != seen => {
-            return ask(
-                StatusCode::CONFLICT,
-                Some("Nothing was acknowledged, because the findings have changed. Read them again."),
-            );
-        }
-        Some(form) if form.reason.trim().is_empty() || form.reason.chars().count() > REASON_CHARS_MAX => {
-            return ask(StatusCode::BAD_REQUEST, Some("Say in a sentence or two why the finding may stay."));
-        }
-        Some(form) => form.reason.trim(),
-    };
+    let Some(form) = form else { return show_form(StatusCode::OK, None) };
+    if form.seen != seen {
+        let error = "Nothing was acknowledged, because the findings have changed. Read them again.";
+        return show_form(StatusCode::CONFLICT, Some(error));
+    }
+    let reason = form.reason.trim();
+    if reason.is_empty() || form.reason.chars().count() > REASON_CHARS_MAX {
+        return show_form(
+            StatusCode::BAD_REQUEST,
+            Some("Say in a sentence or two why the finding may stay."),
+        );
+    }
+
     let user = visit.frame.user.map(str::to_owned);
     let acknowledged = Acknowledged { user, reason: reason.to_owned(), time_ms: now_ms(), until_ms: None };
-    let ended = visit.collector.source.acknowledge(source, key.as_ref(), &findings, acknowledged);
-    let error = ended.as_ref().err().map(|problem| problem.message.as_str());
-    let more = [("rule", Some(rule)), ("reason", Some(reason)), ("error", error)];
-    note(visit, "acknowledgement", query, key.as_ref(), &more)?;
-    Ok(visit.view(views::findings::acknowledged(&visit.frame, place, key.as_ref(), &ended?)))
+    let result = visit.collector.source.acknowledge(source, key, &findings, acknowledged);
+
+    // A failed attempt is logged too.
+    let error = result.as_ref().err().map(|problem| problem.message.as_str());
+    let fields = [("rule", Some(rule)), ("reason", Some(reason)), ("error", error)];
+    log_and_refresh(visit, "acknowledgement", query, key, &fields)?;
+
+    let ended_skips = result?;
+    Ok(visit.view(views::findings::acknowledged(&visit.frame, place, key, &ended_skips)))
 }
 
+/// Returns all findings about a reader after a fresh check of it, or without a key the findings about the place.
+fn present_check(visit: &Visit<'_>, source: usize, key: Option<&Key>) -> Result<Check, Refusal> {
+    let board = visit.collector.boards().swap_remove(source);
+    let Some(key) = key else {
+        let findings = board.findings.about(None).unwrap_or_default().to_vec();
+        return Ok(Check { findings, ..Check::default() });
+    };
+
+    let mut check = visit.collector.source.story(key, Span::Hour.ms())?.check;
+    let marks = visit.collector.source.marks();
+    check.findings =
+        findings::merge_for_reader(&board.place, &key.name, &board.poll, &check.findings, &marks, now_ms());
+    Ok(check)
+}
+
+/// Takes an acknowledgement back, and sends the person to the view from which they came.
 pub(super) fn withdraw(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal> {
-    let (key, rule) = subject(visit, query)?;
-    visit.collector.source.withdraw(visit.place(query)?.0, key.as_ref(), rule)?;
-    note(visit, "acknowledgement withdrawn", query, key.as_ref(), &[("rule", Some(rule))])?;
-    Ok(redirect(&key.map_or_else(|| "./".to_owned(), |key| Query::of(&key).link("reader"))))
+    let (key, rule) = authorize_acknowledgement(visit, query)?;
+    let (source, _) = visit.place(query)?;
+    visit.collector.source.withdraw(source, key.as_ref(), rule)?;
+    log_and_refresh(visit, "acknowledgement withdrawn", query, key.as_ref(), &[("rule", Some(rule))])?;
+    Ok(redirect(&views::findings::link_back(key.as_ref())))
 }
 
-/// Differs if there is another finding or skip, so that nobody accepts what they have not seen.
+/// Hashes the findings of one rule. Another finding or skip changes the hash, so that nobody accepts what they have not seen.
 fn fingerprint(check: &Check, findings: &[&Finding]) -> u64 {
     let parts: Vec<String> = if findings[0].rule == SKIPPED && !check.skips.is_empty() {
-        // While retention goes on overtaking a group, each minute has further skips. They are one loss.
-        let is_continuing = |lane: &str| {
-            check.skips.iter().filter(|skip| skip.lane == lane && skip.event.is_none()).nth(1).is_some()
-        };
-        let part = |skip: &Skip| {
-            if is_continuing(&skip.lane) {
-                skip.lane.clone()
-            } else {
-                format!("{} {} {:?}", skip.lane, skip.from, skip.event)
-            }
-        };
-        let mut parts: Vec<String> = check.skips.iter().map(part).collect();
-        parts.dedup();
-        parts
+        fingerprint_parts_of_skips(&check.skips)
     } else {
-        findings.iter().map(|one| one.identity.to_string()).collect()
+        findings.iter().map(|finding| finding.identity.to_string()).collect()
     };
     stable_hash(parts.iter().map(String::as_str))
+}
+
+fn fingerprint_parts_of_skips(skips: &[Skip]) -> Vec<String> {
+    let mut parts = Vec::new();
+    for skip in skips {
+        // While retention goes on overtaking a group, each minute has further skips. They are one loss, so only their lane counts.
+        let mut overtakings = skips.iter().filter(|other| other.lane == skip.lane && other.event.is_none());
+        let is_overtaken_repeatedly = overtakings.nth(1).is_some();
+        if is_overtaken_repeatedly {
+            parts.push(skip.lane.clone());
+        } else {
+            parts.push(format!("{} {} {:?}", skip.lane, skip.from, skip.event));
+        }
+    }
+    parts.dedup();
+    parts
 }

@@ -8,19 +8,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hyper::{Method, Request, StatusCode};
 use maud::Markup;
-use milepost_doctor::over_time::STUCK;
 use milepost_positions::Address;
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
-use crate::collector::{Board, Collector};
+use crate::board::Board;
+use crate::collector::Collector;
 use crate::listing::Listing;
-use crate::model::{Key, Place};
+use crate::model::{Finding, Key, Place, ReaderStatus};
 use crate::people::Act;
 use crate::query::Query;
 use crate::responses::{Refusal, Response, as_json, not_found, parse, redirect};
 use crate::site::Site;
-use crate::views::reader::Detail;
+use crate::views::detail::{Detail, stuck_lane};
 use crate::views::{self, Frame};
 use crate::{Document, Problem, findings, now_ms};
 
@@ -32,49 +32,62 @@ pub(crate) struct Visit<'a> {
 }
 
 impl<'a> Visit<'a> {
+    /// Answers a request by its method and path.
     pub(crate) fn route(&self, request: &Request<Bytes>) -> Result<Response, Refusal> {
         let query: Query = parse(request.uri().query().unwrap_or_default().as_bytes())?;
-        let is_post = match *request.method() {
-            Method::GET | Method::HEAD => false,
-            Method::POST => true,
-            _ => return Err(Refusal(StatusCode::METHOD_NOT_ALLOWED, "use GET or POST".to_owned())),
-        };
-        match (is_post, request.uri().path()) {
-            (false, "/") => {
-                let boards = self.boards(&query)?;
-                let (frame, listing) = (self.frame_now(), self.listing(&boards, &query));
-                let failing = self.site.deliveries.failing();
-                Ok(self.view(views::list::page(&frame, &boards, &listing, &query, &failing)))
-            }
-            (false, "/reader") => {
-                let detail = self.detail(&query)?;
-                let query = Query { cluster: Some(detail.key.cluster.clone()), ..query };
-                Ok(self.view(views::reader::page(&self.frame_now(), &detail, &query)))
-            }
-            (false, "/plan") => changes::plan(self, &query),
-            // The name stays in the address of the form, because a browser would change its line ends in a field.
-            (true, "/plan") => {
-                let (key, asked) =
-                    (self.reader(Act::Move, &query)?, parse::<Query>(request.body())?.request());
-                Ok(redirect(&Query::of_request(&key, asked).link("plan")))
-            }
-            (true, "/apply") => changes::apply(self, &parse(request.body())?),
-            (false, "/acknowledge") => changes::acknowledge(self, &query, None),
-            (true, "/acknowledge") => changes::acknowledge(self, &query, Some(&parse(request.body())?)),
-            (true, "/withdraw") => changes::withdraw(self, &query),
-            (false, "/findings") => silences::overview(self, &query),
-            (false, "/silence") => silences::begin(self, &query, None),
-            (true, "/silence") => silences::begin(self, &query, Some(parse(request.body())?)),
-            (true, "/unsilence") => silences::end(self, &query, &parse(request.body())?),
-            (false, "/login") => Ok(redirect("./")),
-            (false, path) if path.starts_with("/api/") => {
-                Ok(as_json(StatusCode::OK, &self.api(path, &query)?))
-            }
-            (_, path) => Err(not_found(path)),
+        let path = request.uri().path();
+        match *request.method() {
+            Method::GET | Method::HEAD => self.get(path, query),
+            Method::POST => self.post(path, &query, request.body()),
+            _ => Err(Refusal(StatusCode::METHOD_NOT_ALLOWED, "use GET or POST".to_owned())),
         }
     }
 
-    /// Whether the cluster sees the person's own login.
+    fn get(&self, path: &str, query: Query) -> Result<Response, Refusal> {
+        match path {
+            "/" => {
+                let boards = self.boards(&query)?;
+                let frame = self.frame_now();
+                let listing = self.listing(&boards, &query);
+                let failing_webhooks = self.site.deliveries.failing();
+                Ok(self.view(views::list::page(&frame, &boards, &listing, &query, &failing_webhooks)))
+            }
+            "/reader" => {
+                let detail = self.detail(&query)?;
+                // The links of the view name the cluster, even if the request has named it by its index or not at all.
+                let query = Query { cluster: Some(detail.key.cluster.clone()), ..query };
+                Ok(self.view(views::reader::page(&self.frame_now(), &detail, &query)))
+            }
+            "/plan" => changes::plan(self, &query),
+            "/acknowledge" => changes::acknowledge(self, &query, None),
+            "/findings" => silences::overview(self, &query),
+            "/silence" => silences::begin(self, &query, None),
+            "/login" => Ok(redirect("./")),
+            api_path if api_path.starts_with("/api/") => {
+                Ok(as_json(StatusCode::OK, &self.api(api_path, &query)?))
+            }
+            _ => Err(not_found(path)),
+        }
+    }
+
+    fn post(&self, path: &str, query: &Query, body: &[u8]) -> Result<Response, Refusal> {
+        match path {
+            "/plan" => {
+                // The reader's name is in the address of the form, because a browser would change its line ends in a field.
+                let key = self.reader(Act::Move, query)?;
+                let form: Query = parse(body)?;
+                Ok(redirect(&Query::for_change(&key, form.request()).link("plan")))
+            }
+            "/apply" => changes::apply(self, &parse(body)?),
+            "/acknowledge" => changes::acknowledge(self, query, Some(&parse(body)?)),
+            "/withdraw" => changes::withdraw(self, query),
+            "/silence" => silences::begin(self, query, Some(parse(body)?)),
+            "/unsilence" => silences::end(self, query, &parse(body)?),
+            _ => Err(not_found(path)),
+        }
+    }
+
+    /// Whether the cluster sees the person's own login, and not that of the profile.
     pub(crate) fn has_own_login(&self) -> bool {
         !Arc::ptr_eq(self.collector, &self.site.shared)
     }
@@ -83,51 +96,58 @@ impl<'a> Visit<'a> {
         self.site.html(StatusCode::OK, markup)
     }
 
-    /// After a wait for values.
+    /// Returns the frame with the present time, for a view that has waited for its values.
     fn frame_now(&self) -> Frame<'a> {
         Frame { now_ms: now_ms(), ..self.frame.clone() }
     }
 
+    /// Returns the place that a request names, with its index. A request that names none means the first place.
     fn place(&self, query: &Query) -> Result<(usize, &Place), Refusal> {
-        let (mut places, index) = (self.collector.places().enumerate(), query.source.unwrap_or(0));
-        match &query.cluster {
-            Some(name) => places
-                .find(|(_, place)| place.name == *name)
-                .ok_or_else(|| not_found(&format!("cluster={name}"))),
-            None => places.nth(index).ok_or_else(|| not_found(&format!("source={index}"))),
+        let mut places = self.collector.places().enumerate();
+        if let Some(name) = &query.cluster {
+            let found = places.find(|(_, place)| place.name == *name);
+            return found.ok_or_else(|| not_found(&format!("cluster={name}")));
         }
+
+        let index = query.source.unwrap_or(0);
+        places.nth(index).ok_or_else(|| not_found(&format!("source={index}")))
     }
 
-    /// The reader that a request names, if the person may do this with it.
+    /// Returns the reader that a request names, if the person's roles allow this act on it.
     fn reader(&self, act: Act, query: &Query) -> Result<Key, Refusal> {
         let (source, place) = self.place(query)?;
-        let name = query.name.as_deref().ok_or_else(|| {
-            Refusal(StatusCode::BAD_REQUEST, "the address names no reader; add name=NAME".to_owned())
-        })?;
-        // A path has many spellings, and patterns must see the one that the list has.
-        let parts = name.split('/').filter(|part| !part.is_empty());
-        let parts = parts.map(|part| Address::encoded(&percent_decode_str(part).decode_utf8_lossy()));
-        let name = if place.is_kafka() { name.to_owned() } else { parts.collect::<Vec<_>>().join("/") };
+        let Some(name) = &query.name else {
+            return Err(Refusal(
+                StatusCode::BAD_REQUEST,
+                "the address names no reader; add name=NAME".to_owned(),
+            ));
+        };
+
+        let name = if place.is_kafka() { name.clone() } else { canonical_path(name) };
         let key = Key { source, cluster: place.name.clone(), name };
-        self.allow(act, place, Some(&key))?;
+        self.require_right(act, place, Some(&key))?;
         Ok(key)
     }
 
-    /// The reader of a plan. That of a skip shows the record.
-    fn mover(&self, query: &Query) -> Result<Key, Refusal> {
+    /// Returns the reader that a request for a plan names, if the person may see that plan.
+    fn reader_for_plan(&self, query: &Query) -> Result<Key, Refusal> {
+        // The plan of a skip shows the record.
         if query.request().skip.is_some() {
             self.reader(Act::SeeRecords, query)?;
         }
         self.reader(Act::Move, query)
     }
 
-    fn allow(&self, act: Act, place: &Place, key: Option<&Key>) -> Result<(), Refusal> {
+    /// Refuses the request unless the person's roles allow this act on the reader, or without a key on the whole place.
+    fn require_right(&self, act: Act, place: &Place, key: Option<&Key>) -> Result<(), Refusal> {
         let name = key.map(|key| key.name.as_str());
-        // A shorter path stands for all readers below it.
-        let one = name.filter(|name| place.is_kafka() || name.split('/').count() >= place.depth);
-        if self.frame.rights.allows(act, &place.name, one) {
+
+        // A path that is too short for one reader stands for all readers below it, and so needs the right for the whole place.
+        let single_reader = name.filter(|name| place.is_kafka() || name.split('/').count() >= place.depth);
+        if self.frame.rights.allows(act, &place.name, single_reader) {
             return Ok(());
         }
+
         let what = match act {
             Act::Look => "look at",
             Act::SeeRecords => "see the records of",
@@ -139,46 +159,60 @@ impl<'a> Visit<'a> {
         Err(Refusal(StatusCode::FORBIDDEN, why))
     }
 
+    /// Returns the JSON for a path below `/api/`.
     fn api(&self, path: &str, query: &Query) -> Result<Value, Refusal> {
-        let (act, document) = match path {
-            "/api/list" => {
-                self.collector.replace_stale();
-                return Ok(self.list_document(&self.boards(query)?, query));
-            }
-            "/api/findings" => return silences::document(self, query),
+        match path {
+            "/api/list" => self.list_document(query),
+            "/api/findings" => silences::document(self, query),
             "/api/plan" => {
-                let key = self.mover(query)?;
+                let key = self.reader_for_plan(query)?;
                 let reach = self.frame.rights.reach(&key.cluster, self.collector.places());
-                return Ok(json!(self.collector.source.plan(&key, &query.request(), reach, false).0));
+                let (change, _) = self.collector.source.plan(&key, &query.request(), reach, false);
+                Ok(json!(change))
             }
-            "/api/describe" => (Act::Look, Document::Describe),
-            "/api/members" => (Act::Look, Document::Members),
-            "/api/history" => (Act::Look, Document::History),
-            "/api/forecast" => (Act::Look, Document::Forecast),
-            "/api/peek" => (Act::SeeRecords, Document::Peek(query.lane.clone())),
-            "/api/doctor" => (Act::Look, Document::Doctor),
-            _ => return Err(not_found(path)),
-        };
-        let seen = self.collector.document(&self.reader(act, query)?, document)?;
-        match (seen.problem, seen.value) {
-            (Some(problem), _) => Err(problem.into()),
-            (None, Some(value)) => Ok(Value::clone(&value)),
-            (None, None) => Err(Problem::new("the cluster has not answered yet; try again").into()),
+            "/api/describe" => self.reader_document(Act::Look, Document::Describe, query),
+            "/api/members" => self.reader_document(Act::Look, Document::Members, query),
+            "/api/history" => self.reader_document(Act::Look, Document::History, query),
+            "/api/forecast" => self.reader_document(Act::Look, Document::Forecast, query),
+            "/api/peek" => self.reader_document(Act::SeeRecords, Document::Peek(query.lane.clone()), query),
+            "/api/doctor" => self.reader_document(Act::Look, Document::Doctor, query),
+            _ => Err(not_found(path)),
         }
     }
 
-    /// What somebody has read is no longer shown once the cluster refuses their login.
-    fn check_login(&self, problem: Option<&Problem>) -> Result<(), Problem> {
-        let denied = problem.filter(|problem| problem.is_denied && self.has_own_login());
-        denied.map_or(Ok(()), |problem| Err(problem.clone()))
+    /// Returns a command's document about the reader that the request names, if the person's roles allow `act` on that reader.
+    fn reader_document(&self, act: Act, document: Document, query: &Query) -> Result<Value, Refusal> {
+        let key = self.reader(act, query)?;
+        let seen = self.collector.document(&key, document)?;
+
+        // After a failed refresh, a program gets the error, and not an older document.
+        if let Some(problem) = seen.problem {
+            return Err(problem.into());
+        }
+        match seen.value {
+            Some(value) => Ok(Value::clone(&value)),
+            None => Err(Problem::new("the cluster has not answered yet; try again").into()),
+        }
     }
 
+    /// Fails if a poll's problem is that the cluster refuses the person's own login. What they have read before is then no longer shown.
+    fn check_login(&self, poll_problem: Option<&Problem>) -> Result<(), Problem> {
+        match poll_problem {
+            Some(problem) if problem.is_denied && self.has_own_login() => Err(problem.clone()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the boards of all places. A query that names an unknown cluster is refused.
     fn boards(&self, query: &Query) -> Result<Vec<Board>, Refusal> {
         if query.cluster.is_some() {
             self.place(query)?;
         }
+
         let boards = self.collector.boards();
-        boards.iter().try_for_each(|board| self.check_login(board.poll.problem.as_ref()))?;
+        for board in &boards {
+            self.check_login(board.poll.problem.as_ref())?;
+        }
         Ok(boards)
     }
 
@@ -186,49 +220,80 @@ impl<'a> Visit<'a> {
         Listing::new(boards, &self.collector.index(boards), query, &self.frame.rights)
     }
 
-    fn list_document(&self, boards: &[Board], query: &Query) -> Value {
-        let listing = self.listing(boards, query);
-        let source = |board: &Board| {
+    /// Returns the list as JSON.
+    fn list_document(&self, query: &Query) -> Result<Value, Refusal> {
+        self.collector.replace_stale();
+        let boards = self.boards(query)?;
+        let listing = self.listing(&boards, query);
+
+        let mut sources = Vec::new();
+        for board in &boards {
             let Place { name, address, system, .. } = &board.place;
-            let failed = board.poll.problem.iter().map(|problem| problem.message.as_str());
-            let errors: Vec<&str> = failed.chain(self.frame.partial(board)).collect();
-            let read_ms = board.poll.value.as_ref().map(|_| board.poll.time_ms);
-            json!({ "name": name, "address": address, "system": system, "read_ms": read_ms, "errors": errors })
-        };
-        let sources: Vec<Value> = boards.iter().map(source).collect();
-        json!({ "version": 1, "sources": sources, "matching": listing.matching, "page": listing.page, "readers": listing.lines })
+            let read_ms = board.poll.value.is_some().then_some(board.poll.time_ms);
+            let mut errors = Vec::new();
+            if let Some(problem) = &board.poll.problem {
+                errors.push(problem.message.as_str());
+            }
+            errors.extend(self.frame.poll_gaps(board));
+            sources.push(json!({ "name": name, "address": address, "system": system, "read_ms": read_ms, "errors": errors }));
+        }
+        Ok(
+            json!({ "version": 1, "sources": sources, "matching": listing.matching, "page": listing.page, "readers": listing.lines }),
+        )
     }
 
+    /// Reads all that the view of a reader shows.
     fn detail(&self, query: &Query) -> Result<Detail, Refusal> {
-        let (key, place) = (self.reader(Act::Look, query)?, self.place(query)?.1.clone());
-        let story = self.collector.story(&key, query.span.unwrap_or_default().ms())?;
+        let key = self.reader(Act::Look, query)?;
+        let (_, place) = self.place(query)?;
+
+        // The story and the poll are both started before the first wait, so that they are read at the same time.
+        let pending_story = self.collector.story(&key, query.span.unwrap_or_default().ms())?;
         let poll = self.collector.refresh_poll(key.source).get();
         self.check_login(poll.problem.as_ref())?;
-        let row = poll.value.iter().flat_map(|poll| &poll.rows).find(|row| row.name == key.name);
-        // Only Kafka shows records without a change to the reader.
-        let has_records = place.is_kafka() && self.allow(Act::SeeRecords, &place, Some(&key)).is_ok();
-        let lanes = row
-            .filter(|_| has_records)
-            .map(|row| views::lanes::chosen(&place, row, query))
-            .unwrap_or_default();
-        let story = story.get();
-        let checked = story.value.as_ref().map_or(&[][..], |story| &story.check.findings);
-        let findings =
-            findings::of_reader(&place, &key.name, &poll, checked, &self.collector.source.marks(), now_ms());
+        let story = pending_story.get();
 
-        let stuck = findings
-            .iter()
-            .find(|finding| finding.rule == STUCK.id)
-            .and_then(|finding| finding.lane.as_ref());
-        let wanted = query.lane.as_ref().or(stuck);
-        let lane = lanes
-            .into_iter()
-            .filter(|lane| lane.position.is_some())
-            .min_by_key(|lane| wanted != Some(&lane.name));
-        let records = match lane.map(|lane| lane.name.clone()) {
-            Some(lane) => Some((self.collector.records(&key, lane.clone())?, lane)),
-            None => None,
-        };
-        Ok(Detail { key, place, poll, story, findings, records })
+        let checked = story.value.as_ref().map_or(&[][..], |story| &story.check.findings);
+        let marks = self.collector.source.marks();
+        let findings = findings::merge_for_reader(place, &key.name, &poll, checked, &marks, now_ms());
+
+        // Only Kafka shows records without a change to the reader.
+        let shows_records =
+            place.is_kafka() && self.require_right(Act::SeeRecords, place, Some(&key)).is_ok();
+        let mut records = None;
+        if shows_records
+            && let Some(row) = poll.value.as_ref().and_then(|statuses| statuses.row(&key.name))
+            && let Some(lane) = lane_for_records(place, row, &findings, query)
+        {
+            records = Some((self.collector.records(&key, lane.clone())?, lane));
+        }
+        Ok(Detail { key, place: place.clone(), poll, story, findings, records })
     }
+}
+
+/// Spells the path of a reader as the list does. Escapes and further slashes give a path many spellings, and the patterns of roles must
+/// always see the same one.
+fn canonical_path(path: &str) -> String {
+    let parts: Vec<_> = path
+        .split('/')
+        .filter(|part| !part.is_empty())
+        .map(|part| Address::encoded(&percent_decode_str(part).decode_utf8_lossy()))
+        .collect();
+    parts.join("/")
+}
+
+/// Chooses the lane whose records the view shows: the one in the query, or else the one in which the reader is stuck.
+/// If there is no such lane, or it has no position, the choice is the most urgent lane that has a position.
+fn lane_for_records(
+    place: &Place,
+    row: &ReaderStatus,
+    findings: &[Finding],
+    query: &Query,
+) -> Option<String> {
+    let mut lanes = views::lanes::chosen_by_urgency(place, row, query);
+    lanes.retain(|lane| lane.position.is_some());
+
+    let wanted_name = query.lane.as_ref().or(stuck_lane(findings));
+    let wanted = lanes.iter().find(|lane| Some(&lane.name) == wanted_name);
+    Some(wanted.or(lanes.first())?.name.clone())
 }

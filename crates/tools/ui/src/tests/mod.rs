@@ -15,7 +15,7 @@ use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::export::Polled;
 use serde_json::{Value, json};
 
-use crate::collector::Board;
+use crate::board::Board;
 use crate::findings::Findings;
 use crate::listing::{Index, Listing};
 use crate::model::{
@@ -329,7 +329,9 @@ fn only_the_page_itself_applies_a_plan_and_only_once() {
     assert_eq!([page.post("/apply", "", &form).0, page.post("/apply", "", &form).0], [200, 409]);
     // Without logins, any other plan may be another person's.
     let oldest = page.plan("");
-    (1..128).for_each(|_| drop(page.plan("")));
+    for _ in 1..128 {
+        drop(page.plan(""));
+    }
     assert!(page.send("GET /plan?name=g&to=0", "", "").1.contains("128 other plans wait"));
     assert_eq!((page.post("/apply", "", &oldest).0, source.applied.load(Ordering::SeqCst)), (200, 2));
 }

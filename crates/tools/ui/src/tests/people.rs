@@ -110,9 +110,9 @@ fn only_the_proxy_names_a_person() {
         "POST /login?",
     ]) {
         assert_eq!(status(&elsewhere, route, "name=pay.eu", &owner), 403, "{route}");
-        forged.iter().for_each(|headers| {
+        for headers in &forged {
             assert_eq!(status(&page, route, "name=pay.eu", headers), 403, "{route} {headers}");
-        });
+        }
     }
     assert_eq!((source.privileged.load(Ordering::SeqCst), source.applied.load(Ordering::SeqCst)), (0, 0));
     assert!(notes.take()[0].contains(r#"login refused from="127.0.0.1" why="the request lacks the secret"#));
@@ -169,9 +169,9 @@ fn each_route_asks_the_roles() {
     assert!(["Move", "Records", "Acknowledge"].iter().all(|word| !view.contains(word)), "{view}");
     assert_eq!((source.privileged.load(Ordering::SeqCst), source.applied.load(Ordering::SeqCst)), (0, 0));
     assert_eq!(source.polls.load(Ordering::SeqCst), 1, "all share one poll");
-    PRIVILEGED
-        .iter()
-        .for_each(|route| assert_ne!(status(&page, route, "name=pay.eu", &owner), 403, "{route}"));
+    for route in PRIVILEGED {
+        assert_ne!(status(&page, route, "name=pay.eu", &owner), 403, "{route}");
+    }
     for path in ["/", "/api/list", "/?q=e"] {
         let list = page.until(path, &nobody, "public");
         assert!(!list.contains("pay.eu") && !list.contains("secret"), "{list}");
@@ -183,7 +183,9 @@ fn a_plan_belongs_to_its_person_and_is_logged() {
     let (page, source, notes) = team("127.0.0.1");
     let (ann, bob) = (person("ann", "payments"), person("bob", "payments"));
     let (first, second, own) = (page.plan(&ann), page.plan(&ann), page.plan(&bob));
-    (0..200).for_each(|_| drop(page.plan(&bob)));
+    for _ in 0..200 {
+        drop(page.plan(&bob));
+    }
     assert_eq!([page.post("/apply", &bob, &first).0, page.post("/apply", &bob, &own).0], [409; 2]);
     assert_eq!(page.post("/apply", &ann, &format!("{first}&reason=a%0Ab")).0, 200);
     assert_eq!(page.post("/apply", &person("ann", ""), &second).0, 403, "she has lost her role");

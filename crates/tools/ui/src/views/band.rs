@@ -5,17 +5,17 @@ use maud::{Markup, html};
 use super::words;
 use crate::model::{Lane, Point, Skip};
 
-/// The part of the width, in percent, that stands for what retention has deleted.
+/// The part of the width at the left, in percent, that stands for what retention has deleted.
 const GUTTER: f64 = 7.0;
-/// Leaves room for the mark of a position at the end.
+/// Where the band ends, in percent. The rest is room for the mark of a position at the end.
 const RIGHT: f64 = 99.0;
 /// A range is at least this wide, so that a few records stay visible.
 const WIDTH_MIN: f64 = 0.3;
-/// The most ranges of one kind in a band.
+/// The most ranges of one kind in a band, and in a small band.
 const RANGES_MAX: usize = 100;
 const SMALL_RANGES_MAX: usize = 4;
 
-/// The hatchings, which tell ranges apart without colour.
+/// Defines the hatchings, which tell ranges apart without colour. A view with bands includes them once.
 pub(super) fn patterns() -> Markup {
     html! {
         svg.patterns aria-hidden="true" {
@@ -29,15 +29,23 @@ pub(super) fn patterns() -> Markup {
 }
 
 pub(super) fn legend() -> Markup {
+    let entries = [
+        ("deleted", "retention"),
+        ("read", "read"),
+        ("unread", "unread"),
+        ("skipped", "skipped"),
+        ("lost", "lost"),
+    ];
     html! {
         ul.legend {
-            @for (class, label) in [("deleted", "retention"), ("read", "read"), ("unread", "unread"), ("skipped", "skipped"), ("lost", "lost")] {
+            @for (class, label) in entries {
                 li { svg.band width="16" height="10" aria-hidden="true" { rect class=(class) width="16" height="10" rx="2" {} } (label) }
             }
         }
     }
 }
 
+/// Shows a place in a log: in the notation of its system if it has one, and otherwise as a number.
 pub(super) fn point(point: Option<&Point>) -> Markup {
     match point {
         Some(Point { text: Some(text), .. }) => html! { (text) },
@@ -46,67 +54,95 @@ pub(super) fn point(point: Option<&Point>) -> Markup {
     }
 }
 
+/// Draws a lane. `skips` may have those of other lanes too.
 pub(super) fn band(lane: &Lane, skips: &[Skip]) -> Markup {
     draw(lane, skips, RANGES_MAX)
 }
 
-/// For the list, which has a hundred of them.
+/// Draws a lane with only a few ranges, for tables that have up to a hundred bands.
 pub(super) fn small(lane: &Lane, skips: &[Skip]) -> Markup {
     draw(lane, skips, SMALL_RANGES_MAX)
 }
 
+/// Draws a lane to scale if its places are numbers. Each range is painted over the earlier ones.
 fn draw(lane: &Lane, skips: &[Skip], ranges_max: usize) -> Markup {
     let number = |point: &Option<Point>| point.as_ref()?.number;
     let position = number(&lane.position);
+    if lane.position.is_some() && position.is_none() {
+        return schematic(lane);
+    }
+
     // A log whose start nobody tells, such as a WAL, is kept from the position on.
-    let (start, end, position) = match (number(&lane.start).or(position), number(&lane.end)) {
-        (Some(start), Some(end)) if position.is_some() || lane.position.is_none() => {
-            (start, end.max(start), position)
+    let Some(start) = number(&lane.start).or(position) else { return schematic(lane) };
+    let Some(end) = number(&lane.end) else { return schematic(lane) };
+    let end = end.max(start);
+
+    // The scale also covers a position before the start of the log, or beyond its end.
+    let next_to_read = position.unwrap_or(start);
+    let low = next_to_read.min(start);
+    let high = next_to_read.max(end);
+    let is_empty = low == high;
+    let x = |offset: u64| {
+        if is_empty {
+            return RIGHT;
         }
-        _ => return schematic(lane),
+        GUTTER + (RIGHT - GUTTER) * (offset.clamp(low, high) - low) as f64 / (high - low) as f64
     };
-    let (low, high) = (position.map_or(start, |at| at.min(start)), position.map_or(end, |at| at.max(end)));
-    let x = |at: u64| match high - low {
-        0 => RIGHT,
-        all => GUTTER + (RIGHT - GUTTER) * (at.clamp(low, high) - low) as f64 / all as f64,
-    };
-    let part =
+    let records =
         |class: &str, from: u64, until: u64| html! { @if from < until { (range(class, x(from), x(until))) } };
-    let at = position.unwrap_or(start);
-    let edge = if high == low { GUTTER } else { x(start) };
+
+    // An empty log is drawn as a whole band that has been read.
+    let start_x = if is_empty { GUTTER } else { x(start) };
+    let shows_retention = lane.has_retention || lane.has_lost;
+    let unread_class = if position.is_some() { "unread" } else { "unbegun" };
     html! {
         svg.band width="100%" height="20" aria-hidden="true" {
-            @if lane.has_retention || lane.has_lost { (range("deleted", 0.0, GUTTER)) }
-            (range("read", edge, if high == low { RIGHT } else { x(end) }))
-            (part("lost", at, start))
-            (part(if position.is_some() { "unread" } else { "unbegun" }, at.max(start), end))
-            @for (from, until) in lane.done.iter().take(ranges_max) { (part("done", *from, *until)) }
+            @if shows_retention { (range("deleted", 0.0, GUTTER)) }
+            (range("read", start_x, x(end)))
+            (records("lost", next_to_read, start))
+            (records(unread_class, next_to_read.max(start), end))
+            @for (from, until) in lane.done.iter().take(ranges_max) { (records("done", *from, *until)) }
             @for skip in skips.iter().filter(|skip| skip.lane == lane.name).take(ranges_max) {
-                (part("skipped", skip.from.max(low), skip.until))
+                (records("skipped", skip.from.max(low), skip.until))
             }
-            @if lane.has_retention || lane.has_lost {
-                svg x=(percent(edge)) overflow="visible" { path.edge d="M-1 1h2v5l5 4-5 4v5h-2z" {} }
+            @if shows_retention {
+                svg x=(percent(start_x)) overflow="visible" { path.edge d="M-1 1h2v5l5 4-5 4v5h-2z" {} }
             }
-            @if let Some(at) = position { circle.position cx=(percent(x(at))) cy="10" r="5" {} }
+            @if let Some(position) = position { circle.position cx=(percent(x(position))) cy="10" r="5" {} }
         }
     }
 }
 
-/// The band of a lane whose places are no numbers. It shows their order, but no distances.
+/// Draws a lane whose places are no numbers. The band shows their order, but no distances.
 fn schematic(lane: &Lane) -> Markup {
-    let at =
-        lane.lag.amount().filter(|_| lane.position.is_some()).map(|lag| if lag == 0 { RIGHT } else { 50.0 });
+    let gutter_class = if lane.has_lost { "lost" } else { "deleted" };
     html! {
         svg.band width="100%" height="20" aria-hidden="true" {
-            @if lane.has_retention || lane.has_lost { (range(if lane.has_lost { "lost" } else { "deleted" }, 0.0, GUTTER)) }
+            @if lane.has_retention || lane.has_lost { (range(gutter_class, 0.0, GUTTER)) }
             (range("unsure", GUTTER, RIGHT))
-            @if let Some(at) = at { circle.position cx=(percent(if lane.has_lost { 2.0 } else { at })) cy="10" r="5" {} }
+            @if let Some(x) = schematic_position(lane) { circle.position cx=(percent(x)) cy="10" r="5" {} }
         }
     }
 }
 
+/// Returns where a schematic band marks the position, in percent: in the gutter after a loss, at the end without a lag, or in the middle.
+fn schematic_position(lane: &Lane) -> Option<f64> {
+    let lag = lane.lag.amount()?;
+    if lane.position.is_none() {
+        None
+    } else if lane.has_lost {
+        Some(2.0)
+    } else if lag == 0 {
+        Some(RIGHT)
+    } else {
+        Some(50.0)
+    }
+}
+
+/// Draws a part of a band between two places in percent.
 fn range(class: &str, from: f64, until: f64) -> Markup {
-    html! { rect class=(class) x=(percent(from)) width=(percent((until - from).max(WIDTH_MIN))) y="5" height="10" {} }
+    let width = (until - from).max(WIDTH_MIN);
+    html! { rect class=(class) x=(percent(from)) width=(percent(width)) y="5" height="10" {} }
 }
 
 pub(super) fn percent(value: f64) -> String {

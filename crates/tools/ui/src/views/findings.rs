@@ -3,116 +3,168 @@
 use maud::{Markup, html};
 use milepost_ops::change::REASON_CHARS_MAX;
 
-use super::{Frame, Motion, command, plan, words};
-use crate::model::{Acknowledged, Finding, Key, Place, SKIPPED, by_rule, fix_of};
+use super::{Frame, Motion, change_heading, command, words};
+use crate::model::{Acknowledged, Finding, Key, Place, SKIPPED, by_rule, common_fix};
 use crate::people::Act;
 use crate::query::Query;
 
 /// The most findings of one rule in a view. `doctor` shows all.
-const ALIKE_MAX: usize = 50;
+const SAME_RULE_MAX: usize = 50;
 
-/// The findings about a reader, or else about the place, a box for each rule.
-pub(super) fn all(frame: &Frame<'_>, place: &Place, key: Option<&Key>, findings: &[Finding]) -> Markup {
-    let reader = key.map(|key| key.name.as_str());
+/// Shows the findings about a reader, or without a key those about the place, in one box for each rule.
+pub(super) fn boxes(frame: &Frame<'_>, place: &Place, key: Option<&Key>, findings: &[Finding]) -> Markup {
+    html! { @for same_rule in by_rule(findings) { (rule_box(frame, place, key, &same_rule)) } }
+}
+
+/// Shows findings of one rule that are all open or all marked, with their fix or their mark, and with buttons.
+fn rule_box(frame: &Frame<'_>, place: &Place, key: Option<&Key>, findings: &[&Finding]) -> Markup {
+    let first = findings[0];
+    let common_fix = common_fix(findings);
+    let needs_separate_fixes = common_fix.is_none();
+    let fix = common_fix.unwrap_or(&first.fix);
+
     html! {
-        @for alike in by_rule(findings) {
-            @let (first, fix) = (alike[0], fix_of(&alike));
-            @let query = of_rule(place, key, first.rule);
-            article.found.known[!first.is_open()] {
-                div { (title(frame, first)) (messages(&alike, fix.is_none())) p.soft { (words::sentence(first.why)) } }
-                div {
-                    @if let Some(by) = &first.acknowledged { (marked(by)) } @else {
-                        @if let Some(read) = &first.read { p.soft { "See the records:" } (command(read)) p.soft { "Fix:" } }
-                        (remedy(first, fix.unwrap_or(&first.fix)))
-                    }
-                    div.actions {
-                        @let request = first.request.as_deref().filter(|_| first.is_open() && fix.is_none_or(|fix| fix == first.fix));
-                        @if let Some((request, key)) = request.zip(key).filter(|_| frame.rights.allows(Act::Move, &place.name, reader)) {
-                            a.button href=(Query::of_request(key, request.clone()).link("plan")) { "Plan this fix" }
-                        }
-                        @if frame.may_acknowledge(&place.name, reader) {
-                            @if first.is_open() {
-                                a.button href=(query.link("acknowledge")) { "Acknowledge" }
-                                a.button href=(Query { name: Some(reader.unwrap_or("*").to_owned()), ..query.clone() }.link("silence")) { "Silence" }
-                            } @else if first.acknowledged.as_ref().is_some_and(|by| by.until_ms.is_some()) {
-                                a.button href="findings#silences" { "See the silences" }
-                            } @else { form method="post" action=(query.link("withdraw")) { button { "Withdraw" } } }
-                        }
-                        @if fix.is_none() && first.is_open() { span.soft { "This fixes only the first of " (alike.len()) "." } }
-                    }
+        article.found.known[!first.is_open()] {
+            div { (title(frame, first)) (messages(findings, needs_separate_fixes)) p.soft { (words::sentence(first.why)) } }
+            div {
+                @if let Some(by) = &first.acknowledged {
+                    (mark_details(by))
+                } @else {
+                    @if let Some(read) = &first.read { p.soft { "See the records:" } (command(read)) p.soft { "Fix:" } }
+                    (show_fix(first, fix))
+                }
+                div.actions {
+                    // The button plans the fix of the first finding, so it is left out beside a merged command.
+                    @if first.is_open() && fix == first.fix { (plan_button(frame, place, key, first)) }
+                    (mark_buttons(frame, place, key, first))
+                    @if needs_separate_fixes && first.is_open() { span.soft { "This fixes only the first of " (findings.len()) "." } }
                 }
             }
         }
     }
 }
 
-fn of_rule(place: &Place, key: Option<&Key>, rule: &str) -> Query {
+/// The link to the plan of a finding's fix, if the page can plan that fix and the person may move the reader.
+fn plan_button(frame: &Frame<'_>, place: &Place, key: Option<&Key>, finding: &Finding) -> Markup {
+    let (Some(request), Some(key)) = (finding.request.as_deref(), key) else { return html! {} };
+    if !frame.rights.allows(Act::Move, &place.name, Some(&key.name)) {
+        return html! {};
+    }
+    html! { a.button href=(Query::for_change(key, request.clone()).link("plan")) { "Plan this fix" } }
+}
+
+/// The buttons that acknowledge or silence the findings of a rule, or that lead to the end of their mark.
+fn mark_buttons(frame: &Frame<'_>, place: &Place, key: Option<&Key>, finding: &Finding) -> Markup {
+    let reader = key.map(|key| key.name.as_str());
+    if !frame.may_acknowledge(&place.name, reader) {
+        return html! {};
+    }
+
+    let query = rule_query(place, key, finding.rule);
+    html! {
+        @if finding.is_open() {
+            a.button href=(query.link("acknowledge")) { "Acknowledge" }
+            a.button href=(silence_link(&place.name, reader, finding.rule)) { "Silence" }
+        } @else if finding.is_silenced() {
+            a.button href="findings#silences" { "See the silences" }
+        } @else {
+            form method="post" action=(query.link("withdraw")) { button { "Withdraw" } }
+        }
+    }
+}
+
+/// The query that names the findings of one rule about a reader, or without a key about the place.
+fn rule_query(place: &Place, key: Option<&Key>, rule: &str) -> Query {
     let name = key.map(|key| key.name.clone());
-    Query { name, cluster: Some(place.name.clone()), rule: Some(rule.to_owned()), ..Query::default() }
+    Query { name, rule: Some(rule.to_owned()), ..Query::for_cluster(&place.name) }
+}
+
+/// The address of the form that silences a rule for a reader. Only the pattern `*` covers a finding about the cluster itself.
+pub(super) fn silence_link(cluster: &str, reader: Option<&str>, rule: &str) -> String {
+    let pattern = reader.unwrap_or("*");
+    Query { name: Some(pattern.to_owned()), rule: Some(rule.to_owned()), ..Query::for_cluster(cluster) }
+        .link("silence")
+}
+
+/// The severity of a finding. It has a colour only while the finding is open.
+pub(super) fn severity_chip(finding: &Finding) -> Markup {
+    let severity = words::severity(finding.severity);
+    html! { span class={ "chip " @if finding.is_open() { (severity) } } { (severity) } }
 }
 
 fn title(frame: &Frame<'_>, finding: &Finding) -> Markup {
-    let severity = words::severity(finding.severity);
     html! {
         h3 {
-            span class={ "chip " @if finding.is_open() { (severity) } } { (severity) } (words::rule(finding.rule))
+            (severity_chip(finding)) (words::rule(finding.rule))
             @if let Some(since_ms) = finding.since_ms { span.soft { "for " (words::span(frame.now_ms - since_ms)) } }
         }
     }
 }
 
-/// Who has acknowledged or silenced a finding, and why.
-pub(super) fn marked(by: &Acknowledged) -> Markup {
+/// Says who has acknowledged or silenced a finding, when or until when, and why.
+pub(super) fn mark_details(by: &Acknowledged) -> Markup {
     html! {
         p {
-            strong { @if by.until_ms.is_some() { "Silenced" } @else { "Acknowledged" } @if let Some(user) = &by.user { " by " (user) } } " "
-            @match by.until_ms { Some(until_ms) => { "until " (words::time(until_ms)) } None => (words::time(by.time_ms)) }
+            strong {
+                @if by.is_silence() { "Silenced" } @else { "Acknowledged" }
+                @if let Some(user) = &by.user { " by " (user) }
+            }
+            " "
+            @if let Some(until_ms) = by.until_ms { "until " (words::time(until_ms)) } @else { (words::time(by.time_ms)) }
             ": " (by.reason)
         }
     }
 }
 
-fn remedy(finding: &Finding, fix: &str) -> Markup {
+/// Shows `fix` as a command to copy if the fix of this finding is a command, and otherwise as advice.
+fn show_fix(finding: &Finding, fix: &str) -> Markup {
     html! { @if finding.is_command { (command(fix)) } @else { p { strong { "Fix: " } (words::with_code(fix)) } } }
 }
 
-fn messages(alike: &[&Finding], with_fixes: bool) -> Markup {
+/// Shows the message of the first finding, and folds those of the others away. `with_fixes` adds the fix of each of the others.
+fn messages(findings: &[&Finding], with_fixes: bool) -> Markup {
+    let others = &findings[1..];
     html! {
-        p { (alike[0].message) }
-        @if alike.len() > 1 {
+        p { (findings[0].message) }
+        @if !others.is_empty() {
             details {
-                summary { (words::number(alike.len() as u64 - 1)) " more like this" }
-                @for one in alike[1..].iter().take(ALIKE_MAX) { p { (one.message) } @if with_fixes { (remedy(one, &one.fix)) } }
-                @if alike.len() > ALIKE_MAX + 1 { p.soft { code { "milepost doctor" } " lists them all." } }
+                summary { (words::number(others.len() as u64)) " more like this" }
+                @for finding in others.iter().take(SAME_RULE_MAX) {
+                    p { (finding.message) }
+                    @if with_fixes { (show_fix(finding, &finding.fix)) }
+                }
+                @if others.len() > SAME_RULE_MAX { p.soft { code { "milepost doctor" } " lists them all." } }
             }
         }
     }
 }
 
-/// The form that acknowledges these findings of one rule. `seen` stands for them.
-pub(crate) fn asking(
+/// The form that acknowledges these findings of one rule. It sends their `fingerprint` back, which proves what the person has seen.
+pub(crate) fn acknowledge_form(
     frame: &Frame<'_>,
     place: &Place,
     key: Option<&Key>,
     findings: &[&Finding],
-    seen: u64,
+    fingerprint: u64,
     error: Option<&str>,
 ) -> Markup {
-    let first = findings[0];
+    let rule = findings[0].rule;
     let content = html! {
-        (plan::heading(place, key, &html! { "Acknowledge" }))
+        (change_heading(place, key, &html! { "Acknowledge" }))
         @if let Some(error) = error { p.notice.bad role="alert" { (error) } }
-        section.card { header { h2 { (words::rule(first.rule)) } } div.found.whole { div { (messages(findings, false)) } } }
+        section.card { header { h2 { (words::rule(rule)) } } div.found.whole { div { (messages(findings, false)) } } }
         div.actions {
-            form method="post" action=(of_rule(place, key, first.rule).link("acknowledge")) {
-                input type="hidden" name="seen" value=(seen);
-                input.reason type="text" name="reason" maxlength=(REASON_CHARS_MAX) placeholder="Why may it stay?" aria-label="Reason" required;
+            form method="post" action=(rule_query(place, key, rule).link("acknowledge")) {
+                input type="hidden" name="seen" value=(fingerprint);
+                input.reason type="text" name="reason" maxlength=(REASON_CHARS_MAX) placeholder="Why may it stay?"
+                    aria-label="Reason" required;
                 button.primary { "Acknowledge" }
             }
-            a.button href=(back(key)) { "Cancel" }
+            a.button href=(link_back(key)) { "Cancel" }
             p.soft {
-                @if first.rule == SKIPPED && place.is_kafka() {
-                    "The records stay unread. The history keeps your reason, for " code { "doctor" } " and the metrics too. Another skip is reported again."
+                @if rule == SKIPPED && place.is_kafka() {
+                    "The records stay unread. The history keeps your reason, for " code { "doctor" }
+                    " and the metrics too. Another skip is reported again."
                 } @else {
                     "For up to seven days, the finding colours no line and notifies nobody. It returns if it gets worse."
                 }
@@ -122,21 +174,30 @@ pub(crate) fn asking(
     frame.around("Acknowledge", Motion::Still, &html! { div.narrow { (content) } })
 }
 
-/// `ended` has a sentence for each skip.
-pub(crate) fn acknowledged(frame: &Frame<'_>, place: &Place, key: Option<&Key>, ended: &[String]) -> Markup {
+/// The view after an acknowledgement. `ended_skips` has a sentence for each skip that is no longer reported.
+pub(crate) fn acknowledged(
+    frame: &Frame<'_>,
+    place: &Place,
+    key: Option<&Key>,
+    ended_skips: &[String],
+) -> Markup {
     let content = html! {
-        (plan::heading(place, key, &html! { "The finding is acknowledged" }))
-        @if !ended.is_empty() {
+        (change_heading(place, key, &html! { "The finding is acknowledged" }))
+        @if !ended_skips.is_empty() {
             section.card { ul.expect {
-                @for sentence in ended.iter().take(ALIKE_MAX) { li { (words::sentence(sentence)) } }
-                @if ended.len() > ALIKE_MAX { li { "And " (ended.len() - ALIKE_MAX) " more" } }
+                @for sentence in ended_skips.iter().take(SAME_RULE_MAX) { li { (words::sentence(sentence)) } }
+                @if ended_skips.len() > SAME_RULE_MAX { li { "And " (ended_skips.len() - SAME_RULE_MAX) " more" } }
             } }
         }
-        div.actions { a.button.primary href=(back(key)) { @if key.is_some() { "Back to the reader" } @else { "Back to the list" } } }
+        div.actions { a.button.primary href=(link_back(key)) { @if key.is_some() { "Back to the reader" } @else { "Back to the list" } } }
     };
     frame.around("Acknowledged", Motion::Still, &html! { div.narrow { (content) } })
 }
 
-fn back(key: Option<&Key>) -> String {
-    key.map_or_else(|| "./".to_owned(), |key| Query::of(key).link("reader"))
+/// The address of the view that shows a finding: that of its reader, or without a key that of the list.
+pub(crate) fn link_back(key: Option<&Key>) -> String {
+    match key {
+        Some(key) => Query::for_reader(key).link("reader"),
+        None => "./".to_owned(),
+    }
 }

@@ -1,206 +1,278 @@
 //! The partitions of a reader, the worst first, and their sums by topic.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 
-use super::reader::Detail;
+use super::detail::Detail;
 use super::{Frame, band, pager, words};
 use crate::listing::urgency;
-use crate::model::{Bound, Lag, Lane, Member, Place, ReaderStatus, Severity, Skip, When};
+use crate::model::{Bound, Finding, Lag, Lane, Member, Place, ReaderStatus, Skip, When};
 use crate::people::Act;
 use crate::query::Query;
 
-/// The partitions of one view. Fewer than that stay in the order of their names.
+/// The most partitions on one page. If a reader has no more than that, they stay in the order of their names.
 const PAGE_LANES: usize = 20;
-/// The topics that are shown at once, and the most in a view.
+/// The topics that are shown unfolded, and the most topics in a view.
 const TOPICS_OPEN: usize = 8;
 const TOPICS_MAX: usize = 200;
-/// The most skips that a lane names, and characters of its note.
+/// The most skips that a lane names, and the most characters of its note.
 const SKIPS_MAX: usize = 3;
 const NOTE_CHARS_MAX: usize = 300;
 
-/// The lanes of the topic that the query names, or all, the worst first.
-pub(crate) fn chosen<'a>(place: &Place, row: &'a ReaderStatus, query: &Query) -> Vec<&'a Lane> {
+/// Returns the lanes of the topic that the query names, or else all lanes, the most urgent first.
+pub(crate) fn chosen_by_urgency<'a>(place: &Place, row: &'a ReaderStatus, query: &Query) -> Vec<&'a Lane> {
     let mut lanes: Vec<&Lane> = row.lanes.iter().filter(|lane| is_chosen(place, lane, query)).collect();
     lanes.sort_by_key(|lane| urgency(lane));
     lanes
 }
 
+/// Whether the lane is in the topic that the query names. Without such a topic, all lanes are chosen.
 pub(super) fn is_chosen(place: &Place, lane: &Lane, query: &Query) -> bool {
     query.topic.as_deref().is_none_or(|topic| place.topic(&lane.name) == topic)
 }
 
-/// The sum of some lags. It is only a bound if one is unknown.
-pub(super) fn lag_of<'a>(lanes: impl Iterator<Item = &'a Lane>) -> Option<Lag> {
-    lanes.map(|lane| lane.lag).reduce(|sum, one| match (sum, one) {
-        (Lag::Behind { amount, unit, bound }, Lag::Behind { amount: more, bound: other, .. }) => {
-            let bound = match (bound, other) {
+/// Returns the sum of the lags of these lanes, or `None` if there are no lanes.
+pub(super) fn total_lag<'a>(lanes: impl Iterator<Item = &'a Lane>) -> Option<Lag> {
+    lanes.map(|lane| lane.lag).reduce(add_lags)
+}
+
+fn add_lags(left: Lag, right: Lag) -> Lag {
+    match (left, right) {
+        (
+            Lag::Behind { amount, unit, bound },
+            Lag::Behind { amount: right_amount, bound: right_bound, .. },
+        ) => {
+            let bound = match (bound, right_bound) {
+                (Bound::Exact, Bound::Exact) => Bound::Exact,
                 (Bound::AtLeast, _) | (_, Bound::AtLeast) => Bound::AtLeast,
-                (Bound::Exact, other) => other,
-                (Bound::AtMost, _) => Bound::AtMost,
+                (Bound::AtMost, _) | (_, Bound::AtMost) => Bound::AtMost,
             };
-            Lag::Behind { amount: amount.saturating_add(more), unit, bound }
+            Lag::Behind { amount: amount.saturating_add(right_amount), unit, bound }
         }
+        // If only one lag has an amount, that amount is a lower bound of the sum.
         (Lag::Behind { amount, unit, .. }, _) | (_, Lag::Behind { amount, unit, .. }) => {
             Lag::Behind { amount, unit, bound: Bound::AtLeast }
         }
-        (Lag::NeverCommitted, other) | (other, _) => other,
-    })
+        // The sum is "never committed" only if both lags are. Otherwise, it is the first lag that says something else.
+        (Lag::NeverCommitted, _) => right,
+        _ => left,
+    }
 }
 
-/// What both tables need.
+/// What the tables of topics and of lanes both need.
 struct Tables<'a> {
     frame: &'a Frame<'a>,
     detail: &'a Detail,
     query: &'a Query,
     skips: &'a [Skip],
-    skipped: BTreeSet<&'a str>,
-    /// The members of each lane; `None` if the system does not tell.
-    members: Option<BTreeMap<&'a str, Vec<&'a Member>>>,
-    /// Whether the reader has an open warning. Without one, a forecast is no alarm.
+    /// The names of the lanes that have skips.
+    skipped_lanes: BTreeSet<&'a str>,
+    /// The members of each lane, or `None` if the system does not tell.
+    members_by_lane: Option<MembersByLane<'a>>,
+    /// Whether the reader has an open warning or critical finding. Without one, a forecast of a loss is not highlighted.
     needs_action: bool,
 }
 
+type MembersByLane<'a> = BTreeMap<&'a str, Vec<&'a Member>>;
+
+/// The table of a reader's topics, and that of its lanes.
 pub(super) fn tables(frame: &Frame<'_>, detail: &Detail, row: &ReaderStatus, query: &Query) -> Markup {
-    let skips = detail.story.value.as_ref().map_or(&[][..], |story| &story.check.skips);
-    let mut members =
-        row.members.as_ref().filter(|_| detail.place.is_kafka()).map(|_| BTreeMap::<_, Vec<_>>::new());
-    for member in row.members.iter().flatten() {
+    let skips = detail.check().map_or(&[][..], |check| &check.skips);
+    let tables = Tables {
+        frame,
+        detail,
+        query,
+        skips,
+        skipped_lanes: skips.iter().map(|skip| skip.lane.as_str()).collect(),
+        members_by_lane: members_by_lane(&detail.place, row),
+        needs_action: detail.findings.iter().any(Finding::needs_action),
+    };
+    html! { (tables.topics_card(row)) (tables.lanes_card(row)) }
+}
+
+/// Returns the members to which each partition is assigned. Returns `None` outside Kafka, and if the members are not known.
+fn members_by_lane<'a>(place: &Place, row: &'a ReaderStatus) -> Option<MembersByLane<'a>> {
+    if !place.is_kafka() {
+        return None;
+    }
+
+    let mut by_lane = MembersByLane::new();
+    for member in row.members.as_ref()? {
         for lane in &member.lanes {
-            members.iter_mut().for_each(|all| all.entry(lane.as_str()).or_default().push(member));
+            by_lane.entry(lane).or_default().push(member);
         }
     }
-    let skipped = skips.iter().map(|skip| skip.lane.as_str()).collect();
-    let needs_action =
-        detail.findings.iter().any(|finding| finding.is_open() && finding.severity > Severity::Notice);
-    let tables = Tables { frame, detail, query, skips, skipped, members, needs_action };
-    html! { (tables.topics(row)) (tables.lanes(row)) }
+    Some(by_lane)
 }
 
 impl Tables<'_> {
-    /// As in the list: what has lost or skipped records comes first.
-    fn rank(&self, lane: &Lane) -> impl Ord + use<> {
-        (!lane.has_lost && !self.skipped.contains(lane.name.as_str()), urgency(lane))
+    fn has_skipped(&self, lane: &Lane) -> bool {
+        self.skipped_lanes.contains(lane.name.as_str())
     }
 
-    fn loss(&self, lane: &Lane, may_be_sooner: bool) -> Markup {
-        html! {
-            @match lane.loss {
-                _ if lane.has_lost => strong.bad { "has lost some" },
-                When::At(ms) => (words::deadline(ms - self.frame.now_ms, may_be_sooner, self.needs_action)),
-                loss => (words::when(loss, self.frame.now_ms, "no")),
-            }
+    fn has_missed_records(&self, lane: &Lane) -> bool {
+        lane.has_lost || self.has_skipped(lane)
+    }
+
+    /// A key that sorts the lanes that have lost or skipped records first, as the list does, and then the most urgent ones.
+    fn lane_rank(&self, lane: &Lane) -> impl Ord + use<> {
+        (!self.has_missed_records(lane), urgency(lane))
+    }
+
+    /// Like [`Tables::lane_rank`] for all lanes of a topic: their most urgent loss counts, and then the sum of their lags.
+    fn topic_rank(&self, lanes: &[Lane]) -> impl Ord + use<> {
+        let has_missed_records = lanes.iter().any(|lane| self.has_missed_records(lane));
+        let (has_lost_nothing, first_loss, _) = lanes.iter().map(urgency).min().expect("a chunk has a lane");
+        let lag = total_lag(lanes.iter()).and_then(Lag::amount);
+        (!has_missed_records, has_lost_nothing, first_loss, Reverse(lag))
+    }
+
+    /// Says that a lane has lost records, or when it will.
+    fn loss_cell(&self, lane: &Lane, may_be_sooner: bool) -> Markup {
+        if lane.has_lost {
+            return html! { strong.bad { "has lost some" } };
+        }
+        match lane.loss {
+            When::At(ms) => words::deadline(ms - self.frame.now_ms, may_be_sooner, self.needs_action),
+            loss => words::when(loss, self.frame.now_ms, "no"),
         }
     }
 
-    fn topics(&self, row: &ReaderStatus) -> Markup {
+    /// The sums by topic, the worst topic first. Only a Kafka group with several topics has this card.
+    fn topics_card(&self, row: &ReaderStatus) -> Markup {
         let place = &self.detail.place;
+
+        // The lanes are in the order of their names, so those of one topic are next to each other.
         let mut topics: Vec<&[Lane]> =
-            row.lanes.chunk_by(|one, next| place.topic(&one.name) == place.topic(&next.name)).collect();
+            row.lanes.chunk_by(|lane, next| place.topic(&lane.name) == place.topic(&next.name)).collect();
         if !place.is_kafka() || topics.len() < 2 {
             return html! {};
         }
-        topics.sort_by_cached_key(|lanes| {
-            let (has_none_skipped, (has_none_lost, loss, _)) = (
-                lanes.iter().all(|lane| !lane.has_lost && !self.skipped.contains(lane.name.as_str())),
-                lanes.iter().map(urgency).min().expect("a chunk has a lane"),
-            );
-            (
-                has_none_skipped,
-                has_none_lost,
-                loss,
-                std::cmp::Reverse(lag_of(lanes.iter()).and_then(Lag::amount)),
-            )
-        });
-        let table = |topics: &[&[Lane]]| {
-            html! { table.topics {
-                thead { tr {
-                    th scope="col" { "Topic" } th.log scope="col" { "Worst log" } th.number.count scope="col" { "Partitions" }
-                    th.number.count scope="col" { "Members" } th.number scope="col" { "Lag" } th.loss scope="col" { "Loses records" }
-                } }
-                tbody { @for lanes in topics { (self.topic(lanes)) } }
-            } }
-        };
-        let (open, folded) = topics[..topics.len().min(TOPICS_MAX)].split_at(topics.len().min(TOPICS_OPEN));
+        topics.sort_by_cached_key(|lanes| self.topic_rank(lanes));
+
+        let shown = &topics[..topics.len().min(TOPICS_MAX)];
+        let (unfolded, folded) = shown.split_at(shown.len().min(TOPICS_OPEN));
         html! {
             section.card #topics {
                 header { h2 { "Topics" } span.soft { (words::counted(topics.len(), "topic")) ", the worst first" } }
-                (table(open))
-                @if !folded.is_empty() { details.more { summary { (words::counted(folded.len(), "more topic")) } (table(folded)) } }
+                (self.topics_table(unfolded))
+                @if !folded.is_empty() {
+                    details.more { summary { (words::counted(folded.len(), "more topic")) } (self.topics_table(folded)) }
+                }
                 @if topics.len() > TOPICS_MAX { p.empty { code { "milepost group describe" } " shows all of them." } }
             }
         }
     }
 
-    fn topic(&self, lanes: &[Lane]) -> Markup {
-        let name = self.detail.place.topic(&lanes[0].name);
-        let (first, worst) =
-            (lanes.iter().min_by_key(|lane| urgency(lane)), lanes.iter().min_by_key(|lane| self.rank(lane)));
-        let may_be_sooner = lanes.iter().any(|lane| lane.loss.why().or(lane.unknown_limit).is_some());
-        let members = self.members.as_ref().map(|all| {
-            let members = lanes.iter().filter_map(|lane| all.get(lane.name.as_str())).flatten();
-            members.map(|member| std::ptr::from_ref(*member)).collect::<BTreeSet<_>>().len()
-        });
-        let link = Query { topic: Some(name.to_owned()), lane: None, page: None, ..self.query.clone() }
-            .link("reader");
+    fn topics_table(&self, topics: &[&[Lane]]) -> Markup {
         html! {
-            tr.chosen[self.query.topic.as_deref() == Some(name)] {
-                th scope="row" {
-                    a href={ (link) "#lanes" } { (name) }
-                    @if lanes.iter().any(|lane| self.skipped.contains(lane.name.as_str())) { " " span.chip.warning { "skipped" } }
-                }
-                td.log { @if let Some(lane) = worst { (band::small(lane, self.skips)) } }
-                td.number.count { (lanes.len()) }
-                td.number.count { @match members { Some(count) => (count), None => (words::unknown()) } }
-                td.number { @if let Some(lag) = lag_of(lanes.iter()) { (words::lag(lag)) } }
-                td.loss { @if let Some(lane) = first { (self.loss(lane, may_be_sooner)) } }
+            table.topics {
+                thead { tr {
+                    th scope="col" { "Topic" } th.log scope="col" { "Worst log" } th.number.count scope="col" { "Partitions" }
+                    th.number.count scope="col" { "Members" } th.number scope="col" { "Lag" } th.loss scope="col" { "Loses records" }
+                } }
+                tbody { @for lanes in topics { (self.topic_row(lanes)) } }
             }
         }
     }
 
-    fn lanes(&self, row: &ReaderStatus) -> Markup {
-        let (place, query) = (&self.detail.place, self.query);
+    /// The row of one topic. `lanes` has its partitions.
+    fn topic_row(&self, lanes: &[Lane]) -> Markup {
+        let name = self.detail.place.topic(&lanes[0].name);
+        let link = Query { topic: Some(name.to_owned()), lane: None, page: None, ..self.query.clone() }
+            .link("reader");
+
+        // The band prefers a lane with a skip, but the time of the loss is that of the lane which loses records first.
+        let worst_lane = lanes.iter().min_by_key(|lane| self.lane_rank(lane));
+        let first_to_lose = lanes.iter().min_by_key(|lane| urgency(lane));
+        let may_be_sooner =
+            lanes.iter().any(|lane| lane.loss.why().is_some() || lane.unknown_limit.is_some());
+        html! {
+            tr.chosen[self.query.topic.as_deref() == Some(name)] {
+                th scope="row" {
+                    a href={ (link) "#lanes" } { (name) }
+                    @if lanes.iter().any(|lane| self.has_skipped(lane)) { " " span.chip.warning { "skipped" } }
+                }
+                td.log { @if let Some(lane) = worst_lane { (band::small(lane, self.skips)) } }
+                td.number.count { (lanes.len()) }
+                td.number.count { @match self.count_members(lanes) { Some(count) => (count), None => (words::unknown()) } }
+                td.number { @if let Some(lag) = total_lag(lanes.iter()) { (words::lag(lag)) } }
+                td.loss { @if let Some(lane) = first_to_lose { (self.loss_cell(lane, may_be_sooner)) } }
+            }
+        }
+    }
+
+    /// Counts the members that read any of these lanes.
+    fn count_members(&self, lanes: &[Lane]) -> Option<usize> {
+        let members_by_lane = self.members_by_lane.as_ref()?;
+        let members = lanes.iter().filter_map(|lane| members_by_lane.get(lane.name.as_str())).flatten();
+
+        // Two members can have the same client id and host, so they are told apart by their addresses in memory.
+        let distinct: BTreeSet<*const Member> = members.map(|member| std::ptr::from_ref(*member)).collect();
+        Some(distinct.len())
+    }
+
+    /// Returns the members of each lane if the table of lanes has a column for them, which it has if any lane is assigned.
+    fn member_column(&self) -> Option<&MembersByLane<'_>> {
+        self.members_by_lane.as_ref().filter(|members_by_lane| !members_by_lane.is_empty())
+    }
+
+    /// One page of the lanes, of all topics or of the one that the query names.
+    fn lanes_card(&self, row: &ReaderStatus) -> Markup {
+        let place = &self.detail.place;
+        let query = self.query;
+
         let mut lanes: Vec<&Lane> = row.lanes.iter().filter(|lane| is_chosen(place, lane, query)).collect();
         if row.lanes.len() > PAGE_LANES {
-            lanes.sort_by_cached_key(|lane| self.rank(lane));
+            lanes.sort_by_cached_key(|lane| self.lane_rank(lane));
         }
-        let page = query.page.unwrap_or(1).clamp(1, lanes.len().div_ceil(PAGE_LANES).max(1));
-        let link = |page| format!("{}#lanes", Query { page: Some(page), ..query.clone() }.link("reader"));
+        let page = query.page_within(lanes.len(), PAGE_LANES);
+        let page_link =
+            |page| format!("{}#lanes", Query { page: Some(page), ..query.clone() }.link("reader"));
+        let all_topics_link = Query { topic: None, lane: None, page: None, ..query.clone() }.link("reader");
         let may_move = self.frame.rights.allows(Act::Move, &place.name, Some(&row.name));
+
         html! {
             section.card #lanes {
                 header { h2 { @if place.is_kafka() { "Partitions" } @else { "Lanes" } } (band::legend()) }
                 @if query.topic.is_some() || lanes.len() > PAGE_LANES {
                     div.tools {
-                        div.actions { @if let Some(topic) = &query.topic {
-                            code { (topic) }
-                            a.button href={ (Query { topic: None, lane: None, page: None, ..query.clone() }.link("reader")) "#lanes" } { "Show all topics" }
-                            @if may_move { a.button href="#move" { "Move this topic" } }
-                        } @else { span.soft { "The worst first" } } }
-                        (pager(page, PAGE_LANES, lanes.len(), if place.is_kafka() { "partition" } else { "lane" }, link))
+                        div.actions {
+                            @if let Some(topic) = &query.topic {
+                                code { (topic) }
+                                a.button href={ (all_topics_link) "#lanes" } { "Show all topics" }
+                                @if may_move { a.button href="#move" { "Move this topic" } }
+                            } @else {
+                                span.soft { "The worst first" }
+                            }
+                        }
+                        (pager(page, PAGE_LANES, lanes.len(), if place.is_kafka() { "partition" } else { "lane" }, page_link))
                     }
                 }
                 table.lanes {
                     thead { tr {
                         th scope="col" { "Name" } th.log scope="col" { "Log" } th.number.at scope="col" { "Position" }
                         th.number scope="col" { "Lag" } th.loss scope="col" { "Loses records" }
-                        @if self.members.as_ref().is_some_and(|all| !all.is_empty()) { th.member scope="col" { "Member" } }
+                        @if self.member_column().is_some() { th.member scope="col" { "Member" } }
                     } }
-                    tbody { @for lane in lanes.iter().skip((page - 1) * PAGE_LANES).take(PAGE_LANES) { (self.lane(lane)) } }
+                    tbody { @for lane in lanes.iter().skip((page - 1) * PAGE_LANES).take(PAGE_LANES) { (self.lane_row(lane)) } }
                 }
                 @if lanes.is_empty() { p.empty { "It has no positions" @if query.topic.is_some() { " in this topic" } "." } }
             }
         }
     }
 
-    fn lane(&self, lane: &Lane) -> Markup {
+    /// The row of one lane. If the view shows records, the name of the lane is a link to the records around its position.
+    fn lane_row(&self, lane: &Lane) -> Markup {
         let skips = self.skips.iter().filter(|skip| skip.lane == lane.name && skip.from < skip.until);
         html! {
             tr {
                 th scope="row" {
                     @if self.detail.records.is_some() && lane.position.is_some() {
-                        a href={ (Query { lane: Some(lane.name.clone()), ..self.query.clone() }.link("reader")) "#records" } { (lane.name) }
+                        @let link = Query { lane: Some(lane.name.clone()), ..self.query.clone() }.link("reader");
+                        a href={ (link) "#records" } { (lane.name) }
                     } @else { (lane.name) }
                 }
                 td.log {
@@ -216,15 +288,20 @@ impl Tables<'_> {
                         span { (band::point(lane.end.as_ref())) }
                     }
                 }
-                td.number.at { @if lane.position.is_some() { (band::point(lane.position.as_ref())) } @else { (words::none()) } }
+                td.number.at { @if lane.position.is_some() { (band::point(lane.position.as_ref())) } @else { (words::dash()) } }
                 td.number { (words::lag(lane.lag)) }
-                td.loss { (self.loss(lane, lane.unknown_limit.is_some())) }
-                @if let Some(all) = self.members.as_ref().filter(|all| !all.is_empty()) {
-                    td.member { @match all.get(lane.name.as_str()).map(Vec::as_slice) {
-                        Some([one]) => { (words::name(&one.client)) @if let Some(host) = &one.host { " " span.soft { (host) } } }
-                        Some(several) => (words::counted(several.len(), "member")),
-                        None => span.never { "none" },
-                    } }
+                td.loss { (self.loss_cell(lane, lane.unknown_limit.is_some())) }
+                @if let Some(members_by_lane) = self.member_column() {
+                    td.member {
+                        @match members_by_lane.get(lane.name.as_str()).map(Vec::as_slice) {
+                            Some([member]) => {
+                                (words::name(&member.client))
+                                @if let Some(host) = &member.host { " " span.soft { (host) } }
+                            }
+                            Some(several) => (words::counted(several.len(), "member")),
+                            None => span.never { "none" },
+                        }
+                    }
                 }
             }
         }

@@ -1,12 +1,13 @@
 //! The list of all readers.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 
-use super::{Frame, Motion, band, chart, findings, pager, words};
-use crate::collector::Board;
+use super::{Frame, band, chart, findings, pager, place_label, words};
+use crate::board::Board;
 use crate::listing::{Health, Line, Listing, PAGE_LINES, urgency};
-use crate::model::{Key, Severity};
-use crate::people::Act;
+use crate::model::{Finding, Key};
 use crate::query::{Query, Show, Sort};
 
 /// The most problems of one place that the list names.
@@ -28,70 +29,85 @@ const COLUMNS: [(&str, &str, Option<Sort>); 12] = [
     ("Finding", "finding", Some(Sort::Finding)),
 ];
 
-/// `failing` has a sentence for each webhook that gets no messages.
+/// The whole view. `failing_webhooks` has a sentence for each webhook that gets no messages.
 pub(crate) fn page(
     frame: &Frame<'_>,
     boards: &[Board],
     listing: &Listing<'_>,
     query: &Query,
-    failing: &[String],
+    failing_webhooks: &[String],
 ) -> Markup {
-    let is_read = boards.iter().any(|board| board.poll.value.is_some());
-    let link = |page| Query { page: Some(page), ..query.clone() }.link("./");
+    let has_poll = boards.iter().any(|board| board.poll.value.is_some());
+    let has_many_places = boards.len() > 1;
+    let page_link = |page| Query { page: Some(page), ..query.clone() }.link("./");
     let content = html! {
         (band::patterns())
         div.heading {
             h1 { "Who loses data next" a.button href="findings" { "Findings" } }
-            ul.places { @for board in boards { li { (place(frame, board, query, boards.len() > 1)) } } }
+            ul.places { @for board in boards { li { (place_with_age(frame, board, query, has_many_places)) } } }
         }
         div {
             @for board in boards { (problems(frame, board)) }
-            @for sentence in failing { p.notice.warn { (sentence) } }
+            @for sentence in failing_webhooks { p.notice.warn { (sentence) } }
         }
-        (parts(listing, query, is_read))
+        (part_filters(listing, query, has_poll))
         section.card aria-label="Readers" {
-            div.tools { (search(query)) (pager(listing.page, PAGE_LINES, listing.matching, "reader", link)) }
+            div.tools { (search_form(query)) (pager(listing.page, PAGE_LINES, listing.matching, "reader", page_link)) }
             table.list {
-                thead { tr { @for column in COLUMNS { (heading(column, query)) } } }
-                tbody { @for one in &listing.lines { (line(frame, one, boards)) } }
+                thead { tr { @for (label, class, sort) in COLUMNS { (column_heading(label, class, sort, query)) } } }
+                tbody { @for line in &listing.lines { (table_row(frame, line, has_many_places)) } }
             }
-            @if listing.lines.is_empty() {
-                p.empty {
-                    @if let (Some(name), true) = (query.q.as_deref().map(str::trim).filter(|name| !name.is_empty()), is_read) {
-                        "No reader matches. If it was deleted or has expired, open "
-                        @for (source, board) in boards.iter().enumerate() {
-                            a href=(Query::of(&Key { source, cluster: board.place.name.clone(), name: name.to_owned() }).link("reader")) {
-                                "the history of " (name) @if boards.len() > 1 { " in " (board.place.name) }
-                            }
-                            @if source + 1 < boards.len() { ", or " } @else { "." }
-                        }
-                    }
-                    @else if listing.total > 0 { "No reader matches. " a href="./" { "Show all" } }
-                    @else if is_read && frame.rights.names().is_some() { "There are no readers that your roles let you look at." }
-                    @else if is_read { "There are no groups or readers yet. They appear here when a consumer starts." }
-                    @else if boards.iter().all(|board| board.poll.problem.is_some()) { "Nothing could be read. The page keeps trying." }
-                    @else { "Reading…" }
-                }
-            }
+            @if listing.lines.is_empty() { p.empty { (why_empty(frame, boards, listing, query, has_poll)) } }
         }
-        div #checks { @for board in boards.iter().filter(|board| frame.rights.allows(Act::Look, &board.place.name, None)) { (general(frame, board)) } }
+        div #checks {
+            @for board in boards { @if frame.may_look_at_all(&board.place) { (general_findings(frame, board)) } }
+        }
         footer {
             span.keys { kbd { "/" } " filter " kbd { "j" } kbd.next { "k" } " move " kbd { "Enter" } " open " kbd { "Esc" } " back" }
             a href=(query.link("api/list")) { "JSON" }
         }
     };
-    let period = boards.iter().map(|board| board.poll.period).min().unwrap_or(frame.interval);
-    frame.around("Readers", Motion::Live(period), &content)
+    frame.around("Readers", frame.motion_for(boards), &content)
 }
 
-/// With several places, each is a switch that shows only its readers.
-fn place(frame: &Frame<'_>, board: &Board, query: &Query, is_one_of_many: bool) -> Markup {
-    let (name, is_chosen) = (&board.place.name, query.cluster.as_ref() == Some(&board.place.name));
-    let switched = Query { cluster: (!is_chosen).then(|| name.clone()), page: None, ..query.clone() };
+/// Explains a list without lines. `has_poll` says whether any place has been read.
+fn why_empty(
+    frame: &Frame<'_>,
+    boards: &[Board],
+    listing: &Listing<'_>,
+    query: &Query,
+    has_poll: bool,
+) -> Markup {
+    let searched_name = query.q.as_deref().unwrap_or_default().trim();
     html! {
-        @if is_one_of_many {
-            a.tag href=(switched.link("./")) title=(board.place.address) aria-current=[is_chosen.then_some("true")] { (name) }
-        } @else { (super::place(&board.place)) }
+        @if has_poll && !searched_name.is_empty() {
+            "No reader matches. If it was deleted or has expired, open "
+            @for (source, board) in boards.iter().enumerate() {
+                @let key = Key { source, cluster: board.place.name.clone(), name: searched_name.to_owned() };
+                a href=(Query::for_reader(&key).link("reader")) {
+                    "the history of " (searched_name) @if boards.len() > 1 { " in " (board.place.name) }
+                }
+                @if source + 1 < boards.len() { ", or " } @else { "." }
+            }
+        }
+        @else if listing.total > 0 { "No reader matches. " a href="./" { "Show all" } }
+        @else if has_poll && frame.rights.role_names().is_some() { "There are no readers that your roles let you look at." }
+        @else if has_poll { "There are no groups or readers yet. They appear here when a consumer starts." }
+        @else if boards.iter().all(|board| board.poll.problem.is_some()) { "Nothing could be read. The page keeps trying." }
+        @else { "Reading…" }
+    }
+}
+
+/// A place and the age of its values. On a page with several places, its name switches between its own readers and all readers.
+fn place_with_age(frame: &Frame<'_>, board: &Board, query: &Query, has_many_places: bool) -> Markup {
+    let name = &board.place.name;
+    let is_chosen = query.cluster.as_ref() == Some(name);
+    let cluster_after_click = if is_chosen { None } else { Some(name.clone()) };
+    let link = Query { cluster: cluster_after_click, page: None, ..query.clone() }.link("./");
+    html! {
+        @if has_many_places {
+            a.tag href=(link) title=(board.place.address) aria-current=[is_chosen.then_some("true")] { (name) }
+        } @else { (place_label(&board.place)) }
         @match (&board.poll.value, &board.poll.problem) {
             (Some(_), None) => (frame.age(board.poll.time_ms, board.poll.period)),
             (Some(_), Some(_)) => span.age.stale { "values are " (words::span(frame.now_ms - board.poll.time_ms)) " old" },
@@ -101,29 +117,43 @@ fn place(frame: &Frame<'_>, board: &Board, query: &Query, is_one_of_many: bool) 
     }
 }
 
+/// The notices above the list: why the poll of a place has failed or has gaps, and the worst open finding about the place itself.
 fn problems(frame: &Frame<'_>, board: &Board) -> Markup {
-    let may_look = frame.rights.allows(Act::Look, &board.place.name, None);
-    let general = board.findings.of(None).filter(|_| may_look).unwrap_or_default();
-    // The lines above say why a poll has failed.
-    let mut serious = general.iter().filter(|finding| {
-        finding.is_open() && finding.severity > Severity::Notice && !finding.rule.starts_with("poll-")
-    });
+    let name = &board.place.name;
+
+    let mut worst_finding = None;
+    if frame.may_look_at_all(&board.place) {
+        // The findings about polls are left out, because the notices before them say the same.
+        let general = board.findings.about(None).unwrap_or_default();
+        worst_finding =
+            general.iter().find(|finding| finding.needs_action() && !finding.rule.starts_with("poll-"));
+    }
+
     html! {
-        @if let Some(problem) = &board.poll.problem { p.notice.bad { strong { (board.place.name) } ": " (problem.message) } }
-        @else { @for words in frame.partial(board).iter().take(PROBLEMS_MAX) { p.notice.warn { strong { (board.place.name) } ": " (words) } } }
-        @if let Some(first) = serious.next() {
-            p.notice.warn.brief { a href="#checks" { strong { (board.place.name) } ": " (first.message) } }
+        @if let Some(problem) = &board.poll.problem {
+            p.notice.bad { strong { (name) } ": " (problem.message) }
+        } @else {
+            @for gap in frame.poll_gaps(board).iter().take(PROBLEMS_MAX) { p.notice.warn { strong { (name) } ": " (gap) } }
+        }
+        @if let Some(finding) = worst_finding {
+            p.notice.warn.brief { a href="#checks" { strong { (name) } ": " (finding.message) } }
         }
     }
 }
 
-fn parts(listing: &Listing<'_>, query: &Query, is_read: bool) -> Markup {
-    let parts = listing.parts.iter().map(|(show, count)| (Some(*show), *count));
-    // Between two commits, most healthy readers are not catching up. So only a link or a program asks for that part.
-    let parts = parts.filter(|(show, _)| *show != Some(Show::Behind) || query.show == *show);
+/// The links to the parts of the list, each with its number of readers. The numbers appear after the first poll.
+fn part_filters(listing: &Listing<'_>, query: &Query, has_poll: bool) -> Markup {
+    let mut parts = vec![(None, listing.total)];
+    for (show, count) in listing.parts {
+        // Between two commits, most healthy readers are not catching up. So that part is offered only if the address asks for it.
+        if show != Show::Behind || query.show == Some(Show::Behind) {
+            parts.push((Some(show), count));
+        }
+    }
+
     html! {
         nav.parts aria-label="Filters" {
-            @for (show, count) in [(None, listing.total)].into_iter().chain(parts) {
+            @for (show, count) in parts {
                 @let (label, class) = match show {
                     None => ("All readers", ""),
                     Some(Show::Losing) => ("Lost or skipped", "bad"),
@@ -133,54 +163,65 @@ fn parts(listing: &Listing<'_>, query: &Query, is_read: bool) -> Markup {
                 };
                 a href=(Query { show, page: None, ..query.clone() }.link("./")) aria-current=[(show == query.show).then_some("true")] {
                     span { (label) }
-                    @if is_read { b class=(if count == 0 { "soft" } else { class }) { (words::number(count as u64)) } } @else { b.soft { "–" } }
+                    @if has_poll { b class=(if count == 0 { "soft" } else { class }) { (words::number(count as u64)) } }
+                    @else { b.soft { "–" } }
                 }
             }
         }
     }
 }
 
-fn search(query: &Query) -> Markup {
-    let kept = Query { q: None, page: None, ..query.clone() }.link("");
-    let kept: Vec<(String, String)> =
-        serde_urlencoded::from_str(kept.trim_start_matches('?')).expect("any text is a form");
+/// The form of the text filter.
+fn search_form(query: &Query) -> Markup {
+    // Sending a form replaces the whole query, so the other parameters go along as hidden fields.
+    let other_parameters = Query { q: None, page: None, ..query.clone() }.link("");
+    let hidden_fields: Vec<(String, String)> =
+        serde_urlencoded::from_str(other_parameters.trim_start_matches('?')).expect("any text is a form");
     html! {
         form #search role="search" action="./" {
-            input type="search" name="q" value=[&query.q] placeholder="Filter by name, topic, state or finding" aria-label="Filter" autocomplete="off";
-            @for (name, value) in kept { input type="hidden" name=(name) value=(value); }
+            input type="search" name="q" value=[&query.q] placeholder="Filter by name, topic, state or finding"
+                aria-label="Filter" autocomplete="off";
+            @for (name, value) in hidden_fields { input type="hidden" name=(name) value=(value); }
         }
     }
 }
 
-fn heading((label, class, sort): (&str, &str, Option<Sort>), query: &Query) -> Markup {
-    let (is_current, is_reversed) =
-        (sort == Some(query.sort.unwrap_or_default()), query.reverse == Some(true));
-    let rises = matches!(sort, Some(Sort::Trouble | Sort::Name | Sort::State | Sort::Expiry)) != is_reversed;
-    let next =
-        Query { sort, reverse: (is_current && !is_reversed).then_some(true), page: None, ..query.clone() };
+/// The heading of a column. A click sorts the list by that column, and a second click reverses the order.
+fn column_heading(label: &str, class: &str, sort: Option<Sort>, query: &Query) -> Markup {
+    let is_current = sort == Some(query.sort.unwrap_or_default());
+    let is_reversed = query.reverse == Some(true);
+
+    // The other columns begin with their largest value.
+    let usually_ascends = matches!(sort, Some(Sort::Trouble | Sort::Name | Sort::State | Sort::Expiry));
+    let ascends = if is_reversed { !usually_ascends } else { usually_ascends };
+    let direction = if ascends { "ascending" } else { "descending" };
+
+    let reverses_on_click = is_current && !is_reversed;
+    let after_click = Query { sort, reverse: reverses_on_click.then_some(true), page: None, ..query.clone() };
     html! {
-        th scope="col" class=(class) aria-sort=[is_current.then_some(if rises { "ascending" } else { "descending" })] {
-            @if sort.is_some() { a href=(next.link("./")) { (label) } } @else { (label) }
+        th scope="col" class=(class) aria-sort=[is_current.then_some(direction)] {
+            @if sort.is_some() { a href=(after_click.link("./")) { (label) } } @else { (label) }
         }
     }
 }
 
-fn line(frame: &Frame<'_>, line: &Line<'_>, boards: &[Board]) -> Markup {
-    let (row, now_ms) = (line.row, frame.now_ms);
-    let link =
-        Query::of(&Key { source: line.source, cluster: line.cluster.to_owned(), name: row.name.clone() })
-            .link("reader");
+/// The cells of one reader, in the order of [`COLUMNS`].
+fn table_row(frame: &Frame<'_>, line: &Line<'_>, has_many_places: bool) -> Markup {
+    let row = line.row;
+    let key = Key { source: line.source, cluster: line.cluster.to_owned(), name: row.name.clone() };
+    let (trouble, _) = words::trouble(line, frame.now_ms);
+    let worst_lane = row.lanes.iter().min_by_key(|lane| urgency(lane));
     html! {
         tr.grey[line.is_grey] {
             th.name scope="row" {
                 div {
                     (words::mark(line.health()))
-                    a href=(link) { (words::name(&row.name)) }
-                    @if boards.len() > 1 { span.tag { (line.cluster) } }
+                    a href=(Query::for_reader(&key).link("reader")) { (words::name(&row.name)) }
+                    @if has_many_places { span.tag { (line.cluster) } }
                 }
             }
-            td.trouble { (words::trouble(line, now_ms).0) }
-            td.log { @if let Some(lane) = row.lanes.iter().min_by_key(|lane| urgency(lane)) { (band::small(lane, line.skips)) } }
+            td.trouble { (trouble) }
+            td.log { @if let Some(lane) = worst_lane { (band::small(lane, line.skips)) } }
             td.state { @match &row.state { Some(state) => (state), None => (words::unknown()) } }
             td.lag.number { (words::lag(row.lag)) }
             td."time-lag".number { (words::time_lag(line)) }
@@ -188,54 +229,68 @@ fn line(frame: &Frame<'_>, line: &Line<'_>, boards: &[Board]) -> Markup {
             td.rate.number { (words::read_rate(line)) }
             td.rate.number { (words::rate(row.produced_per_second.get(), row.lag)) }
             td."catch-up" { (words::catch_up(line)) }
-            td.expiry { (words::when(line.expiry, now_ms, "no")) }
-            td.finding { (finding(line, now_ms)) }
+            td.expiry { (words::when(line.expiry, frame.now_ms, "no")) }
+            td.finding { (finding_cell(line, frame.now_ms)) }
         }
     }
 }
 
-fn finding(line: &Line<'_>, now_ms: i64) -> Markup {
-    let age_ms = now_ms - line.row.read_ms;
-    html! {
-        @if line.is_grey {
+/// Shows a reader's worst open finding and how many other rules have open findings, or else why it shows none.
+fn finding_cell(line: &Line<'_>, now_ms: i64) -> Markup {
+    if line.is_grey {
+        let age_ms = now_ms - line.row.read_ms;
+        let has_recent_partial_answer = line.row.unknown.is_some() && age_ms <= 10_000;
+        return html! {
             span.unknown title=[&line.row.unknown] {
-                @if line.row.unknown.is_none() || age_ms > 10_000 { "no answer for " (words::span(age_ms)) } @else { "not all known" }
+                @if has_recent_partial_answer { "not all known" } @else { "no answer for " (words::span(age_ms)) }
             }
-        } @else if let Some(finding) = line.finding() {
-            span class={ "chip " (words::severity(finding.severity)) } title=(finding.message) { (words::rule(finding.rule)) }
-            @let others = line.open_findings().filter(|one| one.rule != finding.rule);
-            @let others = others.map(|one| one.rule).collect::<std::collections::BTreeSet<_>>().len();
-            @if others > 0 { span.soft { " +" (others) } }
-        }
-        @else if let Some([first, ..]) = line.findings {
-            span.soft title=(words::rule(first.rule)) { @if first.acknowledged.as_ref().is_some_and(|by| by.until_ms.is_some()) { "silenced" } @else { "acknowledged" } }
-        }
-        @else if line.findings.is_none() { span.unknown { "not checked yet" } }
+        };
+    }
+
+    if let Some(worst) = line.worst_open_finding() {
+        let other_rules: BTreeSet<&str> =
+            line.open_findings().map(|finding| finding.rule).filter(|rule| *rule != worst.rule).collect();
+        return html! {
+            span class={ "chip " (words::severity(worst.severity)) } title=(worst.message) { (words::rule(worst.rule)) }
+            @if !other_rules.is_empty() { span.soft { " +" (other_rules.len()) } }
+        };
+    }
+
+    match line.findings {
+        Some([marked, ..]) => html! {
+            span.soft title=(words::rule(marked.rule)) { @if marked.is_silenced() { "silenced" } @else { "acknowledged" } }
+        },
+        Some([]) => html! {},
+        None => html! { span.unknown { "not checked yet" } },
     }
 }
 
-/// The findings about a whole cluster, and what `doctor` could not check.
-fn general(frame: &Frame<'_>, board: &Board) -> Markup {
-    let general = board.findings.of(None).unwrap_or_default();
+/// The findings about a whole cluster, and what `doctor` could not check. The box is unfolded if a finding needs action.
+fn general_findings(frame: &Frame<'_>, board: &Board) -> Markup {
+    let name = &board.place.name;
+    let general = board.findings.about(None).unwrap_or_default();
     let unseen = board.checks.value.as_ref().map_or(&[][..], |checks| &checks.unseen);
+    let is_checked = board.checks.value.is_some();
+    if !is_checked && general.is_empty() {
+        return html! {};
+    }
+
     html! {
-        @if board.checks.value.is_some() || !general.is_empty() {
-            details.checks open[general.iter().any(|one| one.is_open() && one.severity > Severity::Notice)] {
-                summary {
-                    @if board.checks.value.is_some() { "doctor checked " (board.place.name) " " (words::span(frame.now_ms - board.checks.time_ms)) " ago" }
-                    @else { "doctor has not checked " (board.place.name) }
-                    @if !general.is_empty() { ": " (words::counted(general.len(), "general finding")) }
-                    @if !unseen.is_empty() { ", with gaps" }
-                }
-                @if !general.is_empty() {
-                    div.card {
-                        header { h2 { "Findings about " (board.place.name) } }
-                        (findings::all(frame, &board.place, None, general))
-                    }
-                }
-                @for words in unseen.iter().take(PROBLEMS_MAX) { p { "Not checked: " (words) } }
-                @if general.is_empty() && unseen.is_empty() { p { "It found nothing about the server itself." } }
+        details.checks open[general.iter().any(Finding::needs_action)] {
+            summary {
+                @if is_checked { "doctor checked " (name) " " (words::span(frame.now_ms - board.checks.time_ms)) " ago" }
+                @else { "doctor has not checked " (name) }
+                @if !general.is_empty() { ": " (words::counted(general.len(), "general finding")) }
+                @if !unseen.is_empty() { ", with gaps" }
             }
+            @if !general.is_empty() {
+                div.card {
+                    header { h2 { "Findings about " (name) } }
+                    (findings::boxes(frame, &board.place, None, general))
+                }
+            }
+            @for gap in unseen.iter().take(PROBLEMS_MAX) { p { "Not checked: " (gap) } }
+            @if general.is_empty() && unseen.is_empty() { p { "It found nothing about the server itself." } }
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod band;
 mod chart;
+pub(crate) mod detail;
 pub(crate) mod findings;
 pub(crate) mod lanes;
 pub(crate) mod list;
@@ -16,9 +17,10 @@ use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, html};
 
-use crate::collector::Board;
-use crate::model::Place;
+use crate::board::Board;
+use crate::model::{Key, Place};
 use crate::people::{Act, Rights};
+use crate::query::Query;
 use crate::shared::Seen;
 
 /// The longest pause of the script between two requests.
@@ -34,6 +36,7 @@ pub(crate) struct Frame<'a> {
     /// Whether the page itself keeps the login, and so can end it.
     pub(crate) has_session: bool,
     pub(crate) allows_changes: bool,
+    /// The shortest time between two polls.
     pub(crate) interval: Duration,
     pub(crate) now_ms: i64,
 }
@@ -41,18 +44,18 @@ pub(crate) struct Frame<'a> {
 /// Whether the script keeps a view up to date.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Motion {
-    /// With this time between two polls.
+    /// The view follows polls that are this far apart.
     Live(Duration),
     Still,
 }
 
 impl Frame<'_> {
+    /// Returns a whole HTML document: the head, the bar at the top, and this content.
     fn around(&self, title: &str, motion: Motion, content: &Markup) -> Markup {
-        // Asking twice in an interval finds each result soon, and causes no further poll.
-        let refresh_ms = if let Motion::Live(period) = motion {
-            Some((period / 2).min(REFRESH_MAX).as_millis())
-        } else {
-            None
+        let refresh_ms = match motion {
+            // Asking twice in a period finds each result soon, and causes no further poll.
+            Motion::Live(period) => Some((period / 2).min(REFRESH_MAX).as_millis()),
+            Motion::Still => None,
         };
         html! {
             (DOCTYPE)
@@ -69,15 +72,11 @@ impl Frame<'_> {
                     a.skip href="#main" { "Skip to the content" }
                     header.bar {
                         a.brand href="./" { img src="icon.svg" alt="" width="20" height="20"; "milepost" }
-                        span.mode { @if self.allows_changes && self.rights.may_move_any() { "changes allowed" } @else { "read-only" } }
+                        span.mode { @if self.may_change_any() { "changes allowed" } @else { "read-only" } }
                         span.gap {}
                         @if motion != Motion::Still { button #pause .quiet type="button" { "Pause" } }
                         button #theme .quiet type="button" { "Theme" }
-                        @match self.user {
-                            Some(user) if self.has_session => form method="post" action="logout" { button.quiet { "Log out " span.user { (user) } } },
-                            Some(user) => span.person.user title=[self.rights.names().map(|names| format!("roles: {names}"))] { (user) },
-                            None => {}
-                        }
+                        (self.person())
                     }
                     p #offline .notice.bad role="status" hidden {}
                     main #main data-refresh-ms=[refresh_ms] { (content) }
@@ -86,31 +85,60 @@ impl Frame<'_> {
         }
     }
 
-    /// Why readers of a place are missing. The reasons may name them, so they are only for those who may see all.
-    pub(crate) fn partial<'b>(&self, board: &'b Board) -> Vec<&'b str> {
-        let all = board.poll.value.iter().flat_map(|poll| &poll.problems).map(String::as_str);
-        if self.rights.allows(Act::Look, &board.place.name, None) {
-            return all.collect();
+    /// Shows the person's name, on a button that logs them out if the page itself keeps their session.
+    fn person(&self) -> Markup {
+        let Some(user) = self.user else { return html! {} };
+        if self.has_session {
+            return html! { form method="post" action="logout" { button.quiet { "Log out " span.user { (user) } } } };
         }
-        all.take(1).map(|_| "some readers could not be read").collect()
+        let roles = self.rights.role_names().map(|names| format!("roles: {names}"));
+        html! { span.person.user title=[roles] { (user) } }
     }
 
-    /// Whether the person may acknowledge findings about a reader, or else about the cluster.
+    /// Returns why the last poll of a place lacks readers.
+    pub(crate) fn poll_gaps<'b>(&self, board: &'b Board) -> Vec<&'b str> {
+        let Some(poll) = &board.poll.value else { return Vec::new() };
+
+        // The reasons may name readers, so they are only for people who may look at all readers.
+        if !poll.problems.is_empty() && !self.may_look_at_all(&board.place) {
+            return vec!["some readers could not be read"];
+        }
+        poll.problems.iter().map(String::as_str).collect()
+    }
+
+    fn may_look_at_all(&self, place: &Place) -> bool {
+        self.rights.allows(Act::Look, &place.name, None)
+    }
+
+    /// Whether the page allows changes, and the person may move any reader at all.
+    fn may_change_any(&self) -> bool {
+        self.allows_changes && self.rights.may_move_any()
+    }
+
+    /// Whether the person may acknowledge findings about a reader, or without a reader about the cluster.
     fn may_acknowledge(&self, cluster: &str, reader: Option<&str>) -> bool {
         self.allows_changes && self.rights.allows(Act::Move, cluster, reader)
     }
 
-    /// How old values are, and whether that is more than polls explain.
+    /// Says "live", or how old the values are if they are older than polls with this period explain.
     fn age(&self, read_ms: i64, period: Duration) -> Markup {
-        let (age_ms, usual) = (self.now_ms - read_ms, (period * 2).min(self.interval * 2 + LIVE_MAX));
-        let is_stale = u128::try_from(age_ms).is_ok_and(|ms| ms > usual.as_millis() + 5000);
+        let age_ms = self.now_ms - read_ms;
+        let usual_age = (period * 2).min(self.interval * 2 + LIVE_MAX);
+        let is_stale = u128::try_from(age_ms).is_ok_and(|age_ms| age_ms > usual_age.as_millis() + 5000);
         html! {
             @if is_stale { span.age.stale { "values are " (words::span(age_ms)) " old" } }
             @else { span.age { "live" } }
         }
     }
+
+    /// Returns the motion of a view of several places, which follows the place that is polled most often.
+    fn motion_for(&self, boards: &[Board]) -> Motion {
+        let shortest_period = boards.iter().map(|board| board.poll.period).min();
+        Motion::Live(shortest_period.unwrap_or(self.interval))
+    }
 }
 
+/// The form of the login. `next` is the view that opens afterwards.
 pub(crate) fn login(frame: &Frame<'_>, next: &str, error: Option<&str>) -> Markup {
     let content = html! {
         form.card.login method="post" action="login" {
@@ -125,6 +153,7 @@ pub(crate) fn login(frame: &Frame<'_>, next: &str, error: Option<&str>) -> Marku
     frame.around("Log in", Motion::Still, &content)
 }
 
+/// The page that says why a request was refused.
 pub(crate) fn refusal(frame: &Frame<'_>, why: &str) -> Markup {
     let content = html! {
         div.card.login { h1 { "That did not work" } p { (words::sentence(why)) } a.button href="./" { "Back to the list" } }
@@ -134,12 +163,28 @@ pub(crate) fn refusal(frame: &Frame<'_>, why: &str) -> Markup {
 
 /// A command that people can copy.
 fn command(text: &str) -> Markup {
-    html! { div.command { code { @for word in text.split_inclusive(' ') { span { (word) } } } button.quiet.copy type="button" { "Copy" } } }
+    html! {
+        div.command {
+            code { @for word in text.split_inclusive(' ') { span { (word) } } }
+            button.quiet.copy type="button" { "Copy" }
+        }
+    }
 }
 
-/// The way back from a view.
-fn crumbs(more: &Markup) -> Markup {
-    html! { nav.crumbs aria-label="Breadcrumb" { a #up href="./" { "All readers" } (more) } }
+/// The link back to the list, followed by `more_links`.
+fn breadcrumbs(more_links: &Markup) -> Markup {
+    html! { nav.crumbs aria-label="Breadcrumb" { a #up href="./" { "All readers" } (more_links) } }
+}
+
+/// The top of a view that changes something: the way back to the reader, the title, and the cluster.
+fn change_heading(place: &Place, key: Option<&Key>, title: &Markup) -> Markup {
+    let reader_link = html! {
+        @if let Some(key) = key { a #back href=(Query::for_reader(key).link("reader")) { (words::name(&key.name)) } }
+    };
+    html! {
+        (breadcrumbs(&reader_link))
+        div.heading { h1 { span { (title) } } ul.places { li { (place_label(place)) } } }
+    }
 }
 
 /// One of the figures at the top of a view.
@@ -147,8 +192,8 @@ fn figure(label: &str, value: &Markup, below: &Markup) -> Markup {
     html! { div { dt { (label) } dd.value { (value) } dd.below { (below) } } }
 }
 
-/// What to show instead of a value that is missing, or above one that is old.
-fn lacking<T>(seen: &Seen<T>) -> Markup {
+/// Says why a value is missing or old. It is empty for a current value.
+fn why_not_current<T>(seen: &Seen<T>) -> Markup {
     html! {
         @match (&seen.problem, &seen.value) {
             (Some(problem), None) => p.empty { (problem.message) },
@@ -159,21 +204,23 @@ fn lacking<T>(seen: &Seen<T>) -> Markup {
     }
 }
 
-/// The buttons that turn the pages of a table. `page` counts from 1.
+/// The buttons that turn the pages of a table with `count` rows, or only that count if one page is enough.
+/// `page` counts from 1, `thing` is the noun for a row, and `link` returns the address of a page.
 fn pager(page: usize, per_page: usize, count: usize, thing: &str, link: impl Fn(usize) -> String) -> Markup {
-    let before = (page - 1) * per_page;
+    let rows_before = (page - 1) * per_page;
+    let last_row = count.min(rows_before + per_page);
     html! {
         div.pages {
             @if count > per_page {
-                span { (before + 1) "–" (count.min(before + per_page)) " of " (words::number(count as u64)) }
+                span { (rows_before + 1) "–" (last_row) " of " (words::number(count as u64)) }
                 @if page > 1 { a.button href=(link(page - 1)) { "Previous" } }
-                @if before + per_page < count { a.button href=(link(page + 1)) { "Next" } }
+                @if last_row < count { a.button href=(link(page + 1)) { "Next" } }
             } @else { span { (words::counted(count, thing)) } }
         }
     }
 }
 
-/// The name of a cluster, and its address if that differs.
-fn place(place: &Place) -> Markup {
+/// The address of a place, with its name before it if that differs.
+fn place_label(place: &Place) -> Markup {
     html! { @if place.name != place.address { span.tag { (place.name) } " " } code { (place.address) } }
 }

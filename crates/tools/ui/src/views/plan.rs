@@ -7,78 +7,91 @@ use milepost_ops::documents::offset_change::{self, Group, Partition, Written};
 use milepost_ops::documents::positions::changes::{ReadBack, Step};
 use milepost_ops::documents::positions::{Measure, Position};
 
-use super::{Frame, Motion, command, crumbs, figure, reader, words};
+use super::{Frame, Motion, change_heading, command, figure, reader, words};
+use crate::change_request::Begin;
 use crate::model::{Key, Place};
 use crate::query::Query;
-use crate::source::Begin;
 use crate::{Change, ChangeRequest};
 
-/// `id` is that of a plan which can be applied.
+/// The view of a plan. With a `plan_id`, it has the button that applies the plan.
 pub(crate) fn planned(
     frame: &Frame<'_>,
     place: &Place,
     key: &Key,
     request: &ChangeRequest,
     change: &Change,
-    id: Option<&str>,
+    plan_id: Option<&str>,
 ) -> Markup {
+    let is_live = request.live || request.skip.is_some();
     let content = html! {
-        (heading(place, Some(key), &html! {
-            @match request {
-                ChangeRequest { target: Some(target), .. } => { "Move to " code { (target) } }
-                ChangeRequest { event: Some(event), .. } => { "Go back to before event " code { (event) } }
-                ChangeRequest { skip: Some(offset), .. } => { "Skip the record at offset " code { (offset) } }
-                ChangeRequest { snapshot: Some(_), .. } => "Undo the change",
-                _ => "Plan",
-            }
-        }))
+        (change_heading(place, Some(key), &plan_title(request)))
         @if let Some(error) = &change.error { p.notice.bad role="alert" { (error) } }
-        @if change.document.is_some() { (body(change)) } @else { (reader::target(place, key, None, &Query::of_request(key, request.clone()))) }
+        @if change.document.is_some() {
+            (body(change))
+        } @else {
+            // No plan could be made, so the person gets the form to correct the request.
+            (reader::move_form(place, key, None, &Query::for_change(key, request.clone())))
+        }
         (warnings(change))
         div.actions {
-            @if let Some(id) = id {
+            @if let Some(id) = plan_id {
                 form method="post" action="apply" {
                     input type="hidden" name="plan" value=(id);
-                    input.reason type="text" name="reason" maxlength=(REASON_CHARS_MAX) placeholder="Reason (optional)" aria-label="Reason, for the log of operations";
+                    input.reason type="text" name="reason" maxlength=(REASON_CHARS_MAX) placeholder="Reason (optional)"
+                        aria-label="Reason, for the log of operations";
                     button.primary { "Apply this plan" @if let Some(unread) = &change.unread { ", and skip " (unread) } }
                 }
             }
             @for (label, request) in remedies(request, change) {
-                a.button href=(Query::of_request(key, request).link("plan")) { (label) }
+                a.button href=(Query::for_change(key, request).link("plan")) { (label) }
             }
-            a.button href=(Query::of(key).link("reader")) { "Cancel" }
+            a.button href=(Query::for_reader(key).link("reader")) { "Cancel" }
             p.soft {
-                @if id.is_some() && (request.live || request.skip.is_some()) {
+                @if plan_id.is_some() && is_live {
                     "milepost pauses the consumers, saves a snapshot, moves the group and watches it. That takes up to a minute."
-                } @else if id.is_some() { "milepost saves a snapshot first, and refuses the plan if a position has moved since." }
-                @else if !frame.allows_changes && change.error.is_none() { "This page is read-only. Run the command, or start the page with --allow-changes." }
+                } @else if plan_id.is_some() {
+                    "milepost saves a snapshot first, and refuses the plan if a position has moved since."
+                } @else if !frame.allows_changes && change.error.is_none() {
+                    "This page is read-only. Run the command, or start the page with --allow-changes."
+                }
             }
         }
     };
     frame.around("Plan", Motion::Still, &html! { div.narrow { (content) } })
 }
 
-/// A button for each remedy that is another plan.
+fn plan_title(request: &ChangeRequest) -> Markup {
+    html! {
+        @match request {
+            ChangeRequest { target: Some(target), .. } => { "Move to " code { (target) } }
+            ChangeRequest { event: Some(event), .. } => { "Go back to before event " code { (event) } }
+            ChangeRequest { skip: Some(offset), .. } => { "Skip the record at offset " code { (offset) } }
+            ChangeRequest { snapshot: Some(_), .. } => "Undo the change",
+            _ => "Plan",
+        }
+    }
+}
+
+/// Returns the label and the request of a button for each refusal or warning that another plan would remedy.
 fn remedies(request: &ChangeRequest, change: &Change) -> Vec<(&'static str, ChangeRequest)> {
+    let remedies_of_warnings = change.warnings.iter().map(|warning| &warning.remedy);
     let mut buttons = Vec::new();
-    for remedy in change.remedies.iter().chain(change.warnings.iter().map(|warning| &warning.remedy)) {
+    for remedy in change.remedies.iter().chain(remedies_of_warnings) {
         match remedy {
             Remedy::Live => {
                 buttons.push(("Plan a live move", ChangeRequest { live: true, ..request.clone() }));
             }
             Remedy::Irreversible | Remedy::Recreate => {
-                buttons
-                    .push(("Accept that, and plan again", ChangeRequest { force: true, ..request.clone() }));
+                let forced = ChangeRequest { force: true, ..request.clone() };
+                buttons.push(("Accept that, and plan again", forced));
             }
             Remedy::OnlyBack => {
                 buttons.push(("Move only back", ChangeRequest { only_back: true, ..request.clone() }));
             }
             Remedy::BeginAt => {
-                for (label, begin) in
-                    [("Begin there at the start", Begin::Earliest), ("Begin there at the end", Begin::Latest)]
-                {
-                    buttons.push((label, ChangeRequest { begin: Some(begin), ..request.clone() }));
-                }
+                let beginning_at = |begin| ChangeRequest { begin: Some(begin), ..request.clone() };
+                buttons.push(("Begin there at the start", beginning_at(Begin::Earliest)));
+                buttons.push(("Begin there at the end", beginning_at(Begin::Latest)));
             }
             _ => {}
         }
@@ -93,44 +106,58 @@ fn warnings(change: &Change) -> Markup {
     }
 }
 
+/// The view of the result of a change.
 pub(crate) fn applied(frame: &Frame<'_>, place: &Place, key: &Key, change: &Change) -> Markup {
+    // A failed change that has an undo may have moved some positions.
     let title = match (&change.error, &change.undo) {
         (None, _) => "The plan was applied",
         (Some(_), Some(_)) => "The change is incomplete",
         (Some(_), None) => "The plan was not applied",
     };
     let content = html! {
-        (heading(place, Some(key), &html! { (title) }))
-        @match &change.error {
-            Some(error) => p.notice.bad role="alert" { (error) },
-            None if groups(change).iter().any(|group| group.outside_commit_ms.is_some()) => p.notice.bad role="alert" {
-                "A consumer without membership seems to be committing. Its next commit overwrites this change; stop it, and check the positions."
-            },
-            None if groups(change).iter().any(|group| group.outside_commit_unknown) => p.notice role="status" {
-                "milepost has read the new positions back, but cannot check whether a consumer without membership is committing. If one is, it overwrites this change."
-            },
-            None if groups(change).iter().flat_map(|group| &group.partitions).any(|one| one.result.is_some() && one.held.0 == Some(false)) => p.notice role="status" {
-                "milepost has read the new positions back, but has not seen the consumers follow them in every partition."
-            },
-            None => p.notice.good role="status" { "milepost has read the new positions back." },
-        }
+        (change_heading(place, Some(key), &html! { (title) }))
+        (result_notice(change))
         (body(change))
         (warnings(change))
         div.actions {
-            a.button.primary href=(Query::of(key).link("reader")) { "Back to the reader" }
-            @if let (Some(snapshot), Some(_)) = (change.snapshot.clone(), &change.undo) {
-                a.button href=(Query { snapshot: Some(snapshot), ..Query::of(key) }.link("plan")) { "Undo" }
+            a.button.primary href=(Query::for_reader(key).link("reader")) { "Back to the reader" }
+            @if change.snapshot.is_some() && change.undo.is_some() {
+                a.button href=(Query { snapshot: change.snapshot.clone(), ..Query::for_reader(key) }.link("plan")) { "Undo" }
             }
         }
     };
     frame.around(title, Motion::Still, &html! { div.narrow { (content) } })
 }
 
-/// The way back, the title, and the cluster of a change.
-pub(super) fn heading(place: &Place, key: Option<&Key>, title: &Markup) -> Markup {
+/// Shows the error of a change, or else how sure milepost is that the new positions will hold. The worst doubt wins.
+fn result_notice(change: &Change) -> Markup {
+    let groups = kafka_groups(change);
+    let has_outside_commits = groups.iter().any(|group| group.outside_commit_ms.is_some());
+    let may_have_outside_commits = groups.iter().any(|group| group.outside_commit_unknown);
+    let has_unfollowed_partition = groups
+        .iter()
+        .flat_map(|group| &group.partitions)
+        .any(|partition| partition.result.is_some() && partition.held.0 == Some(false));
+
     html! {
-        (crumbs(&html! { @if let Some(key) = key { a #back href=(Query::of(key).link("reader")) { (words::name(&key.name)) } } }))
-        div.heading { h1 { span { (title) } } ul.places { li { (super::place(place)) } } }
+        @if let Some(error) = &change.error {
+            p.notice.bad role="alert" { (error) }
+        } @else if has_outside_commits {
+            p.notice.bad role="alert" {
+                "A consumer without membership seems to be committing. Its next commit overwrites this change; stop it, and check the positions."
+            }
+        } @else if may_have_outside_commits {
+            p.notice role="status" {
+                "milepost has read the new positions back, but cannot check whether a consumer without membership is committing. \
+                 If one is, it overwrites this change."
+            }
+        } @else if has_unfollowed_partition {
+            p.notice role="status" {
+                "milepost has read the new positions back, but has not seen the consumers follow them in every partition."
+            }
+        } @else {
+            p.notice.good role="status" { "milepost has read the new positions back." }
+        }
     }
 }
 
@@ -138,12 +165,14 @@ fn document(change: &Change) -> Option<&Document> {
     change.document.as_ref().map(|document| &document.change)
 }
 
-fn groups(change: &Change) -> &[Group] {
+/// Returns the groups of a change in Kafka. A change in another system has none.
+fn kafka_groups(change: &Change) -> &[Group] {
     if let Some(Document::Offsets(plan)) = document(change) { &plan.groups } else { &[] }
 }
 
+/// What a plan and a result both show: the figures, the positions, the notes and the commands.
 fn body(change: &Change) -> Markup {
-    // The notes end with the warnings, which stand directly above the buttons.
+    // The notes end with the warnings, which are left out here because they stand directly above the buttons.
     let notes = &change.notes[..change.notes.len().saturating_sub(change.warnings.len())];
     let commands = [
         ("The same as a command", &change.command),
@@ -151,25 +180,8 @@ fn body(change: &Change) -> Markup {
         ("To send the other skipped records to a TOPIC, on the machine of this page", &change.resend),
     ];
     html! {
-        @for group in groups(change) {
-            dl.figures {
-                (figure("Reads again", &html! { (words::number(group.replayed.unsigned_abs())) }, &html! { "records" @if group.is_share_group { " at most" } }))
-                (figure("Never reads", &html! { span.bad[group.skipped > 0] { (words::number(group.skipped.unsigned_abs())) } }, &html! { "records" @if group.is_share_group { " at most" } }))
-                (figure("Partitions", &html! { (changed_partitions(group).len()) }, &html! { "in the plan" }))
-            }
-        }
-        @if change.document.is_some() {
-            section.card aria-label="Positions" { table.steps {
-                thead { tr {
-                    th scope="col" { "Where" } th.number scope="col" { "From" } th.number scope="col" { "To" }
-                    th scope="col" { "Effect" } th.detail scope="col" { "Details" }
-                } }
-                tbody {
-                    @for group in groups(change) { @for one in changed_partitions(group) { (partition(group, one)) } }
-                    @if let Some(Document::Moves(moves)) = document(change) { @for one in moves.steps() { (step(one)) } }
-                }
-            } }
-        }
+        @for group in kafka_groups(change) { (group_figures(group)) }
+        @if change.document.is_some() { (positions_table(change)) }
         @if change.forecast.is_some() || !notes.is_empty() {
             section.card {
                 header { h2 { "What to expect" } }
@@ -185,75 +197,128 @@ fn body(change: &Change) -> Markup {
     }
 }
 
-/// Those that skip records come first.
-fn changed_partitions(group: &Group) -> Vec<&Partition> {
+fn group_figures(group: &Group) -> Markup {
+    let replayed = html! { (words::number(group.replayed.unsigned_abs())) };
+    let skipped = html! { span.bad[group.skipped > 0] { (words::number(group.skipped.unsigned_abs())) } };
+    let unit = html! { "records" @if group.is_share_group { " at most" } };
+    html! {
+        dl.figures {
+            (figure("Reads again", &replayed, &unit))
+            (figure("Never reads", &skipped, &unit))
+            (figure("Partitions", &html! { (planned_partitions(group).len()) }, &html! { "in the plan" }))
+        }
+    }
+}
+
+/// A table with a row for each partition of a Kafka group, or for each lane of another reader.
+fn positions_table(change: &Change) -> Markup {
+    html! {
+        section.card aria-label="Positions" { table.steps {
+            thead { tr {
+                th scope="col" { "Where" } th.number scope="col" { "From" } th.number scope="col" { "To" }
+                th scope="col" { "Effect" } th.detail scope="col" { "Details" }
+            } }
+            tbody {
+                @for group in kafka_groups(change) {
+                    @for partition in planned_partitions(group) { (partition_row(group, partition)) }
+                }
+                @if let Some(Document::Moves(moves)) = document(change) {
+                    @for step in moves.steps() { (step_row(step)) }
+                }
+            }
+        } }
+    }
+}
+
+/// Returns the partitions that the plan covers. Those in which it skips records come first.
+fn planned_partitions(group: &Group) -> Vec<&Partition> {
     let mut partitions: Vec<&Partition> =
         group.partitions.iter().filter(|partition| partition.is_planned).collect();
     partitions.sort_by_key(|partition| partition.change != offset_change::Change::Skips);
     partitions
 }
 
-fn partition(group: &Group, one: &Partition) -> Markup {
-    let offset = |offset: Option<i64>| match offset.map(u64::try_from) {
-        Some(Ok(offset)) => html! { (words::number(offset)) },
-        Some(Err(_)) => html! { "negative" },
-        None => html! { span.never { "none" } },
+fn partition_row(group: &Group, partition: &Partition) -> Markup {
+    let passed_records = match partition.way.and_then(|way| way.records) {
+        Some(records) if records > 0 => Some(words::number(records.unsigned_abs())),
+        _ => None,
     };
+    let from_time_ms = partition.way.and_then(|way| way.from_time_ms);
+    let to_time_ms = partition.way.and_then(|way| way.to_time_ms);
+    let is_beyond_doubt =
+        !group.may_be_overwritten() && !partition.may_skip && partition.held.0 != Some(false);
+
     html! {
         tr {
-            th scope="row" { (one.topic) ":" (one.partition) }
-            td.number { (offset(one.offsets.old_offset)) }
-            td.number { (offset(one.offsets.new_offset)) }
+            th scope="row" { (partition.topic) ":" (partition.partition) }
+            td.number { (offset(partition.offsets.old_offset)) }
+            td.number { (offset(partition.offsets.new_offset)) }
             td {
-                (effect(one.change.name(), one.way.and_then(|way| way.records).filter(|records| *records > 0).map(i64::unsigned_abs).map(words::number).as_deref()))
-                @match one.result {
-                    Some(Written::Ok) => {
-                        @let is_good = !group.may_be_overwritten() && !one.may_skip && one.held.0 != Some(false);
-                        " " span.good[is_good] { (partition_result(group, one).unwrap_or_default()) }
-                    }
+                (effect(partition.change.name(), passed_records.as_deref()))
+                @match partition.result {
+                    Some(Written::Ok) => { " " span.good[is_beyond_doubt] { (partition_result(group, partition).unwrap_or_default()) } }
                     Some(Written::Failed) => (failed("failed")),
                     None => {}
                 }
             }
             td.detail {
-                @if let Some(problem) = &one.problem { (problem.error) }
-                @else if let Some((from, to)) = one.way.and_then(|way| way.from_time_ms.zip(way.to_time_ms)) { "records of " (words::time(from)) " to " (words::time(to)) }
+                @if let Some(problem) = &partition.problem {
+                    (problem.error)
+                } @else if let (Some(from_ms), Some(to_ms)) = (from_time_ms, to_time_ms) {
+                    "records of " (words::time(from_ms)) " to " (words::time(to_ms))
+                }
             }
         }
     }
 }
 
-fn step(one: &Step) -> Markup {
+fn offset(offset: Option<i64>) -> Markup {
+    match offset {
+        Some(offset) if offset < 0 => html! { "negative" },
+        Some(offset) => html! { (words::number(offset.unsigned_abs())) },
+        None => html! { span.never { "none" } },
+    }
+}
+
+/// The row of one lane in another system than Kafka.
+fn step_row(step: &Step) -> Markup {
     let position = |position: &Position| {
         let text = position.text.as_deref().unwrap_or(position.kind);
         html! { @if position.side == Some("after") { "after " } (text) }
     };
+    let amount = step.amount.as_ref().map(measure);
     html! {
         tr {
-            th scope="row" { (one.lane) }
-            td.number { (position(&one.from)) }
-            td.number { (position(&one.to)) }
+            th scope="row" { (step.lane) }
+            td.number { (position(&step.from)) }
+            td.number { (position(&step.to)) }
             td {
-                (effect(one.effect.name(), one.amount.as_ref().map(measure).as_deref()))
-                @match one.result { Some(ReadBack::Ok) => (verified()), Some(other) => (failed(other.name())), None => {} }
+                (effect(step.effect.name(), amount.as_deref()))
+                @match step.result {
+                    Some(ReadBack::Ok) => (verified()),
+                    Some(other) => (failed(other.name())),
+                    None => {}
+                }
             }
-            td.detail { @if let Some(deletes) = &one.deletes { "the system may then delete " (measure(deletes)) } }
+            td.detail { @if let Some(deletes) = &step.deletes { "the system may then delete " (measure(deletes)) } }
         }
     }
 }
 
+/// Prints an amount with its bound and its unit, such as `up to 1,200 messages`.
 fn measure(measure: &Measure) -> String {
     let bound = match measure.quality {
         "at-most" => "up to ",
         "at-least" => "at least ",
         _ => "",
     };
-    let unit = Some(measure.unit).filter(|unit| !matches!(*unit, "bytes" | "milliseconds"));
-    format!("{bound}{} {}", words::amount(measure.amount, measure.unit), unit.unwrap_or_default())
+    format!("{bound}{} {}", words::amount(measure.amount, measure.unit), words::unit_to_add(measure.unit))
 }
 
+/// A chip with what a change does in one lane. It is highlighted if the reader misses records because of the change.
 fn effect(word: &str, amount: Option<&str>) -> Markup {
-    html! { span.chip.critical[matches!(word, "skips" | "deletes")] { (word) @if let Some(amount) = amount { " " (amount) } } }
+    let misses_records = matches!(word, "skips" | "deletes");
+    html! { span.chip.critical[misses_records] { (word) @if let Some(amount) = amount { " " (amount) } } }
 }
 
 fn verified() -> Markup {

@@ -3,142 +3,158 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use milepost_doctor::over_time::STUCK;
-use milepost_ops::documents::group_peek::GroupPeek;
 
+use super::detail::{Detail, stuck_lane};
 use super::records::records;
-use super::{Frame, Motion, band, chart, crumbs, figure, findings, lacking, lanes, words};
+use super::{
+    Frame, Motion, band, breadcrumbs, chart, figure, findings, lanes, place_label, why_not_current, words,
+};
 use crate::listing::Line;
-use crate::model::{Finding, Key, Lag, Lane, Place, ReaderStatus, Statuses, Story, When};
+use crate::model::{Event, Key, Lag, Lane, Member, Place, ReaderStatus, When};
 use crate::people::Act;
 use crate::query::{Query, Span};
-use crate::shared::Seen;
 
 /// The most members and events in a view. The commands show all.
 const ROWS_MAX: usize = 200;
-/// The most topics, and the most partitions, that the form offers. Choosing a topic first offers its partitions.
+/// The most topics, and the most partitions, that the form of a move offers.
 const OPTIONS_MAX: usize = 1_000;
+/// A group with several topics and more partitions than this is offered only the partitions of a topic that has been opened.
 const LANE_OPTIONS_MAX: usize = 200;
 /// The most lanes that the line of a member names.
 const MEMBER_LANES_MAX: usize = 6;
 
-/// All that the view shows.
-pub(crate) struct Detail {
-    pub(crate) key: Key,
-    pub(crate) place: Place,
-    pub(crate) poll: Seen<Statuses>,
-    pub(crate) story: Seen<Story>,
-    /// Those of the poll and of the story.
-    pub(crate) findings: Vec<Finding>,
-    /// The document of `group peek`, and its lane.
-    pub(crate) records: Option<(Seen<GroupPeek>, String)>,
-}
-
+/// The whole view. It is also shown for a reader that the poll lacks, because its history may still exist.
 pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup {
-    let Detail { key, poll, story, .. } = detail;
-    let row = poll.value.iter().flat_map(|poll| &poll.rows).find(|row| row.name == key.name);
-    let check = story.value.as_ref().map(|story| &story.check);
-    let findings = Some(&detail.findings[..]).filter(|findings| check.is_some() || !findings.is_empty());
-    let line =
-        row.map(|row| Line::new((key.source, &detail.place), row, check, findings, poll.problem.is_some()));
-    let problem =
-        poll.problem.as_ref().map(|problem| &problem.message).or(row.and_then(|row| row.unknown.as_ref()));
+    let Detail { key, place, poll, .. } = detail;
+    let row = poll.value.as_ref().and_then(|statuses| statuses.row(&key.name));
+    let line = row.map(|row| list_line(detail, row));
+    let is_gone = row.is_none() && poll.value.is_some();
     let is_grey = line.is_some_and(|line| line.is_grey);
     let may_move = frame.rights.allows(Act::Move, &key.cluster, Some(&key.name));
+    let problem = match &poll.problem {
+        Some(problem) => Some(&problem.message),
+        None => row.and_then(|row| row.unknown.as_ref()),
+    };
+
     let content = html! {
         (band::patterns())
         div.top {
-            (crumbs(&html! {}))
+            (breadcrumbs(&html! {}))
             nav.jumps aria-label="Parts of this view" {
                 a href="#history" { "History" }
                 @if detail.records.is_some() { a href="#records" { "Records" } }
-                @if may_move && detail.place.targets.is_some() { a href="#move" { "Move" } }
+                @if may_move && place.targets.is_some() { a href="#move" { "Move" } }
             }
         }
         div.heading {
             h1 {
                 @if let Some(line) = &line { (words::mark(line.health())) }
                 span { (words::name(&key.name)) }
-                @if let Some(state) = row.and_then(|row| row.state.as_ref()) { span.tag { (state) } } }
-            ul.places { li { (super::place(&detail.place)) @if let Some(row) = row { (frame.age(row.read_ms, poll.period)) } } }
+                @if let Some(state) = row.and_then(|row| row.state.as_ref()) { span.tag { (state) } }
+            }
+            ul.places { li { (place_label(place)) @if let Some(row) = row { (frame.age(row.read_ms, poll.period)) } } }
         }
         div {
             @if let Some(problem) = problem { p.notice.bad { (problem) } }
-            @else if row.is_none() && poll.value.is_some() {
+            @else if is_gone {
                 p.notice.warn { "There is no such reader now. If it was deleted or has expired, its history below can bring it back." }
             }
         }
         div.grey[is_grey] { @if let Some(line) = &line { (figures(frame, line)) } }
-        div { @if row.is_some() || poll.value.is_none() || !detail.findings.is_empty() { (found(frame, detail)) } }
+        div { @if !is_gone || !detail.findings.is_empty() { (findings_card(frame, detail)) } }
         div.grey[is_grey] { @if let Some(row) = row { (lanes::tables(frame, detail, row, query)) } }
         div.columns {
-            div { (history(frame, detail, row, query, may_move)) (records(detail, may_move)) }
-            div { @if may_move { (target(&detail.place, key, row, &with_stuck_lane(detail, query))) } @if let Some(row) = row { (members(row)) } }
+            div { (history_card(frame, detail, row, query, may_move)) (records(detail, may_move)) }
+            div {
+                @if may_move { (move_form(place, key, row, &with_stuck_lane(detail, query))) }
+                @if let Some(row) = row { (members_card(row)) }
+            }
         }
         footer {
             span.keys { kbd { "Esc" } " back" }
             span {
                 "JSON:"
-                @for name in ["describe", "history", "doctor"] { " " a href=(Query::of(key).link(&format!("api/{name}"))) { (name) } }
+                @for name in ["describe", "history", "doctor"] { " " a href=(Query::for_reader(key).link(&format!("api/{name}"))) { (name) } }
             }
         }
     };
     frame.around(&words::name(&key.name), Motion::Live(poll.period), &content)
 }
 
-/// A move of a stuck reader is most likely for the lane in which it is stuck.
+/// Returns the reader as a line of the list would show it, but with the findings of its own check.
+fn list_line<'a>(detail: &'a Detail, row: &'a ReaderStatus) -> Line<'a> {
+    let check = detail.check();
+    // Until the check has ended, an empty list of findings does not mean that the reader is well.
+    let is_judged = check.is_some() || !detail.findings.is_empty();
+    let findings = is_judged.then_some(detail.findings.as_slice());
+    Line::new(detail.key.source, &detail.place, row, check, findings, detail.poll.problem.is_some())
+}
+
+/// Preselects the lane in which the reader is stuck, unless the query names a lane. A move is most likely meant for that lane.
 fn with_stuck_lane(detail: &Detail, query: &Query) -> Query {
-    let stuck = detail
-        .findings
-        .iter()
-        .find(|finding| finding.rule == STUCK.id)
-        .and_then(|finding| finding.lane.clone());
-    Query { lane: query.lane.clone().or(stuck), ..query.clone() }
+    let lane = query.lane.as_ref().or(stuck_lane(&detail.findings));
+    Query { lane: lane.cloned(), ..query.clone() }
 }
 
-fn unit(row: Option<&ReaderStatus>) -> &'static str {
-    if let Some(Lag::Behind { unit, .. }) = row.map(|row| row.lag) { unit } else { "" }
+/// Returns the unit of a reader's lag, or an empty text if the lag has no amount.
+fn lag_unit(row: &ReaderStatus) -> &'static str {
+    if let Lag::Behind { unit, .. } = row.lag { unit } else { "" }
 }
 
+/// The five figures at the top of the view.
 fn figures(frame: &Frame<'_>, line: &Line<'_>) -> Markup {
-    let (row, (trouble, what)) = (line.row, words::trouble(line, frame.now_ms));
-    let unit =
-        Some(unit(Some(row))).filter(|unit| !matches!(*unit, "bytes" | "milliseconds")).unwrap_or_default();
-    // A skip must not hide that a loss is ahead too.
-    let next = row.near_loss_ms().filter(|_| line.has_skipped() && !row.has_lost);
-    let expiry = html! { @match line.expiry { When::At(ms) => (words::time(ms)), When::Never => "while things stay as they are", When::Unknown(_) => {} } };
+    let row = line.row;
+    let (trouble, explanation) = words::trouble(line, frame.now_ms);
+    let below_trouble = html! {
+        (explanation)
+        // A skip must not hide that a loss is ahead too.
+        @if line.has_skipped() && !row.has_lost {
+            @if let Some(left_ms) = row.near_loss_ms() {
+                "; retention reaches more " (words::deadline(left_ms, line.may_be_sooner(), true))
+            }
+        }
+    };
+    let lag = html! { (words::lag(row.lag)) " " small { (words::unit_to_add(lag_unit(row))) } };
+    let written = html! { "written " (words::rate(row.produced_per_second.get(), row.lag)) };
+    let below_expiry = match line.expiry {
+        When::At(ms) => words::time(ms),
+        When::Never => html! { "while things stay as they are" },
+        When::Unknown(_) => html! {},
+    };
+
     html! {
         dl.figures {
-            (figure("Trouble", &trouble, &html! { (what) @if let Some(ms) = next { "; retention reaches more " (words::deadline(ms, line.may_be_sooner(), true)) } }))
-            (figure("Lag", &html! { (words::lag(row.lag)) " " small { (unit) } }, &html! { "time lag " (words::time_lag(line)) }))
-            (figure(
-                "Read per second",
-                &words::read_rate(line),
-                &html! { "written " (words::rate(row.produced_per_second.get(), row.lag)) },
-            ))
+            (figure("Trouble", &trouble, &below_trouble))
+            (figure("Lag", &lag, &html! { "time lag " (words::time_lag(line)) }))
+            (figure("Read per second", &words::read_rate(line), &written))
             (figure("Catches up", &words::catch_up(line), &html! { "at the present rates" }))
-            (figure("Expires", &words::when(line.expiry, frame.now_ms, "no"), &expiry))
+            (figure("Expires", &words::when(line.expiry, frame.now_ms, "no"), &below_expiry))
         }
     }
 }
 
-fn found(frame: &Frame<'_>, detail: &Detail) -> Markup {
-    let check = detail.story.value.as_ref().map(|story| &story.check);
+fn findings_card(frame: &Frame<'_>, detail: &Detail) -> Markup {
+    let has_gaps = detail.story.value.as_ref().is_some_and(|story| story.has_gaps);
     html! {
         section.card #findings {
             header {
                 h2 { "Findings" }
-                @if check.is_some() && detail.findings.is_empty() {
-                    span.soft { "doctor has no findings" @if detail.story.value.as_ref().is_some_and(|story| story.has_gaps) { ", but " a href="#notes" { "could not check everything" } } "." }
+                @if detail.check().is_some() && detail.findings.is_empty() {
+                    span.soft {
+                        "doctor has no findings"
+                        @if has_gaps { ", but " a href="#notes" { "could not check everything" } }
+                        "."
+                    }
                 }
             }
-            (lacking(&detail.story))
-            (findings::all(frame, &detail.place, Some(&detail.key), &detail.findings))
+            (why_not_current(&detail.story))
+            (findings::boxes(frame, &detail.place, Some(&detail.key), &detail.findings))
         }
     }
 }
 
-fn history(
+/// The chart and the events, the newest first. If the person may move the reader, both have links to plans that go back.
+fn history_card(
     frame: &Frame<'_>,
     detail: &Detail,
     row: Option<&ReaderStatus>,
@@ -147,25 +163,23 @@ fn history(
 ) -> Markup {
     const SPANS: [(Span, &str); 4] =
         [(Span::Hour, "1 h"), (Span::Day, "24 h"), (Span::Week, "7 d"), (Span::Quarter, "90 d")];
+    let chosen_span = query.span.unwrap_or_default();
+    let movable_reader = may_move.then_some(&detail.key);
     html! {
         section.card #history {
             header {
                 h2 { "History" }
-                nav.spans aria-label="Time span" { @for (span, label) in SPANS {
-                    a href={ (Query { span: Some(span), ..query.clone() }.link("reader")) "#history" }
-                        aria-current=[(span == query.span.unwrap_or_default()).then_some("true")] { (label) }
-                } }
-            }
-            (lacking(&detail.story))
-            @if let Some(story) = &detail.story.value {
-                (chart::chart(Some(&detail.key).filter(|_| may_move), &story.samples, &story.events, unit(row)))
-                ol.events { @for event in story.events.iter().rev().take(ROWS_MAX) { li {
-                    (words::time(event.time_ms))
-                    div { span.chip.warning[event.has_skipped] { (event.kind) } " " (event.message) }
-                    @if let Some(id) = event.id.as_ref().filter(|_| may_move) {
-                        a.button href=(Query { event: Some(id.clone()), ..Query::of(&detail.key) }.link("plan")) { "Go back to before" }
+                nav.spans aria-label="Time span" {
+                    @for (span, label) in SPANS {
+                        @let link = Query { span: Some(span), ..query.clone() }.link("reader");
+                        a href={ (link) "#history" } aria-current=[(span == chosen_span).then_some("true")] { (label) }
                     }
-                } } }
+                }
+            }
+            (why_not_current(&detail.story))
+            @if let Some(story) = &detail.story.value {
+                (chart::chart(movable_reader, &story.samples, &story.events, row.map_or("", lag_unit)))
+                ol.events { @for event in story.events.iter().rev().take(ROWS_MAX) { (event_item(event, movable_reader)) } }
                 p.notes #notes {
                     @for note in story.notes.iter().take(ROWS_MAX) { (words::with_code(&words::sentence(note))) ". " }
                     "History and findings are " (words::span(frame.now_ms - detail.story.time_ms)) " old."
@@ -175,8 +189,21 @@ fn history(
     }
 }
 
+/// One event of the history. With `movable_reader`, an event that can be undone gets a link to the plan for that.
+fn event_item(event: &Event, movable_reader: Option<&Key>) -> Markup {
+    html! {
+        li {
+            (words::time(event.time_ms))
+            div { span.chip.warning[event.has_skipped] { (event.kind) } " " (event.message) }
+            @if let (Some(id), Some(key)) = (&event.id, movable_reader) {
+                a.button href=(Query { event: Some(id.clone()), ..Query::for_reader(key) }.link("plan")) { "Go back to before" }
+            }
+        }
+    }
+}
+
 /// The form that leads to a plan, filled with what the query asks for.
-pub(super) fn target(place: &Place, key: &Key, row: Option<&ReaderStatus>, query: &Query) -> Markup {
+pub(super) fn move_form(place: &Place, key: &Key, row: Option<&ReaderStatus>, query: &Query) -> Markup {
     let Some(targets) = place.targets else {
         return html! {
             section.card {
@@ -185,57 +212,85 @@ pub(super) fn target(place: &Place, key: &Key, row: Option<&ReaderStatus>, query
             }
         };
     };
-    // In the order of their names, so that a refresh does not change what somebody has selected.
-    let all = row.map_or(&[][..], |row| &row.lanes);
-    let mut topics: Vec<&str> =
-        all.iter().filter(|_| place.is_kafka()).map(|lane| place.topic(&lane.name)).collect();
-    topics.dedup();
-    let mut lanes: Vec<&str> =
-        all.iter().filter(|lane| lanes::is_chosen(place, lane, query)).map(|lane| &*lane.name).collect();
-    lanes.retain(|_| {
-        !place.is_kafka() || query.topic.is_some() || topics.len() == 1 || all.len() <= LANE_OPTIONS_MAX
-    });
-    let chosen = query.lane.as_ref().or(query.topic.as_ref());
-    let options = |label, names: &[&str]| {
-        html! { @if !names.is_empty() { optgroup label=(label) { @for name in names.iter().take(OPTIONS_MAX) { option value=(name) { (name) } } } } }
-    };
+
+    // The options stay in the order of their names, so that a refresh does not change what somebody has selected.
+    let all_lanes = row.map_or(&[][..], |row| &row.lanes);
+    let mut topics: Vec<&str> = Vec::new();
+    if place.is_kafka() {
+        topics.extend(all_lanes.iter().map(|lane| place.topic(&lane.name)));
+        topics.dedup();
+    }
+
+    let has_too_many_lanes =
+        place.is_kafka() && query.topic.is_none() && topics.len() != 1 && all_lanes.len() > LANE_OPTIONS_MAX;
+    let mut lanes: Vec<&str> = Vec::new();
+    if !has_too_many_lanes {
+        let chosen_lanes = all_lanes.iter().filter(|lane| lanes::is_chosen(place, lane, query));
+        lanes.extend(chosen_lanes.map(|lane| lane.name.as_str()));
+    }
+
+    let selected = query.lane.as_ref().or(query.topic.as_ref());
+    let first_target = targets.split('`').nth(1);
     html! {
         section.card #move {
             header { h2 { "Move" } }
-            form.target method="post" action=(Query::of(key).link("plan")) {
-                label { "Target" input name="to" value=[&query.to] required placeholder=[targets.split('`').nth(1)] autocomplete="off" autocapitalize="none" aria-describedby="targets"; }
+            form.target method="post" action=(Query::for_reader(key).link("plan")) {
+                label {
+                    "Target"
+                    input name="to" value=[&query.to] required placeholder=[first_target]
+                        autocomplete="off" autocapitalize="none" aria-describedby="targets";
+                }
                 label { "Where" select name="lane" {
                     option value="" { "everywhere" }
-                    @if let Some(lane) = chosen { option value=(lane) selected { (lane) } }
-                    (options("Topics", &topics))
-                    (options(if place.is_kafka() { "Partitions" } else { "Lanes" }, &lanes))
+                    @if let Some(lane) = selected { option value=(lane) selected { (lane) } }
+                    (option_group("Topics", &topics))
+                    (option_group(if place.is_kafka() { "Partitions" } else { "Lanes" }, &lanes))
                 } }
                 button { "Show the plan" }
-                p #targets .soft { (words::with_code(targets)) "." @if lanes.is_empty() && !all.is_empty() { " For one partition, open its topic first." } }
+                p #targets .soft {
+                    (words::with_code(targets)) "."
+                    @if lanes.is_empty() && !all_lanes.is_empty() { " For one partition, open its topic first." }
+                }
             }
         }
     }
 }
 
-/// The one with the most lag first.
-fn members(row: &ReaderStatus) -> Markup {
-    let lanes: BTreeMap<&str, &Lane> = row.lanes.iter().map(|lane| (&*lane.name, lane)).collect();
-    let lag =
-        |names: &[String]| lanes::lag_of(names.iter().filter_map(|name| lanes.get(name.as_str()).copied()));
-    let mut members: Vec<_> =
-        row.members.iter().flatten().map(|member| (member, lag(&member.lanes))).collect();
+fn option_group(label: &str, names: &[&str]) -> Markup {
+    html! {
+        @if !names.is_empty() {
+            optgroup label=(label) { @for name in names.iter().take(OPTIONS_MAX) { option value=(name) { (name) } } }
+        }
+    }
+}
+
+/// The members of a reader, the one with the largest lag first.
+fn members_card(row: &ReaderStatus) -> Markup {
+    let lanes_by_name: BTreeMap<&str, &Lane> = row.lanes.iter().map(|lane| (&*lane.name, lane)).collect();
+    let mut members = Vec::new();
+    for member in row.members.iter().flatten() {
+        let assigned = member.lanes.iter().filter_map(|name| lanes_by_name.get(name.as_str()).copied());
+        members.push((member, lanes::total_lag(assigned)));
+    }
     members.sort_by_key(|(_, lag)| std::cmp::Reverse(lag.and_then(Lag::amount)));
+
     html! {
         section.card #members {
             header { h2 { "Members" } @if members.len() > 1 { span.soft { (words::counted(members.len(), "member")) } } }
             @if row.members.is_none() { p.empty { "The system does not tell who reads." } }
             @else if members.is_empty() { p.empty { "Nobody reads now." } }
-            @else { ul.members { @for (member, lag) in members.iter().take(ROWS_MAX) { li {
-                div { strong { (words::name(&member.client)) } @if let Some(host) = &member.host { " " span.soft { (host) } } }
-                @if let Some(lag) = lag { span.number { "lag " (words::lag(*lag)) } }
-                @if member.lanes.len() > MEMBER_LANES_MAX { span.soft { (words::counted(member.lanes.len(), "partition")) } }
-                @else { code { (member.lanes.join(" ")) } }
-            } } } }
+            @else { ul.members { @for (member, lag) in members.iter().take(ROWS_MAX) { (member_item(member, *lag)) } } }
+        }
+    }
+}
+
+fn member_item(member: &Member, lag: Option<Lag>) -> Markup {
+    html! {
+        li {
+            div { strong { (words::name(&member.client)) } @if let Some(host) = &member.host { " " span.soft { (host) } } }
+            @if let Some(lag) = lag { span.number { "lag " (words::lag(lag)) } }
+            @if member.lanes.len() > MEMBER_LANES_MAX { span.soft { (words::counted(member.lanes.len(), "partition")) } }
+            @else { code { (member.lanes.join(" ")) } }
         }
     }
 }

@@ -1,12 +1,14 @@
 //! The records around the position of a group.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 use milepost_ops::documents::content::Content;
 use milepost_ops::documents::group_peek::{self, Record};
 use milepost_ops::documents::record::Header;
 
-use super::reader::Detail;
-use super::{lacking, words};
+use super::detail::Detail;
+use super::{why_not_current, words};
 use crate::query::Query;
 
 /// The most characters of text or hex, and of decoded JSON.
@@ -15,28 +17,30 @@ const JSON_CHARS_MAX: usize = 2000;
 /// The most headers of a record.
 const HEADERS_MAX: usize = 20;
 
+/// The card with the records, if the view has any. For a person who may move the group, its next record has a link that skips it.
 pub(super) fn records(detail: &Detail, may_move: bool) -> Markup {
-    let Some((seen, lane)) = &detail.records else { return html! {} };
-    let peek = seen.value.as_deref();
+    let Some((peek, lane)) = &detail.records else { return html! {} };
     let skip_link = |record: &Record| {
-        let skip = Query {
-            skip: Some(record.offset.to_string()),
-            lane: Some(lane.clone()),
-            ..Query::of(&detail.key)
-        };
-        (may_move && record.place == group_peek::Place::Next).then(|| skip.link("plan"))
+        if !may_move || record.place != group_peek::Place::Next {
+            return None;
+        }
+        let skip = Some(record.offset.to_string());
+        Some(Query { skip, lane: Some(lane.clone()), ..Query::for_reader(&detail.key) }.link("plan"))
     };
+
     html! {
         section.card #records {
             header { h2 { "Records around the position" } code { (lane) } }
-            (lacking(seen))
-            @if let Some(peek) = peek {
-                @let records: Vec<&Record> = peek.partitions.iter().flat_map(|one| &one.records).collect();
-                @for error in errors(&records) { p.empty { "Not decoded: " (error) } }
-                @if records.is_empty() { p.empty { "The log has no records there." } } @else {
+            (why_not_current(peek))
+            @if let Some(document) = &peek.value {
+                @let records: Vec<&Record> = document.partitions.iter().flat_map(|partition| &partition.records).collect();
+                @for error in decoding_errors(&records) { p.empty { "Not decoded: " (error) } }
+                @if records.is_empty() {
+                    p.empty { "The log has no records there." }
+                } @else {
                     table.records {
                         thead { tr { @for name in ["Offset", "Place", "Time", "Key", "Value"] { th scope="col" { (name) } } } }
-                        tbody { @for one in records { (record(one, skip_link(one).as_deref())) } }
+                        tbody { @for record in records { (record_row(record, skip_link(record).as_deref())) } }
                     }
                 }
             }
@@ -44,17 +48,22 @@ pub(super) fn records(detail: &Detail, may_move: bool) -> Markup {
     }
 }
 
-/// Why keys or values are not decoded, each reason once.
-fn errors<'a>(records: &[&'a Record]) -> std::collections::BTreeSet<&'a str> {
-    let decoded = records.iter().flat_map(|one| one.key_decoded.0.iter().chain(&one.value_decoded.0));
-    decoded.filter_map(|one| one.error.as_deref()).collect()
+/// Returns why keys or values could not be decoded, each reason once.
+fn decoding_errors<'a>(records: &[&'a Record]) -> BTreeSet<&'a str> {
+    let attempts =
+        records.iter().flat_map(|record| record.key_decoded.0.iter().chain(&record.value_decoded.0));
+    attempts.filter_map(|decoded| decoded.error.as_deref()).collect()
 }
 
-fn record(record: &Record, skip_link: Option<&str>) -> Markup {
+fn record_row(record: &Record, skip_link: Option<&str>) -> Markup {
     html! {
         tr.next[record.place == group_peek::Place::Next] {
             td { (words::number(record.offset.unsigned_abs())) }
-            td { (record.place.name()) @if let Some(state) = &record.transaction { " " span.tag { (state.name()) } } @if let Some(link) = skip_link { " " a.button href=(link) { "Skip" } } }
+            td {
+                (record.place.name())
+                @if let Some(state) = &record.transaction { " " span.tag { (state.name()) } }
+                @if let Some(link) = skip_link { " " a.button href=(link) { "Skip" } }
+            }
             td { @if let Some(ms) = record.timestamp { (words::time(ms)) } }
             td { (content(record.key_content())) }
             td { (content(record.value_content())) (headers(&record.headers)) }
@@ -62,6 +71,7 @@ fn record(record: &Record, skip_link: Option<&str>) -> Markup {
     }
 }
 
+/// Shows the start of a key or a value, and its schema if it has one.
 fn content(content: Option<Content<'_>>) -> Markup {
     let Some(content) = content else { return html! { span.soft { "null" } } };
     let chars_max = if content.json().is_some() { JSON_CHARS_MAX } else { TEXT_CHARS_MAX };

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use milepost_ops::change::REASON_CHARS_MAX;
 use serde::Deserialize;
 
-use super::{Frame, Motion, plan};
+use super::{Frame, Motion, change_heading};
 use crate::model::Place;
 use crate::query::Query;
 
@@ -13,19 +13,22 @@ use crate::query::Query;
 #[serde(default)]
 pub(crate) struct Draft {
     pub(crate) readers: String,
-    /// Empty for all rules.
+    /// The id of a rule, or nothing for all rules.
     pub(crate) rule: String,
     pub(crate) duration: String,
     pub(crate) reason: String,
 }
 
 pub(crate) fn form(frame: &Frame<'_>, place: &Place, draft: &Draft, error: Option<&str>) -> Markup {
-    let action = Query { cluster: Some(place.name.clone()), ..Query::default() }.link("silence");
+    let action = Query::for_cluster(&place.name).link("silence");
     let content = html! {
-        (plan::heading(place, None, &html! { "Silence findings" }))
+        (change_heading(place, None, &html! { "Silence findings" }))
         @if let Some(error) = error { p.notice.bad role="alert" { (error) } }
         form.card.silence method="post" action=(action) {
-            label { "Readers" input name="readers" value=(draft.readers) placeholder="payments.*" required autocomplete="off" autocapitalize="none"; }
+            label {
+                "Readers"
+                input name="readers" value=(draft.readers) placeholder="payments.*" required autocomplete="off" autocapitalize="none";
+            }
             label { "Rule" select name="rule" {
                 option value="" { "all rules" }
                 @for id in milepost_systems::rules::ids() { option value=(id) selected[id == draft.rule] { (id) } }

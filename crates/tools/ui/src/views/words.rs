@@ -48,47 +48,72 @@ pub(crate) fn span(ms: i64) -> String {
     }
 }
 
+/// Prints an amount in its unit. Only times and sizes get the name of a unit, see [`unit_to_add`].
 pub(crate) fn amount(amount: u64, unit: &str) -> String {
     match unit {
         "milliseconds" => span(i64::try_from(amount).unwrap_or(i64::MAX)),
-        "bytes" => {
-            match [(30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter().find(|(bits, _)| amount >> bits > 0) {
-                Some((bits, name)) => format!("{:.1} {name}", amount as f64 / (1_u64 << bits) as f64),
-                None => format!("{amount} B"),
-            }
-        }
+        "bytes" => size(amount),
         _ => number(amount),
     }
 }
 
-/// As [`amount`], short enough for the axis of a chart.
-pub(super) fn short(count: u64, unit: &str) -> String {
-    // The two ends of an axis of positions often differ only in their last digits.
-    let scale = [(15, "P"), (12, "T")].into_iter().find(|(digits, _)| count >= 10_u64.pow(*digits));
-    match scale.filter(|_| !matches!(unit, "bytes" | "milliseconds")) {
-        Some((digits, name)) => format!("{:.6} {name}", count as f64 / 10_u64.pow(digits) as f64),
-        None => amount(count, unit),
+fn size(bytes: u64) -> String {
+    for (unit_bytes, name) in [(1_u64 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")] {
+        if bytes >= unit_bytes {
+            return format!("{:.1} {name}", bytes as f64 / unit_bytes as f64);
+        }
     }
+    format!("{bytes} B")
 }
 
-/// The first letter in upper case, unless the text begins with a name.
+/// Whether [`amount`] prints the name of this unit itself.
+fn is_time_or_size(unit: &str) -> bool {
+    matches!(unit, "bytes" | "milliseconds")
+}
+
+/// Returns the name of the unit to print after [`amount`]. It is empty if the amount has a unit already.
+pub(super) fn unit_to_add(unit: &str) -> &str {
+    if is_time_or_size(unit) { "" } else { unit }
+}
+
+/// Like [`amount`], but short enough for the axis of a chart.
+pub(super) fn axis_label(count: u64, unit: &str) -> String {
+    if is_time_or_size(unit) {
+        return amount(count, unit);
+    }
+
+    // The two ends of an axis of positions often differ only in their last digits, so only huge numbers are shortened.
+    for (factor, name) in [(10_u64.pow(15), "P"), (10_u64.pow(12), "T")] {
+        if count >= factor {
+            return format!("{:.6} {name}", count as f64 / factor as f64);
+        }
+    }
+    amount(count, unit)
+}
+
+/// Puts the first letter in upper case, unless the first word may be a name.
 pub(super) fn sentence(text: &str) -> String {
-    let first = text.split(' ').next().unwrap_or_default();
-    if first.is_empty() || first == "milepost" || !first.bytes().all(|byte| byte.is_ascii_lowercase()) {
+    let first_word = text.split(' ').next().unwrap_or_default();
+    let is_ordinary_word = !first_word.is_empty() && first_word.bytes().all(|byte| byte.is_ascii_lowercase());
+    if !is_ordinary_word || first_word == "milepost" {
         return text.to_owned();
     }
     text[..1].to_ascii_uppercase() + &text[1..]
 }
 
-/// Shows what stands between backticks as code.
+/// Shows what stands between backticks as code. A text with an unpaired backtick stays as it is.
 pub(super) fn with_code(text: &str) -> Markup {
     if text.matches('`').count() % 2 == 1 {
         return html! { (text) };
     }
-    html! { @for (index, part) in text.split('`').enumerate() { @if index % 2 == 1 { code { (part) } } @else { (part) } } }
+    html! {
+        @for (index, part) in text.split('`').enumerate() {
+            @if index % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
 }
 
-/// In UTC. The script changes it to the reader's time zone.
+/// Shows a time in UTC. The script changes it to the time zone of the browser.
 pub(super) fn time(ms: i64) -> Markup {
     match jiff::Timestamp::from_millisecond(ms) {
         Ok(time) => html! { time datetime=(time) { (time.strftime("%Y-%m-%d %H:%M:%S UTC")) } },
@@ -96,8 +121,14 @@ pub(super) fn time(ms: i64) -> Markup {
     }
 }
 
+/// Says "unknown", with the reason as its tooltip.
 fn unknown_because(why: Why) -> Markup {
-    html! { span.unknown title=(why.texts().1) { "unknown" } }
+    html! { span.unknown title=(explain(why)) { "unknown" } }
+}
+
+fn explain(why: Why) -> &'static str {
+    let (_, explanation) = why.texts();
+    explanation
 }
 
 pub(super) fn unknown() -> Markup {
@@ -118,72 +149,90 @@ pub(super) fn lag(lag: Lag) -> Markup {
     }
 }
 
-/// The lag in time. Without a position there is none, which is not the same as unknown.
+/// Shows the lag in time. Without a valid position there is no such lag, which is not the same as an unknown one.
 pub(super) fn time_lag(line: &Line<'_>) -> Markup {
     match (line.row.time_lag_ms.get(), line.row.lag) {
         (Some(ms), _) => html! { (span(ms)) },
-        (None, Lag::NeverCommitted | Lag::BeyondEnd) => none(),
+        (None, Lag::NeverCommitted | Lag::BeyondEnd) => dash(),
         (None, _) => unknown(),
     }
 }
 
-pub(super) fn none() -> Markup {
+/// Stands for a value that does not apply.
+pub(super) fn dash() -> Markup {
     html! { span.soft { "–" } }
 }
 
+/// Shows a rate per second. The reader's `lag` tells whether the rate counts bytes.
 pub(super) fn rate(rate: Option<f64>, lag: Lag) -> Markup {
-    let unit = if let Lag::Behind { unit: "bytes", .. } = lag { "bytes" } else { "" };
-    match rate {
-        None if lag == Lag::NeverCommitted => none(),
-        None => unknown(),
-        Some(rate) if rate > 0.0 && rate < 10.0 && unit.is_empty() => html! { (format!("{rate:.1}")) },
-        Some(rate) => html! { (amount(rate.round() as u64, unit)) },
-    }
+    let Some(rate) = rate else {
+        return if lag == Lag::NeverCommitted { dash() } else { unknown() };
+    };
+
+    let text = if matches!(lag, Lag::Behind { unit: "bytes", .. }) {
+        size(rate.round() as u64)
+    } else if rate > 0.0 && rate < 10.0 {
+        format!("{rate:.1}")
+    } else {
+        number(rate.round() as u64)
+    };
+    html! { (text) }
 }
 
-/// The position of a reader that loses records also moves by what it has not read.
+/// Shows how fast a reader reads.
 pub(super) fn read_rate(line: &Line<'_>) -> Markup {
-    if line.is_being_overtaken() { unknown() } else { rate(line.row.consumed_per_second.get(), line.row.lag) }
+    // The position of a reader that loses records also moves by what it has not read.
+    if line.is_being_overtaken() {
+        return unknown();
+    }
+    rate(line.row.consumed_per_second.get(), line.row.lag)
 }
 
+/// Shows when a reader's lag will be zero.
 pub(super) fn catch_up(line: &Line<'_>) -> Markup {
+    // The forecast rests on the rate of reads, which is not known for a reader that also jumps over lost records.
     if line.is_being_overtaken() {
         return unknown();
     }
     html! {
         @match line.row.catch_up {
-            CatchUp::Unknown(_) if line.row.lag == Lag::NeverCommitted => (none()),
+            CatchUp::Unknown(_) if line.row.lag == Lag::NeverCommitted => (dash()),
             CatchUp::Unknown(why) => (unknown_because(why)),
             CatchUp::Even => span.soft { "caught up" },
             CatchUp::KeepsUp => span.soft { "keeps up" },
             CatchUp::After(ms) => { "in " (span(ms)) }
             CatchUp::Never if line.row.is_behind || line.needs_action() => "never",
-            CatchUp::Never => (none()),
+            // Between two commits, most healthy readers are not catching up.
+            CatchUp::Never => (dash()),
         }
     }
 }
 
+/// Shows a future time as the span until then. `never` is the text for [`When::Never`].
 pub(super) fn when(when: When, now_ms: i64, never: &str) -> Markup {
     html! {
         @match when {
-            When::At(ms) if ms - now_ms < 1000 => "any time now",
-            When::At(ms) => { "in " (span(ms - now_ms)) }
+            When::At(ms) => (time_left(ms - now_ms)),
             When::Unknown(why) => (unknown_because(why)),
             When::Never => span.soft { (never) },
         }
     }
 }
 
-/// The time that is left. It stands out only beside a finding.
+fn time_left(left_ms: i64) -> Markup {
+    html! { @if left_ms < 1000 { "any time now" } @else { "in " (span(left_ms)) } }
+}
+
+/// Shows the time until a loss, as an upper bound if the loss `may_be_sooner`. It is highlighted only if the reader `needs_action`.
 pub(super) fn deadline(left_ms: i64, may_be_sooner: bool, needs_action: bool) -> Markup {
     html! {
         span.warn[needs_action] {
-            @if may_be_sooner && left_ms >= 1000 { "within " (span(left_ms)) } @else { (when(When::At(left_ms), 0, "")) }
+            @if may_be_sooner && left_ms >= 1000 { "within " (span(left_ms)) } @else { (time_left(left_ms)) }
         }
     }
 }
 
-/// When a reader loses something, and what.
+/// Returns what a reader has lost or when it will lose something, and a few words that explain this.
 pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
     if line.row.has_lost || line.has_lost() {
         return (html! { strong.bad[line.needs_action()] { "records lost" } }, "unread records are deleted");
@@ -194,30 +243,30 @@ pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
     if line.has_lost_offsets() {
         return (html! { strong.bad { "offsets lost" } }, "records wait, and it has no offset");
     }
+
     let trouble = line.trouble();
-    // Between two commits, the rates of a healthy reader point to a loss.
+    let is_retention = trouble == line.row.loss;
+
+    // Between two commits, the rates of a healthy reader point to a loss. Such a trend is not shown.
     let is_running = line.row.members.as_ref().is_some_and(|members| !members.is_empty());
-    let is_only_a_trend =
-        trouble == line.row.loss && is_running && !line.row.is_behind && !line.needs_action();
-    let time = when(trouble, now_ms, "none ahead");
+    let is_only_a_trend = is_retention && is_running && !line.row.is_behind && !line.needs_action();
+
     match trouble {
         When::At(_) | When::Unknown(Why::NoRates) if is_only_a_trend => {
-            (none(), "it reads as it usually does")
+            (dash(), "it reads as it usually does")
         }
         When::At(ms) => {
-            let what = if trouble == line.row.loss { "retention reaches it" } else { "its position expires" };
-            (
-                html! { span title=(what) { (deadline(ms - now_ms, line.may_be_sooner(), line.needs_action())) } },
-                what,
-            )
+            let explanation = if is_retention { "retention reaches it" } else { "its position expires" };
+            let deadline = deadline(ms - now_ms, line.may_be_sooner(), line.needs_action());
+            (html! { span title=(explanation) { (deadline) } }, explanation)
         }
-        When::Unknown(Why::FarAhead) => (none(), Why::FarAhead.texts().1),
-        When::Unknown(why) => (time, why.texts().1),
-        When::Never => (time, "at the present rates"),
+        When::Unknown(Why::FarAhead) => (dash(), explain(Why::FarAhead)),
+        When::Unknown(why) => (unknown_because(why), explain(why)),
+        When::Never => (html! { span.soft { "none ahead" } }, "at the present rates"),
     }
 }
 
-/// A mark whose shape, not only its colour, tells how bad something is.
+/// A mark whose shape, and not only its colour, tells how bad something is.
 pub(super) fn mark(health: Health) -> Markup {
     let (class, label) = match health {
         Health::Critical => ("critical", "critical"),
@@ -236,30 +285,30 @@ pub(crate) const fn severity(severity: Severity) -> &'static str {
     }
 }
 
-/// The id of a rule is its finding in a few words.
+/// Turns the id of a rule into a title: `near-loss` becomes `Near loss`.
 pub(crate) fn rule(id: &str) -> String {
     sentence(&id.replace('-', " "))
 }
 
-/// Cuts the text to at most `chars_max` characters.
+/// Cuts a text after `chars_max` characters, and marks the cut with `…`.
 pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
-    text.char_indices()
-        .nth(chars_max)
-        .map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+    match text.char_indices().nth(chars_max) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
 }
 
-/// The name of a reader. A very long one loses its middle, and a hash of the whole keeps it apart from others.
+/// Shows the name of a reader. A very long name loses its middle, and a hash of the whole name keeps it apart from similar ones.
 pub(crate) fn name(name: &str) -> Cow<'_, str> {
-    let at = |index: Option<(usize, char)>| index.map_or(0, |(at, _)| at);
-    match name.chars().nth(NAME_CHARS_MAX) {
-        None if name.is_empty() => "(empty name)".into(),
-        None => name.into(),
-        Some(_) => {
-            let (head, tail) = (
-                at(name.char_indices().nth(NAME_CHARS_MAX / 3)),
-                at(name.char_indices().nth_back(NAME_CHARS_MAX / 3)),
-            );
-            format!("{}…{:08x}…{}", &name[..head], stable_hash([name]) >> 32, &name[tail..]).into()
-        }
+    if name.is_empty() {
+        return "(empty name)".into();
     }
+    if name.chars().count() <= NAME_CHARS_MAX {
+        return name.into();
+    }
+
+    let byte_offsets = || name.char_indices().map(|(offset, _)| offset);
+    let head_end = byte_offsets().nth(NAME_CHARS_MAX / 3).unwrap_or(0);
+    let tail_start = byte_offsets().nth_back(NAME_CHARS_MAX / 3).unwrap_or(0);
+    format!("{}…{:08x}…{}", &name[..head_end], stable_hash([name]) >> 32, &name[tail_start..]).into()
 }

@@ -140,11 +140,14 @@ impl Course {
         let is_prompt = self.is_prompt_and_watched(reader)
             && self.due_ms.is_some()
             && incident.trouble != Trouble::Overload;
-        let delay_ms = first_ms.zip(self.waiting_since_ms).map(|(first_ms, since_ms)| first_ms - since_ms);
-        (faults, delay_ms.filter(|_| is_prompt))
+        let delay_ms = match (first_ms, self.waiting_since_ms) {
+            (Some(first_ms), Some(since_ms)) if is_prompt => Some(first_ms - since_ms),
+            _ => None,
+        };
+        (faults, delay_ms)
     }
 
-    /// The first is the one that must come.
+    /// Returns the rules that may be announced for an incident. The first one must be.
     fn allowed_rules(&self, reader: &Reader, incident: Incident) -> Vec<&'static str> {
         let mut rules = match incident.trouble {
             Trouble::Hang | Trouble::CrashLoop => vec!["stuck"],

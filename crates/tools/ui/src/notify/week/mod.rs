@@ -157,7 +157,9 @@ impl Week {
             counts.comparisons_with_findings += 1;
         }
         if [&printed, &webhook, &metrics] != [&page; 3] {
-            self.faults.push(format!("at {now_ms}, the page has {page:?}, doctor {printed:?}, the webhook {webhook:?}, and the metrics {metrics:?}"));
+            self.faults.push(format!(
+                "at {now_ms}, the page has {page:?}, doctor {printed:?}, the webhook {webhook:?}, and the metrics {metrics:?}"
+            ));
         }
     }
 
@@ -176,8 +178,11 @@ impl Week {
             }
 
             counts.readers += 1;
+            let Some(incident) = reader.incident else { continue };
             // An incident on a quiet topic may pass without a record that waits for long.
-            let Some(incident) = reader.incident.filter(|_| course.needs_alert()) else { continue };
+            if !course.needs_alert() {
+                continue;
+            }
             let (all, announced, longest_ms) = counts.incidents.entry(incident.trouble).or_default();
             *all += 1;
             if heard.iter().any(|line| line.reader == reader.name) {

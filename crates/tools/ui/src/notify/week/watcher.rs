@@ -20,11 +20,11 @@ use super::log::Partition;
 use super::workload::{Kind, MINUTE};
 use super::world::Reader;
 use crate::backend::findings::by_reader;
-use crate::collector::Board;
+use crate::board::Board;
 use crate::model::{Checks, Lane, Point, ReaderStatus, Severity, Statuses, When};
 use crate::notify::alerts;
+use crate::notify::end_detector::EndDetector;
 use crate::notify::tracker::{self, Timing, Tracker};
-use crate::notify::witness::Witness;
 use crate::tests::{board, place, row, seen};
 
 const TOPIC: &str = "orders";
@@ -107,8 +107,8 @@ impl Watcher {
         }
         if now_ms - self.warned_ms < 2 * MINUTE {
             let boards = [self.board(readers, is_broker_slow, now_ms)];
-            let alerts = alerts::of_board(&boards[0], Severity::Warning);
-            self.tracker.observe(alerts.iter(), |_| true, &Witness::new(&boards), now_ms);
+            let alerts = alerts::from_board(&boards[0], Severity::Warning);
+            self.tracker.observe(alerts.iter(), |_| true, &EndDetector::new(&boards), now_ms);
         }
     }
 
@@ -265,7 +265,7 @@ fn observation(reader: &Reader, now_ms: i64) -> Observation<'_> {
     let kind = reader.workload.kind;
     let has_member_ids = !matches!(kind, Kind::Queue | Kind::Assigned);
     let member_ids: Vec<&str> =
-        reader.members.iter().map(String::as_str).filter(|_| has_member_ids).collect();
+        if has_member_ids { reader.members.iter().map(String::as_str).collect() } else { Vec::new() };
 
     let mut lanes = Vec::new();
     let mut misplaced = Vec::new();
@@ -321,10 +321,10 @@ fn lane<'a>(
         1 if !is_queue => Waiting::Perhaps,
         _ => Waiting::Record,
     };
-    let age_ms = partition
-        .next_batch()
-        .filter(|_| position >= partition.start)
-        .map(|batch| now_ms - batch.timestamp_ms);
+    let age_ms = match partition.next_batch() {
+        Some(batch) if position >= partition.start => Some(now_ms - batch.timestamp_ms),
+        _ => None,
+    };
     let limit = reader.workload.retention_ms;
     let margin = age_ms.map(|age_ms| Margin {
         left: limit - age_ms,

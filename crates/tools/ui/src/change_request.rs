@@ -1,0 +1,36 @@
+//! A change that a person asks for, in the same form for every system.
+
+use serde::{Deserialize, Serialize};
+
+/// A change that a person asks for. A valid request has exactly one of `target`, `event`, `snapshot` and `skip`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ChangeRequest {
+    /// A target of `group reset`.
+    pub target: Option<String>,
+    /// An event for `group undo`.
+    pub event: Option<String>,
+    /// A snapshot to restore.
+    pub snapshot: Option<String>,
+    /// The offset of a record for `group skip`.
+    pub skip: Option<String>,
+    /// The only lane or topic to change.
+    pub lane: Option<String>,
+    /// Whether the change may be impossible to undo, or may recreate the reader.
+    pub force: bool,
+    /// Whether a Kafka group moves while its consumers run.
+    pub live: bool,
+    /// Whether the change leaves alone the lanes in which it would skip records.
+    pub only_back: bool,
+    /// Where a running group begins in partitions without an offset.
+    pub begin: Option<Begin>,
+}
+
+/// Where a running group begins in partitions without an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Begin {
+    /// At the first record.
+    Earliest,
+    /// At the present end.
+    Latest,
+}

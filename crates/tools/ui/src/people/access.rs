@@ -1,0 +1,19 @@
+//! The ways in which people get into the page.
+
+use std::sync::Arc;
+
+use super::SignOn;
+use crate::{Problem, Source};
+
+/// Checks a name and a password, and returns a source with that person's rights.
+pub type LogIn = Box<dyn Fn(&str, &str) -> Result<Arc<dyn Source>, Problem> + Send + Sync>;
+
+/// Who may see the page.
+pub enum Access {
+    /// Everybody who can connect.
+    Open,
+    /// The people whom a proxy names.
+    SignOn(SignOn),
+    /// The people who log in. People who get the same source share what it has read.
+    Login(LogIn),
+}
