@@ -169,7 +169,7 @@ impl Site {
     fn ask_for_login(&self, request: &Request<Bytes>) -> Response {
         let path = request.uri().path();
 
-        // The form of the login has relative addresses, so it works only for paths at the top. Programs get an error in JSON instead.
+        // The form of the login has relative URLs, so it works only for paths at the top. Programs get an error in JSON instead.
         let is_at_top = path.rfind('/') == Some(0);
         let refusal = if is_at_top || path.starts_with("/api/") {
             Refusal(StatusCode::UNAUTHORIZED, "log in first".to_owned())

@@ -1,5 +1,5 @@
-//! The one list of findings of a place. It merges the findings of the poll, of the check, and about milepost's own view. The list of
-//! readers, the view of a reader, the webhooks and the metrics all read it. Pure.
+//! The one list of findings of a place. It merges the findings of the poll, those of the check, and those about what milepost cannot see,
+//! such as `poll-failed`. The list of readers, the view of a reader, the webhooks and the metrics all read it. Pure.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

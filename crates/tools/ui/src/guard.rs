@@ -6,7 +6,7 @@ use std::str::FromStr;
 use hyper::http::uri::Authority;
 use hyper::{HeaderMap, Method, Uri};
 
-/// The address under which a proxy offers the page.
+/// The URL under which a proxy offers the page.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proxy {
     /// The scheme, the host and the port, as browsers write them in the header `Origin`.
@@ -21,7 +21,7 @@ impl Proxy {
         self.origin.starts_with("https:")
     }
 
-    /// The address of the list.
+    /// The URL of the list.
     #[must_use]
     pub fn url(&self) -> String {
         format!("{self}/")
@@ -110,6 +110,8 @@ impl Guard {
     /// With TLS, any name is safe, because the browser would refuse the certificate.
     fn is_own_host(&self, host: &str) -> bool {
         let Ok(authority) = host.parse::<Authority>() else { return false };
+
+        // The parser also accepts `user@localhost`, and takes `localhost` for the host. No valid header `Host` has a user.
         if host.contains('@') {
             return false;
         }

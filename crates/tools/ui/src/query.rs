@@ -1,4 +1,4 @@
-//! The address of a view. It has all of the view's state, so that it can be shared.
+//! The URL of a view. It has all of the view's state, so that it can be shared.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use crate::ChangeRequest;
 use crate::change_request::Begin;
 use crate::model::Key;
 
-/// The parameters in the address of a view. The names of the fields are those in the address.
+/// The parameters in the URL of a view. The names of the fields are those in the URL.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Query {
     /// The name of a reader.
@@ -101,7 +101,7 @@ impl Query {
         Self { name: Some(key.name.clone()), ..Self::for_cluster(&key.cluster) }
     }
 
-    /// Returns the query that asks for the plan of this change. Flags that are off are left out of the address.
+    /// Returns the query that asks for the plan of this change. Flags that are off are left out of the URL.
     pub(crate) fn for_change(key: &Key, request: ChangeRequest) -> Self {
         let ChangeRequest { target, event, snapshot, skip, lane, force, live, only_back, begin } = request;
         Self {

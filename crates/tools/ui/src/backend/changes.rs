@@ -134,13 +134,14 @@ fn apply(
 }
 
 /// Translates what the person asks for into a request of `ops`. It must be exactly one of a skip, a target, an event and a snapshot.
+/// In the errors, "the address" is the URL that the person has opened.
 fn ops_request(subject: &Subject, asked: &ChangeRequest, reach: Reach) -> Result<Request, Problem> {
     let name = subject.name.clone();
-    if asked.skip.is_some() {
+    if let Some(offset) = &asked.skip {
         if asked.target.is_some() || asked.event.is_some() || asked.snapshot.is_some() {
             return Err(Problem::new("the address names a skip and another change; give only one"));
         }
-        return Ok(Request::Skip { name, offset: asked.skip.clone() });
+        return Ok(Request::Skip { name, offset: Some(offset.clone()) });
     }
 
     match (asked.target.clone(), &asked.event, asked.snapshot.clone()) {
@@ -159,9 +160,11 @@ fn ops_request(subject: &Subject, asked: &ChangeRequest, reach: Reach) -> Result
                 event.parse().map_err(|why| Problem::new(format!("invalid event {event:?}: {why}")))?;
             Ok(Request::Undo { name, event: Some(event) })
         }
+        // A snapshot can have readers of the same name elsewhere. `RestoreGroup` takes only the group in this session's cluster.
         (None, None, Some(snapshot)) if subject.is_group() => {
             Ok(Request::RestoreGroup { snapshot, group: name })
         }
+        // In other systems, the name is the reader's whole address, which is unambiguous.
         (None, None, Some(snapshot)) => Ok(Request::Restore { snapshot, names: vec![name] }),
         _ => Err(Problem::new("the address names no change; give a target, such as to=earliest")),
     }

@@ -267,7 +267,7 @@ impl Polling {
     }
 }
 
-/// Lets the monitor poll the groups once. `on_facts` sees what the brokers have answered about them.
+/// Lets the monitor poll all groups once, or only the named one. `on_facts` gets the brokers' answers, from which metrics are made.
 fn poll_monitor(
     monitor: &mut Monitor,
     cluster: &mut Cluster,
@@ -278,7 +278,7 @@ fn poll_monitor(
     let mut rows = Vec::with_capacity(monitor.groups().groups().len());
     let ended = monitor.poll_groups_with(cluster, &scope, on_facts, |part, _| rows.extend(part))?;
 
-    // A group that is asked for by name gets a row even if it does not exist. The list shows no such row.
+    // The monitor returns a row for a named group even if the cluster has no such group. The page must not list it as a reader.
     if only_group.is_some() {
         rows.retain(|row| !ended.errors.contains(&Reason::no_such_group(&row.name)));
     }

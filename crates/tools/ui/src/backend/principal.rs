@@ -501,10 +501,13 @@ fn are_findings_gone(
 ) -> bool {
     let reader = acknowledgement.reader.as_deref();
 
-    // Neither list has the findings about milepost's own view, and a check with gaps may have missed a finding.
-    if milepost_doctor::visibility::includes(&acknowledgement.rule)
-        || !checks.can_tell(reader, &acknowledgement.rule)
-    {
+    // The rules in `visibility`, such as `poll-failed`, report what milepost cannot see. The page adds their findings only later,
+    // so their absence from `polled_findings` and `checks` proves nothing.
+    if milepost_doctor::visibility::includes(&acknowledgement.rule) {
+        return false;
+    }
+    // A check that lacks the facts for this rule may have missed the finding.
+    if !checks.can_tell(reader, &acknowledgement.rule) {
         return false;
     }
 

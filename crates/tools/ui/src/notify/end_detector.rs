@@ -131,7 +131,7 @@ impl<'a> EndDetector<'a> {
         let reader = alert.reader.as_deref();
         let absent_from_poll = |outcome| Evidence::Absent { time_ms: board.poll.time_ms, outcome };
 
-        // These findings report the gaps in milepost's own view, so no gap can hide them.
+        // The rules in `visibility`, such as `poll-failed`, report what milepost cannot see. An incomplete poll cannot hide their findings.
         if visibility::includes(&alert.rule) {
             return absent_from_poll(Outcome::Cleared);
         }

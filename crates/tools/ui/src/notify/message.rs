@@ -31,7 +31,7 @@ pub(super) enum Format {
 }
 
 pub(super) struct Message<'a> {
-    /// The address of the page's list of readers, which ends with a slash.
+    /// The URL of the page's list of readers, which ends with a slash.
     pub(super) page: &'a str,
     pub(super) time_ms: i64,
     /// The largest size of the JSON for programs. Alerts that do not fit are left out.
@@ -106,7 +106,7 @@ impl Message<'_> {
         format!("milepost: {}", parts.join("; "))
     }
 
-    /// The address of the alert's reader on the page, or else that of the list of its cluster.
+    /// The URL of the alert's reader on the page, or else that of the list of its cluster.
     fn link(&self, alert: &Alert) -> String {
         let query = Query { name: alert.reader.clone(), ..Query::for_cluster(&alert.cluster) };
         let path = if alert.reader.is_some() { "reader" } else { "" };
@@ -190,7 +190,7 @@ impl Message<'_> {
         json!({ "text": escape_for_slack(&summary), "mrkdwn": false, "unfurl_links": false, "blocks": blocks })
     }
 
-    /// A block with a link. If the address is too long for a block, the link leads to the list.
+    /// A block with a link. If the URL is too long for a block, the link leads to the list.
     fn slack_link_block(&self, url: &str, label: &str) -> Value {
         let escaped = url.replace('&', "&amp;");
         let target = if escaped.len() < SLACK_CHARS_MAX { &escaped } else { self.page };

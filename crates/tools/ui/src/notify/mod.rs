@@ -63,7 +63,7 @@ struct Settings {
 pub struct Webhooks {
     all: Vec<Webhook>,
     timing: Timing,
-    /// The address of the page for the links in messages, if the file sets one.
+    /// The URL of the page for the links in messages, if the file sets one.
     page_url: Option<String>,
 }
 

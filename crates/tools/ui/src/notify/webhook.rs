@@ -1,4 +1,4 @@
-//! One receiver of notifications: its filters, its secret address, and the request to it.
+//! One receiver of notifications: its filters, its secret URL, and the request to it.
 
 use std::time::Duration;
 
@@ -26,13 +26,13 @@ pub(super) const TOO_LARGE: &str = "it answered with the status 413, so the next
 
 /// A message that a receiver has not accepted.
 pub(super) struct Undelivered {
-    /// The reason. It quotes neither the secret address nor the answer, which may repeat the address.
+    /// The reason. It quotes neither the secret URL nor the answer, which may repeat the URL.
     pub(super) why: String,
     /// The pause for which the receiver has asked, or zero.
     pub(super) retry_after: Duration,
 }
 
-/// A table `[webhooks.NAME]` in the file of `--notify`. The type has no `Debug`, because the address is a secret.
+/// A table `[webhooks.NAME]` in the file of `--notify`. The type has no `Debug`, because the URL is a secret.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Webhook {

@@ -73,7 +73,7 @@ impl<'a> Visit<'a> {
     fn post(&self, path: &str, query: &Query, body: &[u8]) -> Result<Response, Refusal> {
         match path {
             "/plan" => {
-                // The reader's name is in the address of the form, because a browser would change its line ends in a field.
+                // The reader's name is in the URL of the form, because a browser would change its line ends in a field.
                 let key = self.reader(Act::Move, query)?;
                 let form: Query = parse(body)?;
                 Ok(redirect(&Query::for_change(&key, form.request()).link("plan")))

@@ -79,7 +79,7 @@ fn rule_query(place: &Place, key: Option<&Key>, rule: &str) -> Query {
     Query { name, rule: Some(rule.to_owned()), ..Query::for_cluster(&place.name) }
 }
 
-/// The address of the form that silences a rule for a reader. Only the pattern `*` covers a finding about the cluster itself.
+/// The URL of the form that silences a rule for a reader. Only the pattern `*` covers a finding about the cluster itself.
 pub(super) fn silence_link(cluster: &str, reader: Option<&str>, rule: &str) -> String {
     let pattern = reader.unwrap_or("*");
     Query { name: Some(pattern.to_owned()), rule: Some(rule.to_owned()), ..Query::for_cluster(cluster) }
@@ -194,7 +194,7 @@ pub(crate) fn acknowledged(
     frame.around("Acknowledged", Motion::Still, &html! { div.narrow { (content) } })
 }
 
-/// The address of the view that shows a finding: that of its reader, or without a key that of the list.
+/// The URL of the view that shows a finding: that of its reader, or without a key that of the list.
 pub(crate) fn link_back(key: Option<&Key>) -> String {
     match key {
         Some(key) => Query::for_reader(key).link("reader"),

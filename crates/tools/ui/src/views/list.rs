@@ -145,7 +145,7 @@ fn problems(frame: &Frame<'_>, board: &Board) -> Markup {
 fn part_filters(listing: &Listing<'_>, query: &Query, has_poll: bool) -> Markup {
     let mut parts = vec![(None, listing.total)];
     for (show, count) in listing.parts {
-        // Between two commits, most healthy readers are not catching up. So that part is offered only if the address asks for it.
+        // Between two commits, most healthy readers are not catching up. So that part is offered only if the URL asks for it.
         if show != Show::Behind || query.show == Some(Show::Behind) {
             parts.push((Some(show), count));
         }

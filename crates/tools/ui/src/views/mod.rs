@@ -205,7 +205,7 @@ fn why_not_current<T>(seen: &Seen<T>) -> Markup {
 }
 
 /// The buttons that turn the pages of a table with `count` rows, or only that count if one page is enough.
-/// `page` counts from 1, `thing` is the noun for a row, and `link` returns the address of a page.
+/// `page` counts from 1, `thing` is the noun for a row, and `link` returns the URL of a page.
 fn pager(page: usize, per_page: usize, count: usize, thing: &str, link: impl Fn(usize) -> String) -> Markup {
     let rows_before = (page - 1) * per_page;
     let last_row = count.min(rows_before + per_page);
