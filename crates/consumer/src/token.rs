@@ -28,7 +28,7 @@ impl Slots {
         self.states[slot].load(Ordering::Acquire)
     }
 
-    /// The slot must be new, or its last token finished.
+    /// Marks a slot as in work, and returns its token. The slot must be new, or its last token must be finished.
     pub(crate) fn issue(self: &Arc<Self>, slot: usize) -> Token {
         self.states[slot].store(IN_WORK, Ordering::Relaxed);
         Token { slots: Arc::clone(self), slot, outcome: DROPPED }
@@ -57,6 +57,7 @@ impl fmt::Debug for Slots {
 pub struct Token {
     slots: Arc<Slots>,
     slot: usize,
+    /// The state that the slot gets when the token is dropped.
     outcome: u8,
 }
 

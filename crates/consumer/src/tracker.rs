@@ -18,6 +18,7 @@ pub const MAX_WINDOW: usize = 1 << 20;
 pub struct Tracker {
     window: usize,
     partitions: BTreeMap<Partition, Window>,
+    /// The positions of the last commit. The commit is in flight for as long as the caller's `Commit` keeps them alive.
     in_flight: Option<Weak<[Position]>>,
     counts: Counts,
 }
@@ -73,9 +74,14 @@ impl Tracker {
         let window = self.partitions.get_mut(partition).ok_or(Refused::NotAssigned)?;
         let after_gap = window.expected().is_some_and(|expected| expected < offset);
         let result = window.deliver(offset, leader_epoch, now);
-        self.counts.delivered += u64::from(result.is_ok());
-        self.counts.gaps += u64::from(result.is_ok() && after_gap);
-        self.counts.overlaps += u64::from(matches!(result, Err(Refused::Overlap { .. })));
+        if result.is_ok() {
+            self.counts.delivered += 1;
+            if after_gap {
+                self.counts.gaps += 1;
+            }
+        } else if matches!(result, Err(Refused::Overlap { .. })) {
+            self.counts.overlaps += 1;
+        }
         result
     }
 
@@ -117,9 +123,13 @@ impl Tracker {
 
     /// Notes that the store has accepted a commit. A commit of another tracker does nothing.
     pub fn confirm(&mut self, commit: Commit) {
-        if self.in_flight.take_if(|own| own.ptr_eq(&Arc::downgrade(&commit.positions))).is_none() {
+        let positions = Arc::downgrade(&commit.positions);
+        let is_own_commit = self.in_flight.as_ref().is_some_and(|in_flight| in_flight.ptr_eq(&positions));
+        if !is_own_commit {
             return;
         }
+        self.in_flight = None;
+
         for position in commit.positions() {
             if let Some(window) = self.partitions.get_mut(&position.partition) {
                 window.committed = Some(position.next_offset);
@@ -144,7 +154,7 @@ impl Tracker {
         self.partitions.get(partition)
     }
 
-    /// The totals.
+    /// The totals since the tracker was created.
     pub fn counts(&self) -> Counts {
         self.counts
     }

@@ -1,6 +1,14 @@
 //! The records of one assignment of one partition, from the oldest unfinished one to the newest.
 //!
-//! The prefix is one of delivered records, not of integers: an offset that never arrives holds nothing back.
+//! The position that is safe to commit lies after the *finished prefix*: the longest run of finished records at the front of the
+//! window. Only delivered records count, so an offset that never arrives holds nothing back.
+//!
+//! ```text
+//! delivered   7          9          10        11
+//! state       finished   finished   in work   finished
+//! ```
+//!
+//! Here the finished prefix is 7 and 9, and the position is 10. When record 10 finishes, the position moves to 12.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -41,6 +49,7 @@ struct Mark {
     leader_epoch: Option<i32>,
 }
 
+/// A record that was delivered. Its state is in the slot of its token.
 #[derive(Debug)]
 struct Entry {
     offset: i64,
@@ -49,6 +58,7 @@ struct Entry {
 }
 
 impl Entry {
+    /// The position just after this record.
     fn after(&self) -> Mark {
         Mark { next_offset: self.offset + 1, leader_epoch: self.leader_epoch }
     }
@@ -64,14 +74,21 @@ pub(crate) struct Window {
     start: Option<Mark>,
     /// The position once all entries are finished.
     end: Option<Mark>,
+    /// The offset that is known to be committed.
     pub(crate) committed: Option<i64>,
 }
 
 impl Window {
     pub(crate) fn new(size: usize, committed: Option<i64>) -> Self {
         let mark = committed.map(|next_offset| Mark { next_offset, leader_epoch: None });
-        let (slots, entries) = (Slots::new(size), VecDeque::new());
-        Self { slots, entries, first_slot: 0, start: mark, end: mark, committed }
+        Self {
+            slots: Slots::new(size),
+            entries: VecDeque::new(),
+            first_slot: 0,
+            start: mark,
+            end: mark,
+            committed,
+        }
     }
 
     /// The lowest offset that may be delivered.
@@ -79,6 +96,7 @@ impl Window {
         self.end.map(|end| end.next_offset)
     }
 
+    /// Appends a record to the window, and returns the token with which a worker finishes it.
     pub(crate) fn deliver(
         &mut self,
         offset: i64,
@@ -88,13 +106,17 @@ impl Window {
         if !(0..i64::MAX).contains(&offset) {
             return Err(Refused::InvalidOffset(offset));
         }
-        if let Some(expected) = self.expected().filter(|expected| offset < *expected) {
+        if let Some(expected) = self.expected()
+            && offset < expected
+        {
             return Err(Refused::Overlap { offset, expected });
         }
+
         self.forget_finished();
         if self.entries.len() == self.slots.count() {
             return Err(Refused::Full);
         }
+
         let token = self.slots.issue(self.slot(self.entries.len()));
         let entry = Entry { offset, leader_epoch, delivered_at: now };
         // Committing where a partition began keeps a restart from choosing its start again.
@@ -104,12 +126,14 @@ impl Window {
         Ok(token)
     }
 
+    /// Moves the end of the window forward over offsets that hold no record, such as the marker of a transaction.
     pub(crate) fn skip_to(&mut self, next_offset: i64, leader_epoch: Option<i32>) {
         if next_offset >= 0 && self.expected().is_none_or(|expected| expected < next_offset) {
             self.end = Some(Mark { next_offset, leader_epoch });
         }
     }
 
+    /// How many more records fit. The finished prefix counts as free, because the next delivery removes it.
     pub(crate) fn room(&self) -> usize {
         self.slots.count() - self.entries.len() + self.finished_prefix()
     }
@@ -117,7 +141,10 @@ impl Window {
     /// The position, unless it is committed already.
     pub(crate) fn uncommitted(&self, partition: &Partition) -> Option<Position> {
         let Mark { next_offset, leader_epoch } = self.mark_after(self.finished_prefix())?;
-        (self.committed != Some(next_offset)).then(|| Position {
+        if self.committed == Some(next_offset) {
+            return None;
+        }
+        Some(Position {
             partition: partition.clone(),
             next_offset,
             leader_epoch,
@@ -145,18 +172,23 @@ impl Window {
     /// The finished records after the position. A range includes the offsets between its records that never arrived.
     #[cfg(feature = "rdkafka")]
     pub(crate) fn finished_ranges(&self) -> VecDeque<std::ops::Range<i64>> {
-        let (mut ranges, mut start) = (VecDeque::new(), None);
+        let mut ranges: VecDeque<std::ops::Range<i64>> = VecDeque::new();
+        let mut previous_is_finished = false;
         for (index, entry) in self.entries.iter().enumerate().skip(self.finished_prefix()) {
             if self.state(index) != FINISHED {
-                start = None;
+                previous_is_finished = false;
                 continue;
             }
-            ranges.pop_back_if(|_| start.is_some());
-            ranges.push_back(*start.get_or_insert(entry.offset)..entry.offset + 1);
+            match ranges.back_mut() {
+                Some(range) if previous_is_finished => range.end = entry.offset + 1,
+                _ => ranges.push_back(entry.offset..entry.offset + 1),
+            }
+            previous_is_finished = true;
         }
         ranges
     }
 
+    /// Removes the finished prefix from the window, so that its slots can be used again.
     fn forget_finished(&mut self) {
         let prefix = self.finished_prefix();
         self.start = self.mark_after(prefix);
@@ -166,21 +198,27 @@ impl Window {
 
     /// The position if the first `prefix` entries are finished.
     fn mark_after(&self, prefix: usize) -> Option<Mark> {
-        match prefix {
-            _ if prefix == self.entries.len() => self.end,
-            0 => self.start,
-            _ => Some(self.entries[prefix - 1].after()),
+        if prefix == self.entries.len() {
+            // The end may lie beyond the last record, if `skip_to` has moved it.
+            self.end
+        } else if prefix == 0 {
+            self.start
+        } else {
+            Some(self.entries[prefix - 1].after())
         }
     }
 
+    /// The number of finished entries before the first unfinished one.
     fn finished_prefix(&self) -> usize {
         (0..self.entries.len()).take_while(|index| self.state(*index) == FINISHED).count()
     }
 
+    /// The state of the entry at this index, as its token has reported it.
     fn state(&self, index: usize) -> u8 {
         self.slots.state(self.slot(index))
     }
 
+    /// The place of the entry at this index in the ring of slots.
     fn slot(&self, index: usize) -> usize {
         (self.first_slot + index) % self.slots.count()
     }

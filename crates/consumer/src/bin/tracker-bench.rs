@@ -30,8 +30,13 @@ fn main() -> Result<(), Box<dyn Error>> {
 fn track(records: u64) -> Result<u64, Box<dyn Error>> {
     let partitions: Vec<_> = (0..PARTITIONS).map(|index| Partition::new("orders", index)).collect();
     let mut tracker = Tracker::new(WINDOW);
-    partitions.iter().for_each(|partition| tracker.assign(partition, Some(0)));
-    let (mut tokens, mut start, mut random) = (Vec::new(), 0, 1u64);
+    for partition in &partitions {
+        tracker.assign(partition, Some(0));
+    }
+
+    let mut tokens = Vec::new();
+    let mut start = 0;
+    let mut random = 1u64;
     while tracker.counts().delivered < records {
         let now = Instant::now();
         // Every other offset is missing, as after compaction.
@@ -42,6 +47,8 @@ fn track(records: u64) -> Result<u64, Box<dyn Error>> {
             }
         }
         start += 2 * WINDOW as i64;
+
+        // A linear congruential generator chooses the order in which the records finish.
         while !tokens.is_empty() {
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             tokens.swap_remove((random >> 33) as usize % tokens.len()).finish();

@@ -10,16 +10,16 @@ use std::time::{Duration, Instant};
 
 use rdkafka::consumer::{CommitMode, Consumer as _};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
-use rdkafka::{ClientContext, Offset};
+use rdkafka::{ClientContext, Offset, TopicPartitionList};
 
 use super::call::Call;
 use super::context::Client;
-use super::dispatch::{Entry, Lease};
+use super::dispatch::{CommitEntry, Lease};
 use super::error::{Error, is_fatal};
-use super::lists::entries;
+use super::lists::partition_offsets;
 use super::lookup;
 use super::problem_log::Subject;
-use super::settings::{Home, Settings};
+use super::settings::{PositionStore, Settings};
 use super::shared::Shared;
 
 /// How long nothing is committed after the group has refused the member. The client reports the loss of the partitions in that
@@ -29,32 +29,40 @@ const FENCED_PAUSE: Duration = Duration::from_secs(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 /// The pause after a failed commit for which a hand-over waits.
 const HURRIED_BACKOFF: Duration = Duration::from_millis(200);
-/// A consumer with nothing to commit may wait in vain in a topic that was created again.
+/// How often a consumer with nothing to commit checks the group's offsets. It may be waiting in vain in a topic that was created again.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The result of a commit, with what it tried to commit.
 struct Answer {
-    entries: Vec<Entry>,
+    entries: Vec<CommitEntry>,
     /// The client reports an error even if only one of the partitions has it.
     result: KafkaResult<()>,
     begun: Instant,
+}
+
+struct FailedCommit {
+    error: KafkaError,
+    at: Instant,
 }
 
 pub(super) struct Committer<C: ClientContext> {
     client: Arc<Client<C>>,
     shared: Arc<Shared>,
     interval: Duration,
-    home: Home,
+    store: PositionStore,
+    /// The running check before a commit. It returns the assignments whose offset the group has lost.
     check: Option<Call<KafkaResult<Vec<Lease>>>>,
-    checked: Instant,
+    checked_at: Instant,
     in_flight: Option<Call<Answer>>,
+    /// When the next commit may begin.
     due: Instant,
     failures_in_a_row: u32,
-    /// Why and when the last commit failed, if it did.
-    failure: Option<(KafkaError, Instant)>,
+    /// The last commit, if it failed.
+    failure: Option<FailedCommit>,
+    /// When the group refused a commit because it had removed this member.
     fenced_at: Option<Instant>,
     /// Since when the client waits for a hand-over. Its generation cannot change in that time.
     pub(super) revoking_since: Option<Instant>,
-    /// Whether a commit has failed in a way that no retry repairs.
     pub(super) is_broken: bool,
 }
 
@@ -64,9 +72,9 @@ impl<C: ClientContext + 'static> Committer<C> {
             client,
             shared,
             interval: settings.options.commit_interval,
-            home: settings.home,
+            store: settings.store,
             check: None,
-            checked: Instant::now(),
+            checked_at: Instant::now(),
             in_flight: None,
             due: Instant::now(),
             failures_in_a_row: 0,
@@ -82,20 +90,26 @@ impl<C: ClientContext + 'static> Committer<C> {
         self.client.assignment_lost() || self.fenced_at.is_some_and(|at| at.elapsed() < FENCED_PAUSE)
     }
 
-    /// The group knows the member again.
+    /// Ends the pause after a fenced commit, because an assignment shows that the group knows the member again.
     pub(super) fn on_assignment(&mut self) {
         self.fenced_at = None;
     }
 
-    /// Why something is not committed.
-    pub(super) fn failure(&self) -> KafkaError {
-        self.failure.clone().map_or(KafkaError::ConsumerCommit(Code::OperationTimedOut), |(error, _)| error)
+    /// Explains why progress is still uncommitted: the error of the last commit, or a timeout if that did not fail.
+    pub(super) fn last_error(&self) -> KafkaError {
+        match &self.failure {
+            Some(failure) => failure.error.clone(),
+            None => KafkaError::ConsumerCommit(Code::OperationTimedOut),
+        }
     }
 
-    /// Makes the next commit due, for a hand-over.
+    /// Makes the next commit due, for a hand-over. After a failed commit, a short pause remains.
     pub(super) fn hurry(&mut self) {
         if self.is_idle() {
-            self.due = self.failure.as_ref().map_or_else(Instant::now, |(_, at)| *at + HURRIED_BACKOFF);
+            self.due = match &self.failure {
+                Some(failure) => failure.at + HURRIED_BACKOFF,
+                None => Instant::now(),
+            };
         }
     }
 
@@ -110,28 +124,35 @@ impl<C: ClientContext + 'static> Committer<C> {
             return Ok(());
         }
         self.due = now + self.interval;
-        let positions = entries(&self.client.position()?);
-        let (is_committed, leases) = self.shared.with(|dispatch| {
+
+        let positions = partition_offsets(&self.client.position()?);
+        let (is_all_committed, leases) = self.shared.with(|dispatch| {
             dispatch.catch_up(&positions, now);
-            (dispatch.uncommitted().is_empty(), dispatch.with_offset())
+            (dispatch.uncommitted().is_empty(), dispatch.leases_with_committed_offset())
         });
-        if is_committed && now < self.checked + IDLE_CHECK_INTERVAL {
+        if is_all_committed && now < self.checked_at + IDLE_CHECK_INTERVAL {
             return Ok(());
         }
-        self.checked = now;
-        if leases.is_empty() || self.home != Home::Group {
+        self.checked_at = now;
+
+        // There is nothing to check if the group has had no offset yet, or if it holds only a copy of the database's positions.
+        if leases.is_empty() || self.store != PositionStore::Group {
             return self.commit();
         }
         let client = Arc::clone(&self.client);
-        self.check = Some(Call::start("consumer-lookup", move || lookup::without_offset(&client, leases))?);
+        self.check =
+            Some(Call::start("consumer-lookup", move || lookup::leases_without_offset(&client, leases))?);
         Ok(())
     }
 
+    /// If the check of the group's offsets has ended, acts on its result and begins the commit that waited for it.
     fn collect_check(&mut self) -> Result<(), Error> {
         match Call::take(&mut self.check)? {
             None => return Ok(()),
             Some(Ok(leases)) => self.shared.with(|dispatch| {
-                leases.iter().for_each(|lease| dispatch.offset_deleted(lease, Instant::now()));
+                for lease in &leases {
+                    dispatch.offset_deleted(lease, Instant::now());
+                }
             }),
             Some(Err(error)) => {
                 self.shared.warn(
@@ -143,94 +164,127 @@ impl<C: ClientContext + 'static> Committer<C> {
         if self.is_fenced() { Ok(()) } else { self.commit() }
     }
 
+    /// Begins a commit of all progress that the group does not have yet, if there is any.
     fn commit(&mut self) -> Result<(), Error> {
         let begun = Instant::now();
-        let mut list = self.client.position()?;
-        let positions = entries(&list);
+        let client_positions = self.client.position()?;
         let entries = self.shared.with(|dispatch| {
             let entries = dispatch.uncommitted();
-            dispatch.totals.counts.commits_begun += u64::from(!entries.is_empty());
+            if !entries.is_empty() {
+                dispatch.totals.counts.commits_begun += 1;
+            }
             entries
         });
         if entries.is_empty() {
             return Ok(());
         }
 
-        // rdkafka can neither read nor set a leader epoch, but an element of `position` has the right one for its offset.
-        // The client leaves out the elements without an offset.
-        list.set_all_offsets(Offset::Invalid)?;
-        for entry in &entries {
-            let partition = &entry.lease.partition;
-            let mut element = match list.find_partition(partition.topic(), partition.index()) {
-                Some(element) if positions.contains(&(partition.clone(), Some(entry.offset))) => element,
-                _ => list.add_partition(partition.topic(), partition.index()),
-            };
-            element.set_offset(Offset::Offset(entry.offset))?;
-            if !entry.metadata.is_empty() {
-                element.set_metadata(&entry.metadata);
-            }
-        }
+        let list = commit_list(client_positions, &entries)?;
         let client = Arc::clone(&self.client);
         self.in_flight = Some(Call::start("consumer-commit", move || {
-            // The client does not check this for a commit of explicit offsets.
-            let result = match client.assignment_lost() {
-                true => Err(KafkaError::ConsumerCommit(Code::AssignmentLost)),
-                false => client.commit(&list, CommitMode::Sync),
+            // The client does not check for a lost assignment when it commits explicit offsets.
+            let result = if client.assignment_lost() {
+                Err(KafkaError::ConsumerCommit(Code::AssignmentLost))
+            } else {
+                client.commit(&list, CommitMode::Sync)
             };
             Answer { entries, result, begun }
         })?);
         Ok(())
     }
 
-    /// Takes the answer to the commit in flight, if it has come.
+    /// Takes the answers to the check and to the commit in flight, if they have come.
     pub(super) fn collect(&mut self) -> Result<(), Error> {
         self.collect_check()?;
         let Some(Answer { entries, result, begun }) = Call::take(&mut self.in_flight)? else { return Ok(()) };
         self.shared.with(|dispatch| dispatch.totals.commit_latency = Some(begun.elapsed()));
-        let Err(error) = result else {
-            (self.failures_in_a_row, self.failure) = (0, None);
-            self.shared.with(|dispatch| dispatch.confirm(entries));
-            return Ok(());
-        };
-        self.failure = Some((error.clone(), Instant::now()));
-        self.back_off();
-        let longest_bytes = entries.iter().map(|entry| entry.metadata.len()).max().unwrap_or_default();
-        let is_fenced = match error.rdkafka_error_code() {
-            Some(Code::UnknownMemberId | Code::AssignmentLost) => true,
-            // A commit that crosses a cooperative rebalance gets this too, and the member keeps its partitions.
-            Some(Code::IllegalGeneration) => {
-                self.client.assignment_lost() || self.revoking_since.is_some_and(|since| since <= begun)
-            }
-            Some(Code::OffsetMetadataTooLarge | Code::InvalidCommitOffsetSize)
-                if self.home == Home::Group && longest_bytes > 0 =>
-            {
-                self.shared.with(|dispatch| dispatch.max_metadata_bytes = longest_bytes / 2);
-                self.hurry();
-                false
-            }
-            _ if is_fatal(&error) => {
-                self.is_broken = true;
-                return Err(error.into());
-            }
-            _ => false,
-        };
-        self.fenced_at = is_fenced.then(Instant::now);
-        self.shared.with(|dispatch| {
-            dispatch.totals.fenced_commits += u64::from(is_fenced);
-            dispatch.totals.retriable_commits += u64::from(!is_fenced);
-        });
-        let next =
-            if is_fenced { "the group has removed this member" } else { "the consumer will commit again" };
-        self.shared.warn(Subject::Group, format!("a commit failed: {error}; {next}"));
+        if let Err(error) = result {
+            return self.on_failed_commit(error, &entries, begun);
+        }
+
+        self.failures_in_a_row = 0;
+        self.failure = None;
+        self.shared.with(|dispatch| dispatch.confirm(entries));
         Ok(())
     }
 
+    /// Schedules another commit, and notes whether the group has removed the member. Fails if no retry can help.
+    fn on_failed_commit(
+        &mut self,
+        error: KafkaError,
+        entries: &[CommitEntry],
+        begun: Instant,
+    ) -> Result<(), Error> {
+        self.failure = Some(FailedCommit { error: error.clone(), at: Instant::now() });
+        self.back_off();
+
+        let code = error.rdkafka_error_code();
+        let is_too_large = matches!(code, Some(Code::OffsetMetadataTooLarge | Code::InvalidCommitOffsetSize));
+        let longest_metadata_bytes =
+            entries.iter().map(|entry| entry.metadata.len()).max().unwrap_or_default();
+        let mut is_fenced = false;
+        if matches!(code, Some(Code::UnknownMemberId | Code::AssignmentLost)) {
+            is_fenced = true;
+        } else if code == Some(Code::IllegalGeneration) {
+            // A commit that crosses a cooperative rebalance gets this error too, and the member keeps its partitions.
+            // That cannot explain a commit which began during a revocation, because the generation does not change then.
+            is_fenced =
+                self.client.assignment_lost() || self.revoking_since.is_some_and(|since| since <= begun);
+        } else if is_too_large && self.store == PositionStore::Group && longest_metadata_bytes > 0 {
+            // The broker allows less metadata than Kafka's default. The next commit lists fewer finished records.
+            self.shared.with(|dispatch| dispatch.max_metadata_bytes = longest_metadata_bytes / 2);
+            self.hurry();
+        } else if is_fatal(&error) {
+            self.is_broken = true;
+            return Err(error.into());
+        }
+
+        let consequence = if is_fenced {
+            self.fenced_at = Some(Instant::now());
+            self.shared.with(|dispatch| dispatch.totals.fenced_commits += 1);
+            "the group has removed this member"
+        } else {
+            self.fenced_at = None;
+            self.shared.with(|dispatch| dispatch.totals.retriable_commits += 1);
+            "the consumer will commit again"
+        };
+        self.shared.warn(Subject::Group, format!("a commit failed: {error}; {consequence}"));
+        Ok(())
+    }
+
+    /// Postpones the next commit. The pause doubles with each failure in a row, up to a limit.
     fn back_off(&mut self) {
         self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
         let interval = self.interval.max(Duration::from_millis(100));
-        let longest = (interval * (1 << self.failures_in_a_row.min(7))).min(MAX_BACKOFF.max(interval));
-        // The jitter keeps the members of a group from retrying together.
+        let doubled = interval * (1 << self.failures_in_a_row.min(7));
+        let longest = doubled.min(MAX_BACKOFF.max(interval));
+
+        // A random share of 50 to 100 percent keeps the members of a group from retrying together.
         let percent = 50 + (RandomState::new().hash_one(()) % 51) as u32;
         self.due = Instant::now() + longest / 100 * percent;
     }
+}
+
+/// Turns `list`, which holds the client's positions, into the list that commits `entries`.
+///
+/// rdkafka can neither read nor set a leader epoch, but each of the client's positions carries the right epoch for its offset.
+/// So an entry reuses that element if it commits the same offset. Otherwise it gets a new element, without an epoch.
+fn commit_list(mut list: TopicPartitionList, entries: &[CommitEntry]) -> KafkaResult<TopicPartitionList> {
+    let positions = partition_offsets(&list);
+    // The client leaves elements without an offset out of the commit.
+    list.set_all_offsets(Offset::Invalid)?;
+
+    for entry in entries {
+        let partition = &entry.lease.partition;
+        let is_at_client_position = positions.contains(&(partition.clone(), Some(entry.offset)));
+        let mut element = match list.find_partition(partition.topic(), partition.index()) {
+            Some(element) if is_at_client_position => element,
+            _ => list.add_partition(partition.topic(), partition.index()),
+        };
+        element.set_offset(Offset::Offset(entry.offset))?;
+        if !entry.metadata.is_empty() {
+            element.set_metadata(&entry.metadata);
+        }
+    }
+    Ok(list)
 }

@@ -11,13 +11,13 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use rdkafka::{ClientConfig, ClientContext};
 
 use super::context::Quiet;
-use super::dispatch::{Delivered, Lease};
+use super::dispatch::{Delivered, Dispatch, Lease};
 use super::error::{Cause, Error};
 use super::failure;
 use super::options::Options;
 use super::record::Record;
 use super::running::Running;
-use super::settings::Home;
+use super::settings::PositionStore;
 use super::status::Status;
 
 /// Kafka's limit for the name of a topic.
@@ -50,28 +50,33 @@ impl Consumer {
         topics: &[&str],
         options: Options,
     ) -> Result<Self, Error> {
-        Ok(Self { running: Running::start(config, context, topics, options, Home::Group)? })
+        Ok(Self { running: Running::start(config, context, topics, options, PositionStore::Group)? })
     }
 
-    /// Writes each record whose last attempt fails, or whose [failure is permanent](crate::Failure::permanent), to this topic of the same cluster, instead of stopping. The record is
-    /// finished when the broker has acknowledged that.
+    /// Writes each record whose last attempt fails, or whose [failure is permanent](crate::Failure::permanent), to this topic of the
+    /// same cluster, instead of stopping. The record is finished when the broker has acknowledged that.
     ///
     /// # Errors
     /// If the name is invalid or subscribed to, or if the options retry without end.
     pub fn dead_letters(self, topic: &str) -> Result<Self, Error> {
         let settings = &self.running.settings;
-        let is_plain = topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-        let advice = if !is_plain || !(1..=MAX_TOPIC_BYTES).contains(&topic.len()) {
-            "choose 1 to 249 letters, digits, dots, underscores and hyphens"
-        } else if settings.topics.iter().any(|it| it == topic) {
-            "choose one that the consumer does not read"
-        } else if settings.options.attempts().is_none() {
-            "set `max_attempts`, or no record ever goes there"
-        } else {
-            self.running.shared.with(|dispatch| dispatch.dead_letter_topic = Some(topic.into()));
-            return Ok(self);
-        };
-        Err(Error::Config(format!("the dead-letter topic is {topic:?}; {advice}")))
+        let refuse =
+            |advice: &str| Err(Error::Config(format!("the dead-letter topic is {topic:?}; {advice}")));
+
+        let has_valid_characters =
+            topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+        if !has_valid_characters || !(1..=MAX_TOPIC_BYTES).contains(&topic.len()) {
+            return refuse("choose 1 to 249 letters, digits, dots, underscores and hyphens");
+        }
+        if settings.topics.iter().any(|subscribed| subscribed == topic) {
+            return refuse("choose one that the consumer does not read");
+        }
+        if settings.options.attempts().is_none() {
+            return refuse("set `max_attempts`, or no record ever goes there");
+        }
+
+        self.running.shared.with(|dispatch| dispatch.dead_letter_topic = Some(topic.into()));
+        Ok(self)
     }
 
     /// Runs `work` for each record on this many threads, until the consumer has stopped. A record is finished when `work`
@@ -89,7 +94,8 @@ impl Consumer {
     ) -> Result<(), Error> {
         self.on_threads(threads, || {
             while let Ok(Some(record)) = self.recv() {
-                record.settle(self.guarded(|| work(&record)).and_then(|result| result));
+                let result = self.guarded(|| work(&record)).and_then(|result| result);
+                record.settle(result);
             }
         })
     }
@@ -130,18 +136,26 @@ impl Consumer {
         if concurrency == 0 {
             return Err(Error::Config("the concurrency is 0; choose at least 1".to_owned()));
         }
-        let (shared, mut in_work) = (&self.running.shared, FuturesUnordered::new());
-        // It is dropped before the work, so that cancelled records do not count as failed.
+        let shared = &self.running.shared;
+        let mut in_work = FuturesUnordered::new();
+        // If the caller drops this future, the guard is dropped before `in_work`. The consumer is then stopping already, so the
+        // cancelled records do not count as failed.
         let _stop = StopOnDrop(self);
+
         let mut advance = |context: &mut Context<'_>| {
-            while let Poll::Ready(next) = shared
-                .poll(context, |dispatch| (in_work.len() < concurrency).then(|| dispatch.take_record())?)
-            {
+            // Start work on further records, until all places are taken or no record is ready.
+            loop {
+                let has_place = in_work.len() < concurrency;
+                let take = |dispatch: &mut Dispatch| if has_place { dispatch.take_record() } else { None };
+                let Poll::Ready(next) = shared.poll(context, take) else { break };
+                // A ready answer without a record means that the consumer has stopped.
                 let Some(next) = next? else { return Poll::Ready(Ok(())) };
                 let record = Arc::new(Record::new(shared, next));
                 let future = self.guarded(|| work(Arc::clone(&record)));
                 in_work.push(async move { record.settle(self.await_guarded(future).await) });
             }
+
+            // Poll the work in progress. Each future that completes has settled its record, and frees a place.
             let before = in_work.len();
             while in_work.poll_next_unpin(context) == Poll::Ready(Some(())) {}
             if in_work.len() < before {
@@ -150,17 +164,24 @@ impl Consumer {
             }
             Poll::Pending
         };
-        let mut panic = None;
-        let result = std::future::poll_fn(|context| {
-            catch_unwind(AssertUnwindSafe(|| advance(context))).unwrap_or_else(|payload| {
-                panic.get_or_insert(payload);
-                self.stop();
-                context.waker().wake_by_ref();
-                Poll::Pending
+
+        // A panic may end the process, so it is held back until the consumer has stopped and made its last commit.
+        let mut first_panic = None;
+        let result =
+            std::future::poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| advance(context))) {
+                Ok(poll) => poll,
+                Err(payload) => {
+                    first_panic.get_or_insert(payload);
+                    self.stop();
+                    context.waker().wake_by_ref();
+                    Poll::Pending
+                }
             })
-        })
-        .await;
-        panic.map_or(result, |payload| resume_unwind(payload))
+            .await;
+        if let Some(payload) = first_panic {
+            resume_unwind(payload);
+        }
+        result
     }
 
     /// Runs the caller's code, and turns its panic into an error if the options ask for that.
@@ -180,23 +201,39 @@ impl Consumer {
         std::future::poll_fn(|context| self.guarded(|| future.as_mut().poll(context))?).await
     }
 
+    /// Runs `worker` on this many threads until all have ended, and returns how the consumer has stopped.
     fn on_threads(&self, threads: usize, worker: impl Fn() + Copy + Send) -> Result<(), Error> {
         if threads == 0 {
             return Err(Error::Config("the number of threads is 0; choose at least 1".to_owned()));
         }
         thread::scope(|scope| {
-            let mut workers = Vec::new();
-            let spawned = (0..threads).try_for_each(|_| {
-                thread::Builder::new().spawn_scoped(scope, worker).map(|it| workers.push(it))
-            });
-            if let Err(error) = spawned {
-                self.running.shared.report(|dispatch| dispatch.stop(Err(Error::Thread(error.to_string()))));
+            let mut handles = Vec::new();
+            for _ in 0..threads {
+                match thread::Builder::new().spawn_scoped(scope, worker) {
+                    Ok(handle) => handles.push(handle),
+                    Err(error) => {
+                        self.running
+                            .shared
+                            .report(|dispatch| dispatch.stop(Err(Error::Thread(error.to_string()))));
+                        break;
+                    }
+                }
             }
-            let panic = workers.into_iter().map(|it| it.join().err()).fold(None, Option::or);
-            // A panic may end the process, so the last commit comes first.
+
+            let mut first_panic = None;
+            for handle in handles {
+                if let Err(payload) = handle.join() {
+                    first_panic.get_or_insert(payload);
+                }
+            }
+
+            // A panic may end the process, so the last commit comes first. `recv` returns when the stop is over.
             self.stop();
             let result = self.recv().map(drop);
-            panic.map_or(result, |payload| resume_unwind(payload))
+            if let Some(payload) = first_panic {
+                resume_unwind(payload);
+            }
+            result
         })
     }
 
@@ -206,7 +243,8 @@ impl Consumer {
     /// The error that stopped the consumer, at the same point.
     pub fn recv(&self) -> Result<Option<Record>, Error> {
         let shared = &self.running.shared;
-        Ok(shared.wait(|it| it.without_default_limit().take_record())?.map(|work| Record::new(shared, work)))
+        let work = shared.wait(take_record)?;
+        Ok(work.map(|work| Record::new(shared, work)))
     }
 
     /// As [`Self::recv`], for any executor. Cancelling the future loses no record.
@@ -215,10 +253,8 @@ impl Consumer {
     /// As [`Self::recv`].
     pub async fn recv_async(&self) -> Result<Option<Record>, Error> {
         let shared = &self.running.shared;
-        Ok(shared
-            .wait_async(|it| it.without_default_limit().take_record())
-            .await?
-            .map(|work| Record::new(shared, work)))
+        let work = shared.wait_async(take_record).await?;
+        Ok(work.map(|work| Record::new(shared, work)))
     }
 
     /// Waits for the next batch, as [`Options::batch`] describes it. Finish or fail each of its records.
@@ -228,7 +264,8 @@ impl Consumer {
     /// # Errors
     /// As [`Self::recv`].
     pub fn recv_batch(&self) -> Result<Option<Vec<Record>>, Error> {
-        Ok(self.running.shared.wait(|it| it.take_batch(Instant::now()))?.map(|batch| self.records(batch)))
+        let batch = self.running.shared.wait(|dispatch| dispatch.take_batch(Instant::now()))?;
+        Ok(batch.map(|batch| self.records(batch)))
     }
 
     /// As [`Self::recv_batch`], for any executor. Cancelling the future loses no record.
@@ -236,7 +273,7 @@ impl Consumer {
     /// # Errors
     /// As [`Self::recv`].
     pub async fn recv_batch_async(&self) -> Result<Option<Vec<Record>>, Error> {
-        let batch = self.running.shared.wait_async(|it| it.take_batch(Instant::now())).await?;
+        let batch = self.running.shared.wait_async(|dispatch| dispatch.take_batch(Instant::now())).await?;
         Ok(batch.map(|batch| self.records(batch)))
     }
 
@@ -272,6 +309,13 @@ impl Consumer {
     }
 }
 
+/// Takes the next record for `recv` and `recv_async`, which have no limit on bytes unless the caller sets one.
+fn take_record(dispatch: &mut Dispatch) -> Option<(Lease, Delivered)> {
+    dispatch.lift_default_byte_limit();
+    dispatch.take_record()
+}
+
+/// Stops the consumer when it is dropped.
 struct StopOnDrop<'a>(&'a Consumer);
 
 impl Drop for StopOnDrop<'_> {

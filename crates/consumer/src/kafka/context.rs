@@ -21,7 +21,7 @@ impl ClientContext for Quiet {
     }
 }
 
-/// The group waits until it is applied.
+/// A change of the assignment that the client has announced. The group waits until the member has applied it.
 pub(super) enum Rebalance {
     Assign(TopicPartitionList),
     Revoke(TopicPartitionList),
@@ -29,7 +29,8 @@ pub(super) enum Rebalance {
 
 impl Rebalance {
     pub(super) fn apply<C: ClientContext>(&self, client: &Client<C>) -> KafkaResult<()> {
-        match (self, matches!(client.rebalance_protocol(), RebalanceProtocol::Cooperative)) {
+        let is_cooperative = matches!(client.rebalance_protocol(), RebalanceProtocol::Cooperative);
+        match (self, is_cooperative) {
             (Self::Assign(list), true) => client.incremental_assign(list),
             (Self::Assign(list), false) => client.assign(list),
             (Self::Revoke(list), true) => client.incremental_unassign(list),
@@ -39,12 +40,14 @@ impl Rebalance {
 }
 
 pub(super) struct Context<C> {
+    /// The caller's context, which gets the callbacks for logs, statistics, errors and OAuth tokens.
     caller: Arc<C>,
+    /// Whether the client is a helper of the member: the stand-in reader, or a producer of dead letters.
     is_helper: bool,
     /// The words of the last error, which name the broker or the topic. A poll returns only its code.
     reason: Mutex<Option<String>>,
-    /// One is enough: a poll returns after each rebalance.
-    noted: Mutex<Option<Rebalance>>,
+    /// The rebalance that the polling loop has yet to handle. One slot is enough, because a poll returns after each rebalance.
+    pending_rebalance: Mutex<Option<Rebalance>>,
     closing: AtomicBool,
 }
 
@@ -54,12 +57,12 @@ impl<C> Context<C> {
             caller,
             is_helper: false,
             reason: Mutex::new(None),
-            noted: Mutex::new(None),
+            pending_rebalance: Mutex::new(None),
             closing: AtomicBool::new(false),
         }
     }
 
-    /// For a further client, which logs in as the member does.
+    /// Creates the context for a helper client, which logs in as the member does.
     pub(super) fn for_helper(&self) -> Self {
         Self { is_helper: true, ..Self::new(Arc::clone(&self.caller)) }
     }
@@ -69,7 +72,7 @@ impl<C> Context<C> {
     }
 
     pub(super) fn take_rebalance(&self) -> Option<Rebalance> {
-        self.noted.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.pending_rebalance.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
     /// From now on the callback applies rebalances itself, because a client that is dropped polls until it has left its group.
@@ -85,7 +88,7 @@ impl<C: ClientContext> ConsumerContext for Context<C> {
             _ => Rebalance::Revoke(list.clone()),
         };
         if !self.closing.load(Ordering::Acquire) {
-            *self.noted.lock().unwrap_or_else(PoisonError::into_inner) = Some(rebalance);
+            *self.pending_rebalance.lock().unwrap_or_else(PoisonError::into_inner) = Some(rebalance);
         } else if let Err(error) = rebalance.apply(client) {
             log::warn!("the consumer could not give its partitions back: {error}");
         }
@@ -96,7 +99,7 @@ impl<C: ClientContext> ClientContext for Context<C> {
     const ENABLE_REFRESH_OAUTH_TOKEN: bool = C::ENABLE_REFRESH_OAUTH_TOKEN;
 
     fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
-        // A producer would warn of each setting of the consumer.
+        // A helper has the member's configuration, and a producer would warn of each setting that is meant for a consumer.
         if !(self.is_helper && facility == "CONFWARN") {
             self.caller.log(level, facility, message);
         }

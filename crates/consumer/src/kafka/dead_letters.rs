@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use rdkafka::error::{KafkaError, KafkaResult};
-use rdkafka::message::{Header, OwnedHeaders};
+use rdkafka::error::KafkaResult;
+use rdkafka::message::Header;
 use rdkafka::producer::{BaseRecord, DeliveryResult, ProducerContext, ThreadedProducer};
 use rdkafka::{ClientContext, Message};
 
@@ -15,7 +15,7 @@ use super::shared::Shared;
 /// An error may quote the whole record, and the letter must still fit into its topic.
 const MAX_CAUSE_CHARS: usize = 1000;
 
-/// Each letter is a batch, so that the broker refuses none for the size of others.
+/// The settings of the producers. Each letter is a batch, so that the broker refuses none for the size of others.
 /// The limits are the client's highest: the consumer bounds the letters in flight, and the broker their size.
 const PRODUCER: [(&str, &str); 6] = [
     ("acks", "all"),
@@ -29,7 +29,7 @@ const PRODUCER: [(&str, &str); 6] = [
 /// A larger record may fit into a topic with the default `max.message.bytes` only because its producer compressed it.
 const UNCOMPRESSED_BYTES_MAX: usize = 1_000_000;
 
-/// The producers of the letters. Each starts with its first one.
+/// The producers of the dead letters. Each producer starts when its first letter is sent.
 pub(super) struct DeadLetters<C: ClientContext + 'static> {
     usual: Option<LetterProducer<C>>,
     /// Only large letters are compressed without a setting, because some readers lack the codec.
@@ -41,6 +41,7 @@ impl<C: ClientContext + 'static> DeadLetters<C> {
         Self { usual: None, compressing: None }
     }
 
+    /// Hands a letter to the producer for its size. The dispatch learns the result later, from the delivery report.
     pub(super) fn send(
         &mut self,
         shared: &Arc<Shared>,
@@ -52,7 +53,7 @@ impl<C: ClientContext + 'static> DeadLetters<C> {
         let slot = if is_large { &mut self.compressing } else { &mut self.usual };
         let producer = match slot {
             Some(producer) => producer,
-            none => none.insert(LetterProducer::new(settings, context.for_helper(), is_large)?),
+            None => slot.insert(LetterProducer::new(settings, context.for_helper(), is_large)?),
         };
         producer.send(shared, &settings.group, letter);
         Ok(())
@@ -67,10 +68,14 @@ impl<C: ClientContext + 'static> LetterProducer<C> {
         for (name, value) in PRODUCER {
             config.set(name, value);
         }
-        // Every build of the client has this codec.
-        if must_compress && config.get("compression.type").or(config.get("compression.codec")).is_none() {
+
+        // A codec that the caller has chosen stays. Otherwise lz4 is used, because every build of the client has it.
+        let has_codec = config.get("compression.type").is_some() || config.get("compression.codec").is_some();
+        if must_compress && !has_codec {
             config.set("compression.type", "lz4");
         }
+
+        // These settings of the caller would override `acks`, demand a transaction, or suppress the reports of success.
         config
             .remove("request.required.acks")
             .remove("transactional.id")
@@ -78,8 +83,10 @@ impl<C: ClientContext + 'static> LetterProducer<C> {
         config.create_with_context(context).map(Self)
     }
 
+    /// Sends a copy of the failed record, with further headers that say where it came from and why it failed.
     fn send(&self, shared: &Arc<Shared>, group: &str, letter: Letter) {
-        let (mut message, topic) = ((*letter.record.message).clone(), Arc::clone(&letter.topic));
+        let mut message = (*letter.record.message).clone();
+        let topic = Arc::clone(&letter.topic);
         let facts = [
             ("milepost.group", group.to_owned()),
             ("milepost.topic", message.topic().to_owned()),
@@ -90,25 +97,43 @@ impl<C: ClientContext + 'static> LetterProducer<C> {
             ("milepost.attempts", letter.record.attempt.to_string()),
             ("milepost.error", letter.cause.chars().take(MAX_CAUSE_CHARS).collect()),
         ];
-        let headers = facts.iter().map(|(key, value)| Header { key, value: Some(value) });
-        let headers = headers.fold(message.detach_headers().unwrap_or_default(), OwnedHeaders::insert);
-        let mut record =
-            BaseRecord::with_opaque_to(&topic, Box::new((Arc::clone(shared), letter))).headers(headers);
-        (record.key, record.payload) = (message.key(), message.payload());
+        let mut headers = message.detach_headers().unwrap_or_default();
+        for (key, value) in &facts {
+            headers = headers.insert(Header { key, value: Some(value) });
+        }
+
+        let sent = Box::new(SentLetter { shared: Arc::clone(shared), letter });
+        let mut record = BaseRecord::with_opaque_to(&topic, sent).headers(headers);
+        record.key = message.key();
+        record.payload = message.payload();
+        // A record that the producer refuses at once gets no delivery report.
         if let Err((error, record)) = self.0.send(record) {
-            report(*record.delivery_opaque, Some(error));
+            record.delivery_opaque.report(Err(error));
         }
     }
 }
 
-fn report((shared, letter): (Arc<Shared>, Letter), error: Option<KafkaError>) {
-    shared.report(|dispatch| dispatch.letter_written(letter, error.map_or(Ok(()), Err)));
+/// Travels with a letter through the producer, so that the delivery report can reach the dispatch.
+pub(super) struct SentLetter {
+    shared: Arc<Shared>,
+    letter: Letter,
+}
+
+impl SentLetter {
+    /// Tells the dispatch whether the broker has stored the letter.
+    fn report(self, result: KafkaResult<()>) {
+        let Self { shared, letter } = self;
+        shared.report(|dispatch| dispatch.letter_written(letter, result));
+    }
 }
 
 impl<C: ClientContext> ProducerContext for Context<C> {
-    type DeliveryOpaque = Box<(Arc<Shared>, Letter)>;
+    type DeliveryOpaque = Box<SentLetter>;
 
     fn delivery(&self, result: &DeliveryResult<'_>, sent: Self::DeliveryOpaque) {
-        report(*sent, result.as_ref().err().map(|(error, _)| error.clone()));
+        match result {
+            Ok(_) => sent.report(Ok(())),
+            Err((error, _)) => sent.report(Err(error.clone())),
+        }
     }
 }

@@ -3,6 +3,15 @@
 //! The text is `milepost:done=1:OFFSET:NEWEST_MS:RUNS:CHECKSUM`. The runs count offsets from `OFFSET` on: unfinished, finished,
 //! unfinished, and so on. A run of n is n / 26 in decimal, unless that is 0, and then n % 26 as a letter from `a`. The checksum
 //! is the CRC-32C of `GROUP:TOPIC:PARTITION:` and the text before its own colon. Any other text means that nothing is finished.
+//!
+//! ```text
+//! milepost:done=1:100:1700000000000:bcc2i:d6100a3e
+//!
+//! b  = 1 unfinished             offset 100
+//! c  = 2 finished               offsets 101 and 102
+//! c  = 2 unfinished             offsets 103 and 104
+//! 2i = 2 * 26 + 8 finished      offsets 105 to 164
+//! ```
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -16,16 +25,17 @@ pub(super) const MAX_METADATA_BYTES: usize = 4096;
 const CHECKSUM_BYTES: usize = 9;
 const LETTERS: i64 = 26;
 
+/// The finished records after the committed offset of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Done {
-    /// Ascending, and none is empty.
+    /// The offsets of the finished records. The ranges are ascending, and none is empty.
     pub(super) ranges: VecDeque<Range<i64>>,
-    /// No record up to the end of the ranges had a later timestamp. One that has it was written after a truncation.
+    /// The newest timestamp of any record up to the end of the ranges. A record there with a later one was written after a truncation.
     pub(super) newest_ms: i64,
 }
 
 impl Done {
-    /// The text with as many of the first ranges as fit, and whether that is all of them. No range may begin before `offset`.
+    /// Returns the text with as many of the first ranges as fit, and whether that is all of them. No range may begin before `offset`.
     pub(super) fn encode(
         &self,
         group: &str,
@@ -33,59 +43,91 @@ impl Done {
         offset: i64,
         max_bytes: usize,
     ) -> (String, bool) {
-        let (mut text, mut end, mut count) = (format!("{PREFIX}{offset}:{}:", self.newest_ms), offset, 0);
+        let mut text = format!("{PREFIX}{offset}:{}:", self.newest_ms);
+        let mut previous_end = offset;
+        let mut encoded_ranges = 0;
         for range in &self.ranges {
-            let runs = run(range.start - end) + &run(range.end - range.start);
-            if text.len() + runs.len() + CHECKSUM_BYTES > max_bytes {
+            let unfinished = encode_run(range.start - previous_end);
+            let finished = encode_run(range.end - range.start);
+            if text.len() + unfinished.len() + finished.len() + CHECKSUM_BYTES > max_bytes {
                 break;
             }
-            text += &runs;
-            (end, count) = (range.end, count + 1);
+            text += &unfinished;
+            text += &finished;
+            previous_end = range.end;
+            encoded_ranges += 1;
         }
-        let text =
-            if count == 0 { String::new() } else { format!("{text}:{}", checksum(group, partition, &text)) };
-        (text, count == self.ranges.len())
+
+        let is_complete = encoded_ranges == self.ranges.len();
+        if encoded_ranges == 0 {
+            return (String::new(), is_complete);
+        }
+        (format!("{text}:{}", checksum(group, partition, &text)), is_complete)
     }
 
+    /// Reads the metadata of a commit. Returns `None` unless the text is intact, and was written for this group, partition and offset.
     pub(super) fn decode(group: &str, partition: &Partition, offset: i64, metadata: &str) -> Option<Self> {
-        let (text, _) =
-            metadata.rsplit_once(':').filter(|(text, sum)| *sum == checksum(group, partition, text))?;
+        let (text, stored_checksum) = metadata.rsplit_once(':')?;
+        if stored_checksum != checksum(group, partition, text) {
+            return None;
+        }
         let (newest_ms, runs) = text.strip_prefix(&format!("{PREFIX}{offset}:"))?.split_once(':')?;
-        let mut runs = runs.split_inclusive(|it: char| it.is_ascii_lowercase()).map(length);
-        let (mut ranges, mut end) = (VecDeque::new(), offset);
-        while let Some(unfinished) = runs.next() {
-            let start = end.checked_add(unfinished?)?;
-            end = start.checked_add(runs.next()??).filter(|end| *end > start)?;
+
+        // Each run ends with a letter, and the runs come in pairs.
+        let mut runs = runs.split_inclusive(|character: char| character.is_ascii_lowercase());
+        let mut ranges = VecDeque::new();
+        let mut end = offset;
+        while let Some(run) = runs.next() {
+            let unfinished = decode_run(run)?;
+            let finished = decode_run(runs.next()?)?;
+            let start = end.checked_add(unfinished)?;
+            end = start.checked_add(finished)?;
+            if end <= start {
+                return None;
+            }
             ranges.push_back(start..end);
         }
         Some(Self { ranges, newest_ms: newest_ms.parse().ok()? })
     }
 
-    /// Takes the next record of the partition, and returns whether it is finished.
-    pub(super) fn pass(&mut self, offset: i64, time_ms: i64) -> bool {
+    /// Moves on to the next record of the partition, and returns whether the ranges list it as finished.
+    pub(super) fn advance_to(&mut self, offset: i64, time_ms: i64) -> bool {
+        // The record is newer than any that the ranges were made for. Either it lies after them, or the log was truncated and
+        // written again. In both cases the ranges say nothing about it or about later records.
         if time_ms > self.newest_ms {
             self.ranges.clear();
             self.newest_ms = time_ms;
         }
-        while self.ranges.pop_front_if(|range| range.end <= offset).is_some() {}
+
+        while self.ranges.front().is_some_and(|range| range.end <= offset) {
+            self.ranges.pop_front();
+        }
         self.ranges.front().is_some_and(|range| range.contains(&offset))
     }
 }
 
-fn run(length: i64) -> String {
+/// Writes the length of a run: 2 is `c`, and 60 is `2i`.
+fn encode_run(length: i64) -> String {
     let letter = char::from(b'a' + (length % LETTERS) as u8);
     if length < LETTERS { letter.into() } else { format!("{}{letter}", length / LETTERS) }
 }
 
-fn length(run: &str) -> Option<i64> {
-    let letter = run.bytes().last().filter(u8::is_ascii_lowercase)?;
-    let high: i64 = format!("0{}", &run[..run.len() - 1]).parse().ok()?;
-    high.checked_mul(LETTERS)?.checked_add((letter - b'a').into())
+/// Reads the length of a run, as `encode_run` writes it.
+fn decode_run(run: &str) -> Option<i64> {
+    let letter = run.bytes().last()?;
+    if !letter.is_ascii_lowercase() {
+        return None;
+    }
+    // The leading zero makes a run without digits parse as 0, and rules out a sign.
+    let digits = &run[..run.len() - 1];
+    let multiples: i64 = format!("0{digits}").parse().ok()?;
+    multiples.checked_mul(LETTERS)?.checked_add((letter - b'a').into())
 }
 
+/// The checksum of a text. It covers the group and the partition, so a text that is copied elsewhere is void.
 fn checksum(group: &str, partition: &Partition, text: &str) -> String {
-    let bound = format!("{group}:{}:{}:{text}", partition.topic(), partition.index());
-    format!("{:08x}", crc32c::crc32c(bound.as_bytes()))
+    let covered = format!("{group}:{}:{}:{text}", partition.topic(), partition.index());
+    format!("{:08x}", crc32c::crc32c(covered.as_bytes()))
 }
 
 #[cfg(test)]
@@ -117,9 +159,10 @@ mod tests {
 
     #[test]
     fn a_record_that_was_written_later_voids_the_ranges() {
-        let (mut done, then) = (done(), done().newest_ms);
-        let passed =
-            [(100, then), (101, then), (102, then + 1), (105, then)].map(|(at, time)| done.pass(at, time));
+        let mut done = done();
+        let then = done.newest_ms;
+        let passed = [(100, then), (101, then), (102, then + 1), (105, then)]
+            .map(|(at, time)| done.advance_to(at, time));
         assert_eq!(passed, [false, true, false, false]);
     }
 }

@@ -98,7 +98,7 @@ pub enum Error {
     Undone(Undone),
 }
 
-/// Whether only a person can remove the cause.
+/// Whether no retry can help, because only a person can remove the cause.
 pub(super) fn is_fatal(error: &KafkaError) -> bool {
     matches!(error, KafkaError::MessageConsumptionFatal(_))
         || matches!(

@@ -85,8 +85,10 @@ impl FailureKind {
 
 /// The error for work that has panicked with this payload.
 pub(super) fn from_panic(payload: &(dyn Any + Send)) -> Cause {
-    let owned = payload.downcast_ref::<String>().map(String::as_str);
-    match owned.or_else(|| payload.downcast_ref::<&str>().copied()) {
+    // The payload of `panic!` is a `String` if the message was formatted, and a `&str` otherwise.
+    let formatted = payload.downcast_ref::<String>().map(String::as_str);
+    let literal = payload.downcast_ref::<&str>().copied();
+    match formatted.or(literal) {
         Some(message) => format!("its work panicked: {message}").into(),
         None => "its work panicked".into(),
     }

@@ -1,29 +1,36 @@
-//! Reads and makes the client's lists of partitions.
+//! Reads and builds rdkafka's `TopicPartitionList`.
 
 use rdkafka::error::KafkaResult;
-use rdkafka::topic_partition_list::TopicPartitionListElem;
 use rdkafka::{Offset, TopicPartitionList};
 
 use crate::Partition;
 
-pub(super) fn number(offset: Offset) -> Option<i64> {
+/// The offset as a number, or `None` for a symbolic offset such as `Offset::End` or `Offset::Invalid`.
+pub(super) fn numeric_offset(offset: Offset) -> Option<i64> {
     offset.to_raw().filter(|offset| *offset >= 0)
 }
 
-/// The elements of a list that have no error.
-pub(super) fn entries(list: &TopicPartitionList) -> Vec<(Partition, Option<i64>)> {
-    let elements = list.elements();
-    let valid = elements.iter().filter(|element| element.error().is_ok());
-    valid.map(|it| (Partition::new(it.topic(), it.partition()), number(it.offset()))).collect()
+/// The partitions of a list with their offsets. Elements that carry an error are left out.
+pub(super) fn partition_offsets(list: &TopicPartitionList) -> Vec<(Partition, Option<i64>)> {
+    list.elements()
+        .iter()
+        .filter(|element| element.error().is_ok())
+        .map(|element| {
+            (Partition::new(element.topic(), element.partition()), numeric_offset(element.offset()))
+        })
+        .collect()
 }
 
-/// Fails if an element has an error.
-pub(super) fn whole(list: TopicPartitionList) -> KafkaResult<TopicPartitionList> {
-    list.elements().iter().try_for_each(TopicPartitionListElem::error)?;
+/// Returns the list unchanged, or the error of its first element that has one.
+pub(super) fn require_no_errors(list: TopicPartitionList) -> KafkaResult<TopicPartitionList> {
+    for element in list.elements() {
+        element.error()?;
+    }
     Ok(list)
 }
 
-pub(super) fn list_of<'a>(
+/// Builds a list of these partitions and offsets.
+pub(super) fn partition_list<'a>(
     entries: impl Iterator<Item = (&'a Partition, Offset)>,
 ) -> KafkaResult<TopicPartitionList> {
     let mut list = TopicPartitionList::new();

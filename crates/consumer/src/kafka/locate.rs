@@ -10,7 +10,7 @@ use super::call::Call;
 use super::context::Client;
 use super::dispatch::Located;
 use super::error::{Error, is_fatal};
-use super::lists::{entries, list_of};
+use super::lists::{partition_list, partition_offsets};
 use super::lookup::{self, Offsets};
 use super::problem_log::Subject;
 use super::settings::{CALL_TIMEOUT, Settings};
@@ -18,12 +18,15 @@ use super::shared::Shared;
 
 /// The pause after a failed lookup.
 const BACKOFF: Duration = Duration::from_millis(500);
-/// How long the starts count after the first assignment. The group has committed them by then, and a partition that lacks a
+/// How long the starts remain valid after the first assignment. The group has committed them by then, and a partition that lacks a
 /// position later may have another log.
 const STARTS_LIFETIME: Duration = Duration::from_secs(300);
 
+/// The result of a lookup.
 enum Answer {
+    /// The first lookup: where the option `Start` puts the partitions that have no position.
     Starts(Offsets),
+    /// Each later lookup: where the assigned partitions begin, and the list with which the client seeks there.
     Positions((Vec<Located>, TopicPartitionList)),
 }
 
@@ -31,8 +34,9 @@ pub(super) struct Locator<C: ClientContext> {
     client: Arc<Client<C>>,
     shared: Arc<Shared>,
     settings: Arc<Settings>,
-    /// `None` until the member has subscribed.
+    /// Where partitions without a position start. `None` until the member has subscribed.
     starts: Option<Arc<Offsets>>,
+    /// When the positions of the first assignment arrived.
     first_located: Option<Instant>,
     in_flight: Option<Call<Result<Answer, Error>>>,
     due: Instant,
@@ -51,20 +55,25 @@ impl<C: ClientContext + 'static> Locator<C> {
         }
     }
 
-    /// Begins a lookup if one is needed.
-    pub(super) fn ask(&mut self) -> Result<(), Error> {
-        let (waiting, is_outdated) = self.shared.with(|it| (it.to_locate(), it.has_deleted_offsets));
-        if self.in_flight.is_some()
-            || Instant::now() < self.due
-            || (waiting.is_empty() && self.starts.is_some())
-        {
+    /// Begins a lookup if one is needed: first of the starts, and later of the positions of newly assigned partitions.
+    pub(super) fn start_lookup(&mut self) -> Result<(), Error> {
+        let (waiting, has_deleted_offsets) =
+            self.shared.with(|dispatch| (dispatch.to_locate(), dispatch.has_deleted_offsets));
+        let is_needed = self.starts.is_none() || !waiting.is_empty();
+        if self.in_flight.is_some() || Instant::now() < self.due || !is_needed {
             return Ok(());
         }
-        if is_outdated || self.first_located.is_some_and(|at| at.elapsed() > STARTS_LIFETIME) {
+
+        // The starts may be offsets in a topic that was since deleted and created again. Without them, a partition that has
+        // no position starts at its beginning, which skips nothing.
+        let are_starts_old = self.first_located.is_some_and(|at| at.elapsed() > STARTS_LIFETIME);
+        if has_deleted_offsets || are_starts_old {
             self.starts = Some(Arc::default());
         }
-        let (client, settings, starts) =
-            (Arc::clone(&self.client), Arc::clone(&self.settings), self.starts.clone());
+
+        let client = Arc::clone(&self.client);
+        let settings = Arc::clone(&self.settings);
+        let starts = self.starts.clone();
         self.in_flight = Some(Call::start("consumer-lookup", move || match starts {
             None => Ok(Answer::Starts(lookup::starts(&client, &settings)?)),
             Some(starts) => lookup::positions(&client, &settings, &starts, waiting).map(Answer::Positions),
@@ -72,13 +81,15 @@ impl<C: ClientContext + 'static> Locator<C> {
         Ok(())
     }
 
-    /// Acts on the answer, if it has come. Returns the assignments that the client reads from now on.
+    /// Acts on the answer to the lookup, if it has come. Returns the assignments that the client reads from this point on.
     pub(super) fn collect(&mut self) -> Result<Vec<Located>, Error> {
         let result = match Call::take(&mut self.in_flight)? {
             None => Ok(Vec::new()),
             Some(Ok(Answer::Starts(starts))) => {
+                // The member joins its group only after it knows the starts.
                 self.starts = Some(Arc::new(starts));
-                self.client.subscribe(&Vec::from_iter(self.settings.topics.iter().map(String::as_str)))?;
+                let topics: Vec<_> = self.settings.topics.iter().map(String::as_str).collect();
+                self.client.subscribe(&topics)?;
                 Ok(Vec::new())
             }
             Some(Ok(Answer::Positions((located, list)))) => {
@@ -87,7 +98,9 @@ impl<C: ClientContext + 'static> Locator<C> {
             }
             Some(Err(error)) => Err(error),
         };
+
         match result {
+            // The partitions stay paused, so the next lookup covers them again.
             Err(Error::Kafka(error)) if !is_fatal(&error) => {
                 self.shared.warn(
                     Subject::Group,
@@ -100,15 +113,21 @@ impl<C: ClientContext + 'static> Locator<C> {
         }
     }
 
-    fn seek(&self, mut located: Vec<Located>, list: TopicPartitionList) -> Result<Vec<Located>, Error> {
+    /// Seeks the partitions to the offsets in `list`. Resumes and returns the assignments whose seek has succeeded.
+    fn seek(&self, mut assignments: Vec<Located>, list: TopicPartitionList) -> Result<Vec<Located>, Error> {
         // After a rebalance the answer may be outdated.
-        if located.iter().any(|it| it.lease.is_ending()) {
+        if assignments.iter().any(|assignment| assignment.lease.is_ending()) {
             return Ok(Vec::new());
         }
+
         // A seek asks no broker. It fails until the client has started the partition.
-        let sought = entries(&self.client.seek_partitions(list, CALL_TIMEOUT)?);
-        self.client.resume(&list_of(sought.iter().map(|(partition, _)| (partition, Offset::Invalid)))?)?;
-        located.retain(|it| sought.iter().any(|(partition, _)| *partition == it.lease.partition));
-        Ok(located)
+        let sought = partition_offsets(&self.client.seek_partitions(list, CALL_TIMEOUT)?);
+        let to_resume = partition_list(sought.iter().map(|(partition, _)| (partition, Offset::Invalid)))?;
+        self.client.resume(&to_resume)?;
+
+        assignments.retain(|assignment| {
+            sought.iter().any(|(partition, _)| *partition == assignment.lease.partition)
+        });
+        Ok(assignments)
     }
 }

@@ -1,7 +1,7 @@
 //! The adapter for rdkafka.
 //!
-//! One thread polls (`poller`), and leaves all that waits for a broker to others (`call`). It meets the caller's threads in
-//! `dispatch`, behind the lock of `shared`.
+//! One thread polls the client (`poller`). It runs each request that waits for a broker on another thread (`call`).
+//! The polling thread and the caller's threads exchange work through `dispatch`, which the lock in `shared` guards.
 
 mod call;
 mod committer;
@@ -32,5 +32,5 @@ pub use failure::Failure;
 pub use options::{OnFailure, Options, Order, Start};
 pub(crate) use problem_log::Subject;
 pub use record::Record;
-pub(crate) use settings::Home;
+pub(crate) use settings::PositionStore;
 pub use status::{Problem, Status, Undone};

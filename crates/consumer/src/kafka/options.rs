@@ -32,11 +32,11 @@ pub enum Start {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Order {
-    /// None: all may be in work at once.
+    /// No record waits: all may be in work at once.
     Any,
-    /// Those with the same key. A record without a key waits for nothing.
+    /// Records with the same key wait for each other. A record without a key waits for nothing.
     Key,
-    /// All: one record of a partition is in work at a time.
+    /// All records wait for each other: one record of a partition is in work at a time.
     Partition,
 }
 
@@ -164,12 +164,13 @@ impl Options {
         Self { batch_records: Some(records), batch_wait: wait, ..self }
     }
 
+    /// The number of records in a full batch.
     pub(crate) fn batch_records(&self) -> usize {
         // The other half of the window fills while the caller works on this one.
         self.batch_records.unwrap_or(self.window.div_ceil(2)).min(self.max_in_work)
     }
 
-    /// `None` if a record is tried without end.
+    /// How often a record is tried, or `None` if it is tried without end.
     pub(crate) fn attempts(&self) -> Option<u32> {
         if self.on_failure == OnFailure::Stop { Some(1) } else { self.max_attempts }
     }
@@ -179,7 +180,7 @@ impl Options {
         self.on_failure.delay_after(failures)
     }
 
-    /// The same, if the last failure is temporary. Without any delay, an outage would keep the workers spinning.
+    /// The delay after this many temporary failures. It is never zero, or an outage would keep the workers spinning.
     pub(crate) fn delay_after_temporary(&self, failures: u32) -> Duration {
         match self.delay_after(failures) {
             Duration::ZERO => TEMPORARY_BACKOFF.delay_after(failures),
@@ -189,11 +190,13 @@ impl Options {
 }
 
 impl OnFailure {
+    /// The delay after a record has failed this many times, from 1.
     fn delay_after(self, failures: u32) -> Duration {
-        MAX_DELAY.min(match self {
+        let delay = match self {
             Self::Stop => Duration::ZERO,
             Self::RetryAfter(delay) => delay,
             Self::Backoff { first, max } => first.saturating_mul(2u32.saturating_pow(failures - 1)).min(max),
-        })
+        };
+        delay.min(MAX_DELAY)
     }
 }

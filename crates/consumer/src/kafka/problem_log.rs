@@ -63,6 +63,7 @@ impl ProblemLog {
 }
 
 impl Pending {
+    /// The line that sums up the pending problems, or `None` if there were none.
     fn summary(&self, now: Instant) -> Option<String> {
         let seconds = now.saturating_duration_since(self.since).as_secs().max(1);
         match self.count {

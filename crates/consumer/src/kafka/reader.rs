@@ -20,7 +20,7 @@ use super::call::Call;
 use super::context::{Client, Context};
 use super::dispatch::{Located, Room, size_bytes};
 use super::error::{Error, is_fatal};
-use super::lists::list_of;
+use super::lists::partition_list;
 use super::problem_log::Subject;
 use super::settings::Settings;
 use super::shared::Shared;
@@ -29,11 +29,21 @@ use crate::Partition;
 /// The most records that are read from one partition before the next has its turn.
 const MAX_READ: usize = 500;
 
+/// The queues from which the records of one partition come.
 struct Source<C: ClientContext> {
+    /// The queue in the member's own client.
     queue: PartitionQueue<Context<C>>,
+    /// The queue in the stand-in. While it exists, it is read instead of `queue`.
     stand_in: Option<PartitionQueue<Context<C>>>,
     /// The stand-in has delivered the records before this offset, and the member's own client has yet to pass them.
     delivered_to: Option<i64>,
+}
+
+impl<C: ClientContext> Source<C> {
+    /// Whether the member's own client returns a record that the stand-in has delivered already.
+    fn is_repeat(&self, offset: i64) -> bool {
+        self.stand_in.is_none() && self.delivered_to.is_some_and(|delivered_to| offset < delivered_to)
+    }
 }
 
 pub(super) struct Reader<C: ClientContext> {
@@ -41,16 +51,19 @@ pub(super) struct Reader<C: ClientContext> {
     client: Arc<Client<C>>,
     stand_in: Option<Arc<Client<C>>>,
     shared: Arc<Shared>,
+    /// The index of the partition that the last round has read first.
     turn: usize,
 }
 
-fn queue<C: ClientContext>(
+/// Gives a partition its own queue in a client. The calling thread is woken when records arrive there.
+fn split_queue<C: ClientContext>(
     client: &Arc<Client<C>>,
     partition: &Partition,
 ) -> KafkaResult<PartitionQueue<Context<C>>> {
-    let queue = client.split_partition_queue(partition.topic(), partition.index());
-    let (mut queue, poller) =
-        (queue.ok_or(KafkaError::Rebalance(Code::UnknownPartition))?, thread::current());
+    let mut queue = client
+        .split_partition_queue(partition.topic(), partition.index())
+        .ok_or(KafkaError::Rebalance(Code::UnknownPartition))?;
+    let poller = thread::current();
     queue.set_nonempty_callback(move || poller.unpark());
     Ok(queue)
 }
@@ -64,50 +77,64 @@ impl<C: ClientContext + 'static> Reader<C> {
         self.sources.keys().cloned().collect()
     }
 
+    /// Sets up the queue of a newly assigned partition.
     pub(super) fn add(&mut self, partition: Partition) -> KafkaResult<()> {
-        let queue = queue(&self.client, &partition)?;
+        let queue = split_queue(&self.client, &partition)?;
         self.sources.insert(partition, Source { queue, stand_in: None, delivered_to: None });
         Ok(())
     }
 
-    /// The member's own client has sought the partition.
+    /// Begins to read a partition that the member's own client has sought. What the stand-in has read before no longer counts.
     pub(super) fn begin(&mut self, located: Located) {
         if let Some(source) = self.sources.get_mut(&located.lease.partition) {
-            (source.stand_in, source.delivered_to) = (None, None);
+            source.stand_in = None;
+            source.delivered_to = None;
         }
         self.shared.with(|dispatch| dispatch.located(located, Instant::now()));
     }
 
-    /// Ends a hand-over.
+    /// Ends a hand-over: removes the partitions that were given up, and returns the others to the member's own client.
     pub(super) fn remove(&mut self, partitions: &[Partition]) -> Result<(), Error> {
         self.sources.retain(|partition, _| !partitions.contains(partition));
-        self.sources.values_mut().for_each(|source| source.stand_in = None);
-        self.stand_in
-            .take()
-            .map(|client| Call::start("consumer-close", || drop(client)))
-            .transpose()
-            .map(drop)
+        for source in self.sources.values_mut() {
+            source.stand_in = None;
+        }
+        // Closing a client may block, so another thread drops the stand-in.
+        if let Some(client) = self.stand_in.take() {
+            Call::start("consumer-close", || drop(client))?;
+        }
+        Ok(())
     }
 
-    /// Starts the stand-in if a partition needs it, or serves its events.
+    /// Starts the stand-in if a partition needs it, or serves its events if it runs already.
     pub(super) fn run_stand_in(&mut self, settings: &Settings) -> KafkaResult<()> {
         if let Some(client) = &self.stand_in {
-            return client.poll(Duration::from_millis(1)).transpose().map(drop);
+            // Records arrive in the queues of the partitions, so only an error matters here.
+            return match client.poll(Duration::from_millis(1)) {
+                Some(Err(error)) => Err(error),
+                Some(Ok(_)) | None => Ok(()),
+            };
         }
-        let kept: Vec<_> = self.shared.with(|dispatch| {
+
+        // The partitions that the member keeps are those that are still being read. The stand-in continues at their next offsets.
+        let kept: Vec<(Partition, i64)> = self.shared.with(|dispatch| {
             self.sources
-                .iter_mut()
-                .filter_map(|(it, source)| Some((it, source, dispatch.expected(it)?)))
+                .keys()
+                .filter_map(|partition| Some((partition.clone(), dispatch.expected(partition)?)))
                 .collect()
         });
         if kept.is_empty() {
             return Ok(());
         }
+
         let client = settings.helper_config().create_with_context(self.client.context().for_helper())?;
         let client = self.stand_in.insert(Arc::new(client));
-        let list = list_of(kept.iter().map(|(partition, _, offset)| (*partition, Offset::Offset(*offset))))?;
-        for (partition, source, _) in kept {
-            source.stand_in = Some(queue(client, partition)?);
+        let list =
+            partition_list(kept.iter().map(|(partition, offset)| (partition, Offset::Offset(*offset))))?;
+        for (partition, _) in &kept {
+            if let Some(source) = self.sources.get_mut(partition) {
+                source.stand_in = Some(split_queue(client, partition)?);
+            }
         }
         client.assign(&list)
     }
@@ -115,47 +142,72 @@ impl<C: ClientContext + 'static> Reader<C> {
     /// Delivers what there is room for, and returns the number of records that it took from the clients.
     pub(super) fn read(&mut self) -> Result<usize, Error> {
         let (mut rooms, mut common_bytes) = self.shared.with(|dispatch| dispatch.rooms());
-        // The first partition may take all common bytes.
+        // The first partition may take all the bytes that the partitions have in common, so they take turns at being first.
         self.turn = (self.turn + 1) % rooms.len().max(1);
         rooms.rotate_left(self.turn);
-        rooms.iter().map(|room| self.read_one(room, &mut common_bytes)).sum()
+
+        let mut count = 0;
+        for room in &rooms {
+            count += self.read_partition(room, &mut common_bytes)?;
+        }
+        Ok(count)
     }
 
-    fn read_one(&mut self, room: &Room, common_bytes: &mut usize) -> Result<usize, Error> {
+    /// Moves records of one partition into the dispatch, and returns how many items it took from the queue.
+    ///
+    /// The partition first uses its reserved bytes. What it takes beyond them is subtracted from `common_bytes`.
+    fn read_partition(&mut self, room: &Room, common_bytes: &mut usize) -> Result<usize, Error> {
         let partition = &room.partition;
         let Some(source) = self.sources.get_mut(partition) else { return Ok(0) };
-        let (mut messages, mut count, mut result) = (Vec::new(), 0, Ok(()));
+
+        let mut messages = Vec::new();
+        let mut count = 0;
+        let mut result = Ok(());
         let mut free_bytes = room.reserved_bytes.saturating_add(*common_bytes);
         while count < room.records.min(MAX_READ) && free_bytes > 0 && result.is_ok() {
-            match source.stand_in.as_ref().unwrap_or(&source.queue).poll(Duration::ZERO) {
-                None => break,
-                Some(Ok(message))
-                    if source.stand_in.is_none() && Some(message.offset()) < source.delivered_to => {}
-                Some(Ok(message)) => {
-                    source.delivered_to = source.stand_in.as_ref().map(|_| message.offset() + 1);
+            let queue = source.stand_in.as_ref().unwrap_or(&source.queue);
+            let Some(polled) = queue.poll(Duration::ZERO) else { break };
+            count += 1;
+            match polled {
+                Ok(message) if source.is_repeat(message.offset()) => {}
+                Ok(message) => {
+                    source.delivered_to =
+                        if source.stand_in.is_some() { Some(message.offset() + 1) } else { None };
                     free_bytes = free_bytes.saturating_sub(size_bytes(&message));
                     messages.push(message.detach());
                 }
-                Some(Err(error)) => result = check_fetch_error(&self.shared, partition, error),
+                Err(error) => result = check_fetch_error(&self.shared, partition, error),
             }
-            count += 1;
         }
         *common_bytes = free_bytes.min(*common_bytes);
+
+        // The records before an error are delivered too.
         if !messages.is_empty() {
             let now = Instant::now();
-            self.shared
-                .with(|dispatch| messages.into_iter().for_each(|it| dispatch.deliver(partition, it, now)));
+            self.shared.with(|dispatch| {
+                for message in messages {
+                    dispatch.deliver(partition, message, now);
+                }
+            });
         }
-        result.map(|()| count)
+        result?;
+        Ok(count)
     }
 }
 
 /// Fails if the consumer must not continue after an error in the queue of a partition.
 fn check_fetch_error(shared: &Shared, partition: &Partition, error: KafkaError) -> Result<(), Error> {
+    if is_fatal(&error) {
+        return Err(error.into());
+    }
+    // With `enable.partition.eof`, the client reports the end of the log as an error.
+    if matches!(error, KafkaError::PartitionEOF(_)) {
+        return Ok(());
+    }
+
     match error.rdkafka_error_code() {
-        _ if is_fatal(&error) => Err(error.into()),
-        _ if matches!(error, KafkaError::PartitionEOF(_)) => Ok(()),
         Some(Code::AutoOffsetReset | Code::LogTruncation) => Err(Error::OutOfRange(partition.clone())),
+        // The client cannot decode a batch, and would skip its records if the consumer went on.
         Some(
             Code::BadMessage | Code::BadCompression | Code::NotImplemented | Code::CriticalSystemResource,
         ) => Err(Error::Unreadable { partition: partition.clone(), source: error }),

@@ -21,7 +21,7 @@ pub struct Record {
     lease: Lease,
     message: Arc<OwnedMessage>,
     attempt: u32,
-    /// `None` once it is given back. Async work may keep the record beyond that.
+    /// The record as the dispatch knows it. `None` once it is given back; async work may keep the `Record` beyond that.
     work: Mutex<Option<Delivered>>,
     /// Whether `is_revoked` has told the worker that it may leave the work undone.
     is_excused: AtomicBool,
@@ -63,39 +63,57 @@ impl Record {
         self.attempt
     }
 
+    /// Finishes or fails the record, according to the result of its work.
     pub(super) fn settle(&self, result: Result<(), Cause>) {
-        self.give_back(result.map_or_else(End::Failed, |()| End::Finished));
+        match result {
+            Ok(()) => self.give_back(End::Finished),
+            Err(cause) => self.give_back(End::Failed(cause)),
+        }
     }
 
-    /// Gives all records the result of their batch. Work that was told of one revocation may have left any of them undone.
+    /// Gives all records the result of their batch.
     pub(super) fn settle_all(records: Vec<Self>, result: Result<(), Cause>) {
+        // Work that was told of the revocation of one record may have left any record of the batch undone.
         let is_excused = records.iter().any(|record| record.is_excused.load(Ordering::Relaxed));
+        // A boxed error cannot be cloned, so the records share it.
         let result = result.map_err(Arc::<dyn std::error::Error + Send + Sync>::from);
         for record in records {
-            match is_excused {
-                true => record.give_back(End::Untried),
-                false => record.settle(result.clone().map_err(Cause::from)),
+            if is_excused {
+                record.give_back(End::Untried);
+            } else {
+                record.settle(result.clone().map_err(Cause::from));
             }
         }
     }
 
+    /// Returns the record to the dispatch. Only the first call counts, so the drop after `finish` or `fail` does nothing.
     fn give_back(&self, end: End) {
         let Some(record) = self.work.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
-        let (lease, is_excused) = (self.lease.clone(), self.is_excused.load(Ordering::Relaxed));
-        self.shared.report(|dispatch| match end {
-            End::Panicked => dispatch.record_panicked(lease, record, Instant::now()),
-            _ if is_excused => dispatch.record_left(&lease),
-            End::Finished => dispatch.record_finished(&lease, record),
-            End::Failed(cause) => dispatch.record_failed(lease, record, cause, Instant::now()),
-            End::Untried => dispatch.retry(lease, record, Instant::now()),
-            End::Dropped => dispatch.record_dropped(lease, record, Instant::now()),
+        let lease = self.lease.clone();
+        let is_excused = self.is_excused.load(Ordering::Relaxed);
+
+        self.shared.report(|dispatch| {
+            // Programs return `Ok` when they give up after a revocation, and that must not count as done. A panic still counts.
+            if is_excused && !matches!(end, End::Panicked) {
+                dispatch.record_left(&lease);
+                return;
+            }
+            match end {
+                End::Finished => dispatch.record_finished(&lease, record),
+                End::Failed(cause) => dispatch.record_failed(lease, record, cause, Instant::now()),
+                End::Untried => dispatch.retry(lease, record, Instant::now()),
+                End::Dropped => dispatch.record_dropped(lease, record, Instant::now()),
+                End::Panicked => dispatch.record_panicked(lease, record, Instant::now()),
+            }
         });
     }
 }
 
+/// How the work on a record has ended.
 enum End {
     Finished,
     Failed(Cause),
+    /// The work on its batch may have ended before it reached the record. The record comes again, and uses no attempt.
     Untried,
     Dropped,
     Panicked,

@@ -20,18 +20,21 @@ pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// and the client's pause of 1 s after it would starve the workers.
 const DEFAULTS: [(&str, &str); 2] =
     [("queued.max.messages.kbytes", "4096"), ("fetch.queue.backoff.ms", "10")];
-/// For a caller who limits memory. A short queue runs empty sooner, so a fetch of idle partitions must not delay it for long.
+/// The defaults for a caller who limits memory. A short queue runs empty sooner, so a fetch of idle partitions must not delay it for long.
 const SMALL_DEFAULTS: [(&str, &str); 2] =
     [("queued.max.messages.kbytes", "1024"), ("fetch.wait.max.ms", "100")];
 
-/// Until when a hand-over waits for work, and until when for anything.
+/// The time limits of a hand-over or a stop.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deadlines {
+    /// Until when the consumer waits for the records in work.
     pub(super) drain: Instant,
+    /// Until when it waits for anything, including the commit.
     pub(super) end: Instant,
 }
 
 impl Deadlines {
+    /// Allows `drain` for the work, counted from this moment, and then `commit` for the commit.
     pub(super) fn after(drain: Duration, commit: Duration) -> Self {
         let drain = Instant::now() + drain.min(MAX_DELAY);
         Self { drain, end: drain + commit }
@@ -40,12 +43,11 @@ impl Deadlines {
 
 /// Where the positions are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Home {
+pub(crate) enum PositionStore {
+    /// In the offsets of the consumer group.
     Group,
     /// In the caller's database. The group gets a copy with this metadata.
-    Database {
-        mark: &'static str,
-    },
+    Database { mark: &'static str },
 }
 
 pub(super) struct Settings {
@@ -53,43 +55,54 @@ pub(super) struct Settings {
     pub(super) group: Arc<str>,
     pub(super) topics: Vec<String>,
     pub(super) options: Options,
-    pub(super) home: Home,
-    /// What a revocation has for its commit beyond the drain.
+    pub(super) store: PositionStore,
+    /// How long a revocation waits for its commit after the drain.
     pub(super) commit_timeout: Duration,
 }
 
 impl Settings {
+    /// Checks the caller's configuration and options, and completes them for the client.
     pub(super) fn new(
         given: &ClientConfig,
         topics: &[&str],
         mut options: Options,
-        home: Home,
+        store: PositionStore,
     ) -> Result<Self, Error> {
-        check(given, topics, &options).map_err(Error::Config)?;
+        check_settings(given, topics, &options).map_err(Error::Config)?;
         check_subscription(given, topics)?;
+
         let mut config = given.clone();
-        // The client only applies this to a position outside the log: `locate` gives every partition an offset.
+        // The client applies `auto.offset.reset` only to a position outside the log, because `locate` gives every partition an offset.
         let reset = if options.start == Start::Fail { "error" } else { "earliest" };
         config.set("auto.offset.reset", reset);
         config.set("enable.auto.commit", "false").set("enable.auto.offset.store", "false");
-        let small = SMALL_DEFAULTS.into_iter().filter(|_| options.max_bytes.is_some());
-        for (name, value) in DEFAULTS.into_iter().chain(small).filter(|(name, _)| given.get(name).is_none()) {
-            config.set(name, value);
+
+        let mut defaults = DEFAULTS.to_vec();
+        if options.max_bytes.is_some() {
+            // These come later, so they override the usual defaults.
+            defaults.extend(SMALL_DEFAULTS);
+        }
+        for (name, value) in defaults {
+            if given.get(name).is_none() {
+                config.set(name, value);
+            }
         }
 
         let interval_ms = config.create_native_config()?.get("max.poll.interval.ms")?;
-        let interval = interval_ms.parse().map(Duration::from_millis).map_err(|_| {
+        let max_poll_interval = interval_ms.parse().map(Duration::from_millis).map_err(|_| {
             Error::Config(format!("max.poll.interval.ms is `{interval_ms}`; set it to a whole number"))
         })?;
-        // The group waits only this long for a revocation.
-        options.drain_timeout = options.drain_timeout.min(interval / 2);
+        // The group waits only `max.poll.interval.ms` for a revocation. The drain gets at most half of that, and the commit a quarter.
+        options.drain_timeout = options.drain_timeout.min(max_poll_interval / 2);
+        let commit_timeout = CALL_TIMEOUT.min(max_poll_interval / 4);
         options.commit_interval = options.commit_interval.min(MAX_DELAY);
+
         let group = given.get("group.id").unwrap_or_default().into();
         let topics = topics.iter().map(|topic| (*topic).to_owned()).collect();
-        Ok(Self { config, group, topics, options, home, commit_timeout: CALL_TIMEOUT.min(interval / 4) })
+        Ok(Self { config, group, topics, options, store, commit_timeout })
     }
 
-    /// For a further client, which joins no group. The caller's statistics stay those of the member.
+    /// The configuration for a helper client, which joins no group. The caller gets statistics only from the member's own client.
     pub(super) fn helper_config(&self) -> ClientConfig {
         let mut config = self.config.clone();
         config.remove("statistics.interval.ms").remove("group.instance.id");
@@ -97,22 +110,29 @@ impl Settings {
     }
 }
 
-/// The member subscribes only when it knows its starts. So a client without brokers tries now what the member's may refuse.
+/// Fails if the client would refuse the subscription.
+///
+/// The member subscribes only after it has looked its starts up, which is too late for an error of `start`. So a throwaway client
+/// without brokers tries the subscription first.
 fn check_subscription(given: &ClientConfig, topics: &[&str]) -> KafkaResult<()> {
     const ASSIGNORS: &str = "partition.assignment.strategy";
     let assignors = given.get(ASSIGNORS).unwrap_or("range");
-    let names: BTreeSet<_> = topics.iter().filter(|topic| !topic.starts_with('^')).collect();
-    if names.len() == topics.len() && !assignors.is_empty() {
+
+    // Only a pattern, a repeated name or an empty list of assignors needs the trial.
+    let distinct_names: BTreeSet<_> = topics.iter().filter(|topic| !topic.starts_with('^')).collect();
+    if distinct_names.len() == topics.len() && !assignors.is_empty() {
         return Ok(());
     }
+
     let mut config = ClientConfig::new();
     config.set("group.id", "check").set(ASSIGNORS, assignors);
-    // It would warn that it has no brokers.
+    // The client would warn that it has no brokers.
     config.set("log_level", "0").set_log_level(RDKafkaLogLevel::Emerg);
     config.create::<BaseConsumer>()?.subscribe(topics)
 }
 
-fn check(config: &ClientConfig, topics: &[&str], options: &Options) -> Result<(), String> {
+/// Fails with advice if a setting is invalid, or would let the client commit or choose a start by itself.
+fn check_settings(config: &ClientConfig, topics: &[&str], options: &Options) -> Result<(), String> {
     if config.get("group.id").is_none_or(str::is_empty) {
         return Err("group.id is not set; set it to the name of the consumer group".to_owned());
     }
@@ -122,7 +142,9 @@ fn check(config: &ClientConfig, topics: &[&str], options: &Options) -> Result<()
         ));
     }
     for name in ["enable.auto.commit", "enable.auto.offset.store"] {
-        if let Some(value) = config.get(name).filter(|value| *value != "false") {
+        if let Some(value) = config.get(name)
+            && value != "false"
+        {
             return Err(format!(
                 "{name} is `{value}`; remove it, because the consumer commits finished records"
             ));

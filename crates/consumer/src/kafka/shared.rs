@@ -10,31 +10,36 @@ use super::dispatch::Dispatch;
 use super::error::Error;
 use super::problem_log::Subject;
 
-/// Work, or how the consumer has ended.
+/// What a worker gets: `Ok(Some(work))`, or how the consumer has ended, which is `Ok(None)` or an error.
 type Next<T> = Result<Option<T>, Error>;
 
 struct State {
     dispatch: Dispatch,
     /// Whether the stop is over.
     ended: bool,
-    /// One for each task that waits for work.
+    /// The wakers of the tasks that wait for work.
     tasks: Vec<Waker>,
     waiting_threads: usize,
 }
 
 impl State {
-    /// `None` if the caller has to wait.
+    /// Takes work with `take`, or tells how the consumer has ended. Returns `None` if the caller has to wait.
     fn next<T>(&mut self, take: impl Fn(&mut Dispatch) -> Option<T>) -> Option<Next<T>> {
-        match &self.dispatch.outcome {
-            Some(outcome) if self.ended => Some(outcome.clone().map(|()| None)),
-            _ => take(&mut self.dispatch).map(|work| Ok(Some(work))),
+        if self.ended
+            && let Some(outcome) = &self.dispatch.outcome
+        {
+            return Some(outcome.clone().map(|()| None));
         }
+        let work = take(&mut self.dispatch)?;
+        Some(Ok(Some(work)))
     }
 }
 
 pub(crate) struct Shared {
     state: Mutex<State>,
+    /// Signals the threads that wait for work.
     threads: Condvar,
+    /// The polling thread, which workers unpark when they need it.
     pub(super) poller: OnceLock<Thread>,
 }
 
@@ -45,15 +50,22 @@ impl Shared {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // A record that a panic drops takes this lock, and leaves the state whole.
+        // A worker that panics drops its record, which takes this lock and leaves the state consistent. So poisoning is ignored.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Releases the lock, and then wakes one waiting thread for each of `jobs`, and all waiting tasks.
     fn wake(&self, mut state: MutexGuard<'_, State>, jobs: usize) {
-        let (tasks, threads) = (mem::take(&mut state.tasks), state.waiting_threads.min(jobs));
+        let tasks = mem::take(&mut state.tasks);
+        let threads = state.waiting_threads.min(jobs);
         drop(state);
-        (0..threads).for_each(|_| self.threads.notify_one());
-        tasks.into_iter().for_each(Waker::wake);
+
+        for _ in 0..threads {
+            self.threads.notify_one();
+        }
+        for task in tasks {
+            task.wake();
+        }
     }
 
     /// Reads or changes the dispatch, and wakes workers for the jobs that became available.
@@ -74,7 +86,7 @@ impl Shared {
             action(dispatch);
             dispatch.needs_poller()
         });
-        if let Some(poller) = self.poller.get().filter(|_| needs_poller) {
+        if needs_poller && let Some(poller) = self.poller.get() {
             poller.unpark();
         }
     }
@@ -84,13 +96,14 @@ impl Shared {
     }
 
     /// Lets the workers that wait for a batch look again. The polling thread is their timer, so tasks need none of a runtime.
-    pub(super) fn wake_gatherers(&self) {
+    pub(super) fn wake_batch_waiters(&self) {
         let mut state = self.lock();
-        if mem::take(&mut state.dispatch.is_gathering) {
+        if mem::take(&mut state.dispatch.has_batch_waiters) {
             self.wake(state, usize::MAX);
         }
     }
 
+    /// Marks the stop as over, and wakes all workers so that they learn its outcome.
     pub(super) fn end(&self, outcome: Result<(), Error>) {
         let mut state = self.lock();
         state.dispatch.stop(outcome);
@@ -99,6 +112,7 @@ impl Shared {
         self.wake(state, usize::MAX);
     }
 
+    /// Blocks the thread until `take` yields work, or until the consumer has ended.
     pub(crate) fn wait<T>(&self, take: fn(&mut Dispatch) -> Option<T>) -> Next<T> {
         let mut state = self.lock();
         loop {
@@ -111,19 +125,24 @@ impl Shared {
         }
     }
 
+    /// Tries `take` once. If it yields no work and the consumer has not ended, registers the task to be woken.
     pub(super) fn poll<T>(
         &self,
         context: &Context<'_>,
         take: impl Fn(&mut Dispatch) -> Option<T>,
     ) -> Poll<Next<T>> {
         let mut state = self.lock();
-        let result = state.next(take);
-        if result.is_none() && !state.tasks.iter().any(|task| task.will_wake(context.waker())) {
+        if let Some(next) = state.next(take) {
+            return Poll::Ready(next);
+        }
+        let is_registered = state.tasks.iter().any(|task| task.will_wake(context.waker()));
+        if !is_registered {
             state.tasks.push(context.waker().clone());
         }
-        result.map_or(Poll::Pending, Poll::Ready)
+        Poll::Pending
     }
 
+    /// As `wait`, for a task.
     pub(crate) async fn wait_async<T>(&self, take: fn(&mut Dispatch) -> Option<T>) -> Next<T> {
         std::future::poll_fn(|context| self.poll(context, take)).await
     }

@@ -77,7 +77,7 @@ impl Status {
     }
 }
 
-/// Without a logger the line goes to standard error, or the program would fail in silence.
+/// Logs a warning. Without a logger the line goes to standard error, or the program would fail in silence.
 fn write_warning(text: &str) {
     log::warn!("{text}");
     if log::max_level() == log::LevelFilter::Off {
@@ -110,14 +110,17 @@ pub struct Undone {
 
 impl fmt::Display for Undone {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = Vec::from_iter(self.uncommitted.iter().map(Partition::to_string)).join(", ");
-        let parts = [
-            (self.in_work > 0)
-                .then(|| format!("the next owner repeats what was still in work ({})", self.in_work)),
-            (!names.is_empty())
-                .then(|| format!("finished records of {names} are not committed, and may come again")),
-            self.may_be_member.then(|| "the member may not have left its group".to_owned()),
-        ];
-        f.write_str(&Vec::from_iter(parts.into_iter().flatten()).join("; "))
+        let names = self.uncommitted.iter().map(Partition::to_string).collect::<Vec<_>>().join(", ");
+        let mut parts = Vec::new();
+        if self.in_work > 0 {
+            parts.push(format!("the next owner repeats what was still in work ({})", self.in_work));
+        }
+        if !names.is_empty() {
+            parts.push(format!("finished records of {names} are not committed, and may come again"));
+        }
+        if self.may_be_member {
+            parts.push("the member may not have left its group".to_owned());
+        }
+        f.write_str(&parts.join("; "))
     }
 }

@@ -23,10 +23,14 @@ pub struct Batch {
     end: End,
 }
 
+/// How a batch has ended. The batch reports this to the consumer when it is dropped.
 #[derive(Clone, Copy)]
 enum End {
+    /// The caller has not called `finish`.
     Dropped,
+    /// The database has refused the statement, because the row was not the expected one.
     Fenced,
+    /// The caller says that the transaction which wrote this row is committed.
     Committed(Row),
 }
 
@@ -43,7 +47,7 @@ impl Batch {
     /// The statement that saves the batch, for a driver that has no method here. Run it in the transaction, and pass its result
     /// to [`Self::saved`].
     pub fn statement(&self) -> Statement<'_> {
-        Statement::new(&self.group, self.partition(), self.chunk.step)
+        Statement::new(&self.group, self.partition(), self.chunk.advance)
     }
 
     /// Takes the row that [`Self::statement`] returned, if any. `None` if the database has fenced the batch: roll back then.
@@ -53,7 +57,10 @@ impl Batch {
             return None;
         };
         // A claim returns the offset that it found. Any other statement returns a row only if it found the expected one.
-        let found = self.chunk.step.map_or(next_offset, |(expected, _)| expected.next_offset);
+        let found = match self.chunk.advance {
+            None => next_offset,
+            Some(advance) => advance.expected.next_offset,
+        };
         self.shared.with(|dispatch| dispatch.read_back(&self.chunk.lease, found));
         Some(Saved { batch: self, row: Row { claim, next_offset } })
     }
@@ -61,7 +68,9 @@ impl Batch {
 
 impl Drop for Batch {
     fn drop(&mut self) {
-        let (lease, records, now) = (&self.chunk.lease, mem::take(&mut self.chunk.records), Instant::now());
+        let lease = &self.chunk.lease;
+        let records = mem::take(&mut self.chunk.records);
+        let now = Instant::now();
         self.shared.report(|dispatch| {
             let why = match self.end {
                 End::Committed(row) => return dispatch.chunk_finished(lease, records, row),

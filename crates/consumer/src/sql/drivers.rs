@@ -10,35 +10,35 @@ impl Batch {
     /// Writes the position in a transaction of `postgres`. `None` if the database has fenced the batch: roll back then.
     ///
     /// # Errors
-    /// Those of the driver.
+    /// Any error of the driver.
     #[cfg(feature = "postgres")]
     pub fn save_postgres(
         self,
         transaction: &mut postgres::Transaction<'_>,
     ) -> Result<Option<Saved>, postgres::Error> {
         let statement = self.statement();
-        let row = transaction.query_typed_opt(statement.text, &typed(&statement.parameters))?;
+        let row = transaction.query_typed_opt(statement.text, &with_types(&statement.parameters))?;
         Ok(self.saved(row.as_ref().map(columns).transpose()?))
     }
 
     /// Writes the position in a transaction of `tokio-postgres`. `None` if the database has fenced the batch: roll back then.
     ///
     /// # Errors
-    /// Those of the driver.
+    /// Any error of the driver.
     #[cfg(feature = "tokio-postgres")]
     pub async fn save_tokio_postgres(
         self,
         transaction: &tokio_postgres::Transaction<'_>,
     ) -> Result<Option<Saved>, tokio_postgres::Error> {
         let statement = self.statement();
-        let row = transaction.query_typed_opt(statement.text, &typed(&statement.parameters)).await?;
+        let row = transaction.query_typed_opt(statement.text, &with_types(&statement.parameters)).await?;
         Ok(self.saved(row.as_ref().map(columns).transpose()?))
     }
 
     /// Writes the position in a transaction of `rusqlite`. `None` if the database has fenced the batch: roll back then.
     ///
     /// # Errors
-    /// Those of the driver.
+    /// Any error of the driver.
     #[cfg(feature = "rusqlite")]
     pub fn save_rusqlite(self, transaction: &rusqlite::Transaction<'_>) -> rusqlite::Result<Option<Saved>> {
         use rusqlite::OptionalExtension;
@@ -55,9 +55,10 @@ impl Batch {
     }
 }
 
-/// With their types, the statement needs one round trip and no prepared statement, which a connection pooler may lose.
+/// Pairs the parameters with their types. The statement then needs one round trip and no prepared statement, which a connection
+/// pooler may lose.
 #[cfg(feature = "tokio-postgres")]
-fn typed<'a>(parameters: &'a [Parameter<'a>]) -> Vec<(&'a (dyn ToSql + Sync), Type)> {
+fn with_types<'a>(parameters: &'a [Parameter<'a>]) -> Vec<(&'a (dyn ToSql + Sync), Type)> {
     let typed = parameters.iter().map(|parameter| match parameter {
         Parameter::Text(text) => (text as &(dyn ToSql + Sync), Type::TEXT),
         Parameter::Integer(number) => (number as &(dyn ToSql + Sync), Type::INT8),
@@ -65,6 +66,7 @@ fn typed<'a>(parameters: &'a [Parameter<'a>]) -> Vec<(&'a (dyn ToSql + Sync), Ty
     typed.collect()
 }
 
+/// Reads the claim and the next offset from the row that a statement has returned.
 #[cfg(feature = "tokio-postgres")]
 fn columns(row: &tokio_postgres::Row) -> Result<(i64, Option<i64>), tokio_postgres::Error> {
     Ok((row.try_get(0)?, row.try_get(1)?))

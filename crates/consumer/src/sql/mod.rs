@@ -19,7 +19,7 @@ pub use statement::{CREATE_TABLE, Parameter, Statement};
 use crate::kafka::Quiet;
 use crate::kafka::dispatch::{Chunk, Dispatch};
 use crate::kafka::running::Running;
-use crate::kafka::{Error, Home, Options, Order, Status};
+use crate::kafka::{Error, Options, Order, PositionStore, Status};
 
 /// The metadata of the offsets that a [`SqlConsumer`] copies to its group. It tells tools that the real position is elsewhere.
 pub const MARK: &str = "milepost:copy-of-table=milepost_offsets";
@@ -53,8 +53,9 @@ impl SqlConsumer {
         topics: &[&str],
         options: Options,
     ) -> Result<Self, Error> {
-        let (options, home) = (options.order(Order::Partition), Home::Database { mark: MARK });
-        let running = Running::start(config, context, topics, options, home)?;
+        let options = options.order(Order::Partition);
+        let running =
+            Running::start(config, context, topics, options, PositionStore::Database { mark: MARK })?;
         Ok(Self { running, group: config.get("group.id").unwrap_or_default().into() })
     }
 
@@ -64,7 +65,8 @@ impl SqlConsumer {
     /// The error that stopped the consumer, at the same point.
     pub fn recv(&self) -> Result<Option<Batch>, Error> {
         let shared = &self.running.shared;
-        Ok(shared.wait(take)?.map(|chunk| Batch::new(shared, &self.group, chunk)))
+        let chunk = shared.wait(take_chunk)?;
+        Ok(chunk.map(|chunk| Batch::new(shared, &self.group, chunk)))
     }
 
     /// As [`Self::recv`], for any executor. Cancelling the future loses no batch.
@@ -73,7 +75,8 @@ impl SqlConsumer {
     /// As [`Self::recv`].
     pub async fn recv_async(&self) -> Result<Option<Batch>, Error> {
         let shared = &self.running.shared;
-        Ok(shared.wait_async(take).await?.map(|chunk| Batch::new(shared, &self.group, chunk)))
+        let chunk = shared.wait_async(take_chunk).await?;
+        Ok(chunk.map(|chunk| Batch::new(shared, &self.group, chunk)))
     }
 
     /// Begins to stop, and returns at once. The consumer hands out no more records, waits for the batches in work, and leaves
@@ -104,6 +107,8 @@ impl SqlConsumer {
     }
 }
 
-fn take(dispatch: &mut Dispatch) -> Option<Chunk> {
-    dispatch.without_default_limit().take_chunk(Instant::now())
+/// Takes the work for the next transaction, if there is any.
+fn take_chunk(dispatch: &mut Dispatch) -> Option<Chunk> {
+    dispatch.lift_default_byte_limit();
+    dispatch.take_chunk(Instant::now())
 }

@@ -3,7 +3,7 @@
 //! SQLite numbers `$` parameters in the order of their first use, so each statement uses them in ascending order.
 
 use crate::Partition;
-use crate::kafka::dispatch::Row;
+use crate::kafka::dispatch::Advance;
 
 /// Creates the table of positions, unless it exists.
 pub const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS milepost_offsets (
@@ -43,18 +43,23 @@ pub struct Statement<'a> {
 }
 
 impl<'a> Statement<'a> {
-    /// Moves the row to an offset, or claims it if there is no step.
-    pub(super) fn new(group: &'a str, partition: &'a Partition, step: Option<(Row, i64)>) -> Self {
+    /// Builds the statement that advances the row of a partition, or that claims the row if there is no `advance`.
+    pub(super) fn new(group: &'a str, partition: &'a Partition, advance: Option<Advance>) -> Self {
         use Parameter::{Integer, Text};
-        let (group, topic) = (Text(group), Text(partition.topic()));
+
+        let group = Text(group);
+        let topic = Text(partition.topic());
         let index = Integer(Some(partition.index().into()));
-        let Some((row, next_offset)) = step else {
+        let Some(advance) = advance else {
             return Self { text: CLAIM, parameters: vec![group, topic, index] };
         };
-        let (claim, expected) = (Integer(Some(row.claim)), Integer(row.next_offset));
+
+        let new_offset = Integer(Some(advance.next_offset));
+        let expected_claim = Integer(Some(advance.expected.claim));
+        let expected_offset = Integer(advance.expected.next_offset);
         Self {
             text: ADVANCE,
-            parameters: vec![Integer(Some(next_offset)), group, topic, index, claim, expected],
+            parameters: vec![new_offset, group, topic, index, expected_claim, expected_offset],
         }
     }
 }

@@ -1,4 +1,4 @@
-//! One assignment of one partition, and its jobs.
+//! A lane, which is the state of one assignment of one partition, and the jobs in it.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -15,6 +15,8 @@ pub(super) const WHOLE_PARTITION: Option<u64> = Some(0);
 /// About what a record takes here beside its key and value.
 const RECORD_OVERHEAD_BYTES: usize = 256;
 
+/// The size with which a record counts against the limit on bytes.
+///
 /// Headers do not count, because rdkafka panics when it reads one whose name is not UTF-8.
 pub(crate) fn size_bytes(message: &impl Message) -> usize {
     RECORD_OVERHEAD_BYTES + message.key().map_or(0, <[u8]>::len) + message.payload().map_or(0, <[u8]>::len)
@@ -23,6 +25,7 @@ pub(crate) fn size_bytes(message: &impl Message) -> usize {
 /// The row of a partition in the caller's database.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Row {
+    /// A counter that each new owner raises, so that the database can refuse an earlier owner.
     pub(crate) claim: i64,
     pub(crate) next_offset: Option<i64>,
 }
@@ -31,9 +34,9 @@ pub(crate) struct Row {
 #[derive(Clone, Debug)]
 pub(crate) struct Lease {
     pub(crate) partition: Partition,
-    /// Each assignment has its own, so its address identifies the assignment.
+    /// Whether the assignment is draining or over. Each assignment has its own flag, so the flag's address identifies the assignment.
     pub(super) ending: Arc<AtomicBool>,
-    /// Jobs with the same key wait for each other.
+    /// Jobs with the same key wait for each other. A job without a key waits for nothing.
     pub(super) key: Option<u64>,
 }
 
@@ -41,20 +44,25 @@ impl Lease {
     pub(crate) fn is_ending(&self) -> bool {
         self.ending.load(Ordering::Acquire)
     }
+
+    pub(super) fn is_same_assignment(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.ending, &other.ending)
+    }
 }
 
+/// A record that the tracker knows, with the count of its attempts.
 #[derive(Debug)]
 pub(crate) struct Delivered {
     pub(crate) message: Arc<OwnedMessage>,
     pub(super) token: Token,
     pub(crate) attempt: u32,
-    /// How often it has failed since its last attempt that counted.
+    /// How often the record has failed temporarily since its last attempt that counted.
     pub(super) temporary_failures: u32,
-    /// Whether it is in a batch with others, so that a failure may be theirs.
-    pub(super) has_company: bool,
+    /// Whether the record is in a batch with others, so that a failure may be their fault.
+    pub(super) shares_batch: bool,
 }
 
-/// A job without a record writes only the row of its partition.
+/// A unit of work. A job without a record writes only the database row of its partition.
 pub(super) struct Job {
     pub(super) lease: Lease,
     pub(super) record: Option<Delivered>,
@@ -78,14 +86,16 @@ impl Job {
     }
 }
 
-/// The jobs of one key.
+/// The jobs of one key, which must be processed in order.
 #[derive(Default)]
-pub(super) struct Line {
-    /// How many are ready, delayed or in work. Only a batch makes it more than 1.
+pub(super) struct KeyQueue {
+    /// How many jobs of the key are ready, delayed or in work. Only a batch makes it more than 1.
     pub(super) ahead: usize,
+    /// The jobs that wait for those ahead, in the order of their offsets.
     pub(super) waiting: VecDeque<Job>,
 }
 
+/// The stages of an assignment, in their order. Only a consumer with a database begins with `Claiming`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     /// A transaction of the caller has to claim the row.
@@ -97,12 +107,20 @@ pub(super) enum Phase {
     Draining,
 }
 
+/// An offset in the group, with its metadata.
+pub(super) struct Committed {
+    pub(super) offset: i64,
+    pub(super) metadata: String,
+}
+
 /// How long a position has stood still with work pending. It outlasts the new claim after a failed batch.
 #[derive(Clone, Copy)]
 pub(super) struct Standstill {
     pub(super) position: Option<i64>,
     pub(super) since: Instant,
+    /// Whether a transaction has failed at this position.
     pub(super) has_failed: bool,
+    /// Whether the standstill has lasted long enough for a warning.
     pub(super) is_stuck: bool,
 }
 
@@ -120,13 +138,15 @@ pub(super) struct Lane {
     /// The offset that a later statement has found in the row.
     pub(super) read_back: Option<i64>,
     /// The offset and metadata that the group is known to have.
-    pub(super) committed: Option<(i64, String)>,
-    /// What earlier owners have finished.
+    pub(super) committed: Option<Committed>,
+    /// The records after the committed offset that earlier owners have finished.
     pub(super) inherited: Done,
-    pub(super) lines: HashMap<u64, Line>,
+    pub(super) key_queues: HashMap<u64, KeyQueue>,
+    /// How many records, or batches of a `SqlConsumer`, are handed out and not back.
     pub(super) in_work: usize,
     /// The size of the unfinished records.
     pub(super) held_bytes: usize,
+    /// The offset and timestamp of the last record, by which the dispatch recognises it if the client repeats it.
     pub(super) last_delivered: Option<(i64, Timestamp)>,
     pub(super) standstill: Standstill,
 }
@@ -140,7 +160,7 @@ impl Lane {
             read_back: None,
             committed: None,
             inherited: Done::default(),
-            lines: HashMap::new(),
+            key_queues: HashMap::new(),
             in_work: 0,
             held_bytes: 0,
             last_delivered: None,

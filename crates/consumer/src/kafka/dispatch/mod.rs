@@ -1,7 +1,11 @@
 //! Decides which work may be handed out, what follows when it comes back, and what to commit. It has no clock or socket.
 //!
-//! This file takes partitions and records in. Every queue is bounded by the windows of the tracker: a job has a token, or is the
-//! only job of its partition.
+//! Each assigned partition has a *lane*, which holds the state of that assignment. Each record becomes a *job*, which is in one of
+//! four places: waiting in its lane behind another job of its key, ready to be handed out, in work, or delayed until a retry.
+//! With a database, a job without a record stands for a transaction that only claims, moves or reads back the partition's row.
+//!
+//! This file takes partitions and records in. `take` hands work out, `returns` takes it back, and `progress` says what to commit.
+//! Every queue is bounded by the windows of the tracker: a job has a token, or is the only job of its partition.
 
 mod lane;
 mod progress;
@@ -18,16 +22,16 @@ use std::time::Instant;
 
 use rdkafka::message::{Message, OwnedMessage};
 
+use lane::{Committed, Job, Lane, Phase, WHOLE_PARTITION};
 pub(crate) use lane::{Delivered, Lease, Row, size_bytes};
-use lane::{Job, Lane, Phase, WHOLE_PARTITION};
-pub(super) use progress::Entry;
+pub(super) use progress::CommitEntry;
 pub(super) use returns::Letter;
-pub(crate) use take::Chunk;
+pub(crate) use take::{Advance, Chunk};
 
 use super::done::{Done, MAX_METADATA_BYTES};
 use super::error::Error;
 use super::options::{DEFAULT_MAX_BYTES, Options, Order};
-use super::settings::{Deadlines, Home};
+use super::settings::{Deadlines, PositionStore};
 use super::status::Status;
 use crate::{Partition, Refused, Tracker};
 
@@ -37,44 +41,49 @@ pub(super) struct Located {
     pub(super) offset: i64,
     /// The metadata of the offset, if that came from the group.
     pub(super) metadata: Option<String>,
+    /// The records after the offset that earlier owners have finished.
     pub(super) done: Done,
 }
 
-/// What a partition may take in now.
+/// How much a partition may take in at the moment.
 pub(super) struct Room {
     pub(super) partition: Partition,
     pub(super) records: usize,
+    /// What is left of the bytes that are reserved for this partition.
     pub(super) reserved_bytes: usize,
 }
 
 pub(crate) struct Dispatch {
     tracker: Tracker,
     pub(crate) totals: Status,
-    /// Set once the consumer is to stop, with the first error.
+    /// `None` while the consumer runs. Once it is to stop, this holds the first error, or `Ok`.
     pub(super) outcome: Option<Result<(), Error>>,
     /// The deadlines of `stop_within`.
     pub(super) stop_by: Option<Deadlines>,
     pub(super) options: Options,
     pub(super) dead_letter_topic: Option<Arc<str>>,
-    /// They count as in work until they are written.
+    /// The dead letters that the polling thread has yet to send. Their records count as in work until they are written.
     pub(super) letters: Vec<Letter>,
     /// Whether a worker waits for a batch to fill.
-    pub(super) is_gathering: bool,
+    pub(super) has_batch_waiters: bool,
     pub(super) max_metadata_bytes: usize,
     /// Whether a topic may have been created again since the consumer looked its starts up.
     pub(super) has_deleted_offsets: bool,
-    /// Since the last look for stuck partitions.
+    /// Whether any work was finished since the last look for stuck partitions.
     has_finished_work: bool,
     group: Arc<str>,
-    home: Home,
+    store: PositionStore,
     lanes: BTreeMap<Partition, Lane>,
+    /// The jobs that a worker may take, in their order.
     ready: VecDeque<Job>,
+    /// The jobs that wait for a retry, by the time when they are due. The partition and offset make the key unique.
     delayed: BTreeMap<(Instant, Partition, Option<i64>), Job>,
-    keys: RandomState,
+    /// Hashes the keys of records, for `Order::Key`.
+    key_hasher: RandomState,
 }
 
 impl Dispatch {
-    pub(super) fn new(group: Arc<str>, options: Options, home: Home) -> Self {
+    pub(super) fn new(group: Arc<str>, options: Options, store: PositionStore) -> Self {
         Self {
             tracker: Tracker::new(options.window),
             totals: Status::default(),
@@ -83,60 +92,75 @@ impl Dispatch {
             options,
             dead_letter_topic: None,
             letters: Vec::new(),
-            is_gathering: false,
+            has_batch_waiters: false,
             max_metadata_bytes: MAX_METADATA_BYTES,
             has_deleted_offsets: false,
             has_finished_work: false,
             group,
-            home,
+            store,
             lanes: BTreeMap::new(),
             ready: VecDeque::new(),
             delayed: BTreeMap::new(),
-            keys: RandomState::new(),
+            key_hasher: RandomState::new(),
         }
     }
 
+    /// Tells the consumer to stop. An error replaces an earlier `Ok`, but nothing replaces the first error.
     pub(super) fn stop(&mut self, outcome: Result<(), Error>) {
-        if !matches!(self.outcome, Some(Err(_))) {
+        if !self.has_failed() {
             self.outcome = Some(outcome);
         }
     }
 
-    /// The lane of a lease, unless its assignment has ended.
-    fn lane(&mut self, lease: &Lease) -> Option<&mut Lane> {
-        self.lanes.get_mut(&lease.partition).filter(|lane| Arc::ptr_eq(&lane.lease.ending, &lease.ending))
+    /// Whether the consumer stops because of an error.
+    fn has_failed(&self) -> bool {
+        matches!(self.outcome, Some(Err(_)))
     }
 
+    /// The lane of a lease, unless its assignment has ended. The partition may have a new lane by then, from a later assignment.
+    fn lane(&mut self, lease: &Lease) -> Option<&mut Lane> {
+        self.lanes.get_mut(&lease.partition).filter(|lane| lane.lease.is_same_assignment(lease))
+    }
+
+    /// Begins an assignment of a partition, and ends an earlier one.
     pub(super) fn assign(&mut self, partition: &Partition, now: Instant) {
         self.revoke(partition);
-        let phase = if self.home == Home::Group { Phase::Locating } else { Phase::Claiming };
+        let phase = if self.store == PositionStore::Group { Phase::Locating } else { Phase::Claiming };
         let lane = Lane::new(partition, phase, now);
+        // With a database, the position is unknown until a transaction of the caller has claimed the row.
         if phase == Phase::Claiming {
             self.ready.push_back(Job { lease: lane.lease.clone(), record: None, due: now });
         }
         self.lanes.insert(partition.clone(), lane);
     }
 
-    /// The assignments that wait for a seek, with the offset in their row.
+    /// The assignments that wait for a seek, each with the offset in its database row, if it has one.
     pub(super) fn to_locate(&self) -> Vec<(Lease, Option<i64>)> {
         let waiting = self.lanes.values().filter(|lane| lane.phase == Phase::Locating);
         waiting.map(|lane| (lane.lease.clone(), lane.row.and_then(|row| row.next_offset))).collect()
     }
 
-    /// The client has sought the offset. Unless the group has that offset, the next commit writes it.
+    /// Begins to read a partition that the client has sought. Unless the group has that offset, the next commit writes it.
     pub(super) fn located(&mut self, located: Located, now: Instant) {
         let Located { lease, offset, metadata, done } = located;
-        let Some(lane) = self.lane(&lease).filter(|lane| lane.phase == Phase::Locating) else { return };
+        // The assignment may have ended, or begun to drain, during the lookup.
+        let Some(lane) = self.lane(&lease) else { return };
+        if lane.phase != Phase::Locating {
+            return;
+        }
+
         lane.phase = Phase::Reading;
-        lane.committed = metadata.map(|metadata| (offset, metadata));
+        lane.committed = metadata.map(|metadata| Committed { offset, metadata });
         lane.inherited = done;
         self.tracker.assign(&lease.partition, Some(offset));
-        self.check_row(&lease.partition, now);
+        self.schedule_read_back(&lease.partition, now);
     }
 
     /// The lowest offset that a partition may deliver next, if it is being read.
     pub(super) fn expected(&self, partition: &Partition) -> Option<i64> {
-        self.lanes.get(partition).filter(|lane| lane.phase == Phase::Reading)?;
+        if self.lanes.get(partition)?.phase != Phase::Reading {
+            return None;
+        }
         self.tracker.window(partition)?.expected()
     }
 
@@ -144,45 +168,60 @@ impl Dispatch {
     ///
     /// Half of the limit is reserved in equal parts, so that a stuck partition cannot starve the others.
     pub(super) fn rooms(&self) -> (Vec<Room>, usize) {
-        let reading = || self.lanes.iter().filter(|(_, lane)| lane.phase == Phase::Reading);
-        let limit = self.options.max_bytes.unwrap_or(DEFAULT_MAX_BYTES);
-        let reserve = (limit / 2 / self.lanes.len().max(1)).max(1);
-        let taken: usize = self.lanes.values().map(|lane| lane.held_bytes.max(reserve)).sum();
-        let rooms = reading().map(|(partition, lane)| Room {
+        let limit_bytes = self.options.max_bytes.unwrap_or(DEFAULT_MAX_BYTES);
+        let reserve_bytes = (limit_bytes / 2 / self.lanes.len().max(1)).max(1);
+        // A reserve counts as taken even while its partition does not use it.
+        let taken_bytes: usize = self.lanes.values().map(|lane| lane.held_bytes.max(reserve_bytes)).sum();
+        let common_bytes = limit_bytes.saturating_sub(taken_bytes);
+
+        let reading = self.lanes.iter().filter(|(_, lane)| lane.phase == Phase::Reading);
+        let rooms = reading.map(|(partition, lane)| Room {
             partition: partition.clone(),
             records: self.tracker.room(partition),
-            reserved_bytes: reserve.saturating_sub(lane.held_bytes),
+            reserved_bytes: reserve_bytes.saturating_sub(lane.held_bytes),
         });
-        (rooms.collect(), limit.saturating_sub(taken))
+        (rooms.collect(), common_bytes)
     }
 
+    /// Registers a fetched record with the tracker, and queues a job for it. Stops the consumer if the tracker refuses the record.
     pub(super) fn deliver(&mut self, partition: &Partition, message: OwnedMessage, now: Instant) {
+        let Some(lane) = self.lanes.get_mut(partition) else { return };
         // A failed batch may have restarted the partition since the poll. The seek then fetches the record again.
-        let Some(lane) = self.lanes.get_mut(partition).filter(|lane| lane.phase == Phase::Reading) else {
+        if lane.phase != Phase::Reading {
             return;
-        };
-        let identity = Some((message.offset(), message.timestamp()));
+        }
+
+        let identity = (message.offset(), message.timestamp());
         let token = match self.tracker.deliver(partition, message.offset(), None, now) {
             Ok(token) => token,
             // A rebalance pauses the client, which may repeat the record that it was returning at that moment.
-            Err(Refused::Overlap { .. }) if identity == lane.last_delivered => return,
+            Err(Refused::Overlap { .. }) if lane.last_delivered == Some(identity) => return,
             Err(refused) => {
                 self.drain(partition);
-                let partition = partition.clone();
-                return self.stop(Err(match refused {
-                    Refused::Overlap { offset, expected } => Error::WentBack { partition, offset, expected },
+                let error = match refused {
+                    Refused::Overlap { offset, expected } => {
+                        Error::WentBack { partition: partition.clone(), offset, expected }
+                    }
                     other => Error::Thread(format!("{partition}: {other}")),
-                }));
+                };
+                self.stop(Err(error));
+                return;
             }
         };
-        lane.last_delivered = identity;
-        if lane.inherited.pass(message.offset(), message.timestamp().to_millis().unwrap_or_default()) {
-            return token.finish();
+        lane.last_delivered = Some(identity);
+
+        // The commit of an earlier owner may list the record as finished. No worker sees it then.
+        let time_ms = message.timestamp().to_millis().unwrap_or_default();
+        let is_finished = lane.inherited.advance_to(message.offset(), time_ms);
+        if is_finished {
+            token.finish();
+            return;
         }
+
         lane.held_bytes += size_bytes(&message);
         let key = match self.options.order {
             Order::Any => None,
-            Order::Key => message.key().map(|key| self.keys.hash_one(key)),
+            Order::Key => message.key().map(|key| self.key_hasher.hash_one(key)),
             Order::Partition => WHOLE_PARTITION,
         };
         let lease = Lease { key, ..lane.lease.clone() };
@@ -191,48 +230,73 @@ impl Dispatch {
             token,
             attempt: 1,
             temporary_failures: 0,
-            has_company: false,
+            shares_batch: false,
         };
         self.enqueue(Job { lease, record: Some(record), due: now });
     }
 
+    /// Makes a job ready, or lets it wait if another job of its key is ahead of it.
     fn enqueue(&mut self, job: Job) {
-        if let Some((key, lane)) = job.lease.key.zip(self.lane(&job.lease)) {
-            let line = lane.lines.entry(key).or_default();
-            if line.ahead > 0 {
-                return line.waiting.push_back(job);
+        if let Some(key) = job.lease.key
+            && let Some(lane) = self.lane(&job.lease)
+        {
+            let queue = lane.key_queues.entry(key).or_default();
+            if queue.ahead > 0 {
+                queue.waiting.push_back(job);
+                return;
             }
-            line.ahead = 1;
+            queue.ahead = 1;
         }
         self.ready.push_back(job);
     }
 
-    /// Gives an idle partition a batch without records, unless its position was read back from its row.
-    fn check_row(&mut self, partition: &Partition, now: Instant) {
-        let Some(lane) = self.lanes.get(partition).filter(|lane| lane.row.is_some()) else { return };
-        let position = self.tracker.status(partition).and_then(|status| status.position);
-        if lane.in_work == 0 && lane.lines.is_empty() && lane.read_back < position {
+    /// With a database, gives an idle partition a job without a record, unless its position was read back from its row.
+    ///
+    /// A driver may report a rollback as a commit, so the group gets only positions that a later statement has found in the row.
+    /// A busy partition needs no such job, because its next batch reads the row back.
+    fn schedule_read_back(&mut self, partition: &Partition, now: Instant) {
+        let Some(lane) = self.lanes.get(partition) else { return };
+        if lane.row.is_none() {
+            return;
+        }
+        let Some(position) = self.position(partition) else { return };
+
+        let is_idle = lane.in_work == 0 && lane.key_queues.is_empty();
+        let is_read_back = lane.read_back.is_some_and(|offset| offset >= position);
+        if is_idle && !is_read_back {
             self.enqueue(Job { lease: lane.lease.clone(), record: None, due: now });
         }
     }
 
-    /// Hands out no more records of the partition, and tells those in work.
+    /// The offset before which all records of a partition are finished, if the tracker knows it.
+    fn position(&self, partition: &Partition) -> Option<i64> {
+        self.tracker.status(partition)?.position
+    }
+
+    /// Drops the jobs of a partition that are not in work, and tells the workers of the others that the assignment is ending.
     pub(super) fn drain(&mut self, partition: &Partition) {
         let Some(lane) = self.lanes.get_mut(partition) else { return };
         lane.phase = Phase::Draining;
         lane.lease.ending.store(true, Ordering::Release);
-        let mut keep = |job: &Job| {
-            let is_dropped = job.lease.partition == *partition;
-            if let Some(record) = job.record.as_ref().filter(|_| is_dropped) {
+
+        // Keeps the jobs of other partitions, and releases the bytes of each job that is dropped.
+        let mut keep_or_release = |job: &Job| {
+            if job.lease.partition != *partition {
+                return true;
+            }
+            if let Some(record) = &job.record {
                 lane.held_bytes -= size_bytes(&*record.message);
             }
-            !is_dropped
+            false
         };
-        lane.lines.drain().for_each(|(_, mut line)| line.waiting.retain(&mut keep));
-        self.ready.retain(&mut keep);
-        self.delayed.retain(|_, job| keep(job));
+        for (_, mut queue) in lane.key_queues.drain() {
+            queue.waiting.retain(&mut keep_or_release);
+        }
+        self.ready.retain(&mut keep_or_release);
+        self.delayed.retain(|_, job| keep_or_release(job));
     }
 
+    /// Ends the assignment of a partition. Work that comes back later no longer moves its position.
     pub(super) fn revoke(&mut self, partition: &Partition) {
         self.drain(partition);
         self.lanes.remove(partition);

@@ -1,37 +1,42 @@
 //! How far each partition is: what to commit, whether it can be handed over, and whether it is stuck.
+//!
+//! A *lane* is the state of one assignment of one partition, and a *lease* names that assignment.
 
 use std::collections::HashSet;
 use std::mem;
 use std::time::{Duration, Instant};
 
 use super::Dispatch;
-use super::lane::{Lane, Lease, Phase, Standstill};
+use super::lane::{Committed, Lane, Lease, Phase, Standstill};
 use crate::kafka::done::Done;
-use crate::kafka::settings::Home;
+use crate::kafka::settings::PositionStore;
 use crate::kafka::status::{Status, Undone};
-use crate::{Counts, Partition, PartitionStatus};
+use crate::{Counts, Partition, PartitionStatus, Unfinished};
 
 /// How long a hand-over waits for a worker to take the batch that reads the row back. A program that ends may take none.
 const READ_BACK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What the group should have for a partition.
-pub(crate) struct Entry {
+pub(crate) struct CommitEntry {
     pub(crate) lease: Lease,
     pub(crate) offset: i64,
     pub(crate) metadata: String,
     /// Whether the metadata had room for all finished records.
-    is_whole: bool,
+    is_complete: bool,
+    /// Whether the group is known to have this offset and metadata already.
     is_committed: bool,
 }
 
 impl Dispatch {
+    /// A snapshot of the progress and the totals, for the caller.
     pub(crate) fn status(&self) -> Status {
+        // The commits bypass the tracker, so its committed offsets and its counts of commits are replaced.
         let partitions = self.lanes.iter().filter_map(|(partition, lane)| {
-            let committed = lane.committed.as_ref().map(|(offset, _)| *offset);
+            let committed = lane.committed.as_ref().map(|committed| committed.offset);
             Some(PartitionStatus { committed, ..self.tracker.status(partition)? })
         });
-        let stuck = self.lanes.iter().filter(|(_, lane)| lane.standstill.is_stuck);
         let Counts { commits_begun, commits_confirmed, .. } = self.totals.counts;
+        let stuck = self.lanes.iter().filter(|(_, lane)| lane.standstill.is_stuck);
         Status {
             partitions: partitions.collect(),
             draining_partitions: self.lanes.values().filter(|lane| lane.phase == Phase::Draining).count(),
@@ -42,46 +47,78 @@ impl Dispatch {
         }
     }
 
-    /// Takes the positions of the client, which pass the markers of transactions. All records before them must be delivered.
+    /// Tells the tracker the positions of the client, which pass the markers of transactions. All records before these positions
+    /// must have been delivered.
     pub(crate) fn catch_up(&mut self, positions: &[(Partition, Option<i64>)], now: Instant) {
         // After an error the client may have passed a record that was not delivered.
-        let is_sound = !matches!(self.outcome, Some(Err(_)));
+        let are_positions_safe = !self.has_failed();
         for (partition, position) in positions {
-            if let Some(position) = position.filter(|_| is_sound && self.expected(partition).is_some()) {
+            let is_being_read = self.expected(partition).is_some();
+            if are_positions_safe
+                && is_being_read
+                && let Some(position) = *position
+            {
                 self.tracker
                     .skip_to(partition, position, None)
                     .expect("a partition that is read is assigned");
             }
-            self.check_row(partition, now);
+            self.schedule_read_back(partition, now);
         }
     }
 
-    fn entry(&self, lane: &Lane) -> Option<Entry> {
+    /// The offset and metadata that the group should have for a lane, or `None` while its position is unknown.
+    fn commit_entry(&self, lane: &Lane) -> Option<CommitEntry> {
         let partition = &lane.lease.partition;
-        let (offset, (metadata, is_whole)) = match self.home {
-            Home::Database { mark } => (lane.read_back?, (mark.to_owned(), true)),
-            Home::Group => {
-                let window = self.tracker.window(partition)?;
-                let (offset, expected) = (window.status(partition).position?, window.expected()?);
-                let mut done = Done { ranges: window.finished_ranges(), newest_ms: lane.inherited.newest_ms };
-                let unread = lane.inherited.ranges.iter().map(|range| range.start.max(expected)..range.end);
-                done.ranges.extend(unread.filter(|range| !range.is_empty()));
-                (offset, done.encode(&self.group, partition, offset, self.max_metadata_bytes))
+        let (offset, metadata, is_complete) = match self.store {
+            // The group gets only a position that a later statement has found in the row.
+            PositionStore::Database { mark } => (lane.read_back?, mark.to_owned(), true),
+            PositionStore::Group => {
+                let offset = self.position(partition)?;
+                let finished = self.finished_after_position(lane)?;
+                let (metadata, is_complete) =
+                    finished.encode(&self.group, partition, offset, self.max_metadata_bytes);
+                (offset, metadata, is_complete)
             }
         };
-        let is_committed = lane.committed.as_ref().is_some_and(|it| it.0 == offset && it.1 == metadata);
-        Some(Entry { lease: lane.lease.clone(), offset, metadata, is_whole, is_committed })
+        let is_committed = lane
+            .committed
+            .as_ref()
+            .is_some_and(|committed| committed.offset == offset && committed.metadata == metadata);
+        Some(CommitEntry { lease: lane.lease.clone(), offset, metadata, is_complete, is_committed })
     }
 
-    pub(crate) fn uncommitted(&self) -> Vec<Entry> {
-        self.lanes.values().filter_map(|lane| self.entry(lane)).filter(|entry| !entry.is_committed).collect()
+    /// The finished records after the position of a lane, which the metadata of its commit lists.
+    fn finished_after_position(&self, lane: &Lane) -> Option<Done> {
+        let window = self.tracker.window(&lane.lease.partition)?;
+        let next_unread = window.expected()?;
+        let mut ranges = window.finished_ranges();
+
+        // Earlier owners may have finished records that this one has not read yet. The next owner must learn of those too.
+        for inherited in &lane.inherited.ranges {
+            let unread = inherited.start.max(next_unread)..inherited.end;
+            if !unread.is_empty() {
+                ranges.push_back(unread);
+            }
+        }
+        Some(Done { ranges, newest_ms: lane.inherited.newest_ms })
+    }
+
+    /// What the next commit has to write.
+    pub(crate) fn uncommitted(&self) -> Vec<CommitEntry> {
+        self.lanes
+            .values()
+            .filter_map(|lane| self.commit_entry(lane))
+            .filter(|entry| !entry.is_committed)
+            .collect()
     }
 
     /// The assignments for which the group is known to have had an offset.
-    pub(crate) fn with_offset(&self) -> Vec<Lease> {
+    pub(crate) fn leases_with_committed_offset(&self) -> Vec<Lease> {
         self.lanes.values().filter(|lane| lane.committed.is_some()).map(|lane| lane.lease.clone()).collect()
     }
 
+    /// Forgets the progress of a partition whose offset has vanished from the group.
+    ///
     /// The progress may be that of a deleted topic, and would skip records of a new one with its name.
     pub(crate) fn offset_deleted(&mut self, lease: &Lease, now: Instant) {
         if self.lane(lease).is_none() {
@@ -93,27 +130,50 @@ impl Dispatch {
         );
         self.totals.alarm(text, now);
         self.has_deleted_offsets = true;
-        if lease.is_ending() { self.revoke(partition) } else { self.assign(partition, now) }
+
+        if lease.is_ending() {
+            self.revoke(partition);
+        } else {
+            // The member keeps the partition, and a fresh assignment looks its start up again.
+            self.assign(partition, now);
+        }
     }
 
-    pub(crate) fn confirm(&mut self, entries: Vec<Entry>) {
+    /// Notes that the group has accepted a commit.
+    pub(crate) fn confirm(&mut self, entries: Vec<CommitEntry>) {
         self.totals.counts.commits_confirmed += 1;
         for entry in entries {
             if let Some(lane) = self.lane(&entry.lease) {
-                lane.committed = Some((entry.offset, entry.metadata));
+                lane.committed = Some(Committed { offset: entry.offset, metadata: entry.metadata });
             }
         }
     }
 
+    /// Whether these partitions have nothing left to commit.
     pub(crate) fn is_committed(&self, partitions: &[Partition]) -> bool {
-        partitions.iter().filter_map(|it| self.entry(self.lanes.get(it)?)).all(|entry| entry.is_committed)
+        partitions
+            .iter()
+            .filter_map(|partition| self.lanes.get(partition))
+            .filter_map(|lane| self.commit_entry(lane))
+            .all(|entry| entry.is_committed)
     }
 
-    /// Whether draining partitions have all their work back.
+    /// Whether draining partitions have all their work back. With a database, it also schedules the last read-back of their rows,
+    /// and allows the workers a moment to take it.
     pub(crate) fn is_drained(&mut self, partitions: &[Partition], now: Instant) -> bool {
-        partitions.iter().for_each(|partition| self.check_row(partition, now));
-        partitions.iter().filter_map(|it| self.lanes.get(it)).all(|lane| lane.in_work == 0)
-            && !self.ready.iter().any(|job| job.lease.is_ending() && now < job.due + READ_BACK_TIMEOUT)
+        for partition in partitions {
+            self.schedule_read_back(partition, now);
+        }
+
+        let has_work_out =
+            partitions.iter().filter_map(|partition| self.lanes.get(partition)).any(|lane| lane.in_work > 0);
+        if has_work_out {
+            return false;
+        }
+        // The drain has dropped all other jobs, so a ready job of an ending assignment is a read-back.
+        let awaits_read_back =
+            self.ready.iter().any(|job| job.lease.is_ending() && now < job.due + READ_BACK_TIMEOUT);
+        !awaits_read_back
     }
 
     /// Ends the assignments, and returns what their next owner repeats.
@@ -122,8 +182,10 @@ impl Dispatch {
         for partition in partitions {
             let Some(lane) = self.lanes.get(partition) else { continue };
             undone.in_work += lane.in_work;
-            if self.home == Home::Group
-                && self.entry(lane).is_some_and(|it| !(it.is_committed && it.is_whole))
+            // With a database, the next owner starts from the row, so a missing commit repeats nothing.
+            if self.store == PositionStore::Group
+                && let Some(entry) = self.commit_entry(lane)
+                && !(entry.is_committed && entry.is_complete)
             {
                 undone.uncommitted.push(partition.clone());
             }
@@ -135,34 +197,52 @@ impl Dispatch {
     /// Warns once of each position that stands still although its partition has work.
     pub(crate) fn find_stuck(&mut self, now: Instant) {
         // A record that waits for its turn in a moving queue is a backlog. A restart by a health check would not help it.
-        let is_moving = mem::take(&mut self.has_finished_work);
-        let queued = self.ready.iter().filter(|job| is_moving && job.is_fresh());
-        let queued: HashSet<_> = queued.map(|job| (&job.lease.partition, job.offset())).collect();
+        let is_queue_moving = mem::take(&mut self.has_finished_work);
+        let mut backlog = HashSet::new();
+        if is_queue_moving {
+            let fresh_jobs = self.ready.iter().filter(|job| job.is_fresh());
+            backlog.extend(fresh_jobs.map(|job| (&job.lease.partition, job.offset())));
+        }
+
         for (partition, lane) in &mut self.lanes {
-            let (position, oldest) =
-                self.tracker.status(partition).map_or((None, None), |it| (it.position, it.oldest));
-            let stored = if self.home == Home::Group { position } else { lane.read_back };
-            let standstill = &mut lane.standstill;
-            let is_held = oldest.as_ref().is_some_and(|it| !queued.contains(&(partition, Some(it.offset))));
-            let has_work = position.is_none() || is_held || standstill.has_failed;
-            if stored != standstill.position || !has_work || self.totals.is_paused {
-                *standstill = Standstill::new(stored, now);
+            let status = self.tracker.status(partition);
+            let position = status.as_ref().and_then(|status| status.position);
+            let oldest = status.and_then(|status| status.oldest);
+            // With a database, only an offset that was found in the row proves progress.
+            let progress = if self.store == PositionStore::Group { position } else { lane.read_back };
+
+            // A partition has work if its start is still unknown, if a record holds it back, or if its transactions fail.
+            let is_held_back =
+                oldest.is_some_and(|record| !backlog.contains(&(partition, Some(record.offset))));
+            let has_work = position.is_none() || is_held_back || lane.standstill.has_failed;
+            if progress != lane.standstill.position || !has_work || self.totals.is_paused {
+                lane.standstill = Standstill::new(progress, now);
                 continue;
             }
-            let age = now.saturating_duration_since(standstill.since);
-            if age < self.options.stuck_after || mem::replace(&mut standstill.is_stuck, true) {
+
+            let age = now.saturating_duration_since(lane.standstill.since);
+            if age < self.options.stuck_after || lane.standstill.is_stuck {
                 continue;
             }
-            let why = match oldest {
-                _ if standstill.has_failed => "its transactions fail or are rolled back".to_owned(),
-                Some(it) => format!(
-                    "the record at offset {} is unfinished, and holds back {} records",
-                    it.offset, it.records_behind
-                ),
-                None if lane.phase == Phase::Claiming => "no transaction has claimed its row".to_owned(),
-                None => "the brokers have not said where it starts".to_owned(),
-            };
+            lane.standstill.is_stuck = true;
+            let why = explain_standstill(lane, oldest);
             self.totals.alarm(format!("{partition} has stood still for {} s: {why}", age.as_secs()), now);
         }
+    }
+}
+
+/// Says why the position of a lane does not move. `oldest` is its oldest unfinished record.
+fn explain_standstill(lane: &Lane, oldest: Option<Unfinished>) -> String {
+    if lane.standstill.has_failed {
+        "its transactions fail or are rolled back".to_owned()
+    } else if let Some(record) = oldest {
+        format!(
+            "the record at offset {} is unfinished, and holds back {} records",
+            record.offset, record.records_behind
+        )
+    } else if lane.phase == Phase::Claiming {
+        "no transaction has claimed its row".to_owned()
+    } else {
+        "the brokers have not said where it starts".to_owned()
     }
 }

@@ -1,4 +1,7 @@
 //! What follows when work comes back: the next job of its key, a retry, a dead letter, or a stop.
+//!
+//! A *lane* is the state of one assignment of one partition. A *lease* names the assignment that work came from, which may have
+//! ended by the time that the work is back. A *chunk* is the work of one database transaction.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,7 +27,7 @@ pub(crate) struct Letter {
 }
 
 impl Dispatch {
-    /// Counts a job with this many records as back, and returns its lane.
+    /// Counts a job with this many records as no longer in work. Returns its lane, unless its assignment has ended.
     fn take_back(&mut self, lease: &Lease, records: usize) -> Option<&mut Lane> {
         self.totals.records_in_work -= records;
         let lane = self.lane(lease)?;
@@ -32,54 +35,65 @@ impl Dispatch {
         Some(lane)
     }
 
+    /// Holds a job back until it is due.
     fn delay(&mut self, job: Job) {
         self.delayed.insert((job.due, job.lease.partition.clone(), job.offset()), job);
     }
 
-    /// One job of a key is back. After the last one, the first that waits has its turn.
-    fn advance_line(&mut self, lease: &Lease) {
-        let Some((key, lane)) = lease.key.zip(self.lane(lease)) else { return };
-        let Some(line) = lane.lines.get_mut(&key) else { return };
-        if line.ahead > 1 {
-            line.ahead -= 1;
+    /// Notes that one job of the lease's key is back. If it was the last one ahead, the first waiting job of the key has its turn.
+    fn advance_key_queue(&mut self, lease: &Lease) {
+        let Some(key) = lease.key else { return };
+        let Some(lane) = self.lane(lease) else { return };
+        let Some(queue) = lane.key_queues.get_mut(&key) else { return };
+        // Other records of the same batch are still in work.
+        if queue.ahead > 1 {
+            queue.ahead -= 1;
             return;
         }
-        match line.waiting.pop_front() {
+
+        // The next job takes the place of the one that is back, so `ahead` stays 1.
+        match queue.waiting.pop_front() {
             Some(next) if next.is_fresh() => self.ready.push_back(next),
             Some(retry) => self.delay(retry),
-            None => drop(lane.lines.remove(&key)),
+            None => {
+                lane.key_queues.remove(&key);
+            }
         }
     }
 
+    /// Takes back a record whose work has succeeded, so that the position can pass it.
     pub(crate) fn record_finished(&mut self, lease: &Lease, record: Delivered) {
         self.has_finished_work = true;
         if let Some(lane) = self.take_back(lease, 1) {
             lane.held_bytes -= size_bytes(&*record.message);
             record.token.finish();
-            self.advance_line(lease);
+            self.advance_key_queue(lease);
         }
     }
 
-    /// The next owner gets the record, so nothing has failed.
+    /// Takes back a record that is left to the next owner of its partition. It counts neither as finished nor as failed.
     pub(crate) fn record_left(&mut self, lease: &Lease) {
         self.take_back(lease, 1);
     }
 
+    /// Takes back a record that a worker has dropped. That is a failure, except during a revocation or a stop.
     pub(crate) fn record_dropped(&mut self, lease: Lease, record: Delivered, now: Instant) {
         if lease.is_ending() || self.outcome.is_some() {
-            return self.record_left(&lease);
+            self.record_left(&lease);
+        } else {
+            self.record_failed(lease, record, "it was dropped; call `finish` or `fail`".into(), now);
         }
-        self.record_failed(lease, record, "it was dropped; call `finish` or `fail`".into(), now);
     }
 
-    /// Stops the consumer before the record.
-    pub(crate) fn record_fatal(&mut self, lease: Lease, record: &Delivered, cause: Cause) {
+    /// Stops the consumer because of a failed record. The position stays before the record.
+    fn record_fatal(&mut self, lease: Lease, record: &Delivered, cause: Cause) {
         self.record_left(&lease);
         self.totals.failed_work += 1;
-        let (partition, offset) = (lease.partition, record.message.offset());
-        self.stop(Err(Error::Failed { partition, offset, cause: cause.into() }));
+        let offset = record.message.offset();
+        self.stop(Err(Error::Failed { partition: lease.partition, offset, cause: cause.into() }));
     }
 
+    /// Takes back a record whose thread has panicked. That stops the consumer, unless the options treat a panic as a failed attempt.
     pub(crate) fn record_panicked(&mut self, lease: Lease, record: Delivered, now: Instant) {
         let cause = "its thread panicked".into();
         if self.options.catches_panics {
@@ -89,9 +103,12 @@ impl Dispatch {
         }
     }
 
+    /// Takes back a record whose work has failed. The record is tried again, becomes a dead letter, or stops the consumer.
     pub(crate) fn record_failed(&mut self, lease: Lease, mut record: Delivered, cause: Cause, now: Instant) {
         let kind = FailureKind::find(&cause);
         let name = format!("the record at offset {} of {}", record.message.offset(), lease.partition);
+
+        // A temporary failure is not the record's fault, so it uses no attempt.
         if kind == FailureKind::Temporary {
             self.totals.failed_work += 1;
             self.totals.warn(
@@ -101,95 +118,137 @@ impl Dispatch {
             );
             record.temporary_failures = record.temporary_failures.saturating_add(1);
             let delay = self.options.delay_after_temporary(record.temporary_failures);
-            return self.retry(lease, record, now + delay);
+            self.retry(lease, record, now + delay);
+            return;
         }
 
         let attempt = record.attempt;
         let failed = format!("{name} failed in attempt {attempt}: {cause}");
         let has_no_attempt_left = self.options.attempts().is_some_and(|max| attempt >= max);
         // The error of a batch may be that of another record, so each is first tried alone.
-        let is_hopeless = kind == FailureKind::Permanent && !record.has_company;
-        let is_last = self.lane(&lease).is_some() && (has_no_attempt_left || is_hopeless);
-        match self.dead_letter_topic.clone() {
-            None if is_last => return self.record_fatal(lease, &record, cause),
-            Some(topic) if is_last && !record.has_company => {
-                // Each letter would be read, fail and be written again, without end.
+        let is_hopeless = kind == FailureKind::Permanent && !record.shares_batch;
+        // If the assignment has ended, the record belongs to the next owner, and this consumer does not give up on it.
+        let is_last_attempt = self.lane(&lease).is_some() && (has_no_attempt_left || is_hopeless);
+
+        if is_last_attempt {
+            let Some(topic) = self.dead_letter_topic.clone() else {
+                self.record_fatal(lease, &record, cause);
+                return;
+            };
+            // A record that failed in a batch gets one more attempt, alone, before it becomes a dead letter.
+            if !record.shares_batch {
+                // In the consumer's own dead-letter topic, each letter would be read, fail and be written again, without end.
                 if *topic == *lease.partition.topic() {
                     let advice =
                         "the consumer reads its own dead letters; choose a pattern that does not match";
-                    return self.record_fatal(lease, &record, format!("{cause}; {advice} {topic}").into());
+                    self.record_fatal(lease, &record, format!("{cause}; {advice} {topic}").into());
+                    return;
                 }
                 self.totals.warn(Subject::DeadLetter, format!("{failed}; it goes to {topic}"), now);
                 self.letters.push(Letter { lease, record, topic, cause: cause.to_string() });
-            }
-            _ => {
-                self.totals.warn(Subject::Retry, format!("{failed}; it will come again"), now);
-                record.attempt = attempt.saturating_add(1);
-                record.temporary_failures = 0;
-                let delay = match kind {
-                    FailureKind::Permanent => Duration::ZERO,
-                    _ => self.options.delay_after(attempt),
-                };
-                self.retry(lease, record, now + delay);
+                self.totals.failed_work += 1;
+                return;
             }
         }
+
+        self.totals.warn(Subject::Retry, format!("{failed}; it will come again"), now);
+        record.attempt = attempt.saturating_add(1);
+        record.temporary_failures = 0;
+        // Waiting cannot cure a permanent failure. Its retry only finds out which record of the batch is at fault.
+        let delay =
+            if kind == FailureKind::Permanent { Duration::ZERO } else { self.options.delay_after(attempt) };
+        self.retry(lease, record, now + delay);
         self.totals.failed_work += 1;
     }
 
+    /// Takes back a record, and queues it to be handed out again from `due` on.
     pub(crate) fn retry(&mut self, lease: Lease, record: Delivered, due: Instant) {
         let job = Job { lease, record: Some(record), due };
         let lease = job.lease.clone();
-        let Some(lane) = self.take_back(&lease, 1).filter(|_| !lease.is_ending()) else { return };
-        let Some(line) = lease.key.and_then(|key| lane.lines.get_mut(&key)) else { return self.delay(job) };
-        line.waiting.insert(line.waiting.partition_point(|other| other.offset() < job.offset()), job);
-        self.advance_line(&lease);
+        // If the assignment is ending or over, the next owner gets the record instead.
+        let Some(lane) = self.take_back(&lease, 1) else { return };
+        if lease.is_ending() {
+            return;
+        }
+
+        // A record without a key has no order to keep.
+        let Some(queue) = lease.key.and_then(|key| lane.key_queues.get_mut(&key)) else {
+            self.delay(job);
+            return;
+        };
+        // The record goes back in front of the later records of its key. Records of a batch may come back in any order.
+        let place = queue.waiting.partition_point(|other| other.offset() < job.offset());
+        queue.waiting.insert(place, job);
+        self.advance_key_queue(&lease);
     }
 
-    /// The broker has answered for a dead letter. Only its acknowledgement finishes the record.
+    /// Takes the broker's answer for a dead letter. An acknowledgement finishes the record, and an error stops the consumer.
     pub(crate) fn letter_written(&mut self, letter: Letter, result: KafkaResult<()>) {
         let Letter { lease, record, topic, .. } = letter;
-        let Err(source) = result.map_err(Box::new) else {
+        let Err(error) = result else {
             self.totals.dead_letters += 1;
-            return self.record_finished(&lease, record);
+            self.record_finished(&lease, record);
+            return;
         };
-        if self.take_back(&lease, 1).is_some() {
-            let (partition, offset) = (lease.partition, record.message.offset());
-            self.stop(Err(Error::DeadLetter { partition, offset, topic: topic.to_string(), source }));
+
+        // If the assignment has ended, the next owner gets the record again, and this consumer can go on.
+        let is_still_assigned = self.take_back(&lease, 1).is_some();
+        if is_still_assigned {
+            self.stop(Err(Error::DeadLetter {
+                partition: lease.partition,
+                offset: record.message.offset(),
+                topic: topic.to_string(),
+                source: Box::new(error),
+            }));
         }
     }
 
-    /// A statement has found this offset in the row, so the transaction that wrote it was committed.
+    /// Notes that a statement has found this offset in the row, which proves that the transaction that wrote it was committed.
     pub(crate) fn read_back(&mut self, lease: &Lease, offset: Option<i64>) {
         if let Some(lane) = self.lane(lease) {
             lane.read_back = offset;
         }
     }
 
-    /// `row` is what the transaction has written.
+    /// Takes back a chunk whose transaction the caller has committed. `row` is what the transaction has written.
     pub(crate) fn chunk_finished(&mut self, lease: &Lease, records: Vec<Delivered>, row: Row) {
-        self.has_finished_work |= !records.is_empty();
+        if !records.is_empty() {
+            self.has_finished_work = true;
+        }
         let Some(lane) = self.take_back(lease, records.len()) else { return };
         for record in records {
             lane.held_bytes -= size_bytes(&*record.message);
             record.token.finish();
         }
+
         lane.row = Some(row);
+        // The claim has returned the stored position, so the client can seek there.
         if lane.phase == Phase::Claiming {
             lane.phase = Phase::Locating;
         }
-        self.advance_line(lease);
+        self.advance_key_queue(lease);
     }
 
-    /// Only the database knows whether the transaction was committed, so the partition starts again from its row.
+    /// Takes back a chunk that was dropped or fenced. Only the database knows whether its transaction was committed, so the partition
+    /// is claimed again, and starts from its row.
     pub(crate) fn chunk_failed(&mut self, lease: &Lease, records: usize, now: Instant) {
-        let Some(old) = self.take_back(lease, records) else { return };
-        let is_unstored = old.row.take().is_some_and(|row| row.next_offset != old.read_back);
+        let Some(old_lane) = self.take_back(lease, records) else { return };
+        // If the last write was never found in the row, the transaction before this one may have been rolled back.
+        let last_written = old_lane.row.take();
+        let has_unconfirmed_write = last_written.is_some_and(|row| row.next_offset != old_lane.read_back);
+        // A partition that is being given up is not claimed again.
         if lease.is_ending() {
             return;
         }
+
+        // The new lane keeps the standstill, so that transactions which fail again and again lead to a warning.
         let mut lane = Lane::new(&lease.partition, Phase::Claiming, now);
-        (lane.read_back, lane.standstill) = (old.read_back, old.standstill);
-        lane.standstill.has_failed |= records > 0 || is_unstored;
+        lane.read_back = old_lane.read_back;
+        lane.standstill = old_lane.standstill;
+        if records > 0 || has_unconfirmed_write {
+            lane.standstill.has_failed = true;
+        }
+
         self.revoke(&lease.partition);
         self.delay(Job { lease: lane.lease.clone(), record: None, due: now + RECLAIM_DELAY });
         self.lanes.insert(lease.partition.clone(), lane);

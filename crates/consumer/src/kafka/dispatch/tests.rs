@@ -72,11 +72,18 @@ impl Play {
     fn new(options: Options, log: BTreeMap<i64, u8>) -> Self {
         // As if there were a logger, so that the warnings are not printed.
         log::set_max_level(log::LevelFilter::Error);
-        let mut dispatch = Dispatch::new("billing".into(), options, Home::Group);
+        let mut dispatch = Dispatch::new("billing".into(), options, PositionStore::Group);
         dispatch.dead_letter_topic = Some("dead".into());
-        let (group, in_work, finished, settled, durable) = Default::default();
-        let mut play =
-            Self { dispatch, now: Instant::now(), log, group, in_work, finished, settled, durable };
+        let mut play = Self {
+            dispatch,
+            now: Instant::now(),
+            log,
+            group: (0, String::new()),
+            in_work: Vec::new(),
+            finished: BTreeSet::new(),
+            settled: BTreeSet::new(),
+            durable: BTreeSet::new(),
+        };
         play.restart();
         play
     }
@@ -84,7 +91,8 @@ impl Play {
     fn restart(&mut self) {
         self.settled = self.durable.clone();
         self.dispatch.assign(&orders(), self.now);
-        let ((lease, _), (offset, metadata)) = (self.dispatch.to_locate().remove(0), self.group.clone());
+        let (lease, _) = self.dispatch.to_locate().remove(0);
+        let (offset, metadata) = self.group.clone();
         let done = Done::decode("billing", &orders(), offset, &metadata).unwrap_or_default();
         self.dispatch.located(Located { lease, offset, metadata: Some(metadata), done }, self.now);
     }
@@ -132,13 +140,14 @@ impl Play {
         if let Some(entry) = entries.first() {
             assert!(entry.offset >= self.group.0 && entry.metadata.len() <= self.dispatch.max_metadata_bytes);
             assert!(
-                self.log.range(..entry.offset).all(|(it, _)| self.finished.contains(it)),
+                self.log.range(..entry.offset).all(|(offset, _)| self.finished.contains(offset)),
                 "a record is lost"
             );
             self.group = (entry.offset, entry.metadata.clone());
         }
         let has_room = self.dispatch.max_metadata_bytes == MAX_METADATA_BYTES;
-        self.durable = self.settled.iter().copied().filter(|it| has_room || *it < self.group.0).collect();
+        self.durable =
+            self.settled.iter().copied().filter(|offset| has_room || *offset < self.group.0).collect();
         if is_answered {
             self.dispatch.confirm(entries);
         }
@@ -147,9 +156,15 @@ impl Play {
     fn apply(&mut self, step: &Step) {
         match *step {
             Step::Read(count) => self.read(count),
-            Step::Take => self.dispatch.take_record().into_iter().for_each(|work| self.begin(vec![work])),
+            Step::Take => {
+                if let Some(work) = self.dispatch.take_record() {
+                    self.begin(vec![work]);
+                }
+            }
             Step::TakeBatch => {
-                self.dispatch.take_batch(self.now).into_iter().for_each(|batch| self.begin(batch));
+                if let Some(batch) = self.dispatch.take_batch(self.now) {
+                    self.begin(batch);
+                }
             }
             Step::Finish(_) | Step::Fail(..) if self.in_work.is_empty() => {}
             Step::Finish(which) => self.finish(which.index(self.in_work.len())),
@@ -207,14 +222,20 @@ proptest! {
         let options = Options::new(Start::Earliest).order(order).window(window).max_in_work(max_in_work);
         let options = options.batch(4, DELAY).on_failure(OnFailure::RetryAfter(DELAY)).max_attempts(2);
         let mut play = Play::new(options, log);
-        steps.iter().for_each(|step| play.apply(step));
+        for step in &steps {
+            play.apply(step);
+        }
 
         if play.dispatch.expected(&orders()).is_none() {
             play.restart();
         }
         for _ in 0..=play.log.len() {
-            [Step::Read(9), Step::WriteLetters, Step::Wait, Step::TakeBatch].iter().for_each(|step| play.apply(step));
-            (0..play.in_work.len()).for_each(|_| play.finish(0));
+            for step in [Step::Read(9), Step::WriteLetters, Step::Wait, Step::TakeBatch] {
+                play.apply(&step);
+            }
+            for _ in 0..play.in_work.len() {
+                play.finish(0);
+            }
         }
         play.commit(true);
         assert!(play.finished.iter().eq(play.log.keys()), "a record never came");
@@ -227,7 +248,8 @@ proptest! {
 fn the_delay_doubles_up_to_its_limit() {
     let options =
         Options::new(Start::Earliest).on_failure(OnFailure::Backoff { first: DELAY, max: 5 * DELAY });
-    let (mut play, mut attempts) = (Play::new(options, [(0, 0)].into()), Vec::new());
+    let mut play = Play::new(options, [(0, 0)].into());
+    let mut attempts = Vec::new();
     play.read(1);
     for second in 0..20 {
         if let Some((lease, record)) = play.dispatch.take_record() {
@@ -242,16 +264,17 @@ fn the_delay_doubles_up_to_its_limit() {
 #[test]
 fn a_batch_waits_until_it_is_full_or_old() {
     let mut play =
-        Play::new(Options::new(Start::Earliest).batch(3, DELAY), (0..5).map(|it| (it, 0)).collect());
+        Play::new(Options::new(Start::Earliest).batch(3, DELAY), (0..5).map(|offset| (offset, 0)).collect());
     play.read(5);
-    let sizes = [0, 0, 1].map(|waits| play.dispatch.take_batch(play.now + waits * DELAY).map(|it| it.len()));
+    let sizes =
+        [0, 0, 1].map(|waits| play.dispatch.take_batch(play.now + waits * DELAY).map(|batch| batch.len()));
     assert_eq!(sizes, [Some(3), None, Some(2)]);
 }
 
 #[test]
 fn a_partition_that_waits_for_a_worker_is_stuck_only_if_the_workers_finish_nothing() {
     let options = Options::new(Start::Earliest).stuck_after(3 * DELAY);
-    let mut play = Play::new(options, (0..9).map(|it| (it, 0)).collect());
+    let mut play = Play::new(options, (0..9).map(|offset| (offset, 0)).collect());
     play.read(9);
     let last = Partition::new("orders", 1);
     play.dispatch.assign(&last, play.now);
@@ -273,12 +296,12 @@ fn a_partition_that_waits_for_a_worker_is_stuck_only_if_the_workers_finish_nothi
 fn a_batch_that_cannot_fill_does_not_wait() {
     let options = Options::new(Start::Earliest).order(Order::Partition).batch(9, Duration::MAX);
     let takes: [fn(&mut Play) -> Option<usize>; 2] = [
-        |play| play.dispatch.take_batch(play.now).map(|it| it.len()),
-        |play| play.dispatch.take_chunk(play.now).map(|it| it.records.len()),
+        |play| play.dispatch.take_batch(play.now).map(|batch| batch.len()),
+        |play| play.dispatch.take_chunk(play.now).map(|chunk| chunk.records.len()),
     ];
     for options in [options.window(3), options.max_bytes(700)] {
         for take in takes {
-            let mut play = Play::new(options, (0..5).map(|it| (it, 0)).collect());
+            let mut play = Play::new(options, (0..5).map(|offset| (offset, 0)).collect());
             play.read(2);
             assert_eq!(take(&mut play), None);
             play.read(1);
