@@ -33,25 +33,27 @@ impl Random for SystemRandom {
     }
 }
 
-/// Both clocks of the node move together, so it takes a jump for time that has passed.
+/// The time of the node. Its wall clock and its monotonic clock move together, so it takes a jump for time that has passed.
 #[derive(Clone, Copy)]
 struct Clock {
     start: time::Instant,
+    /// The sum of all jumps.
     ahead: Duration,
-    /// No session may end while the server is down.
+    /// The time at which the clock stands while the server is down, so that no session ends meanwhile.
     stopped_at: Option<Now>,
 }
 
 impl Clock {
     fn now(&self) -> Now {
-        self.stopped_at.unwrap_or_else(|| {
-            let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default() + self.ahead;
-            let monotonic = self.start.elapsed() + self.ahead;
-            Now {
-                monotonic: Instant(u64::try_from(monotonic.as_micros()).unwrap_or(u64::MAX)),
-                wall: Timestamp(i64::try_from(wall.as_millis()).unwrap_or(i64::MAX)),
-            }
-        })
+        if let Some(stopped_at) = self.stopped_at {
+            return stopped_at;
+        }
+        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default() + self.ahead;
+        let monotonic = self.start.elapsed() + self.ahead;
+        Now {
+            monotonic: Instant(u64::try_from(monotonic.as_micros()).unwrap_or(u64::MAX)),
+            wall: Timestamp(i64::try_from(wall.as_millis()).unwrap_or(i64::MAX)),
+        }
     }
 }
 
@@ -74,7 +76,7 @@ fn new_node(settings: &BrokerSettings) -> Node {
 }
 
 impl Broker {
-    /// `waker` asks the driver for a step.
+    /// Starts a node with its data in a new folder, or in memory. `waker` asks the driver for a step.
     pub(crate) fn start(
         settings: BrokerSettings,
         folder: Option<PathBuf>,
@@ -140,8 +142,10 @@ impl Broker {
     pub(crate) fn advance_clock(&mut self, mut left: Duration, after_part: &mut dyn FnMut(&mut Self)) {
         let mut part = FIRST_JUMP;
         while !left.is_zero() {
-            // The last part is the longest, so that periodic checks are due at its end.
-            part = if left < part * 3 { left } else { part };
+            // The last part takes all that is left and is the longest, so that periodic checks are due at its end.
+            if left < part * 3 {
+                part = left;
+            }
             self.clock.ahead += part;
             left -= part;
             part *= 2;
@@ -153,11 +157,12 @@ impl Broker {
     /// Takes a step. Returns whether another one would do more at once.
     pub(crate) fn step(&mut self) -> bool {
         let more = self.node.step_inline(self.clock.now());
-        // Each connection looks for its own output.
+        // The list of connections with output is discarded, because each connection looks for its own.
         self.node.take_with_output();
         more
     }
 
+    /// Takes steps until the node has nothing more to do at once. It then wakes the driver, because clients may have answers.
     fn settle(&mut self) {
         while self.step() {}
         (self.waker)();
@@ -173,13 +178,16 @@ impl Broker {
     pub(crate) fn limit_memory(&mut self) {
         let Disk::Memory(disk) = &self.disk else { return };
         let space = if disk.files_bytes() > MEMORY_BYTES_MAX { Space::Full } else { Space::Ready };
-        if std::mem::replace(&mut self.space, space) != space {
-            disk.set_space(space);
-            if space == Space::Full {
-                tracing::error!(
-                    "the data exceeds {MEMORY_BYTES_MAX} bytes of memory; reset the server, or keep its data in a folder"
-                );
-            }
+        if space == self.space {
+            return;
+        }
+
+        self.space = space;
+        disk.set_space(space);
+        if space == Space::Full {
+            tracing::error!(
+                "the data exceeds {MEMORY_BYTES_MAX} bytes of memory; reset the server, or keep its data in a folder"
+            );
         }
     }
 
@@ -206,10 +214,12 @@ impl Broker {
         Ok(response)
     }
 
+    /// Takes steps on this thread until `is_done` holds. Fails if the storage fails, or after `TIMEOUT`.
     fn step_until(&mut self, is_done: &mut dyn FnMut(&mut Node) -> bool) -> Result<(), Error> {
-        // These steps may answer clients too.
+        // These steps may answer clients too, so the driver has to look afterwards.
         (self.waker)();
-        let (begun, mut more) = (time::Instant::now(), true);
+        let begun = time::Instant::now();
+        let mut has_more_work = true;
         while !is_done(&mut self.node) {
             if let Phase::Failed(reason) = self.node.phase() {
                 return Err(Error::Failed(format!("storage failed: {reason}")));
@@ -217,10 +227,10 @@ impl Broker {
             if begun.elapsed() > TIMEOUT {
                 return Err(Error::Failed(format!("the server did not answer within {TIMEOUT:?}")));
             }
-            if !more {
+            if !has_more_work {
                 std::thread::sleep(DISK_PAUSE);
             }
-            more = self.step();
+            has_more_work = self.step();
         }
         Ok(())
     }

@@ -37,12 +37,8 @@ pub(crate) enum Command {
     Processed(Vec<Processed>),
     Verdict(Question),
     Reset,
-    /// These six come only from a sweep.
-    Play {
-        scenario: Scenario,
-        question: Question,
-        first: Option<Facts>,
-    },
+    // The remaining commands come only from a sweep.
+    Play { scenario: Scenario, question: Question, first: Option<Facts> },
     Progress,
     ConsumerSignalled,
     ConsumerEnded,
@@ -58,6 +54,7 @@ pub(crate) enum Reply {
     Outcome(Outcome),
 }
 
+/// Converts the milliseconds of a command, and refuses a time that the clocks have no room for.
 pub(crate) fn duration(ms: u64) -> Result<Duration, Error> {
     if ms > MS_MAX {
         return Err(Error::Invalid(format!("{ms} ms is more than ten years; use a shorter time")));

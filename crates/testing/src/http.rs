@@ -1,4 +1,4 @@
-//! The commands of the control port, and their responses. Pure: a request in, a command or a refusal out. It is public for the fuzzer.
+//! Reads the commands of the control port from HTTP requests, and builds their responses. It does no I/O, and is public for the fuzzer.
 
 #![doc(hidden)]
 
@@ -36,6 +36,7 @@ pub fn is_command(path: &str, body: &[u8]) -> bool {
     command(path, body).is_ok()
 }
 
+/// Reads the command in a request.
 pub(crate) fn read(head: &Parts, body: &[u8]) -> Result<Command, Refusal> {
     // A web page can make a browser post to this machine. Browsers then always name the origin.
     if head.headers.contains_key(ORIGIN) {
@@ -48,6 +49,7 @@ pub(crate) fn read(head: &Parts, body: &[u8]) -> Result<Command, Refusal> {
     command(head.uri.path_and_query().map_or("", PathAndQuery::as_str), body)
 }
 
+/// Parses the JSON body of a request as the command that its path names. An empty body counts as `{}`.
 fn command(path: &str, body: &[u8]) -> Result<Command, Refusal> {
     let invalid =
         |error: serde_json::Error| Refusal(BAD_REQUEST, format!("invalid request to {path}: {error}"));
@@ -56,18 +58,27 @@ fn command(path: &str, body: &[u8]) -> Result<Command, Refusal> {
     } else {
         serde_json::from_slice(body).map_err(invalid)?
     };
+    // A field that is `null` counts as absent, and gets its default.
     if let Some(fields) = body.as_object_mut() {
         fields.retain(|_, value| !value.is_null());
     }
-    let command = match (path, path.strip_prefix("/faults/")) {
-        (_, Some("delay-reports")) => from_value(body).map(Command::DelayReports),
-        (_, Some(name)) => from_value(json!({ name: body })).map(Command::Inject),
-        ("/processed", _) => {
-            from_value(if body.is_array() { body } else { Value::Array(vec![body]) }).map(Command::Processed)
+
+    if let Some(name) = path.strip_prefix("/faults/") {
+        if name == "delay-reports" {
+            return from_value(body).map(Command::DelayReports).map_err(invalid);
         }
-        ("/verdict", _) => from_value(body).map(Command::Verdict),
-        ("/reset", _) if body.as_object().is_some_and(Map::is_empty) => Ok(Command::Reset),
-        ("/reset", _) => {
+        // serde reads a variant of `Fault` from an object whose only key is the variant's name.
+        return from_value(json!({ name: body })).map(Command::Inject).map_err(invalid);
+    }
+
+    let command = match path {
+        "/processed" => {
+            let reports = if body.is_array() { body } else { Value::Array(vec![body]) };
+            from_value(reports).map(Command::Processed)
+        }
+        "/verdict" => from_value(body).map(Command::Verdict),
+        "/reset" if body.as_object().is_some_and(Map::is_empty) => Ok(Command::Reset),
+        "/reset" => {
             return Err(Refusal(BAD_REQUEST, "/reset removes everything; send no fields".to_owned()));
         }
         _ => {

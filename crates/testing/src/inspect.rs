@@ -53,15 +53,20 @@ pub(crate) struct Answer {
 
 impl Answer {
     pub(crate) fn decode<'a, R: Response<'a>>(&'a self) -> Result<R, Error> {
-        Ok(decode_response(&self.frame, self.version).map_err(Error::failed)?.1)
+        let (_header, response) = decode_response(&self.frame, self.version).map_err(Error::failed)?;
+        Ok(response)
     }
 
     /// The response, unless it contains an error.
     pub(crate) fn accepted<'a, R: Response<'a>>(&'a self) -> Result<R, Error> {
         let response: R = self.decode()?;
-        let mut refusal = None;
-        response.for_each_error(&mut |code| refusal = refusal.or((code != ErrorCode::None).then_some(code)));
-        match refusal {
+        let mut first_error = None;
+        response.for_each_error(&mut |code| {
+            if code != ErrorCode::None && first_error.is_none() {
+                first_error = Some(code);
+            }
+        });
+        match first_error {
             None => Ok(response),
             Some(code) => Err(Error::Refused(format!("the server answered {} with {}", R::API, code.name()))),
         }
@@ -93,7 +98,7 @@ impl Subscription {
         self.topics.is_empty() && self.regex.is_empty()
     }
 
-    /// Takes what a heartbeat changes.
+    /// Applies the changes in a heartbeat, which names only the parts of the subscription that have changed.
     pub(crate) fn update(&mut self, request: &ConsumerGroupHeartbeatRequest<'_>) {
         if let Some(topics) = &request.subscribed_topic_names {
             self.topics = topics.iter().copied().map(str::to_owned).collect();
@@ -136,38 +141,54 @@ pub(crate) fn batches<'a>(data: &PartitionData<'a>) -> impl Iterator<Item = Batc
     std::iter::successors(first, |(_, rest)| BatchView::parse(rest).ok()).map(|(batch, _)| batch)
 }
 
+/// Whether a batch has fewer records than offsets, as after compaction.
+pub(crate) fn has_gaps(batch: &BatchView<'_>) -> bool {
+    batch.record_count() - 1 != batch.last_offset_delta()
+}
+
 /// The records that a client passes to its application if it has fetched at `from`, and its next position.
-pub(crate) fn records(data: &PartitionData<'_>, from: i64) -> Result<(Ranges, i64), Error> {
-    let aborted = data.aborted_transactions.iter().flatten();
-    let aborted = aborted.map(|one| (ProducerId(one.producer_id), Offset(one.first_offset)));
-    let aborted = aborted_batches(batches(data), aborted);
-    let (mut records, mut next) = (Ranges::default(), from);
+pub(crate) fn delivered_records(data: &PartitionData<'_>, from: i64) -> Result<(Ranges, i64), Error> {
+    let aborted_transactions = data
+        .aborted_transactions
+        .iter()
+        .flatten()
+        .map(|transaction| (ProducerId(transaction.producer_id), Offset(transaction.first_offset)));
+    let aborted = aborted_batches(batches(data), aborted_transactions);
+
+    let mut records = Ranges::default();
+    let mut next = from;
     for batch in batches(data) {
         next = batch.next_offset().0;
         if batch.is_control() || batch.record_count() == 0 || aborted.contains(&batch.base_offset()) {
             continue;
         }
-        if batch.record_count() - 1 == batch.last_offset_delta() {
+        // The first batch may begin before `from`, and the client skips those records.
+        if !has_gaps(&batch) {
             records.insert(batch.base_offset().0.max(from)..next);
             continue;
         }
-        // Compaction has left gaps.
+        // Compaction has left gaps, so only the records themselves tell which offsets exist.
         for record in &batch.records().map_err(Error::failed)? {
             let offset = record.map_err(Error::failed)?.offset.0;
-            records.insert(offset.max(from)..offset + 1);
+            if offset >= from {
+                records.insert(offset..offset + 1);
+            }
         }
     }
     Ok((records, next))
 }
 
 /// The partitions in the answer of [`Broker::fetch`].
-pub(crate) fn fetched(answer: &Answer) -> Result<Vec<PartitionData<'_>>, Error> {
-    let topic = answer.accepted::<FetchResponse<'_>>()?.responses.pop();
-    let throttled = || Error::Refused(format!("a quota limits the user {INSPECTOR}; give it a higher one"));
-    Ok(topic.ok_or_else(throttled)?.partitions)
+pub(crate) fn fetched_partitions(answer: &Answer) -> Result<Vec<PartitionData<'_>>, Error> {
+    // The answer to a throttled fetch has no topic.
+    let Some(topic) = answer.accepted::<FetchResponse<'_>>()?.responses.pop() else {
+        return Err(Error::Refused(format!("a quota limits the user {INSPECTOR}; give it a higher one")));
+    };
+    Ok(topic.partitions)
 }
 
 impl Broker {
+    /// Sends a request of test mode in this version of its API, and waits for the answer.
     fn ask<'a>(&mut self, request: &impl Request<'a>, version: i16) -> Result<Answer, Error> {
         let mut frame = Vec::new();
         encode_request(&mut frame, request, version, 0, Some(INSPECTOR)).map_err(Error::invalid)?;
@@ -235,16 +256,25 @@ impl Broker {
     pub(crate) fn log_records(
         &mut self,
         topic: &str,
-        at: TopicPartition,
+        topic_partition: TopicPartition,
         except: &Ranges,
     ) -> Result<(Range<i64>, Ranges), Error> {
-        let partition = at.partition.0;
-        let (start, end) = (self.offset_at(topic, partition, EARLIEST)?, self.log_end(topic, partition)?);
-        let (mut found, mut from) = (Ranges::default(), except.next_absent(start));
+        let partition = topic_partition.partition.0;
+        let start = self.offset_at(topic, partition, EARLIEST)?;
+        let end = self.log_end(topic, partition)?;
+
+        // Each fetch begins at the next offset that is not in `except`.
+        let mut found = Ranges::default();
+        let mut from = except.next_absent(start);
         while from < end {
             let answer = self.fetch(topic, &[(partition, from)], Isolation::Committed)?;
-            let read = fetched(&answer)?.first().map(|data| records(data, from)).transpose()?;
-            let Some((records, next)) = read.filter(|(_, next)| *next > from) else { break };
+            let partitions = fetched_partitions(&answer)?;
+            let Some(data) = partitions.first() else { break };
+            let (records, next) = delivered_records(data, from)?;
+            // A fetch of committed records does not get past an open transaction.
+            if next <= from {
+                break;
+            }
             found.add(&records.without(except));
             from = except.next_absent(next);
         }
@@ -255,11 +285,13 @@ impl Broker {
     pub(crate) fn has_keys(&mut self, topic: &str, partition: i32) -> Result<bool, Error> {
         let start = self.offset_at(topic, partition, EARLIEST)?;
         let answer = self.fetch(topic, &[(partition, start)], Isolation::Uncommitted)?;
-        let mut first = None;
-        for batch in fetched(&answer)?.iter().flat_map(batches).filter(|batch| !batch.is_control()) {
+        let mut first_key = None;
+        for batch in fetched_partitions(&answer)?.iter().flat_map(batches).filter(|batch| !batch.is_control())
+        {
             for record in &batch.records().map_err(Error::failed)? {
                 let key = record.map_err(Error::failed)?.key;
-                if first.get_or_insert_with(|| key.map(<[u8]>::to_vec)).as_deref() != key {
+                let first_key = first_key.get_or_insert_with(|| key.map(<[u8]>::to_vec));
+                if first_key.as_deref() != key {
                     return Ok(true);
                 }
             }
@@ -267,26 +299,42 @@ impl Broker {
         Ok(false)
     }
 
-    /// A group that does not exist has no members.
+    /// Describes a group of either protocol. A group that does not exist has no members.
     pub(crate) fn group(&mut self, group: &str) -> Result<Group, Error> {
-        if self.node.settings().serves_consumer_groups {
-            let answer =
-                self.ask(&ConsumerGroupDescribeRequest { group_ids: vec![group], ..Default::default() }, 1)?;
-            let described = answer.decode::<ConsumerGroupDescribeResponse<'_>>()?.groups.pop();
-            if let Some(group) = described.filter(|group| group.error_code == ErrorCode::None) {
-                let members = group.members.iter().map(|member| Member {
-                    id: member.member_id.to_owned(),
-                    instance_id: member.instance_id.map(str::to_owned),
-                    client_id: member.client_id.to_owned(),
-                    subscription: (member.member_type != CLASSIC_MEMBER).then(|| Subscription {
-                        topics: member.subscribed_topic_names.iter().copied().map(str::to_owned).collect(),
-                        regex: member.subscribed_topic_regex.unwrap_or_default().to_owned(),
-                    }),
-                    assigned: partitions_in(&member.assignment),
-                });
-                return Ok(Group { is_stable: group.group_state == "Stable", members: members.collect() });
-            }
+        if self.node.settings().serves_consumer_groups
+            && let Some(described) = self.consumer_group(group)?
+        {
+            return Ok(described);
         }
+        self.classic_group(group)
+    }
+
+    /// Describes a group of KIP-848. Returns `None` if the node answers with an error, as it does for a classic group.
+    fn consumer_group(&mut self, group: &str) -> Result<Option<Group>, Error> {
+        let answer =
+            self.ask(&ConsumerGroupDescribeRequest { group_ids: vec![group], ..Default::default() }, 1)?;
+        let Some(group) = answer.decode::<ConsumerGroupDescribeResponse<'_>>()?.groups.pop() else {
+            return Ok(None);
+        };
+        if group.error_code != ErrorCode::None {
+            return Ok(None);
+        }
+
+        let members = group.members.iter().map(|member| Member {
+            id: member.member_id.to_owned(),
+            instance_id: member.instance_id.map(str::to_owned),
+            client_id: member.client_id.to_owned(),
+            // Such a group may also have members with the classic protocol.
+            subscription: (member.member_type != CLASSIC_MEMBER).then(|| Subscription {
+                topics: member.subscribed_topic_names.iter().copied().map(str::to_owned).collect(),
+                regex: member.subscribed_topic_regex.unwrap_or_default().to_owned(),
+            }),
+            assigned: partitions_in(&member.assignment),
+        });
+        Ok(Some(Group { is_stable: group.group_state == "Stable", members: members.collect() }))
+    }
+
+    fn classic_group(&mut self, group: &str) -> Result<Group, Error> {
         let answer = self.ask(&DescribeGroupsRequest { groups: vec![group], ..Default::default() }, 5)?;
         let group = answer.accepted::<DescribeGroupsResponse<'_>>()?.groups.pop().unwrap_or_default();
         let members = group.members.iter().map(|member| Member {

@@ -43,20 +43,25 @@ impl Options {
 
     /// The settings of a node on this port. Its second listener has no socket: it lets test mode ask without a login.
     pub(crate) fn broker_settings(&self, port: u16) -> Result<BrokerSettings, Error> {
-        if self.value_of("listeners").is_some() {
+        if self.setting("listeners").is_some() {
             return Err(Error::invalid(
                 "a server for tests listens on 127.0.0.1; set its port instead of listeners",
             ));
         }
-        let others = self.value_of("super.users").map(|users| format!(";{users}")).unwrap_or_default();
-        let own = [format!("listeners=127.0.0.1:{port}"), format!("super.users=User:{INSPECTOR}{others}")];
-        // Many suites were written for three brokers.
+
+        // Test mode's own user is a super user, beside those that the test names.
+        let other_users = self.setting("super.users").map(|users| format!(";{users}")).unwrap_or_default();
+        let own =
+            [format!("listeners=127.0.0.1:{port}"), format!("super.users=User:{INSPECTOR}{other_users}")];
+
+        // Many suites were written for three brokers, so the settings of a cluster and any replication factor are accepted.
         let mut loader = Loader::for_cluster();
         for pair in DEFAULTS.into_iter().chain(self.settings.iter().chain(&own).map(String::as_str)) {
             loader.flag(pair).map_err(Error::invalid)?;
         }
         let mut settings = loader.finish().map_err(Error::invalid)?;
         settings.accepts_any_replication_factor = true;
+
         let listener = settings.listeners[0].clone();
         let unserved = [
             (listener.security.tls.is_some(), "TLS"),
@@ -75,8 +80,10 @@ impl Options {
         Ok(settings)
     }
 
-    fn value_of(&self, name: &str) -> Option<&str> {
-        let mut pairs = self.settings.iter().rev().filter_map(|pair| pair.split_once('='));
-        pairs.find(|(set, _)| set.trim() == name).map(|(_, value)| value.trim())
+    /// The value of a setting. If the test has set it several times, the last value counts.
+    fn setting(&self, name: &str) -> Option<&str> {
+        let mut newest_first = self.settings.iter().rev().filter_map(|pair| pair.split_once('='));
+        let (_, value) = newest_first.find(|(key, _)| key.trim() == name)?;
+        Some(value.trim())
     }
 }

@@ -27,7 +27,7 @@ const BOOTSTRAP_VARIABLES: [&str; 6] = [
 /// waits](Question::wait) depends on the consumers. A [delayed report](Server::delay_reports) blocks for its delay.
 #[derive(Debug)]
 pub struct Server {
-    // The thread ends when this is dropped, so it must be the field before.
+    // The thread ends when this sender is dropped. So this field must come before `thread`, whose drop waits for that end.
     calls: UnboundedSender<Call>,
     thread: Thread,
     addresses: Addresses,
@@ -40,6 +40,7 @@ struct Thread {
 }
 
 impl Thread {
+    /// Why the thread has ended. Without a stored error, it has panicked.
     fn failure(&self) -> Error {
         self.failure
             .get()
@@ -50,8 +51,10 @@ impl Thread {
 
 impl Drop for Thread {
     fn drop(&mut self) {
-        // A panic of the thread has printed its message, and a second one here could abort the tests.
-        drop(self.handle.take().map(JoinHandle::join));
+        // The result is ignored: a panic of the thread has printed its message, and a second one here could abort the tests.
+        if let Some(handle) = self.handle.take() {
+            let _ = handle.join();
+        }
     }
 }
 
@@ -159,6 +162,7 @@ impl Server {
         self.call(Command::Reset).map(drop)
     }
 
+    /// Sends a command to the server's thread, and blocks until its reply.
     pub(crate) fn call(&self, command: Command) -> Result<Reply, Error> {
         let (reply, replied) = sync_channel(1);
         self.calls.send((command, reply)).map_err(|_| self.thread.failure())?;

@@ -26,49 +26,56 @@ pub(crate) enum Action {
     Crash { down: Duration },
 }
 
-pub(crate) struct Trap {
+/// A fault that waits for its moment.
+pub(crate) struct ArmedFault {
     pub(crate) id: FaultId,
     pub(crate) moment: Moment,
+    /// The group whose requests it hits, or `None` for any group.
     pub(crate) group: Option<String>,
+    /// How many more requests it hits.
     pub(crate) count: u32,
     pub(crate) action: Action,
 }
 
-/// In the order of their commands.
+/// The waiting faults, in the order of their commands.
 #[derive(Default)]
-pub(crate) struct Armed(Vec<Trap>);
+pub(crate) struct Armed(Vec<ArmedFault>);
 
 impl Armed {
-    pub(crate) fn add(&mut self, trap: Trap) -> Result<(), Error> {
-        if trap.group.is_some()
-            && matches!(trap.moment, Moment::Before(write) | Moment::After(write) if write != Write::Commit)
-        {
+    /// Arms a fault. Fails if it could never hit anything.
+    pub(crate) fn add(&mut self, fault: ArmedFault) -> Result<(), Error> {
+        let can_have_group = match fault.moment {
+            Moment::Before(write) | Moment::After(write) => write == Write::Commit,
+            Moment::Report => true,
+        };
+        if fault.group.is_some() && !can_have_group {
             return Err(Error::invalid("only commits have a group; leave the group out"));
         }
-        if trap.count == 0 {
+        if fault.count == 0 {
             return Err(Error::invalid("the count is 0; use at least 1"));
         }
-        self.0.push(trap);
+        self.0.push(fault);
         Ok(())
     }
 
-    /// Uses the oldest fault that waits for this.
+    /// Uses one hit of the oldest fault that waits for this moment and group.
     pub(crate) fn take(&mut self, moment: Moment, group: Option<&str>) -> Option<(FaultId, Action)> {
-        let fits =
-            |trap: &Trap| trap.moment == moment && (trap.group.is_none() || trap.group.as_deref() == group);
+        let fits = |fault: &ArmedFault| {
+            fault.moment == moment && (fault.group.is_none() || fault.group.as_deref() == group)
+        };
         let index = self.0.iter().position(fits)?;
-        let trap = &mut self.0[index];
-        let hit = (trap.id, trap.action);
-        trap.count -= 1;
-        if trap.count == 0 {
+        let fault = &mut self.0[index];
+        let hit = (fault.id, fault.action);
+        fault.count -= 1;
+        if fault.count == 0 {
             self.0.remove(index);
         }
         Some(hit)
     }
 }
 
-/// The kind of write that a request is, and its group.
-pub(crate) fn write_of<'a>(request: &RequestBody<'a>) -> Option<(Write, Option<&'a str>)> {
+/// The kind of write that a request is, and its group. Returns `None` for a request that does not write.
+pub(crate) fn classify_write<'a>(request: &RequestBody<'a>) -> Option<(Write, Option<&'a str>)> {
     match request {
         RequestBody::OffsetCommit(commit) => Some((Write::Commit, Some(commit.group_id))),
         RequestBody::TxnOffsetCommit(commit) => Some((Write::Commit, Some(commit.group_id))),
@@ -78,7 +85,7 @@ pub(crate) fn write_of<'a>(request: &RequestBody<'a>) -> Option<(Write, Option<&
     }
 }
 
-/// The error with one of Kafka's names.
+/// The error with one of Kafka's names, in any case. Without a name it is COORDINATOR_NOT_AVAILABLE.
 pub(crate) fn error_named(name: Option<&str>) -> Result<ErrorCode, Error> {
     let Some(name) = name else { return Ok(ErrorCode::CoordinatorNotAvailable) };
     let found = ErrorCode::ALL

@@ -1,4 +1,4 @@
-//! Frames that test mode writes instead of the node or a client. No frame here has a length.
+//! Frames that test mode writes instead of the node or a client. The frames in this file have no length prefix.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -35,6 +35,7 @@ use crate::Error;
 use crate::broker::LENGTH_BYTES;
 use crate::inspect::{Answer, Subscription};
 
+/// Encodes a response to the request with this header.
 pub(crate) fn encode<'a>(header: &RequestHeader<'_>, response: &impl Response<'a>) -> Result<Vec<u8>, Error> {
     let mut frame = Vec::new();
     encode_response(&mut frame, response, header.api_version, header.correlation_id)
@@ -42,6 +43,7 @@ pub(crate) fn encode<'a>(header: &RequestHeader<'_>, response: &impl Response<'a
     Ok(frame.split_off(LENGTH_BYTES))
 }
 
+/// Encodes a request that replaces the one with this header.
 pub(crate) fn request<'a>(header: &RequestHeader<'_>, request: &impl Request<'a>) -> Result<Vec<u8>, Error> {
     let mut frame = Vec::new();
     encode_request(&mut frame, request, header.api_version, header.correlation_id, header.client_id)
@@ -57,7 +59,8 @@ pub(crate) fn with_subscription(
 ) -> Result<Vec<u8>, Error> {
     let changed = ConsumerGroupHeartbeatRequest {
         subscribed_topic_names: Some(shown.topics.iter().map(String::as_str).collect()),
-        subscribed_topic_regex: (header.api_version > 0).then_some(&shown.regex),
+        // Version 0 has no field for a pattern.
+        subscribed_topic_regex: if header.api_version > 0 { Some(&shown.regex) } else { None },
         ..heartbeat.clone()
     };
     request(header, &changed)
@@ -81,8 +84,8 @@ pub(crate) fn with_assignment(
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<Vec<u8>, Error> {
     let mut by_topic: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for at in partitions {
-        by_topic.entry(at.topic).or_default().push(at.partition.0);
+    for topic_partition in partitions {
+        by_topic.entry(topic_partition.topic).or_default().push(topic_partition.partition.0);
     }
     let topic_partitions = by_topic
         .into_iter()
@@ -105,8 +108,11 @@ pub(crate) fn refusal(
         }
         RequestBody::OffsetFetch(request) => encode(header, &refused_offset_fetch(request, error_code)),
         RequestBody::JoinGroup(request) => {
-            let (member_id, protocol_name) = (request.member_id, Some(""));
-            encode(header, &JoinGroupResponse { error_code, member_id, protocol_name, ..Default::default() })
+            let member_id = request.member_id;
+            encode(
+                header,
+                &JoinGroupResponse { error_code, member_id, protocol_name: Some(""), ..Default::default() },
+            )
         }
         RequestBody::SyncGroup(_) => encode(header, &SyncGroupResponse { error_code, ..Default::default() }),
         RequestBody::Heartbeat(_) => encode(header, &HeartbeatResponse { error_code, ..Default::default() }),
@@ -123,7 +129,7 @@ pub(crate) fn refusal(
 
 fn refused_commit<'a>(request: &OffsetCommitRequest<'a>, error_code: ErrorCode) -> OffsetCommitResponse<'a> {
     let topics = request.topics.iter().map(|topic| {
-        let indexes = topic.partitions.iter().map(|one| one.partition_index);
+        let indexes = topic.partitions.iter().map(|partition| partition.partition_index);
         let partitions =
             indexes.map(|partition_index| OffsetCommitResponsePartition { partition_index, error_code });
         OffsetCommitResponseTopic {
@@ -140,7 +146,7 @@ fn refused_transactional_commit<'a>(
     error_code: ErrorCode,
 ) -> TxnOffsetCommitResponse<'a> {
     let topics = request.topics.iter().map(|topic| {
-        let indexes = topic.partitions.iter().map(|one| one.partition_index);
+        let indexes = topic.partitions.iter().map(|partition| partition.partition_index);
         let partitions =
             indexes.map(|partition_index| TxnOffsetCommitResponsePartition { partition_index, error_code });
         TxnOffsetCommitResponseTopic {
@@ -152,7 +158,7 @@ fn refused_transactional_commit<'a>(
     TxnOffsetCommitResponse { throttle_time_ms: 0, topics: topics.collect() }
 }
 
-/// The place of the error depends on the version: each partition, the response, or each group.
+/// The refusal of OffsetFetch. The version decides where the error goes, so it is set in each partition, the response and each group.
 fn refused_offset_fetch<'a>(
     request: &OffsetFetchRequest<'a>,
     error_code: ErrorCode,
@@ -185,11 +191,16 @@ pub(crate) fn with_coordinator(
     port: u16,
 ) -> Result<Vec<u8>, Error> {
     let mut response: FindCoordinatorResponse<'_> = answer.decode()?;
+    // Old versions have one coordinator in the response itself, and newer ones have a list.
     if response.coordinators.is_empty() && response.error_code == ErrorCode::None {
-        (response.node_id, response.port) = (node_id, port.into());
+        response.node_id = node_id;
+        response.port = port.into();
     }
-    for found in response.coordinators.iter_mut().filter(|found| found.error_code == ErrorCode::None) {
-        (found.node_id, found.port) = (node_id, port.into());
+    for coordinator in &mut response.coordinators {
+        if coordinator.error_code == ErrorCode::None {
+            coordinator.node_id = node_id;
+            coordinator.port = port.into();
+        }
     }
     encode(header, &response)
 }
@@ -201,19 +212,24 @@ pub(crate) fn hide_expiry(
     request: &RequestBody<'_>,
     answer: &mut Answer,
 ) -> Result<(), Error> {
-    let mut is_missing = false;
-    let look = &mut |code| is_missing |= code == ErrorCode::GroupIdNotFound;
+    let mut is_group_missing = false;
+    let check = &mut |code| {
+        if code == ErrorCode::GroupIdNotFound {
+            is_group_missing = true;
+        }
+    };
     match request {
         RequestBody::ConsumerGroupHeartbeat(_) => {
-            answer.decode::<ConsumerGroupHeartbeatResponse<'_>>()?.for_each_error(look);
+            answer.decode::<ConsumerGroupHeartbeatResponse<'_>>()?.for_each_error(check);
         }
-        RequestBody::OffsetCommit(_) => answer.decode::<OffsetCommitResponse<'_>>()?.for_each_error(look),
+        RequestBody::OffsetCommit(_) => answer.decode::<OffsetCommitResponse<'_>>()?.for_each_error(check),
         RequestBody::TxnOffsetCommit(_) => {
-            answer.decode::<TxnOffsetCommitResponse<'_>>()?.for_each_error(look);
+            answer.decode::<TxnOffsetCommitResponse<'_>>()?.for_each_error(check);
         }
         _ => {}
     }
-    if is_missing && let Some(frame) = refusal(header, request, ErrorCode::UnknownMemberId)? {
+
+    if is_group_missing && let Some(frame) = refusal(header, request, ErrorCode::UnknownMemberId)? {
         answer.frame = frame;
     }
     Ok(())

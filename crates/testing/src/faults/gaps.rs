@@ -13,7 +13,7 @@ use milepost_wire::{ErrorCode, RequestHeader};
 use super::frames;
 use crate::Error;
 use crate::broker::Broker;
-use crate::inspect::{Answer, Topic};
+use crate::inspect::{Answer, Topic, has_gaps};
 
 /// The most gaps in a partition.
 const GAPS_MAX: usize = 4;
@@ -33,7 +33,7 @@ struct Rest {
 pub(crate) struct Gaps {
     /// The number of gaps in each partition that has got a batch.
     counts: BTreeMap<(String, i32), usize>,
-    /// By connection, until the node has answered for the first pieces.
+    /// The pieces that wait until the node has answered for the first pieces, by connection.
     rests: BTreeMap<u64, Vec<Rest>>,
 }
 
@@ -53,18 +53,18 @@ impl Gaps {
         let topics = broker.topics()?;
         let mut first_pieces = Vec::new();
         let mut rests = Vec::new();
-        for (row, written) in request.topic_data.iter().enumerate() {
+        for (topic_place, written) in request.topic_data.iter().enumerate() {
             let known =
                 topics.iter().find(|topic| topic.name == written.name || topic.id == written.topic_id);
             let Some(topic) = known.filter(|topic| !topic.name.starts_with("__")) else { continue };
-            for (column, data) in written.partition_data.iter().enumerate() {
+            for (partition_place, data) in written.partition_data.iter().enumerate() {
                 let gaps_left = self.separate_batches(broker, topic, data.index)?;
                 // Without an answer, nothing tells whether the first piece was stored.
                 if request.acks == 0 {
                     continue;
                 }
                 let Some(mut pieces) = cut(data.records.unwrap_or_default(), gaps_left) else { continue };
-                first_pieces.push((row, column, pieces.remove(0)));
+                first_pieces.push((topic_place, partition_place, pieces.remove(0)));
                 rests.push(Rest { topic: topic.clone(), partition: data.index, pieces });
             }
         }
@@ -74,19 +74,20 @@ impl Gaps {
 
         self.rests.insert(connection, rests);
         let mut changed = request.clone();
-        for (row, column, piece) in &first_pieces {
-            changed.topic_data[*row].partition_data[*column].records = Some(piece);
+        for (topic_place, partition_place, piece) in &first_pieces {
+            changed.topic_data[*topic_place].partition_data[*partition_place].records = Some(piece);
         }
         frames::request(header, &changed).map(Some)
     }
 
-    /// Writes a gap before each batch of a partition but the first. Returns how many more the partition may get.
+    /// Writes a gap before each batch of a partition but the first. Returns how many more gaps the partition may get.
     fn separate_batches(
         &mut self,
         broker: &mut Broker,
         topic: &Topic,
         partition: i32,
     ) -> Result<usize, Error> {
+        // The node refuses a partition that does not exist.
         if !usize::try_from(partition).is_ok_and(|index| index < topic.partition_count) {
             return Ok(0);
         }
@@ -133,8 +134,7 @@ impl Gaps {
 /// The pieces of a batch, with at most this many cuts. `None` if it stays whole; the node then also refuses an invalid one itself.
 fn cut(records: &[u8], cuts_max: usize) -> Option<Vec<Vec<u8>>> {
     let (batch, rest) = BatchView::parse(records).ok()?;
-    let has_gaps = batch.record_count() - 1 != batch.last_offset_delta();
-    if !rest.is_empty() || !batch.crc_matches() || batch.base_offset().0 != 0 || has_gaps {
+    if !rest.is_empty() || !batch.crc_matches() || batch.base_offset().0 != 0 || has_gaps(&batch) {
         return None;
     }
 
@@ -143,7 +143,8 @@ fn cut(records: &[u8], cuts_max: usize) -> Option<Vec<Vec<u8>>> {
     let mut start = 0;
     while start < end {
         // The last gap comes before the last record, where no later commit can hide a wrong one.
-        let piece_end = match cuts_max - pieces.len() {
+        let cuts_left = cuts_max - pieces.len();
+        let piece_end = match cuts_left {
             0 => end,
             1 => (end - 1).max(start + 1),
             _ => start + PIECE_RECORDS,
@@ -157,5 +158,5 @@ fn cut(records: &[u8], cuts_max: usize) -> Option<Vec<Vec<u8>>> {
         pieces.push(piece);
         start = piece_end;
     }
-    (pieces.len() > 1).then_some(pieces)
+    if pieces.len() > 1 { Some(pieces) } else { None }
 }

@@ -10,7 +10,7 @@ use milepost_wire::messages::fetch::{FetchRequest, FetchResponse, PartitionData}
 
 use super::frames;
 use crate::Error;
-use crate::inspect::{Answer, batches};
+use crate::inspect::{Answer, batches, has_gaps};
 
 /// A horizon counts in quarters of each log.
 const QUARTERS: i64 = 4;
@@ -48,7 +48,10 @@ impl Horizon {
         self.logs.values().all(|log| log.end.is_some() || !log.has_hidden_records)
     }
 
-    /// `select` gets each partition with records, by the name or id of its topic and its index. It returns those to shorten.
+    /// Removes the hidden records from the answer to a fetch, and lowers the ends of the logs in it to match.
+    ///
+    /// `select` gets each partition with records, by the name or id of its topic and its index. It returns the partition if its later
+    /// records are to be hidden from this client.
     pub(crate) fn change_answer(
         &mut self,
         header: &RequestHeader<'_>,
@@ -56,51 +59,78 @@ impl Horizon {
         answer: &mut Answer,
         mut select: impl FnMut((&str, TopicId, i32)) -> Result<Option<TopicPartition>, Error>,
     ) -> Result<(), Error> {
+        // The response only borrows its records, so the shortened ones are collected first and put in afterwards.
         let mut shortened = Vec::new();
         let mut response: FetchResponse<'_> = answer.decode()?;
-        for (row, topic) in response.responses.iter_mut().enumerate() {
-            let asked = request
-                .topics
-                .iter()
-                .filter(|one| (one.topic, one.topic_id) == (topic.topic, topic.topic_id));
-            for (column, data) in topic.partitions.iter_mut().enumerate() {
-                let Some(first) = batches(data).next() else { continue };
-                let Some(at) = select((topic.topic, topic.topic_id, data.partition_index))? else { continue };
+        for (topic_place, topic) in response.responses.iter_mut().enumerate() {
+            for (partition_place, data) in topic.partitions.iter_mut().enumerate() {
+                let Some(first_batch) = batches(data).next() else { continue };
+                let Some(topic_partition) = select((topic.topic, topic.topic_id, data.partition_index))?
+                else {
+                    continue;
+                };
                 // A request in a session leaves out a partition that waits at the end of its log.
-                let asked =
-                    asked.clone().flat_map(|one| &one.partitions).find(|one| one.partition == at.partition.0);
-                let from = asked.map_or(first.base_offset().0, |one| one.fetch_offset);
-                let log =
-                    self.logs.entry(at).or_insert(Log { start: from, end: None, has_hidden_records: true });
-                let length = data.high_watermark - log.start;
-                let visible = (length * self.visible_quarters + QUARTERS - 1) / QUARTERS;
-                let end = log.end.get_or_insert(log.start + visible);
-                shortened.push((
-                    row,
-                    column,
-                    if from < *end { records_before(data, end)? } else { Vec::new() },
-                ));
-                log.has_hidden_records = *end < data.high_watermark;
-                data.high_watermark = from.max(*end);
-                data.last_stable_offset = data.last_stable_offset.min(data.high_watermark);
+                let asked_from =
+                    fetch_offset(request, topic.topic, topic.topic_id, topic_partition.partition.0);
+                let from = asked_from.unwrap_or(first_batch.base_offset().0);
+                shortened.push((topic_place, partition_place, self.shorten(topic_partition, from, data)?));
             }
         }
-        for (row, column, records) in &shortened {
-            response.responses[*row].partitions[*column].records = Some(records);
+
+        for (topic_place, partition_place, records) in &shortened {
+            response.responses[*topic_place].partitions[*partition_place].records = Some(records);
         }
         answer.frame = frames::encode(header, &response)?;
         Ok(())
     }
+
+    /// Lowers the end of the log in `data` to the visible end, and returns the records before that. The client has fetched at `from`.
+    fn shorten(
+        &mut self,
+        topic_partition: TopicPartition,
+        from: i64,
+        data: &mut PartitionData<'_>,
+    ) -> Result<Vec<u8>, Error> {
+        let log = self.logs.entry(topic_partition).or_insert(Log {
+            start: from,
+            end: None,
+            has_hidden_records: true,
+        });
+        // The visible share is rounded up, so that even a short log shows a record.
+        let length = data.high_watermark - log.start;
+        let visible_length = (length * self.visible_quarters + QUARTERS - 1) / QUARTERS;
+        let end = log.end.get_or_insert(log.start + visible_length);
+
+        let records = if from < *end { records_before(data, end)? } else { Vec::new() };
+        log.has_hidden_records = *end < data.high_watermark;
+        data.high_watermark = from.max(*end);
+        data.last_stable_offset = data.last_stable_offset.min(data.high_watermark);
+        Ok(records)
+    }
 }
 
-/// A batch in which compaction has left gaps stays whole, and moves the end.
+/// The offset from which a request fetches a partition, if the request names that partition.
+fn fetch_offset(request: &FetchRequest<'_>, topic_name: &str, topic_id: TopicId, index: i32) -> Option<i64> {
+    request
+        .topics
+        .iter()
+        .filter(|topic| topic.topic == topic_name && topic.topic_id == topic_id)
+        .flat_map(|topic| &topic.partitions)
+        .find(|partition| partition.partition == index)
+        .map(|partition| partition.fetch_offset)
+}
+
+/// Encodes the records before the offset `end`. A batch that crosses the end is cut there.
+///
+/// A batch in which compaction has left gaps cannot be cut. It stays whole, and `end` moves behind it.
 fn records_before(data: &PartitionData<'_>, end: &mut i64) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::new();
     for batch in batches(data) {
         if batch.base_offset().0 >= *end {
             break;
         }
-        if batch.next_offset().0 > *end && batch.record_count() - 1 == batch.last_offset_delta() {
+        let crosses_end = batch.next_offset().0 > *end;
+        if crosses_end && !has_gaps(&batch) {
             bytes.extend(frames::part_of_batch(&batch, batch.base_offset().0..*end)?);
         } else {
             bytes.extend(batch.bytes());

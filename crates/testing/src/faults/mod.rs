@@ -98,6 +98,7 @@ pub enum Fault {
     },
 }
 
+/// The default number of requests that a fault hits.
 pub(crate) fn once() -> u32 {
     1
 }
@@ -117,7 +118,10 @@ impl fmt::Display for Fault {
             Self::Crash { group, .. } => ("crash", group.as_ref()),
         };
         f.write_str(name)?;
-        group.map_or(Ok(()), |group| write!(f, " {}", group.escape_debug()))
+        if let Some(group) = group {
+            write!(f, " {}", group.escape_debug())?;
+        }
+        Ok(())
     }
 }
 

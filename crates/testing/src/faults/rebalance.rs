@@ -39,26 +39,28 @@ enum Step {
 /// The partition that stays with its owner, if the protocol allows that.
 #[derive(Clone)]
 pub(crate) struct Kept {
-    pub(crate) at: TopicPartition,
+    pub(crate) topic_partition: TopicPartition,
     pub(crate) topic_name: String,
 }
 
+/// How far one member is in its rebalance.
 #[derive(Default)]
 struct Progress {
     step: Step,
-    /// The real one, for a member of KIP-848.
+    /// The real subscription, for a member of KIP-848.
     subscription: Option<Subscription>,
     /// The real assignment, for a member of KIP-848.
     assigned: BTreeSet<TopicPartition>,
     kept: Option<Kept>,
+    /// The faults of the test that this rebalance completes. A rebalance of a scenario has none.
     faults: Vec<FaultId>,
 }
 
 impl Progress {
-    /// The partition that this member of KIP-848 keeps.
+    /// The partition that this member of KIP-848 keeps, if the kept partition is one of its own.
     fn kept_partition(&self) -> Option<TopicPartition> {
-        let at = self.kept.as_ref()?.at;
-        self.assigned.contains(&at).then_some(at)
+        let topic_partition = self.kept.as_ref()?.topic_partition;
+        if self.assigned.contains(&topic_partition) { Some(topic_partition) } else { None }
     }
 
     /// The first assignment of a cooperative member: its real one, without the partitions that it must give up.
@@ -66,7 +68,9 @@ impl Progress {
         let Some(kept) = &self.kept else { return Assignment::default().encode().map_err(Error::failed) };
         let mut assignment = Assignment::decode(real).unwrap_or_default();
         for topic in &mut assignment.partitions {
-            topic.partitions.retain(|index| topic.topic == kept.topic_name && *index == kept.at.partition);
+            topic
+                .partitions
+                .retain(|index| topic.topic == kept.topic_name && *index == kept.topic_partition.partition);
         }
         assignment.partitions.retain(|topic| !topic.partitions.is_empty());
         assignment.encode().map_err(Error::failed)
@@ -78,7 +82,8 @@ impl Progress {
 pub(crate) struct Rebalances(BTreeMap<String, BTreeMap<String, Progress>>);
 
 impl Rebalances {
-    /// A member that is still in an earlier rebalance completes both at once. That of a scenario has no id.
+    /// Begins a rebalance for these members. The rebalance of a scenario has no `id`. A member that is still in an earlier rebalance
+    /// completes both at once.
     pub(crate) fn begin(
         &mut self,
         id: Option<FaultId>,
@@ -90,8 +95,13 @@ impl Rebalances {
         waiting.retain(|id, _| members.iter().any(|member| member.id == *id));
         for member in members {
             let progress = waiting.entry(member.id).or_default();
-            progress.subscription = progress.subscription.take().or(member.subscription);
-            progress.faults.extend(id);
+            // During an earlier rebalance the coordinator has an empty subscription, which must not replace the real one.
+            if progress.subscription.is_none() {
+                progress.subscription = member.subscription;
+            }
+            if let Some(id) = id {
+                progress.faults.push(id);
+            }
             if progress.step == Step::Due {
                 progress.assigned = member.assigned;
                 progress.kept = kept.cloned();
@@ -114,20 +124,23 @@ impl Rebalances {
         is_over
     }
 
-    /// The frame that the node gets instead of this heartbeat.
+    /// The frame that the node gets instead of a heartbeat of KIP-848. Its subscription is empty until the member owns nothing.
     pub(crate) fn change_request(
         &mut self,
         header: &RequestHeader<'_>,
         request: &ConsumerGroupHeartbeatRequest<'_>,
     ) -> Result<Option<Vec<u8>>, Error> {
         let Some(waiting) = self.0.get_mut(request.group_id) else { return Ok(None) };
+        // A negative epoch means that the member leaves.
         if request.member_epoch < 0 {
             waiting.remove(request.member_id);
         }
         let Some(progress) = waiting.get_mut(request.member_id) else { return Ok(None) };
+        // For a member that keeps a partition, `change_assignment` changes the answers instead.
         if progress.kept_partition().is_some() {
             return Ok(None);
         }
+
         let Progress { step, subscription: Some(real), .. } = progress else { return Ok(None) };
         real.update(request);
         let owned = request.topic_partitions.as_ref();
@@ -144,15 +157,14 @@ impl Rebalances {
         request: &ConsumerGroupHeartbeatRequest<'_>,
         answer: &Answer,
     ) -> Vec<FaultId> {
-        let (group, member) = (request.group_id, request.member_id);
-        let accepted = answer.accepted::<ConsumerGroupHeartbeatResponse<'_>>();
-        if let (Some(progress), Ok(response)) = (self.progress(group, member), accepted) {
-            progress.step = match progress.step {
-                Step::Revoked => return self.complete(group, member),
-                // The member had nothing, so it will not confirm anything.
-                Step::Due if response.assignment.is_none() => Step::Revoked,
-                _ => Step::Revoking,
-            };
+        let Some(progress) = self.progress(request.group_id, request.member_id) else { return Vec::new() };
+        let Ok(response) = answer.accepted::<ConsumerGroupHeartbeatResponse<'_>>() else { return Vec::new() };
+        match progress.step {
+            // The coordinator has accepted the real subscription again.
+            Step::Revoked => return self.complete(request.group_id, request.member_id),
+            // The member had nothing, so it will not confirm anything.
+            Step::Due if response.assignment.is_none() => progress.step = Step::Revoked,
+            _ => progress.step = Step::Revoking,
         }
         Vec::new()
     }
@@ -178,6 +190,7 @@ impl Rebalances {
         }
 
         let reduced = BTreeSet::from([kept]);
+        // A member that has only the kept partition has nothing to give up.
         if progress.assigned == reduced {
             return Ok(self.complete(request.group_id, request.member_id));
         }
@@ -187,6 +200,7 @@ impl Rebalances {
             return Ok(Vec::new());
         }
 
+        // Once the member confirms that it has given up the other partitions, it gets its whole assignment back.
         let owned = request.topic_partitions.as_deref().map(frames::partitions_in);
         if owned.is_some_and(|owned| owned.is_subset(&reduced)) {
             answer.frame = frames::with_assignment(header, &response, &progress.assigned)?;
@@ -195,8 +209,9 @@ impl Rebalances {
         Ok(Vec::new())
     }
 
-    /// Changes the answer to a request that the node has got unchanged. Returns the faults that the member has completed. Refusals stay as they are: the member
-    /// tries again, or is gone.
+    /// Changes the answer to a request that the node has got unchanged. Returns the faults that the member has completed.
+    ///
+    /// Refusals stay as they are: the member tries again, or is gone.
     pub(crate) fn change_answer(
         &mut self,
         header: &RequestHeader<'_>,
@@ -214,6 +229,7 @@ impl Rebalances {
         };
         let Some(progress) = self.progress(group, member) else { return Ok(Vec::new()) };
         match (request, progress.step) {
+            // This error makes a classic member join again.
             (RequestBody::Heartbeat(_), Step::Due | Step::Revoking) => {
                 if let Ok(response) = answer.accepted() {
                     let error_code = ErrorCode::RebalanceInProgress;
@@ -227,6 +243,7 @@ impl Rebalances {
                         name == "cooperative-sticky"
                             || (name.contains("cooperative") && !progress.faults.is_empty())
                     });
+                    // An eager member has given up all its partitions before it joined.
                     progress.step = if is_cooperative { Step::Joined } else { Step::Revoked };
                 }
             }
@@ -252,7 +269,9 @@ impl Rebalances {
         self.0.get_mut(group)?.get_mut(member)
     }
 
+    /// Ends the rebalance of a member, and returns the faults that it has completed.
     fn complete(&mut self, group: &str, member: &str) -> Vec<FaultId> {
-        self.0.get_mut(group).and_then(|waiting| waiting.remove(member)).unwrap_or_default().faults
+        let Some(waiting) = self.0.get_mut(group) else { return Vec::new() };
+        waiting.remove(member).map(|progress| progress.faults).unwrap_or_default()
     }
 }

@@ -26,7 +26,9 @@ pub(super) async fn serve(shared: Rc<Shared>, stream: TcpStream) {
     }
 }
 
+/// Answers the requests on a connection until the client is done.
 async fn converse(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
+    // hyper uses the stream itself. This second handle notices a client that disconnects while its command runs.
     let watched = TcpStream::from_std(stream.as_fd().try_clone_to_owned()?.into())?;
     // A client that closes its side after the request, as `nc` does, still gets an answer that needs no wait. Scripts may
     // expect the names of headers in their usual case.
@@ -43,6 +45,7 @@ async fn converse(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
     Ok(())
 }
 
+/// Runs the command of a request. A command that has to wait is cancelled when its client disconnects.
 async fn answer(
     shared: &Shared,
     stream: &TcpStream,
@@ -57,19 +60,22 @@ async fn answer(
         )),
         Err(error) => Err(Refusal(StatusCode::BAD_REQUEST, format!("cannot read the body: {error}"))),
     };
-    Ok(http::response(match command {
-        Err(refusal) => Err(refusal),
-        Ok(command) => tokio::select! {
-            biased;
-            result = shared.execute(command) => result.map_err(Refusal::from),
-            () = gone(stream) => return Err(io::ErrorKind::ConnectionAborted.into()),
-        },
-    }))
+    let command = match command {
+        Ok(command) => command,
+        Err(refusal) => return Ok(http::response(Err(refusal))),
+    };
+
+    tokio::select! {
+        biased;
+        result = shared.execute(command) => Ok(http::response(result.map_err(Refusal::from))),
+        () = wait_for_disconnect(stream) => Err(io::ErrorKind::ConnectionAborted.into()),
+    }
 }
 
-/// Resolves when a client that sends nothing more has disconnected.
-async fn gone(stream: &TcpStream) {
-    if stream.peek(&mut [0]).await.is_ok_and(|count| count > 0) {
+/// Resolves when the client has disconnected. If the client sends more bytes instead, it never resolves.
+async fn wait_for_disconnect(stream: &TcpStream) {
+    let has_more_bytes = stream.peek(&mut [0]).await.is_ok_and(|count| count > 0);
+    if has_more_bytes {
         std::future::pending::<()>().await;
     }
 }

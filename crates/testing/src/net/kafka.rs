@@ -17,6 +17,7 @@ use crate::stage::traffic::Route;
 /// The most bytes that are read while an earlier request waits. A client that has sent more is taken to be there.
 const AHEAD_BYTES_MAX: usize = 1 << 20;
 
+/// Serves a client until it disconnects, or until a crash or a reset ends the node.
 pub(super) async fn serve(shared: Rc<Shared>, stream: TcpStream, port: Port) {
     if shared.stage.borrow().is_down() {
         return;
@@ -33,10 +34,14 @@ pub(super) async fn serve(shared: Rc<Shared>, stream: TcpStream, port: Port) {
     };
     shared.stage.borrow_mut().note_closed(number);
     // Errors of other kinds come from the socket: the client has gone.
-    if let Some(error) = ended.err().filter(|error| error.kind() == io::ErrorKind::Other) {
+    if let Err(error) = ended
+        && error.kind() == io::ErrorKind::Other
+    {
         tracing::warn!("closing the connection of a client: {error}");
     }
-    if node_ended.has_changed().is_ok_and(|has_ended| !has_ended) {
+    // A new node uses the same ids again, so only the node that gave this id may be told of its end.
+    let is_same_node = matches!(node_ended.has_changed(), Ok(false));
+    if is_same_node {
         shared.stage.borrow_mut().broker.node.disconnect(id);
     }
 }
@@ -52,7 +57,7 @@ struct Connection<'a> {
     number: u64,
 }
 
-/// `None`: the connection ends. An empty frame: the request has no answer.
+/// The answer to a request. `None` means that the connection ends, and an empty frame that the request has no answer.
 type Answered = io::Result<Option<Vec<u8>>>;
 
 impl Connection<'_> {
@@ -67,6 +72,7 @@ impl Connection<'_> {
         }
     }
 
+    /// Reads the next request without its length, first from the bytes that were read ahead and then from the socket.
     async fn receive(&mut self) -> io::Result<Vec<u8>> {
         let ahead = self.ahead.take();
         let mut source = ahead.as_slice().chain(&mut self.stream);
@@ -81,7 +87,8 @@ impl Connection<'_> {
         if (&mut source).take(length as u64).read_to_end(&mut frame).await? < length {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        self.ahead.replace(source.into_inner().0.to_vec());
+        let (still_ahead, _) = source.into_inner();
+        self.ahead.replace(still_ahead.to_vec());
         Ok(frame)
     }
 
@@ -101,17 +108,26 @@ impl Connection<'_> {
         }
     }
 
-    /// The answer with its length, after all faults.
+    /// Resolves when the client has disconnected.
+    async fn wait_for_disconnect(&self) {
+        self.read_ahead(|_| false).await;
+    }
+
+    /// Takes a request along the route that the stage chooses. Returns the answer with its length, after all faults.
     async fn answer(&self, frame: &[u8]) -> Answered {
         let stage = &self.shared.stage;
+        // The node knows what to do with logins, unknown versions and invalid requests.
         let is_logged_in = stage.borrow().broker.node.is_logged_in(self.id);
-        let Some((header, request)) = decode_request(frame).ok().filter(|_| is_logged_in) else {
-            // The node knows what to do with logins, unknown versions and invalid requests.
+        if !is_logged_in {
+            return self.ask_node(frame).await;
+        }
+        let Ok((header, request)) = decode_request(frame) else {
             return self.ask_node(frame).await;
         };
-        let visit = stage.borrow_mut().visit(self.number);
+
+        let arrival = stage.borrow_mut().note_arrival(self.number);
         let route =
-            stage.borrow_mut().route((self.port, visit), &header, &request).map_err(io::Error::other)?;
+            stage.borrow_mut().route(self.port, arrival, &header, &request).map_err(io::Error::other)?;
         let answered = match &route {
             Route::Disconnect => return Ok(None),
             Route::Answer(answer) => with_length(answer).map(Some),
@@ -125,7 +141,7 @@ impl Connection<'_> {
             Route::Replace(other) => self.ask_node(other).await,
             Route::Delay(time) => {
                 tokio::time::sleep(*time).await;
-                stage.borrow_mut().pass(&route, visit, &request);
+                stage.borrow_mut().note_passed(&route, arrival, &request);
                 self.ask_node(frame).await
             }
             Route::Hold => {
@@ -134,10 +150,10 @@ impl Connection<'_> {
                         self.shared.stepped.notified().await;
                     }
                 };
-                // The group would wait for the whole session of a process that has ended meanwhile.
+                // If the client ends meanwhile, its request is dropped. The group would otherwise wait for its whole session.
                 tokio::select! {
                     biased;
-                    () = self.read_ahead(|_| false) => return Ok(None),
+                    () = self.wait_for_disconnect() => return Ok(None),
                     () = released => {}
                 }
                 self.ask_node(frame).await
@@ -145,47 +161,57 @@ impl Connection<'_> {
             // Records for a client that has gone are not delivered.
             Route::Pass if matches!(request, RequestBody::Fetch(_)) => tokio::select! {
                 biased;
-                () = self.read_ahead(|_| false) => return Ok(None),
+                () = self.wait_for_disconnect() => return Ok(None),
                 answered = self.ask_node(frame) => answered,
             },
             Route::Pass => {
-                stage.borrow_mut().pass(&route, visit, &request);
+                stage.borrow_mut().note_passed(&route, arrival, &request);
                 self.ask_node(frame).await
             }
         };
-        match answered? {
-            Some(mut answer) if !answer.is_empty() => {
-                answer.drain(..LENGTH_BYTES);
-                let answer = stage.borrow_mut().answer((&route, visit), &header, &request, answer);
-                answer.map_err(io::Error::other)?.as_deref().map(with_length).transpose()
-            }
-            nothing => Ok(nothing),
+
+        let Some(mut answer) = answered? else { return Ok(None) };
+        if answer.is_empty() {
+            return Ok(Some(answer));
         }
+        answer.drain(..LENGTH_BYTES);
+        let changed = stage
+            .borrow_mut()
+            .answer(&route, arrival, &header, &request, answer)
+            .map_err(io::Error::other)?;
+        let Some(changed) = changed else { return Ok(None) };
+        with_length(&changed).map(Some)
     }
 
-    /// The node's answer with its length.
+    /// Passes a request to the node, and returns the node's answer with its length.
     async fn ask_node(&self, frame: &[u8]) -> Answered {
         let id = self.id;
-        if !self.until(&mut |node| node.accepts(id, frame.len())).await {
+        let is_accepted = self.wait_until(&mut |node| node.accepts(id, frame.len())).await;
+        if !is_accepted {
             return Ok(None);
         }
         let now = self.shared.stage.borrow().broker.now();
         let admission = self.shared.stage.borrow_mut().broker.node.admit(now, id, frame);
         self.shared.work.notify_one();
+
+        // A request such as Produce with `acks=0` gets no answer. The node then owes nothing, and the frame stays empty.
         let mut answer = Vec::new();
         let mut is_answered = |node: &mut Node| {
             node.take_output(id, &mut answer);
             !answer.is_empty() || !node.owes_answers(id)
         };
-        let is_open = self.until(&mut is_answered).await;
-        match admission {
-            Admission::Close(reason) if answer.is_empty() => Err(io::Error::other(reason)),
-            _ => Ok(is_open.then_some(answer)),
+        let is_open = self.wait_until(&mut is_answered).await;
+
+        if let Admission::Close(reason) = admission
+            && answer.is_empty()
+        {
+            return Err(io::Error::other(reason));
         }
+        Ok(if is_open { Some(answer) } else { None })
     }
 
-    /// Returns `false` if the node closes the connection first.
-    async fn until(&self, is_done: &mut dyn FnMut(&mut Node) -> bool) -> bool {
+    /// Waits until `is_done` holds, and looks again after each step of the node. Returns `false` if the node closes the connection first.
+    async fn wait_until(&self, is_done: &mut dyn FnMut(&mut Node) -> bool) -> bool {
         loop {
             {
                 let node = &mut self.shared.stage.borrow_mut().broker.node;

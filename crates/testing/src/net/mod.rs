@@ -40,8 +40,9 @@ type Task = std::pin::Pin<Box<dyn Future<Output = ()>>>;
 
 struct Shared {
     stage: RefCell<Stage>,
-    /// Asks for a step.
+    /// Asks for a step of the stage.
     work: Arc<Notify>,
+    /// Wakes the tasks that wait for the end of a step.
     stepped: Notify,
 }
 
@@ -58,7 +59,10 @@ pub(crate) fn run(
         let (commands, control) = listen(options.control_port)?;
         let (second, second_address) = listen(0)?;
         let settings = options.broker_settings(kafka.port())?;
-        settings.notices.iter().for_each(|notice| tracing::warn!("{notice}"));
+        for notice in &settings.notices {
+            tracing::warn!("{notice}");
+        }
+
         let work = Arc::new(Notify::new());
         let waker = Arc::clone(&work);
         let broker = Broker::start(settings, options.folder, Arc::new(move || waker.notify_one()))?;
@@ -97,6 +101,7 @@ pub(crate) fn run(
     })
 }
 
+/// Listens on a port of the loopback interface. The port 0 picks a free one.
 fn listen(port: u16) -> Result<(TcpListener, SocketAddr), Error> {
     let bind = || {
         let socket = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
@@ -107,6 +112,7 @@ fn listen(port: u16) -> Result<(TcpListener, SocketAddr), Error> {
     bind().map_err(|error| Error::Failed(format!("cannot listen on 127.0.0.1:{port}: {error}")))
 }
 
+/// Waits for the next connection. After an error, it pauses and tries again.
 async fn accept(socket: &TcpListener) -> TcpStream {
     loop {
         match socket.accept().await.and_then(|(stream, _)| stream.set_nodelay(true).map(|()| stream)) {
@@ -118,6 +124,7 @@ async fn accept(socket: &TcpListener) -> TcpStream {
 }
 
 impl Shared {
+    /// Takes the steps of the stage until one fails. Between them, it lets the connections run and sleeps while nothing is due.
     async fn drive(&self) -> Result<(), Error> {
         loop {
             let idle = self.stage.borrow_mut().step()?;
@@ -156,6 +163,7 @@ impl Shared {
         }
     }
 
+    /// Passes reports to the stage, and returns when their answer is due. A fault or a scenario may delay that.
     async fn report(&self, reports: Vec<Processed>) -> Result<(), Error> {
         let Some(id) = self.stage.borrow_mut().report(reports)? else { return Ok(()) };
         self.work.notify_one();
@@ -165,17 +173,22 @@ impl Shared {
         Ok(())
     }
 
+    /// Judges again and again, until the verdict is finished or the question's time is up.
     async fn verdict(&self, question: &Question) -> Result<Verdict, Error> {
         let deadline = Instant::now() + duration(question.wait_ms)?;
         loop {
             let begun = Instant::now();
-            let time = if question.wait_ms > 0 && deadline <= begun { Time::Up } else { Time::Running };
+            let is_last_try = deadline <= begun;
+            // A test that does not wait at all only takes a look, and its consumers still get more time.
+            let time = if is_last_try && question.wait_ms > 0 { Time::Up } else { Time::Running };
             let verdict = self.stage.borrow_mut().verdict(question, time)?;
-            if verdict.finished || deadline <= begun {
+            if verdict.finished || is_last_try {
                 return Ok(verdict);
             }
-            // A verdict reads the records that wait. Most of the time must remain for the consumers.
-            tokio::time::sleep((begun.elapsed() * 9).max(VERDICT_PAUSE).min(deadline - begun)).await;
+
+            // A verdict reads the records that wait. Nine tenths of the time must remain for the consumers.
+            let pause = (begun.elapsed() * 9).max(VERDICT_PAUSE);
+            tokio::time::sleep(pause.min(deadline - begun)).await;
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Port, Stage};
 use crate::command::{DelayReports, duration};
 use crate::faults::FaultId;
-use crate::faults::armed::{Action, Moment, Trap, error_named};
+use crate::faults::armed::{Action, ArmedFault, Moment, error_named};
 use crate::faults::rebalance::Kept;
 use crate::inspect::Member;
 use crate::{Error, Fault, Injected, Mistake, Write};
@@ -15,28 +15,32 @@ const FAULTS_MAX: usize = 10_000;
 const NAME_BYTES_MAX: usize = 1024;
 
 impl Stage {
-    /// Returns in words what has happened or will happen.
+    /// Carries out a fault or arms it. Returns in words what has happened or will happen.
     pub(crate) fn inject(&mut self, fault: Fault) -> Result<String, Error> {
-        let later = match fault {
+        let text_if_pending = match fault {
             Fault::Rebalance { .. } => "begins with the next heartbeat of each member",
             _ => "waits for the next such request",
         };
-        self.add_fault(fault.to_string(), later, |stage, id| stage.carry_out(id, fault))
+        self.add_fault(fault.to_string(), text_if_pending, |stage, id| stage.carry_out(id, fault))
     }
 
+    /// Arms the fault that delays the answers to the next reports. Returns in words what will happen.
     pub(crate) fn delay_reports(&mut self, fault: DelayReports) -> Result<String, Error> {
         let DelayReports { group, count, ms } = fault;
-        let of_group = group.as_ref().map(|group| format!(" {}", group.escape_debug())).unwrap_or_default();
-        self.add_fault(format!("delay-reports{of_group}"), "waits for the next report", |stage, id| {
+        let group_suffix =
+            group.as_ref().map(|group| format!(" {}", group.escape_debug())).unwrap_or_default();
+        self.add_fault(format!("delay-reports{group_suffix}"), "waits for the next report", |stage, id| {
             let action = Action::Delay(duration(ms)?);
-            stage.test.armed.add(Trap { id, moment: Moment::Report, group, count, action }).map(|()| 0)
+            stage.test.armed.add(ArmedFault { id, moment: Moment::Report, group, count, action })?;
+            Ok(0)
         })
     }
 
+    /// Gives a fault an id, carries it out, and lists it for the verdict. `carry_out` returns the number of its hits so far.
     fn add_fault(
         &mut self,
         name: String,
-        later: &str,
+        text_if_pending: &str,
         carry_out: impl FnOnce(&mut Self, FaultId) -> Result<usize, Error>,
     ) -> Result<String, Error> {
         let id = FaultId(self.test.injected.len());
@@ -48,25 +52,25 @@ impl Stage {
                 "the fault with its group id exceeds {NAME_BYTES_MAX} bytes; use a shorter id"
             )));
         }
+
         let hits = carry_out(self, id)?;
-        let text = format!("{name}: {}", if hits == 0 { later } else { "done" });
+        let text = format!("{name}: {}", if hits == 0 { text_if_pending } else { "done" });
         self.test.injected.push(Injected { fault: name, hits });
         self.test.watch.ledger().note_progress();
         Ok(text)
     }
 
-    /// Returns the number of hits so far.
+    /// Carries out a fault, or arms it for a later request. Returns the number of its hits so far, which is 0 if it has yet to happen.
     fn carry_out(&mut self, id: FaultId, fault: Fault) -> Result<usize, Error> {
         let mut arm = |moment, group, count, action| {
-            self.test.armed.add(Trap { id, moment, group, count, action }).map(|()| 0)
+            self.test.armed.add(ArmedFault { id, moment, group, count, action })?;
+            Ok(0)
         };
         match fault {
-            Fault::RefuseCommits { group, count, error } => arm(
-                Moment::Before(Write::Commit),
-                group,
-                count,
-                Action::Refuse(error_named(error.as_deref())?),
-            ),
+            Fault::RefuseCommits { group, count, error } => {
+                let error = error_named(error.as_deref())?;
+                arm(Moment::Before(Write::Commit), group, count, Action::Refuse(error))
+            }
             Fault::DelayCommits { group, count, ms } => {
                 arm(Moment::Before(Write::Commit), group, count, Action::Delay(duration(ms)?))
             }
@@ -78,28 +82,39 @@ impl Stage {
                 match (before, after) {
                     (Some(write), None) => arm(Moment::Before(write), group, 1, Action::Crash { down }),
                     (None, Some(write)) => arm(Moment::After(write), group, 1, Action::Crash { down }),
-                    (None, None) if group.is_none() => self.crash(down).map(|()| 1),
+                    (None, None) if group.is_none() => {
+                        self.crash(down)?;
+                        Ok(1)
+                    }
                     _ => Err(Error::invalid("a crash at a request needs either before or after")),
                 }
             }
             Fault::Rebalance { group } => {
-                let members = self.members(&group, None)?;
+                let members = self.select_members(&group, None)?;
                 self.rebalance(Some(id), group, members, None);
                 Ok(0)
             }
             Fault::RemoveMember { group, member } => {
-                let members = self.members(&group, member.as_deref())?;
-                self.remove_members(&group, &members).map(|()| members.len())
+                let members = self.select_members(&group, member.as_deref())?;
+                self.remove_members(&group, &members)?;
+                Ok(members.len())
             }
-            Fault::ExpireGroup { group } => self.expire(&group).map(|()| 1),
+            Fault::ExpireGroup { group } => {
+                self.expire(&group)?;
+                Ok(1)
+            }
             Fault::MoveCoordinator {} => {
                 self.move_coordinator();
                 Ok(1)
             }
-            Fault::AdvanceClock { ms } => self.advance_clock(duration(ms)?).map(|()| 1),
+            Fault::AdvanceClock { ms } => {
+                self.advance_clock(duration(ms)?)?;
+                Ok(1)
+            }
         }
     }
 
+    /// Begins a rebalance in which the members give up all partitions except `kept`. The rebalance of a scenario has no `id`.
     pub(super) fn rebalance(
         &mut self,
         id: Option<FaultId>,
@@ -107,11 +122,13 @@ impl Stage {
         members: Vec<Member>,
         kept: Option<&Kept>,
     ) {
+        // The earlier commits are read first, so that they do not count as commits of the hand-over.
         self.test.watch.catch_up(&mut self.broker);
         self.test.watch.ledger().note_hand_over(&group, Mistake::CommitAtRebalance);
         self.test.rebalances.begin(id, group, members, kept);
     }
 
+    /// Moves the coordinator of all groups to the other port.
     pub(super) fn move_coordinator(&mut self) {
         let is_second = self.test.coordinator == Some(Port::Second);
         self.test.coordinator = Some(if is_second { Port::First } else { Port::Second });
@@ -119,22 +136,25 @@ impl Stage {
         self.test.watch.ledger().note_new_coordinator("a move of the coordinator");
     }
 
+    /// Removes members without notice. The verdict does not count that as their timeout.
     pub(super) fn remove_members(&mut self, group: &str, members: &[Member]) -> Result<(), Error> {
         self.test.watch.ledger().excuse_members();
         self.broker.remove_members(group, members)
     }
 
-    pub(super) fn empty(&mut self, group: &str) -> Result<(), Error> {
+    pub(super) fn remove_all_members(&mut self, group: &str) -> Result<(), Error> {
         let members = self.broker.group(group)?.members;
         self.remove_members(group, &members)
     }
 
+    /// Removes the members and the offsets of a group, as if it had been away for longer than their retention.
     pub(super) fn expire(&mut self, group: &str) -> Result<(), Error> {
-        self.empty(group)?;
+        self.remove_all_members(group)?;
         self.test.has_skipped_time = true;
         self.broker.delete_group(group)
     }
 
+    /// Lets time pass for the node. The commits are read after each part of the jump, before compaction can remove them.
     fn advance_clock(&mut self, time: Duration) -> Result<(), Error> {
         if self.is_down() {
             return Err(Error::Refused("the server is down; move the clock after its restart".to_owned()));
@@ -147,8 +167,8 @@ impl Stage {
         Ok(())
     }
 
-    /// The members with a name, or all. There is at least one.
-    fn members(&mut self, group: &str, name: Option<&str>) -> Result<Vec<Member>, Error> {
+    /// The members whose member id, client id or instance id is `name`, or all members without a name. Fails if there is none.
+    fn select_members(&mut self, group: &str, name: Option<&str>) -> Result<Vec<Member>, Error> {
         let mut members = self.broker.group(group)?.members;
         let Some(example) = members.first().map(|member| member.id.clone()) else {
             return Err(Error::Refused(format!(
@@ -156,8 +176,9 @@ impl Stage {
             )));
         };
         let Some(name) = name else { return Ok(members) };
-        members.retain(|one| {
-            one.id == name || one.client_id == name || one.instance_id.as_deref() == Some(name)
+
+        members.retain(|member| {
+            member.id == name || member.client_id == name || member.instance_id.as_deref() == Some(name)
         });
         if members.is_empty() {
             return Err(Error::Refused(format!(

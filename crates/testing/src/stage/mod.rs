@@ -1,4 +1,4 @@
-//! Everything of one server but its sockets: the node, the faults and the observations.
+//! The `Stage` is the whole state of one server except its sockets: the node, the faults and the observations.
 
 mod inject;
 mod play;
@@ -19,8 +19,8 @@ use crate::faults::withhold::Withheld;
 use crate::verdict::judge::{Circumstances, Time};
 use crate::watch::Watch;
 use crate::{Error, Injected, Kind, Question, Verdict};
-use play::{Act, Play};
-use reports::Held;
+use play::{Play, ScenarioState};
+use reports::HeldReports;
 
 /// How often commits are read and the size of the data is checked, if no command does it.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -36,21 +36,26 @@ pub(crate) enum Port {
     Second,
 }
 
-/// What a reset removes.
+/// The state of one test. A reset removes all of it.
 #[derive(Default)]
 struct Test {
+    /// The observations for the verdict.
     watch: Watch,
+    /// The faults that the test has asked for, by `FaultId`.
     injected: Vec<Injected>,
+    /// The faults that wait for a request.
     armed: Armed,
     rebalances: Rebalances,
     withheld: Option<Withheld>,
     gaps: Gaps,
-    held: Vec<Held>,
-    act: Act,
-    /// `None` until the coordinator has moved. Clients know only the first port then.
+    /// The reports whose answers are delayed.
+    held: Vec<HeldReports>,
+    scenario_state: ScenarioState,
+    /// The port of the coordinator. It is `None` until the coordinator has moved, and clients know only the first port then.
     coordinator: Option<Port>,
-    /// A group may have expired while its members were running.
+    /// Whether a group may have expired while its members were running.
     has_skipped_time: bool,
+    /// When the server comes back, if a crash has taken it down for a while.
     down_until: Option<Instant>,
 }
 
@@ -63,7 +68,7 @@ pub(crate) struct Stage {
     next_tick: Option<Instant>,
     /// The number of connections and delayed reports so far. It gives each an id.
     ids: u64,
-    /// A reset begins the scenario again.
+    /// The scenario of a sweep, if the server is part of one. It outlives a reset, which begins the scenario again.
     play: Option<Play>,
     test: Test,
 }
@@ -97,42 +102,55 @@ impl Stage {
         self.test.down_until.is_some()
     }
 
-    /// Takes a step, and returns the time until the next one.
+    /// Does all that is due, lets the node take a step, and returns the time until the next step.
     pub(crate) fn step(&mut self) -> Result<Duration, Error> {
         let now = Instant::now();
         self.release_reports(now);
-        let pause = self.tick(now);
-        match self.test.down_until {
-            Some(until) if now < until => {
+        let until_tick = self.tick(now);
+
+        if let Some(down_until) = self.test.down_until {
+            if now < down_until {
+                // The consumers cannot come further while the server is down, so that time does not count as idle.
                 self.test.watch.ledger().note_progress();
-                return Ok(pause.min(until - now).min(UPKEEP_INTERVAL));
+                return Ok(until_tick.min(down_until - now).min(UPKEEP_INTERVAL));
             }
-            Some(_) => self.crash(Duration::ZERO)?,
-            None => {}
+            // The outage is over. A fresh node replaces the one whose clock was stopped.
+            self.crash(Duration::ZERO)?;
         }
+
         if self.next_upkeep <= now {
             self.next_upkeep = now + UPKEEP_INTERVAL;
             self.broker.limit_memory();
             self.test.watch.catch_up(&mut self.broker);
         }
-        self.act(now);
-        if self.broker.step() {
+        self.advance_scenario(now);
+
+        let has_more_work = self.broker.step();
+        if has_more_work {
             return Ok(Duration::ZERO);
         }
-        Ok(self.broker.idle_time().unwrap_or(Duration::MAX).min(pause).min(self.next_upkeep - now))
+        let until_node_is_due = self.broker.idle_time().unwrap_or(Duration::MAX);
+        Ok(until_node_is_due.min(until_tick).min(self.next_upkeep - now))
     }
 
-    /// Returns the time until the next tick.
+    /// Keeps the tick going while it is needed, and returns the time until the next one.
     fn tick(&mut self, now: Instant) -> Duration {
-        if let Some(due) = self.next_tick.take_if(|due| *due <= now) {
-            self.test.watch.ledger().note_lag(u64::try_from((now - due).as_millis()).unwrap_or(0));
+        // A tick that comes late shows an overloaded machine, on which the verdict excuses timeouts of members.
+        if let Some(due) = self.next_tick
+            && due <= now
+        {
+            self.next_tick = None;
+            let lag_ms = u64::try_from((now - due).as_millis()).unwrap_or(0);
+            self.test.watch.ledger().note_lag(lag_ms);
         }
+
         if self.next_tick.is_none() && (self.is_playing() || self.test.watch.ledger().has_members()) {
             self.next_tick = Some(now + TICK);
         }
         self.next_tick.map_or(Duration::MAX, |due| due - now)
     }
 
+    /// Removes all data, faults and observations, and closes the connections of Kafka clients.
     pub(crate) fn reset(&mut self) -> Result<(), Error> {
         self.keep_outcome()?;
         self.node_ended.send_replace(());
@@ -140,31 +158,39 @@ impl Stage {
         self.broker.reset()
     }
 
-    /// A report waits for its answer, or a scenario has begun and is not over.
+    /// Whether a report waits for its answer, or a scenario has begun and is not over.
     fn is_playing(&self) -> bool {
-        !self.test.held.is_empty() || self.test.act.is_running()
+        !self.test.held.is_empty() || self.test.scenario_state.is_running()
     }
 
+    /// Builds a verdict, which is unfinished as long as a fault or a scenario is still at work.
     fn judge(&mut self, question: &Question, time: Time) -> Result<Verdict, Error> {
         let mut is_playing = self.is_playing();
         let Test { watch, injected, rebalances, .. } = &mut self.test;
         for name in rebalances.groups().iter().filter(|name| question.includes(name)) {
-            is_playing |= !rebalances.end_if_over(name, &self.broker.group(name)?);
+            let is_over = rebalances.end_if_over(name, &self.broker.group(name)?);
+            if !is_over {
+                is_playing = true;
+            }
         }
+
         let reports_all = self.play.as_ref().is_some_and(|play| play.reports_all(question));
-        let mut verdict = watch.verdict(
-            &mut self.broker,
-            Circumstances { injected, is_playing, reports_all, time },
-            question,
-        )?;
-        let is_ahead = verdict
+        let circumstances = Circumstances { injected, is_playing, reports_all, time };
+        let mut verdict = watch.verdict(&mut self.broker, circumstances, question)?;
+
+        // If the commits are ahead of the work, a sweep waits a little for the last reports. They tell which mistake it is.
+        let are_commits_ahead = verdict
             .findings
             .iter()
-            .any(|one| matches!(one.kind, Kind::NeverProcessed | Kind::CommittedEarly));
-        verdict.finished &= !(self.play.is_some() && is_ahead && watch.ledger().idle_ms() < AFTERMATH_MS);
+            .any(|finding| matches!(finding.kind, Kind::NeverProcessed | Kind::CommittedEarly));
+        if self.play.is_some() && are_commits_ahead && watch.ledger().idle_ms() < AFTERMATH_MS {
+            verdict.finished = false;
+        }
         Ok(verdict)
     }
 
+    /// Ends the node without a stop, and starts a new one on the same data. Clients can connect again after the time `down`.
+    ///
     /// While the server is down, a node with a stopped clock answers test mode itself. Another one replaces it afterwards.
     fn crash(&mut self, down: Duration) -> Result<(), Error> {
         self.node_ended.send_replace(());
@@ -179,18 +205,25 @@ impl Stage {
         Ok(())
     }
 
+    /// The broker id under which clients know the second port. It only has to differ from the node's own id.
     fn second_broker_id(&self) -> i32 {
         self.broker.node.settings().node_id.checked_add(1).unwrap_or(0)
     }
 
+    /// Once the coordinator has moved, lets the node's metadata list the second port as another broker.
     fn announce_brokers(&mut self) {
-        let listener = &self.broker.node.settings().listeners[0];
-        if let (Some(_), Some(first)) = (self.test.coordinator, &listener.advertised) {
-            let addresses =
-                vec![(listener.name.clone(), Endpoint { port: self.second_port, ..first.clone() })];
-            let second = OtherBroker { id: self.second_broker_id(), addresses };
-            let now = self.broker.now();
-            self.broker.node.notify(now, milepost_node::ClusterEvent::OtherBrokers(vec![second]));
+        if self.test.coordinator.is_none() {
+            return;
         }
+        let listener = &self.broker.node.settings().listeners[0];
+        let Some(first_endpoint) = &listener.advertised else { return };
+
+        let second_endpoint = Endpoint { port: self.second_port, ..first_endpoint.clone() };
+        let second = OtherBroker {
+            id: self.second_broker_id(),
+            addresses: vec![(listener.name.clone(), second_endpoint)],
+        };
+        let now = self.broker.now();
+        self.broker.node.notify(now, milepost_node::ClusterEvent::OtherBrokers(vec![second]));
     }
 }

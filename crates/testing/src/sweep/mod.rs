@@ -24,7 +24,7 @@ pub use report::{Judgement, Report, Run, Status};
 pub use scenario::Scenario;
 pub(crate) use scenario::{Ending, Facts, Outcome, Progress, interval_obstacle};
 pub(crate) use supervise::{COPY_VARIABLE, START_TIME};
-use supervise::{Consumed, Failure, Supervisor};
+use supervise::{Failure, ProcessResult, Supervisor};
 use table::{FAILS_ANYWAY, Results};
 
 /// The scenarios to run instead of all, with commas between them.
@@ -32,6 +32,7 @@ const SCENARIO_VARIABLE: &str = "MILEPOST_SCENARIO";
 /// Tells `milepost test --until-eof` in a process of the sweep to pass on the server of the sweep.
 const SERVER_VARIABLE: &str = "MILEPOST_SWEEP_SERVER";
 
+/// Runs the user's test once, and returns why it has failed, if it has.
 type Test<'a> = &'a (dyn Fn(&Supervisor<'_>) -> Result<Failure, Error> + Sync);
 
 /// Runs a test once under each [`Scenario`], each time with a new server, and names the [mistakes](crate::Mistake) of its consumer.
@@ -137,8 +138,9 @@ impl Sweep {
     ) -> Result<Report, Error> {
         self.sweep(&|supervisor| {
             Ok(match catch_unwind(AssertUnwindSafe(|| test(supervisor.server))) {
-                Ok(result) => result.err().map(|error| format!("the test failed: {error}")),
-                Err(panic) => Some(format!("the test panicked: {}", message_of(&*panic))),
+                Ok(Ok(())) => None,
+                Ok(Err(error)) => Some(format!("the test failed: {error}")),
+                Err(panic) => Some(format!("the test panicked: {}", panic_message(&*panic))),
             })
         })
     }
@@ -153,81 +155,103 @@ impl Sweep {
         self.sweep(&|supervisor| supervisor.run_test(command()))
     }
 
-    fn selected(&self) -> Result<Vec<Scenario>, Error> {
-        let is_possible = |one: &Scenario| !one.needs_process() || self.consumer.is_some();
-        let mut named: Vec<_> = match env::var(SCENARIO_VARIABLE) {
-            Ok(names) if !names.is_empty() => names.split(',').map(str::parse).collect::<Result<_, _>>()?,
-            _ if self.scenarios.is_empty() => {
-                let usual = Scenario::ALL
+    /// Whether the sweep has what a scenario needs. Some scenarios end the consumer, and so need its command.
+    fn can_run(&self, scenario: Scenario) -> bool {
+        !scenario.needs_process() || self.consumer.is_some()
+    }
+
+    /// The scenarios that the environment names, or else those that the caller names, or else the usual ones.
+    fn requested_scenarios(&self) -> Result<Vec<Scenario>, Error> {
+        if let Ok(names) = env::var(SCENARIO_VARIABLE)
+            && !names.is_empty()
+        {
+            return names.split(',').map(str::parse).collect();
+        }
+
+        let mut scenarios = self.scenarios.clone();
+        if scenarios.is_empty() {
+            scenarios.extend(
+                Scenario::ALL
                     .into_iter()
-                    .filter(|scenario| !scenario.is_on_request() && is_possible(scenario));
-                usual.chain(self.also.iter().copied()).collect()
-            }
-            _ => self.scenarios.iter().chain(&self.also).copied().collect(),
-        };
-        if let Some(one) = named.iter().find(|one| !is_possible(one)) {
+                    .filter(|scenario| !scenario.is_on_request() && self.can_run(*scenario)),
+            );
+        }
+        scenarios.extend(&self.also);
+        Ok(scenarios)
+    }
+
+    /// Checks the settings of the sweep, and returns the scenarios to run, each once and in their order.
+    fn selected_scenarios(&self) -> Result<Vec<Scenario>, Error> {
+        let mut scenarios = self.requested_scenarios()?;
+        if let Some(scenario) = scenarios.iter().find(|scenario| !self.can_run(**scenario)) {
             return Err(Error::Invalid(format!(
-                "the scenario {one} needs a process to end; name the command of the consumer"
+                "the scenario {scenario} needs a process to end; name the command of the consumer"
             )));
         }
         if self.options.folder.is_some() {
             return Err(Error::invalid("each run of a sweep has its own data; leave the folder out"));
         }
-        if self.jobs > 1 && (self.options.port, self.options.control_port) != (0, 0) {
+        let has_fixed_port = self.options.port != 0 || self.options.control_port != 0;
+        if self.jobs > 1 && has_fixed_port {
             return Err(Error::Invalid(format!(
                 "{} jobs cannot share a port; use one job or free ports",
                 self.jobs
             )));
         }
-        named.sort_unstable();
-        named.dedup();
-        Ok(named)
+
+        scenarios.sort_unstable();
+        scenarios.dedup();
+        Ok(scenarios)
     }
 
+    /// The shell command that starts this sweep. Rust's test harness names each thread after its test.
+    fn repeat_command(&self) -> String {
+        if let Some(command) = &self.repeat {
+            return command.clone();
+        }
+        let thread = thread::current();
+        let test_name = thread.name().filter(|name| *name != "main").unwrap_or_default();
+        format!("cargo test {test_name}")
+    }
+
+    /// Runs the test under each selected scenario, and builds the report.
     fn sweep(&self, test: Test<'_>) -> Result<Report, Error> {
-        let mut scenarios = self.selected()?;
+        let mut scenarios = self.selected_scenarios()?;
         let output = if scenarios.len() == 1 { Output::Shown } else { Output::Kept };
-        let own_name = || {
-            format!(
-                "cargo test {}",
-                thread::current().name().filter(|name| *name != "main").unwrap_or_default()
-            )
-        };
-        let repeat = self.repeat.clone().unwrap_or_else(own_name);
-        let run = |scenario, first| self.run_one(scenario, first, test, output, repeat.trim_end());
+        let repeat = self.repeat_command();
+        let run = |scenario, first| self.run_scenario(scenario, first, test, output, repeat.trim_end());
         let mut results = Results { has_process: self.consumer.is_some(), ..Results::default() };
+
+        // The run without a fault goes first and alone. It shows which of the other scenarios are worth their time.
+        let mut first_facts = None;
         if scenarios.first() == Some(&Scenario::NoFault) {
-            let (first, facts) = run(scenarios.remove(0), None)?;
-            let ends_sweep = first.ends_sweep(facts);
-            for scenario in std::mem::take(&mut scenarios) {
-                // A commit that is missing without any gap would look like the effect of one.
-                let is_useless = ends_sweep || (scenario == Scenario::Gaps && !first.is_complete());
-                let obstacle =
-                    if is_useless { Some(FAILS_ANYWAY.to_owned()) } else { facts.obstacle(scenario) };
-                match obstacle {
+            let (first_run, facts) = run(scenarios.remove(0), None)?;
+            let mut useful = Vec::new();
+            for scenario in scenarios {
+                match reason_to_skip(scenario, &first_run, facts) {
                     Some(why) => results.skipped.push((scenario, why)),
-                    None => scenarios.push(scenario),
+                    None => useful.push(scenario),
                 }
             }
-            results.runs.push((first, facts));
+            scenarios = useful;
+            first_facts = Some(facts);
+            results.runs.push((first_run, facts));
         }
-        let first = results.runs.first().map(|(_, facts)| *facts);
-        let next = AtomicUsize::new(0);
-        let work = || -> Result<Vec<_>, Error> {
-            let mine = std::iter::from_fn(|| scenarios.get(next.fetch_add(1, Ordering::Relaxed)));
-            mine.map(|scenario| run(*scenario, first)).collect()
-        };
-        let done = thread::scope(|scope| {
-            let others: Vec<_> = (1..self.jobs.min(scenarios.len())).map(|_| scope.spawn(work)).collect();
-            let joined =
-                others.into_iter().map(|other| other.join().expect("a run catches the panics of its test"));
-            [work()].into_iter().chain(joined).collect::<Result<Vec<_>, _>>()
-        });
-        results.runs.extend(done?.into_iter().flatten());
+
+        let runs = run_in_parallel(&scenarios, self.jobs, &|scenario| run(scenario, first_facts))?;
+        results.runs.extend(runs);
         Ok(results.report())
     }
 
-    fn run_one(
+    fn fail_if_stopped(&self) -> Result<(), Error> {
+        if self.stop.load(Ordering::Relaxed) {
+            return Err(Error::failed("the sweep was stopped"));
+        }
+        Ok(())
+    }
+
+    /// Runs the test once, on a new server that plays the scenario. `first` is what the run without a fault has shown.
+    fn run_scenario(
         &self,
         scenario: Scenario,
         first: Option<Facts>,
@@ -235,59 +259,114 @@ impl Sweep {
         output: Output,
         repeat: &str,
     ) -> Result<(Run, Facts), Error> {
-        let go_on = || {
-            if self.stop.load(Ordering::Relaxed) {
-                Err(Error::failed("the sweep was stopped"))
-            } else {
-                Ok(())
-            }
-        };
-        go_on()?;
+        self.fail_if_stopped()?;
         let begun = Instant::now();
         let server = Server::start_with(self.options.clone())?;
         server.call(command::Command::Play { scenario, question: self.question.clone(), first })?;
         let supervisor = Supervisor { server: &server, output, stop: &self.stop };
-        let has_passed = OnceLock::new();
-        let consumed = thread::scope(|scope| {
-            let (supervisor, has_passed) = (&supervisor, &has_passed);
-            let consumer = self.consumer.as_ref().map(|command| {
-                scope.spawn(move || supervisor.run_consumer(command, &|| has_passed.get().copied()))
-            });
-            let tested = test(supervisor);
-            has_passed.get_or_init(|| tested == Ok(None));
-            let consumed =
-                consumer.map(|thread| thread.join().map_err(|panic| Error::failed(message_of(&*panic)))?);
-            let mut consumed = consumed.transpose()?.unwrap_or_default();
-            if consumed.failure.is_some() {
-                consumed.stuck = None;
-            } else {
-                consumed.failure = tested?;
-            }
-            Ok::<_, Error>(consumed)
-        })?;
-        let Consumed { failure: error, stuck, obstacle } = consumed;
-        go_on()?;
+        let ProcessResult { failure, unfinished_output, obstacle } =
+            self.run_test_and_consumer(&supervisor, test)?;
+        self.fail_if_stopped()?;
+
         let Reply::Outcome(mut outcome) = server.call(command::Command::Outcome)? else {
             unreachable!("the server answers with the outcome")
         };
-        outcome.is_asked |= self.consumer.is_some();
+        // The sweep itself waits for the verdict if it runs the consumer.
+        if self.consumer.is_some() {
+            outcome.is_asked = true;
+        }
         outcome.obstacle = obstacle.or(outcome.obstacle);
         let Outcome { facts, has_begun, .. } = outcome;
-        // Only the run without a fault can tell a consumer that has lost all records from a test that reports none.
+
+        // Only the run without a fault can tell a consumer that has lost all records from a test that reports none. So the command
+        // that repeats such a run includes that one.
         let needs_first = facts.pace.reports == 0 && first.is_some_and(|first| first.reports_all);
-        let repeat =
-            format!("{SCENARIO_VARIABLE}={}{scenario} {repeat}", if needs_first { "no-fault," } else { "" });
+        let prefix = if needs_first { "no-fault," } else { "" };
+        let repeat = format!("{SCENARIO_VARIABLE}={prefix}{scenario} {repeat}");
         let duration_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let mut run = Run { repeat, duration_ms, ..Run::of(scenario, outcome, error) };
+
+        let mut run = Run { repeat, duration_ms, ..Run::from_outcome(scenario, outcome, failure) };
         if scenario == Scenario::FailedRecord && has_begun && self.consumer.is_none() {
             run.excuse_stop();
         }
-        run.consumer_output = stuck.filter(|_| !run.passed);
+        if !run.passed {
+            run.consumer_output = unfinished_output;
+        }
         Ok((run, facts))
+    }
+
+    /// Runs the test on this thread. If the sweep has the command of the consumer, another thread keeps that running meanwhile.
+    fn run_test_and_consumer(
+        &self,
+        supervisor: &Supervisor<'_>,
+        test: Test<'_>,
+    ) -> Result<ProcessResult, Error> {
+        // The cell is empty until the test has ended.
+        let has_test_passed = OnceLock::new();
+        let test_result = || has_test_passed.get().copied();
+
+        thread::scope(|scope| {
+            let consumer_thread = self
+                .consumer
+                .as_ref()
+                .map(|command| scope.spawn(|| supervisor.run_consumer(command, &test_result)));
+            let test_failure = test(supervisor);
+            has_test_passed.get_or_init(|| matches!(test_failure, Ok(None)));
+
+            let mut result = ProcessResult::default();
+            if let Some(thread) = consumer_thread {
+                result = thread.join().map_err(|panic| Error::failed(panic_message(&*panic)))??;
+            }
+            // A failure of the consumer's process takes precedence over that of the test. Its text has the last output already.
+            if result.failure.is_some() {
+                result.unfinished_output = None;
+            } else {
+                result.failure = test_failure?;
+            }
+            Ok(result)
+        })
     }
 }
 
-fn message_of(panic: &(dyn Any + Send)) -> &str {
-    let owned = panic.downcast_ref::<String>().map(String::as_str);
-    owned.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default()
+/// Why a scenario need not run, given the run without a fault and what that has shown of the test.
+fn reason_to_skip(scenario: Scenario, first_run: &Run, facts: Facts) -> Option<String> {
+    // A commit that is missing without any gap would look like the effect of one.
+    let would_mislead = scenario == Scenario::Gaps && !first_run.is_complete();
+    if first_run.ends_sweep(facts) || would_mislead {
+        return Some(FAILS_ANYWAY.to_owned());
+    }
+    facts.obstacle(scenario)
+}
+
+/// Runs the scenarios on up to `jobs` threads, of which the calling thread is one. The results come in no particular order.
+fn run_in_parallel(
+    scenarios: &[Scenario],
+    jobs: usize,
+    run: &(dyn Fn(Scenario) -> Result<(Run, Facts), Error> + Sync),
+) -> Result<Vec<(Run, Facts)>, Error> {
+    // Each thread takes the next scenario that no other has taken.
+    let next_index = AtomicUsize::new(0);
+    let work = || -> Result<Vec<_>, Error> {
+        let mut runs = Vec::new();
+        while let Some(scenario) = scenarios.get(next_index.fetch_add(1, Ordering::Relaxed)) {
+            runs.push(run(*scenario)?);
+        }
+        Ok(runs)
+    };
+
+    thread::scope(|scope| {
+        let other_threads: Vec<_> = (1..jobs.min(scenarios.len())).map(|_| scope.spawn(work)).collect();
+        let mut runs = work()?;
+        for thread in other_threads {
+            runs.extend(thread.join().expect("a run catches the panics of its test")?);
+        }
+        Ok(runs)
+    })
+}
+
+/// The message of a panic, or an empty text. The payload is a `String` if the message was formatted, and a `&str` otherwise.
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    let literal = panic.downcast_ref::<&str>().copied();
+    formatted.or(literal).unwrap_or_default()
 }

@@ -31,50 +31,53 @@ pub(super) enum Output {
     Kept,
 }
 
-/// Dropping it kills the process, and its process group if it leads one.
+/// A running process. Dropping it kills the process, and its process group if it leads one.
 pub(super) struct Process {
     child: Child,
+    /// The last bytes of its output, if that is kept.
     tail: Arc<Mutex<VecDeque<u8>>>,
-    /// Closes at the end of the output.
-    reading: Receiver<()>,
+    /// A channel without messages, which closes at the end of the output.
+    output_open: Receiver<()>,
 }
 
 impl Process {
+    /// Starts a command with the addresses of the server in its environment.
     pub(super) fn start(mut command: Command, server: &Server, output: Output) -> Result<Self, Error> {
         let program = command.get_program().to_string_lossy().into_owned();
         let failed = |error: io::Error| Error::Failed(format!("cannot run {program}: {error}"));
-        let outer = format!("listen={} control={}", server.bootstrap_servers(), server.control_url());
-        command.envs(server.variables()).env(super::SERVER_VARIABLE, outer).stdin(Stdio::null());
-        let (tail, (is_reading, reading)) = (Arc::new(Mutex::new(VecDeque::new())), sync_channel(0));
+        let addresses = format!("listen={} control={}", server.bootstrap_servers(), server.control_url());
+        command.envs(server.variables()).env(super::SERVER_VARIABLE, addresses).stdin(Stdio::null());
+
+        let tail = Arc::new(Mutex::new(VecDeque::new()));
+        let (output_guard, output_open) = sync_channel(0);
         if output == Output::Shown {
             command.stdout(io::stderr());
         } else {
-            let (mut reader, writer) = io::pipe().map_err(failed)?;
+            let (reader, writer) = io::pipe().map_err(failed)?;
             command.stdout(writer.try_clone().map_err(failed)?).stderr(writer);
             let tail = Arc::clone(&tail);
             let read = move || {
-                let mut chunk = [0; TAIL_BYTES];
-                while let Ok(count @ 1..) = reader.read(&mut chunk) {
-                    let mut tail = tail.lock().unwrap_or_else(PoisonError::into_inner);
-                    tail.extend(&chunk[..count]);
-                    let excess = tail.len().saturating_sub(TAIL_BYTES);
-                    tail.drain(..excess);
-                }
-                drop(is_reading);
+                keep_tail(reader, &tail);
+                drop(output_guard);
             };
             thread::Builder::new().spawn(read).map_err(failed)?;
         }
-        Ok(Self { child: command.spawn().map_err(failed)?, tail, reading })
+        Ok(Self { child: command.spawn().map_err(failed)?, tail, output_open })
     }
 
+    /// How the process has ended, or `None` while it runs.
     pub(super) fn status(&mut self) -> Result<Option<ExitStatus>, Error> {
         self.child.try_wait().map_err(|error| Error::Failed(format!("cannot wait for a process: {error}")))
     }
 
+    /// Sends a signal to the process group that the process leads, or else to the process alone.
     pub(super) fn signal(&mut self, signal: Signal) {
         let id = Pid::from_child(&self.child);
-        // An error means that there is no such group, or that the process has just ended.
-        if kill_process_group(id, signal).is_err() && matches!(self.child.try_wait(), Ok(None)) {
+        if kill_process_group(id, signal).is_ok() {
+            return;
+        }
+        // The process leads no group, or it has ended. Only a running process gets the signal, and an error means that it has just ended.
+        if matches!(self.child.try_wait(), Ok(None)) {
             let _ = kill_process(id, signal);
         }
     }
@@ -87,22 +90,40 @@ impl Process {
 
     /// Waits at most [`STOP_TIME`] for the end of the process and its children.
     pub(super) fn wait(&mut self) -> Result<(), Error> {
-        let (begun, id) = (Instant::now(), Pid::from_child(&self.child));
+        let begun = Instant::now();
+        let id = Pid::from_child(&self.child);
         while begun.elapsed() < STOP_TIME && (self.status()?.is_none() || is_running(id)) {
             thread::sleep(PAUSE);
         }
         Ok(())
     }
 
-    /// A line about the end of the process, followed by its last output.
+    /// Returns the line `what`, followed by the last lines of the process's output.
     pub(super) fn explain(&self, what: &str) -> String {
         // Nothing is ever sent, so this waits for the end of the output or of the time.
-        let _ = self.reading.recv_timeout(OUTPUT_TIME);
+        let _ = self.output_open.recv_timeout(OUTPUT_TIME);
         let mut tail = self.tail.lock().unwrap_or_else(PoisonError::into_inner);
-        let text = String::from_utf8_lossy(tail.make_contiguous());
-        let lines: Vec<_> = text.lines().collect();
-        let shown = lines[lines.len().saturating_sub(TAIL_LINES)..].iter().map(|line| format!("\n| {line}"));
-        shown.fold(what.to_owned(), |all, line| all + &line)
+        let output = String::from_utf8_lossy(tail.make_contiguous());
+        let lines: Vec<_> = output.lines().collect();
+
+        let mut text = what.to_owned();
+        for line in &lines[lines.len().saturating_sub(TAIL_LINES)..] {
+            text += &format!("\n| {line}");
+        }
+        text
+    }
+}
+
+/// Reads a pipe to its end, and keeps its last `TAIL_BYTES` in `tail`.
+fn keep_tail(mut reader: io::PipeReader, tail: &Mutex<VecDeque<u8>>) {
+    let mut chunk = [0; TAIL_BYTES];
+    while let Ok(count) = reader.read(&mut chunk)
+        && count > 0
+    {
+        let mut tail = tail.lock().unwrap_or_else(PoisonError::into_inner);
+        tail.extend(&chunk[..count]);
+        let excess = tail.len().saturating_sub(TAIL_BYTES);
+        tail.drain(..excess);
     }
 }
 
@@ -111,18 +132,26 @@ fn is_running(group: Pid) -> bool {
     if rustix::process::test_kill_process_group(group).is_err() {
         return false;
     }
-    let id = group.as_raw_nonzero().to_string();
-    let is_zombie = |entry: fs::DirEntry| {
-        let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
-        // The state, the parent and the group follow the name.
-        let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
-        let state = fields.next()?;
-        (fields.nth(1)? == id).then_some(state == "Z")
-    };
-    let zombies: Vec<_> =
-        fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(is_zombie).collect();
-    // Without /proc, each member counts.
-    zombies.is_empty() || zombies.contains(&false)
+
+    // The group has members. Unless /proc shows that all of them are zombies, it counts as running.
+    let Ok(entries) = fs::read_dir("/proc") else { return true };
+    let group_id = group.as_raw_nonzero().to_string();
+    let states: Vec<_> = entries.flatten().filter_map(|entry| state_if_in_group(&entry, &group_id)).collect();
+    states.is_empty() || states.iter().any(|state| state != "Z")
+}
+
+/// The state of the process behind an entry of /proc, such as `Z` for a zombie. Returns `None` unless it is in this process group.
+fn state_if_in_group(entry: &fs::DirEntry, group_id: &str) -> Option<String> {
+    let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
+    // The state, the parent and the group follow the name, which is in parentheses and may itself contain any character.
+    let (_, after_name) = stat.rsplit_once(')')?;
+    let mut fields = after_name.split_whitespace();
+    let state = fields.next()?;
+    let _parent = fields.next()?;
+    if fields.next()? != group_id {
+        return None;
+    }
+    Some(state.to_owned())
 }
 
 impl Drop for Process {

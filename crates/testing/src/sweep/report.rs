@@ -76,7 +76,7 @@ pub struct Run {
     pub consumer_output: Option<String>,
 }
 
-/// A finding of a consumer that has not come to the end of its records.
+/// Whether a finding fails because the consumer has not come to the end of its records.
 fn is_cut_short(finding: &Finding) -> bool {
     finding.fails
         && matches!(
@@ -85,30 +85,37 @@ fn is_cut_short(finding: &Finding) -> bool {
         )
 }
 
-/// The verdict fails, but a consumer that ran longer could still pass it.
+/// Whether the verdict fails, but a consumer that ran longer could still pass it.
 fn only_work_is_left(verdict: &Verdict) -> bool {
+    if verdict.passed {
+        return false;
+    }
     let mut failing = verdict.findings.iter().filter(|finding| finding.fails);
-    !verdict.passed
-        && failing
-            .all(|one| matches!(one.kind, Kind::Unfinished | Kind::Uncommitted) && one.mistake.is_none())
+    failing.all(|finding| {
+        matches!(finding.kind, Kind::Unfinished | Kind::Uncommitted) && finding.mistake.is_none()
+    })
 }
 
 impl Run {
-    /// `repeat`, `duration_ms` and `consumer_output` are left for the caller.
-    pub(super) fn of(scenario: Scenario, outcome: Outcome, error: Option<String>) -> Self {
+    /// Decides whether a run has passed. `repeat`, `duration_ms` and `consumer_output` are left for the caller.
+    pub(super) fn from_outcome(scenario: Scenario, outcome: Outcome, error: Option<String>) -> Self {
         let Outcome { verdict, mut obstacle, is_asked, .. } = outcome;
-        // A test that counts its records cannot know that a fault has made more work.
+
+        // A test that counts its records, instead of asking for the verdict, cannot know that a fault has made more work.
+        // Its run passes, but shows nothing.
         let has_ended_early = scenario != Scenario::NoFault && !is_asked && only_work_is_left(&verdict);
         if has_ended_early {
             obstacle = Some(
                 "the test ended before the consumer; let it wait until the verdict is finished".to_owned(),
             );
         }
-        if scenario == Scenario::RefusedCommit && verdict.findings.iter().any(|one| one.kind == Kind::Rewound)
+        if scenario == Scenario::RefusedCommit
+            && verdict.findings.iter().any(|finding| finding.kind == Kind::Rewound)
         {
             obstacle =
                 Some("an older commit followed a newer one, but client libraries cause that too".to_owned());
         }
+
         let passed = error.is_none() && (verdict.passed || has_ended_early);
         Self {
             scenario,
@@ -122,7 +129,7 @@ impl Run {
         }
     }
 
-    /// A consumer may stop at a failed record. Within a test, nobody starts it again.
+    /// Lets the run pass if only work is left. A consumer may stop at a failed record, and within a test nobody starts it again.
     pub(super) fn excuse_stop(&mut self) {
         if !self.passed && only_work_is_left(&self.verdict) {
             self.passed = true;
@@ -131,7 +138,7 @@ impl Run {
         }
     }
 
-    /// The consumer has come to the end of its records.
+    /// Whether the consumer has come to the end of its records.
     pub(super) fn is_complete(&self) -> bool {
         !self.verdict.findings.iter().any(is_cut_short)
     }
@@ -149,10 +156,13 @@ impl Run {
         self.verdict.findings.iter().any(|finding| is_cut_short(finding) && !lacks_last_commit(finding))
     }
 
+    /// The findings that fail the run. A run that has passed has none, even if its verdict has failed.
     pub(super) fn failures(&self) -> impl Iterator<Item = &Finding> {
-        self.verdict.findings.iter().filter(|finding| finding.fails && !self.passed)
+        let findings: &[Finding] = if self.passed { &[] } else { &self.verdict.findings };
+        findings.iter().filter(|finding| finding.fails)
     }
 
+    /// Whether the run has failed by this mistake.
     pub(super) fn shows(&self, mistake: Mistake) -> bool {
         self.failures().any(|finding| finding.mistake == Some(mistake))
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::verdict::members::{Protocol, Terms};
+use crate::verdict::members::{JoinSettings, Protocol};
 use crate::verdict::work::Pace;
 use crate::{Error, Kind, Verdict};
 
@@ -75,6 +75,7 @@ impl Scenario {
         matches!(self, Self::FailedRecord | Self::SecondMember | Self::Gaps)
     }
 
+    /// Whether the scenario ends or copies the consumer, so that the sweep needs its command.
     pub(super) fn needs_process(self) -> bool {
         matches!(self, Self::Kill | Self::Shutdown | Self::Restart | Self::SecondMember)
     }
@@ -122,16 +123,16 @@ impl FromStr for Scenario {
 /// What a run has shown of the test.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Facts {
-    /// `None` if no consumer has joined a group.
-    pub(crate) terms: Option<Terms>,
+    /// The settings with which the consumer has joined its group. `None` if no consumer has joined one.
+    pub(crate) join_settings: Option<JoinSettings>,
     pub(crate) pace: Pace,
-    /// Each topic that a group has read has reports.
+    /// Whether each topic that a group has read has reports.
     pub(crate) reports_all: bool,
     /// The number of partitions with reports.
     pub(crate) partitions: usize,
-    /// The records of one of them have different keys.
+    /// Whether the records of one of these partitions have different keys.
     pub(crate) has_keys: bool,
-    /// A member has given up some partitions and kept others.
+    /// Whether a member has given up some partitions and kept others.
     pub(crate) has_revoked_partly: bool,
     /// How long the slow records after the first took, if there were any.
     pub(crate) later_delay: Option<Duration>,
@@ -139,33 +140,45 @@ pub(crate) struct Facts {
 
 const NO_MEMBER: &str = "no consumer joined a group";
 
-/// Why a test cannot show a consumer that polls too late.
-pub(crate) fn interval_obstacle(terms: Option<Terms>) -> Option<String> {
-    match terms.map(|terms| terms.poll_interval_ms) {
-        None => Some(NO_MEMBER.to_owned()),
-        Some(..=POLL_INTERVAL_MS_MAX) => None,
-        Some(ms) => Some(format!(
-            "max.poll.interval.ms (the rebalance timeout) is {ms}; set it to at most {POLL_INTERVAL_MS_MAX} in the test"
-        )),
+/// Why a test cannot show a consumer that polls too late, or `None` if it can.
+pub(crate) fn interval_obstacle(join_settings: Option<JoinSettings>) -> Option<String> {
+    let Some(join_settings) = join_settings else { return Some(NO_MEMBER.to_owned()) };
+    let ms = join_settings.poll_interval_ms;
+    if ms <= POLL_INTERVAL_MS_MAX {
+        return None;
     }
+    Some(format!(
+        "max.poll.interval.ms (the rebalance timeout) is {ms}; set it to at most {POLL_INTERVAL_MS_MAX} in the test"
+    ))
 }
 
 impl Facts {
-    /// Why a scenario cannot be played with this test.
+    /// Why a scenario cannot be played with this test, or `None` if it can.
     pub(crate) fn obstacle(self, scenario: Scenario) -> Option<String> {
+        // A commit or a write triggers these scenarios. All others depend on the reports of the test.
+        let works_without_reports = matches!(
+            scenario,
+            Scenario::NoFault
+                | Scenario::RefusedCommit
+                | Scenario::LostPartition
+                | Scenario::ExpiredOffsets
+                | Scenario::Kill
+                | Scenario::Gaps
+        );
+        if !works_without_reports && self.pace.reports == 0 {
+            return Some("the test reports no processed records".to_owned());
+        }
+
+        let has_own_assignor =
+            self.join_settings.is_some_and(|join_settings| join_settings.protocol == Protocol::OwnAssignor);
         let why = match scenario {
-            Scenario::LostPartition if self.terms?.protocol == Protocol::OwnAssignor => {
+            Scenario::Stall => return interval_obstacle(self.join_settings),
+            Scenario::LostPartition if has_own_assignor => {
                 "the consumer has an assignor of its own, whose assignments the server cannot change"
             }
-            Scenario::NoFault
-            | Scenario::RefusedCommit
-            | Scenario::LostPartition
-            | Scenario::ExpiredOffsets
-            | Scenario::Kill
-            | Scenario::Gaps => return None,
-            _ if self.pace.reports == 0 => "the test reports no processed records",
-            Scenario::Stall => return interval_obstacle(self.terms),
-            Scenario::Rebalance | Scenario::Restart | Scenario::SecondMember if self.terms.is_none() => {
+            Scenario::Rebalance | Scenario::Restart | Scenario::SecondMember
+                if self.join_settings.is_none() =>
+            {
                 NO_MEMBER
             }
             Scenario::SecondMember if self.partitions < 2 => {
@@ -188,13 +201,13 @@ pub(crate) enum Ending {
 pub(crate) struct Progress {
     pub(crate) has_topic: bool,
     pub(crate) has_consumer: bool,
-    /// The signal is for the second copy of the consumer, if that runs.
+    /// The signal that the scenario asks for. It is for the second copy of the consumer, if that runs.
     pub(crate) due: Option<Ending>,
     pub(crate) needs_second_copy: bool,
     /// How many reports the scenario has let fail. Each may end the consumer.
     pub(crate) failed_reports: usize,
     pub(crate) is_finished: bool,
-    /// The server has given up waiting.
+    /// Whether the server has given up waiting for the consumer.
     pub(crate) is_hopeless: bool,
 }
 
@@ -205,20 +218,29 @@ pub(crate) struct Outcome {
     pub(crate) facts: Facts,
     /// Why the scenario has not shown what it should.
     pub(crate) obstacle: Option<String>,
-    /// The test has asked for a verdict.
+    /// Whether the test has asked for a verdict.
     pub(crate) is_asked: bool,
-    /// The scenario has got its cue.
+    /// Whether the consumer has triggered the scenario.
     pub(crate) has_begun: bool,
 }
 
+/// How much an outcome says. The comparison goes through the fields in their order, and `true` says more.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Significance {
+    has_groups: bool,
+    shows_failure: bool,
+    played_scenario: bool,
+}
+
 impl Outcome {
-    /// Of several tests with a reset between them, the one that says most counts.
-    pub(crate) fn weight(&self) -> (bool, bool, bool) {
-        let is_empty = self.verdict.findings.iter().any(|finding| finding.kind == Kind::NothingConsumed);
-        (
-            !self.verdict.groups.is_empty(),
-            !is_empty && !self.verdict.passed,
-            !is_empty && self.obstacle.is_none(),
-        )
+    /// Ranks the outcome. Of several tests with a reset between them, the one that says most counts.
+    pub(crate) fn significance(&self) -> Significance {
+        // A part of the test in which nothing was consumed fails its verdict, but says nothing about the consumer.
+        let has_consumed = !self.verdict.findings.iter().any(|finding| finding.kind == Kind::NothingConsumed);
+        Significance {
+            has_groups: !self.verdict.groups.is_empty(),
+            shows_failure: has_consumed && !self.verdict.passed,
+            played_scenario: has_consumed && self.obstacle.is_none(),
+        }
     }
 }

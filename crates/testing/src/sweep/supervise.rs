@@ -18,23 +18,23 @@ const RESTARTS_MAX: usize = 3;
 const GRACE: Duration = Duration::from_secs(60);
 /// How long a consumer may take to reach its group.
 pub(crate) const START_TIME: Duration = Duration::from_secs(120);
-/// How often the server is asked whether it has given up. Each question costs a verdict.
-const HOPE_INTERVAL: Duration = Duration::from_secs(5);
-/// How often it is asked while a process of the consumer runs.
+/// How often the server is asked during a test whether it has given up. Each question costs a verdict.
+const GIVE_UP_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How often the server is asked while a process of the consumer runs.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(150);
 
 /// Tells a process of the consumer whether it is copy 1 or 2, so that two can choose different ports, files and instance ids.
 pub(crate) const COPY_VARIABLE: &str = "MILEPOST_CONSUMER_COPY";
 
-/// Why the test has failed, in words.
+/// Why the test or the consumer has failed, in words. `None` if it has not.
 pub(super) type Failure = Option<String>;
 
 /// How the process of the consumer has ended.
 #[derive(Default)]
-pub(super) struct Consumed {
+pub(super) struct ProcessResult {
     pub(super) failure: Failure,
     /// Its last output, if it was stopped before the verdict was finished. Only the verdict can say whether that is a failure.
-    pub(super) stuck: Option<String>,
+    pub(super) unfinished_output: Option<String>,
     /// Why the scenario has not shown what it should.
     pub(super) obstacle: Option<String>,
 }
@@ -46,8 +46,8 @@ pub(super) struct Supervisor<'a> {
 }
 
 impl Supervisor<'_> {
-    /// Waits a moment, and asks the server.
-    fn progress(&self) -> Result<Progress, Error> {
+    /// Waits a moment, and then asks the server how far the run is.
+    fn poll_progress(&self) -> Result<Progress, Error> {
         thread::sleep(PROGRESS_INTERVAL);
         match self.server.call(command::Command::Progress)? {
             Reply::Progress(progress) => Ok(progress),
@@ -59,23 +59,32 @@ impl Supervisor<'_> {
         self.stop.load(Ordering::Relaxed)
     }
 
+    /// Runs the command of the test until it ends. A test that goes on long after the server has given up is ended, and fails.
     pub(super) fn run_test(&self, command: Command) -> Result<Failure, Error> {
         let mut test = Process::start(command, self.server, self.output)?;
-        let (mut hopeful, mut asked) = (Instant::now(), Instant::now());
+        // The grace counts from the last answer in which the server had not given up.
+        let mut grace_began = Instant::now();
+        let mut asked_at = Instant::now();
         loop {
             if let Some(status) = test.status()? {
-                return Ok(
-                    (!status.success()).then(|| test.explain(&format!("the test ended with {status}")))
-                );
+                if status.success() {
+                    return Ok(None);
+                }
+                return Ok(Some(test.explain(&format!("the test ended with {status}"))));
             }
-            if asked.elapsed() < HOPE_INTERVAL {
+
+            if asked_at.elapsed() < GIVE_UP_CHECK_INTERVAL {
                 thread::sleep(PAUSE);
             } else {
-                let Progress { is_hopeless, is_finished, .. } = self.progress()?;
-                asked = Instant::now();
-                hopeful = if is_finished || !is_hopeless { asked } else { hopeful };
+                let progress = self.poll_progress()?;
+                asked_at = Instant::now();
+                let has_given_up = progress.is_hopeless && !progress.is_finished;
+                if !has_given_up {
+                    grace_began = asked_at;
+                }
             }
-            if self.is_stopped() || hopeful.elapsed() > GRACE {
+
+            if self.is_stopped() || grace_began.elapsed() > GRACE {
                 test.stop()?;
                 return Ok(Some(
                     test.explain("the sweep ended the test, because its consumer came no further"),
@@ -84,53 +93,70 @@ impl Supervisor<'_> {
         }
     }
 
-    /// Keeps the consumer running until the test has ended and the verdict is finished. `test_result` says whether the test has
-    /// passed, once it has ended.
+    /// Keeps the consumer running until the test has ended and the verdict is finished, and ends it when the scenario asks for that.
+    ///
+    /// `test_result` returns `None` while the test runs, and afterwards whether it has passed.
     pub(super) fn run_consumer(
         &self,
         command: &dyn Fn() -> Command,
         test_result: &dyn Fn() -> Option<bool>,
-    ) -> Result<Consumed, Error> {
-        // Some clients look for a missing topic again only after minutes.
-        while !self.progress()?.has_topic && test_result().is_none() {}
+    ) -> Result<ProcessResult, Error> {
+        // The consumer starts when a topic exists, because some clients look for a missing topic again only after minutes.
+        loop {
+            let progress = self.poll_progress()?;
+            if progress.has_topic || test_result().is_some() {
+                break;
+            }
+        }
+
         let mut consumer = self.start_copy(command(), 1)?;
         let mut second_copy = None;
-        let mut consumed = Consumed::default();
+        let mut result = ProcessResult::default();
         let mut restarts = 0;
-        let mut testing = Instant::now();
+        let mut test_last_seen_running = Instant::now();
         loop {
-            // Only a verdict after the end of the test has all records.
-            let result = test_result();
-            let progress = self.progress()?;
-            if result.is_none() {
-                testing = Instant::now();
+            // The state of the test is read first, because only a verdict after the end of the test has all records.
+            let has_test_passed = test_result();
+            let progress = self.poll_progress()?;
+            if has_test_passed.is_none() {
+                test_last_seen_running = Instant::now();
             }
-            let is_absent = !progress.has_consumer && testing.elapsed() > START_TIME;
-            let is_over = progress.is_finished || progress.is_hopeless || is_absent;
-            if self.is_stopped() || result.is_some_and(|has_passed| is_over || !has_passed) {
-                // What it prints at its end would push out the cause.
-                let absent = format!(
-                    "the consumer did not reach a group within {} s; build it before the sweep, and let it use KAFKA_BOOTSTRAP_SERVERS",
-                    START_TIME.as_secs()
-                );
-                consumed.failure = is_absent.then(|| consumer.explain(&absent));
-                consumed.stuck =
-                    (!progress.is_finished).then(|| consumer.explain("the consumer had not finished"));
-                return consumer.stop().map(|()| consumed);
+
+            let is_absent = !progress.has_consumer && test_last_seen_running.elapsed() > START_TIME;
+            let is_run_over = match has_test_passed {
+                None => false,
+                Some(false) => true,
+                Some(true) => progress.is_finished || progress.is_hopeless || is_absent,
+            };
+            if self.is_stopped() || is_run_over {
+                // The output is taken before the stop. What the consumer prints at its end would push out the cause.
+                if is_absent {
+                    let what = format!(
+                        "the consumer did not reach a group within {} s; build it before the sweep, and let it use KAFKA_BOOTSTRAP_SERVERS",
+                        START_TIME.as_secs()
+                    );
+                    result.failure = Some(consumer.explain(&what));
+                }
+                if !progress.is_finished {
+                    result.unfinished_output = Some(consumer.explain("the consumer had not finished"));
+                }
+                consumer.stop()?;
+                return Ok(result);
             }
 
             if let Some(status) = consumer.status()? {
+                // The consumer has ended by itself. It may do so once more for each report that the scenario has let fail.
                 restarts += 1;
                 if restarts > RESTARTS_MAX + progress.failed_reports {
                     let what =
                         format!("the consumer ended {restarts} times by itself, the last time with {status}");
-                    consumed.failure = Some(consumer.explain(&what));
-                    return Ok(consumed);
+                    result.failure = Some(consumer.explain(&what));
+                    return Ok(result);
                 }
                 second_copy = None;
             } else if progress.needs_second_copy || second_copy.is_some() {
                 if let Some(obstacle) = self.supervise_second_copy(&mut second_copy, command, &progress)? {
-                    consumed.obstacle = Some(obstacle);
+                    result.obstacle = Some(obstacle);
                 }
                 continue;
             } else if let Some(ending) = progress.due {
@@ -138,6 +164,8 @@ impl Supervisor<'_> {
             } else {
                 continue;
             }
+
+            // Dropping the process kills what is left of it, before the server hears of its end.
             drop(consumer);
             self.server.call(command::Command::ConsumerEnded)?;
             consumer = self.start_copy(command(), 1)?;
@@ -149,7 +177,7 @@ impl Supervisor<'_> {
         Process::start(command, self.server, self.output)
     }
 
-    /// Gives a process its time after SIGTERM, if that is the signal. Dropping the process then kills what is left of it.
+    /// For `Ending::Term`, sends SIGTERM and waits for the process. The caller then drops the process, which sends SIGKILL in any case.
     fn end(&self, process: &mut Process, ending: Ending) -> Result<(), Error> {
         if ending == Ending::Term {
             process.signal(Signal::TERM);
@@ -180,6 +208,7 @@ impl Supervisor<'_> {
         } else if progress.needs_second_copy {
             return Ok(None);
         }
+        // The copy has ended, or the scenario no longer needs it. Dropping it kills what is left.
         *second_copy = None;
         self.server.call(command::Command::SecondCopyEnded)?;
         Ok(obstacle)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::causes;
 use super::report::{Judgement, Report, Run, Status};
 use super::scenario::{Facts, Scenario};
-use crate::verdict::words::line_of;
+use crate::verdict::words::finding_line;
 use crate::{Finding, Kind, Mistake};
 
 const VERSION: u32 = 1;
@@ -31,10 +31,11 @@ fn occasion(mistake: Mistake) -> Scenario {
     }
 }
 
-/// Why a run says nothing about a mistake that it has not shown.
+/// Why a run says nothing about a mistake that it has not shown. Returns `None` if the consumer had the occasion to make it.
 fn obstacle(mistake: Mistake, run: &Run, facts: Facts) -> Option<String> {
     // A failure without a name may be this very mistake, and commits that are too high hide others.
-    let is_unclear = run.failures().all(|one| matches!(one.mistake, None | Some(Mistake::OneTooHigh)));
+    let is_unclear =
+        run.failures().all(|finding| matches!(finding.mistake, None | Some(Mistake::OneTooHigh)));
     if !run.passed && (is_unclear || !run.is_complete()) {
         return Some(match run.scenario {
             Scenario::NoFault => FAILS_ANYWAY.to_owned(),
@@ -44,17 +45,26 @@ fn obstacle(mistake: Mistake, run: &Run, facts: Facts) -> Option<String> {
     if mistake == Mistake::CommitAtRebalance && run.shows(Mistake::CommitBeforeWork) {
         return Some("a commit in the rebalance listener can look like mistake 2".to_owned());
     }
-    if mistake != Mistake::SlowPoll {
-        return run.obstacle.clone();
+    if mistake == Mistake::SlowPoll {
+        return slow_poll_obstacle(facts);
     }
-    facts.obstacle(Scenario::Stall).or_else(|| {
-        let (work_ms, interval_ms) = (facts.pace.work_ms, facts.terms?.poll_interval_ms);
-        (work_ms < interval_ms).then(|| {
-            format!(
-                "all work took {work_ms} ms; let it take longer than max.poll.interval.ms ({interval_ms})"
-            )
-        })
-    })
+    run.obstacle.clone()
+}
+
+/// Why the consumer's own work cannot show a poll that comes too late, or `None` if it can.
+fn slow_poll_obstacle(facts: Facts) -> Option<String> {
+    // The mistake needs what the scenario `stall` needs: reports, and a short `max.poll.interval.ms`.
+    if let Some(why) = facts.obstacle(Scenario::Stall) {
+        return Some(why);
+    }
+
+    // If all work together fits into the interval, no poll can be late, however many records it returns.
+    let work_ms = facts.pace.work_ms;
+    let interval_ms = facts.join_settings?.poll_interval_ms;
+    if work_ms >= interval_ms {
+        return None;
+    }
+    Some(format!("all work took {work_ms} ms; let it take longer than max.poll.interval.ms ({interval_ms})"))
 }
 
 /// What the user can change in the test, so that the run would show more forms of a mistake.
@@ -62,7 +72,9 @@ fn advice(mistake: Mistake, findings: &[Finding], facts: Facts) -> Vec<String> {
     let mut advice = Vec::new();
     match mistake {
         Mistake::CommitBeforeWork => {
-            let slow_ms = facts.terms.map_or(u64::MAX, |terms| terms.poll_interval_ms) / 2;
+            // The sweep delays a record for at most half of `max.poll.interval.ms`, and a commit must happen in that time.
+            let slow_ms =
+                facts.join_settings.map_or(u64::MAX, |join_settings| join_settings.poll_interval_ms) / 2;
             if slow_ms < DEFAULT_COMMIT_INTERVAL_MS {
                 advice.push(format!("with automatic commits, keep auto.commit.interval.ms below {slow_ms}"));
             }
@@ -87,8 +99,9 @@ fn advice(mistake: Mistake, findings: &[Finding], facts: Facts) -> Vec<String> {
             );
         }
         Mistake::SlowPoll => {
-            let timeouts = findings.iter().find(|finding| finding.kind == Kind::LeftGroup);
-            advice.extend(timeouts.map(|finding| finding.text.clone()));
+            if let Some(timeouts) = findings.iter().find(|finding| finding.kind == Kind::LeftGroup) {
+                advice.push(timeouts.text.clone());
+            }
         }
         _ => {}
     }
@@ -100,22 +113,23 @@ fn advice(mistake: Mistake, findings: &[Finding], facts: Facts) -> Vec<String> {
 pub(super) struct Results {
     pub(super) runs: Vec<(Run, Facts)>,
     pub(super) skipped: Vec<(Scenario, String)>,
-    /// The sweep knows the command of the consumer.
+    /// Whether the sweep knows the command of the consumer.
     pub(super) has_process: bool,
 }
 
 impl Results {
+    /// Says why a scenario has not run.
     fn why_left_out(&self, scenario: Scenario) -> String {
-        match self.skipped.iter().find(|(skipped, _)| *skipped == scenario) {
-            Some((_, why)) => why.clone(),
-            None if scenario == Scenario::SecondMember && !self.has_process => {
-                format!("it needs --consumer and --also {scenario}")
-            }
-            None if scenario.is_on_request() => format!("it needs --also {scenario}"),
-            None if scenario.needs_process() && !self.has_process => {
-                "it needs the command of the consumer (--consumer)".to_owned()
-            }
-            None => format!("{scenario} was not selected"),
+        if let Some((_, why)) = self.skipped.iter().find(|(skipped, _)| *skipped == scenario) {
+            why.clone()
+        } else if scenario == Scenario::SecondMember && !self.has_process {
+            format!("it needs --consumer and --also {scenario}")
+        } else if scenario.is_on_request() {
+            format!("it needs --also {scenario}")
+        } else if scenario.needs_process() && !self.has_process {
+            "it needs the command of the consumer (--consumer)".to_owned()
+        } else {
+            format!("{scenario} was not selected")
         }
     }
 
@@ -123,60 +137,97 @@ impl Results {
         self.runs.iter().any(|(run, _)| run.scenario == Scenario::SecondMember && run.obstacle.is_none())
     }
 
+    /// The row of a mistake. Any run can find the mistake, but only the scenario that gives its occasion can say "not found".
     fn judge(&self, mistake: Mistake) -> Judgement {
-        let found = self.runs.iter().filter(|(run, _)| run.shows(mistake));
-        let found: Vec<_> = found.map(|(run, _)| run.scenario.to_string()).collect();
-        let (status, detail) = match self.runs.iter().find(|(run, _)| run.scenario == occasion(mistake)) {
-            _ if !found.is_empty() => (Status::Found, format!("in {}", found.join(", "))),
-            None => (Status::NotJudged, self.why_left_out(occasion(mistake))),
-            Some((run, facts)) => match obstacle(mistake, run, *facts) {
-                Some(why) => (Status::NotJudged, why),
-                None if mistake == Mistake::WrongResume && !self.has_had_second_member() => {
-                    let note =
-                        "only second-member (row 13) shows whether it follows another member's commits";
-                    (Status::NotFound, note.to_owned())
-                }
-                None => (Status::NotFound, advice(mistake, &run.verdict.findings, *facts).join("; ")),
-            },
+        let row = |status, detail| Judgement { mistake, status, detail };
+
+        let found_in: Vec<_> = self
+            .runs
+            .iter()
+            .filter(|(run, _)| run.shows(mistake))
+            .map(|(run, _)| run.scenario.to_string())
+            .collect();
+        if !found_in.is_empty() {
+            return row(Status::Found, format!("in {}", found_in.join(", ")));
+        }
+
+        let scenario = occasion(mistake);
+        let Some((run, facts)) = self.runs.iter().find(|(run, _)| run.scenario == scenario) else {
+            return row(Status::NotJudged, self.why_left_out(scenario));
         };
-        Judgement { mistake, status, detail }
+        if let Some(why) = obstacle(mistake, run, *facts) {
+            return row(Status::NotJudged, why);
+        }
+
+        if mistake == Mistake::WrongResume && !self.has_had_second_member() {
+            let note = "only second-member (row 13) shows whether it follows another member's commits";
+            return row(Status::NotFound, note.to_owned());
+        }
+        row(Status::NotFound, advice(mistake, &run.verdict.findings, *facts).join("; "))
     }
 
+    /// Builds the report. Its text has the result, the table of mistakes, notes, and the causes of the failed runs.
     pub(super) fn report(mut self) -> Report {
         self.runs.sort_by_key(|(run, _)| run.scenario);
         let mistakes = Mistake::ALL.map(|mistake| self.judge(mistake)).to_vec();
         let has_reports = self.runs.iter().any(|(_, facts)| facts.pace.reports > 0);
         let runs: Vec<_> = self.runs.into_iter().map(|(run, _)| run).collect();
         let passed = runs.iter().all(|run| run.passed);
-        let names: Vec<_> = runs.iter().map(|run| run.scenario.to_string()).collect();
+
         let result = if passed { "passed" } else { "FAILED" };
         let judged = mistakes.iter().filter(|row| row.status != Status::NotJudged).count();
         let mut lines = vec![format!("sweep: {result}, {judged} of {} mistakes judged", mistakes.len())];
         if passed && !has_reports {
             lines.push(NO_REPORTS.to_owned());
         }
+        let names: Vec<_> = runs.iter().map(|run| run.scenario.to_string()).collect();
         lines.push(format!("scenarios: {}", names.join(", ")));
-        let width = Mistake::ALL.iter().map(|mistake| mistake.title().len()).max().unwrap_or(0);
-        for Judgement { mistake, status, detail } in &mistakes {
-            let status = match status {
-                Status::Found => format!("FOUND {detail}"),
-                Status::NotFound if detail.is_empty() => "not found".to_owned(),
-                Status::NotFound => format!("not found; {detail}"),
-                Status::NotJudged => format!("not judged: {detail}"),
-            };
-            lines.push(format!("{:<2} {:width$}  {status}", mistake.number(), mistake.title()));
-        }
-        // These have no row of their own.
-        for run in runs.iter().filter(|run| !Mistake::ALL.map(occasion).contains(&run.scenario)) {
-            lines.extend(run.obstacle.iter().map(|why| format!("{} showed nothing: {why}", run.scenario)));
-        }
-        let findings = runs.iter().flat_map(|run| &run.verdict.findings);
-        lines.extend(BTreeSet::from_iter(
-            findings.filter(|one| one.kind == Kind::UnreportedTopic && !one.fails).map(line_of),
-        ));
+
+        lines.extend(table_lines(&mistakes));
+        lines.extend(note_lines(&runs));
         lines.extend(causes::lines(&runs));
         Report { version: VERSION, passed, text: lines.join("\n"), mistakes, runs }
     }
+}
+
+/// One line for each mistake: its number, its title and its status, in columns.
+fn table_lines(rows: &[Judgement]) -> Vec<String> {
+    let width = Mistake::ALL.iter().map(|mistake| mistake.title().len()).max().unwrap_or(0);
+    let mut lines = Vec::new();
+    for Judgement { mistake, status, detail } in rows {
+        let status = match status {
+            Status::Found => format!("FOUND {detail}"),
+            Status::NotFound if detail.is_empty() => "not found".to_owned(),
+            Status::NotFound => format!("not found; {detail}"),
+            Status::NotJudged => format!("not judged: {detail}"),
+        };
+        lines.push(format!("{:<2} {:width$}  {status}", mistake.number(), mistake.title()));
+    }
+    lines
+}
+
+/// The lines about limits of the sweep that the table does not show.
+fn note_lines(runs: &[Run]) -> Vec<String> {
+    // Some scenarios are the occasion of no mistake, so no row has their obstacle.
+    let scenarios_with_row = Mistake::ALL.map(occasion);
+    let mut lines = Vec::new();
+    for run in runs {
+        if !scenarios_with_row.contains(&run.scenario)
+            && let Some(why) = &run.obstacle
+        {
+            lines.push(format!("{} showed nothing: {why}", run.scenario));
+        }
+    }
+
+    // Each run notes the same topics without reports, and the set keeps one line for each.
+    let unreported_topics: BTreeSet<_> = runs
+        .iter()
+        .flat_map(|run| &run.verdict.findings)
+        .filter(|finding| finding.kind == Kind::UnreportedTopic && !finding.fails)
+        .map(finding_line)
+        .collect();
+    lines.extend(unreported_topics);
+    lines
 }
 
 #[cfg(test)]
@@ -184,20 +235,25 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::verdict::members::{Protocol, Terms};
+    use crate::verdict::members::{JoinSettings, Protocol};
 
     #[test]
     fn a_row_has_a_note_only_if_the_test_can_do_better() {
-        let terms = |poll_interval_ms| {
-            Some(Terms { protocol: Protocol::Classic, poll_interval_ms, timeout_ms: 2000 })
+        let join_settings = |poll_interval_ms| {
+            Some(JoinSettings { protocol: Protocol::Classic, poll_interval_ms, timeout_ms: 2000 })
         };
         let notes = |facts| Mistake::ALL.map(|mistake| advice(mistake, &[], facts)).concat();
         let later_delay = Some(Duration::from_secs(1));
-        let good =
-            Facts { terms: terms(10_000), later_delay, has_keys: true, partitions: 3, ..Facts::default() };
+        let good = Facts {
+            join_settings: join_settings(10_000),
+            later_delay,
+            has_keys: true,
+            partitions: 3,
+            ..Facts::default()
+        };
         assert_eq!(notes(good), [""; 0]);
         for (facts, note) in [
-            (Facts { terms: terms(2000), ..good }, "auto.commit.interval.ms below 1000"),
+            (Facts { join_settings: join_settings(2000), ..good }, "auto.commit.interval.ms below 1000"),
             (Facts { later_delay: None, ..good }, "commit more often"),
             (Facts { has_keys: false, ..good }, "several keys"),
             (Facts { partitions: 1, ..good }, "only one partition"),

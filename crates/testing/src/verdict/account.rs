@@ -13,8 +13,9 @@ const RECENT_COMMITS_MAX: usize = 64;
 /// How many commits or ranges a finding names.
 pub(super) const NAMED_MAX: usize = 10;
 
+/// Whether a commit is part of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Way {
+pub(crate) enum CommitKind {
     Plain,
     /// The work and the commit take effect together, so the report may come afterwards.
     InTransaction,
@@ -23,9 +24,10 @@ pub(crate) enum Way {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Commit {
     pub(crate) offset: i64,
-    pub(crate) way: Way,
+    pub(crate) commit_kind: CommitKind,
 }
 
+/// A commit that has taken effect.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stored {
     pub(super) commit: Commit,
@@ -34,9 +36,10 @@ pub(super) struct Stored {
 }
 
 /// The kind of a finding, and the mistake behind it.
-pub(super) type Charge = (Kind, Option<Mistake>);
+pub(super) type Diagnosis = (Kind, Option<Mistake>);
 
-const REPLAY: Charge = (Kind::Replayed, Some(Mistake::WrongResume));
+const REPLAY: Diagnosis = (Kind::Replayed, Some(Mistake::WrongResume));
+const OFFSET_LOST: Diagnosis = (Kind::OffsetLost, None);
 
 /// Offsets, and the first commits that are to blame for them.
 #[derive(Clone, Default)]
@@ -53,7 +56,7 @@ pub(super) struct Blamed {
 /// What a commit means if it turns out to be lower than the one before.
 pub(super) struct Suspicion {
     pub(super) offset: i64,
-    pub(super) charge: Charge,
+    pub(super) diagnosis: Diagnosis,
     pub(super) evidence: String,
 }
 
@@ -64,80 +67,113 @@ pub(super) enum Failure {
     Retried,
     /// The application learns that its member has lost all partitions.
     Fenced,
-    /// The application gets the error.
-    Passed,
+    /// The library passes the error on to the application.
+    PassedOn,
 }
 
 impl Failure {
-    pub(super) fn of(error: ErrorCode) -> Self {
-        match error {
+    pub(super) fn classify(error: ErrorCode) -> Self {
+        let is_fenced = matches!(
+            error,
             ErrorCode::UnknownMemberId
-            | ErrorCode::IllegalGeneration
-            | ErrorCode::FencedInstanceId
-            | ErrorCode::FencedMemberEpoch => Self::Fenced,
-            // librdkafka and the Java client repeat an automatic commit with the new epoch.
-            ErrorCode::StaleMemberEpoch => Self::Retried,
-            _ if error.is_retriable() => Self::Retried,
-            _ => Self::Passed,
+                | ErrorCode::IllegalGeneration
+                | ErrorCode::FencedInstanceId
+                | ErrorCode::FencedMemberEpoch
+        );
+        if is_fenced {
+            Self::Fenced
+        } else if error == ErrorCode::StaleMemberEpoch || error.is_retriable() {
+            // After STALE_MEMBER_EPOCH, librdkafka and the Java client repeat an automatic commit with the new epoch.
+            Self::Retried
+        } else {
+            Self::PassedOn
         }
     }
 }
 
-/// A group in one partition.
+/// The commits that the server has refused with one kind of error.
+pub(super) struct RefusedCommits {
+    /// The offsets that these commits had, unless a later commit of the same offset has succeeded.
+    pub(super) offsets: Ranges,
+    pub(super) last_error: ErrorCode,
+}
+
+/// The lowest and the highest of some offsets.
+#[derive(Clone, Copy)]
+pub(super) struct Bounds {
+    pub(super) lowest: i64,
+    pub(super) highest: i64,
+}
+
+impl Bounds {
+    /// Extends the bounds so that they include this offset.
+    pub(super) fn widen(bounds: &mut Option<Self>, offset: i64) {
+        let bounds = bounds.get_or_insert(Self { lowest: offset, highest: offset });
+        bounds.lowest = bounds.lowest.min(offset);
+        bounds.highest = bounds.highest.max(offset);
+    }
+}
+
+/// The commits and reports of one group in one partition.
 #[derive(Default)]
 pub(super) struct Account {
-    /// In ascending order. The last one is in force.
+    /// The recent commits, in ascending order of their offsets. The last one is in force.
     pub(super) commits: VecDeque<Stored>,
     /// The offset of that commit's record in `__consumer_offsets`.
     written_at: i64,
     /// The lowest and the highest offset that was ever committed.
-    pub(super) bounds: Option<(i64, i64)>,
+    pub(super) commit_bounds: Option<Bounds>,
     /// An offset that was committed, and then lost or lowered. The group owes no new commit below it, unless it reads those records again.
-    pub(super) credit: Option<i64>,
+    pub(super) former_commit: Option<i64>,
     /// The highest offset that a client has tried to commit.
     pub(super) highest_sent: Option<i64>,
-    /// The offsets of refused commits that have not succeeded since, each kind with its last error.
-    pub(super) refused: BTreeMap<Failure, (Ranges, ErrorCode)>,
+    pub(super) refused: BTreeMap<Failure, RefusedCommits>,
+    /// The explanation of the last request that tried to commit below `highest_sent`.
     pub(super) suspicion: Option<Suspicion>,
+    /// The offsets of the reported records.
     pub(super) processed: Ranges,
     /// Offsets whose reports a kill may have cut off.
     pub(super) excused: Ranges,
+    /// The offsets of the records that were reported more than once.
     pub(super) twice: Ranges,
     /// Offsets that were in danger, by the mistake that is to blame if they are never processed.
     pub(super) at_risk: BTreeMap<Mistake, Ranges>,
     /// Records that waited in the consumer while something happened to another partition, by the mistake of dropping them then.
     pub(super) buffered: BTreeMap<Mistake, Ranges>,
-    /// Whether a commit has ever been the offset after the highest reported record. No commit that is one too low is.
+    /// Whether a commit has ever been the offset after the highest reported record. A consumer that commits one too low never does that.
     pub(super) has_committed_next_offset: bool,
     /// The committed offset when the partition was last assigned.
     assigned_at: i64,
     /// A second report below this offset is a replay, and not the end of a former owner's work.
     replay_below: i64,
-    pub(super) blames: BTreeMap<Charge, Blamed>,
+    /// The findings that were noted when they happened.
+    pub(super) blames: BTreeMap<Diagnosis, Blamed>,
 }
 
 /// The range of one offset. It is empty for the highest number, which no record has.
-pub(super) fn only(offset: i64) -> Range<i64> {
+pub(super) fn single_offset(offset: i64) -> Range<i64> {
     offset..offset.saturating_add(1)
 }
 
-pub(super) fn widen(bounds: &mut Option<(i64, i64)>, offset: i64) {
-    let (lowest, highest) = bounds.unwrap_or((offset, offset));
-    *bounds = Some((lowest.min(offset), highest.max(offset)));
-}
-
 impl Account {
+    /// The committed offset that is in force.
     pub(super) fn committed(&self) -> Option<i64> {
         self.commits.back().map(|stored| stored.commit.offset)
     }
 
-    /// The records below this offset need no further commit.
+    /// The offset below which records need no further commit: the higher of the committed offset and a former one.
     pub(super) fn settled(&self) -> Option<i64> {
-        self.committed().max(self.credit)
+        [self.committed(), self.former_commit].into_iter().flatten().max()
     }
 
-    pub(super) fn blame(&mut self, charge: Charge, offsets: Range<i64>, commit: i64, evidence: String) {
-        let blamed = self.blames.entry(charge).or_insert_with(|| Blamed { evidence, ..Blamed::default() });
+    /// Whether a committed offset has ever expired or been deleted.
+    pub(super) fn has_lost_offset(&self) -> bool {
+        self.blames.contains_key(&OFFSET_LOST)
+    }
+
+    /// Adds offsets, and the commit that is to blame for them, to the finding with this diagnosis. Only the first evidence is kept.
+    pub(super) fn blame(&mut self, diagnosis: Diagnosis, offsets: Range<i64>, commit: i64, evidence: String) {
+        let blamed = self.blames.entry(diagnosis).or_insert_with(|| Blamed { evidence, ..Blamed::default() });
         blamed.offsets.insert(offsets);
         if blamed.commits.contains(&commit) {
             return;
@@ -149,39 +185,34 @@ impl Account {
         }
     }
 
-    /// A record of `__consumer_offsets` at the offset `written_at` has taken effect. `None` is a tombstone.
+    /// Notes that the record of `__consumer_offsets` at the offset `written_at` has taken effect. A `commit` of `None` is a tombstone.
     pub(super) fn commit(&mut self, commit: Option<Commit>, written_at: i64) {
         // The marker of a transaction does not replace what was committed after the transaction's own record.
         if written_at < self.written_at {
             return;
         }
         self.written_at = written_at;
-        let before = self.committed();
+
+        // A negative offset means "no offset" to clients, as a tombstone does.
         let Some(commit) = commit.filter(|commit| commit.offset >= 0) else {
-            if let Some(before) = before {
-                self.credit = self.settled();
-                self.blame((Kind::OffsetLost, None), 0..0, before, String::new());
-            }
-            (self.assigned_at, self.replay_below) = (0, 0);
-            return self.commits.clear();
+            self.lose_offset();
+            return;
         };
-        if let Some(before) = before.filter(|before| *before > commit.offset) {
-            let suspicion = self.suspicion.take_if(|suspicion| suspicion.offset == commit.offset);
-            let (charge, evidence) =
-                suspicion.map_or(((Kind::WentBack, None), String::new()), |one| (one.charge, one.evidence));
-            self.credit = self.settled();
-            self.blame(charge, commit.offset..before, commit.offset, evidence);
-            // A group that was set back must read again. One that replays sets itself back.
-            if !self.blames.contains_key(&REPLAY) {
-                (self.assigned_at, self.replay_below) = (0, 0);
-            }
-            self.commits.retain(|earlier| earlier.commit.offset <= commit.offset);
+        if let Some(previous) = self.committed()
+            && commit.offset < previous
+        {
+            self.go_back(previous, commit.offset);
         }
-        widen(&mut self.bounds, commit.offset);
-        if commit.way == Way::Plain && self.processed.end() == Some(commit.offset) {
+
+        Bounds::widen(&mut self.commit_bounds, commit.offset);
+        if commit.commit_kind == CommitKind::Plain && self.processed.end() == Some(commit.offset) {
             self.has_committed_next_offset = true;
         }
-        self.credit.take_if(|credit| *credit <= commit.offset);
+        if self.former_commit.is_some_and(|former| former <= commit.offset) {
+            self.former_commit = None;
+        }
+
+        // If an offset is committed several times, the first commit tells how far the reports were.
         if self.committed() != Some(commit.offset) {
             if self.commits.len() == RECENT_COMMITS_MAX {
                 self.commits.pop_front();
@@ -190,68 +221,126 @@ impl Account {
         }
     }
 
-    pub(super) fn note_refused(&mut self, offset: i64, error: ErrorCode) {
-        let (offsets, last) = self.refused.entry(Failure::of(error)).or_insert((Ranges::default(), error));
-        offsets.insert(only(offset));
-        *last = error;
+    /// Notes that the committed offset has expired or was deleted.
+    fn lose_offset(&mut self) {
+        if let Some(lost) = self.committed() {
+            self.former_commit = self.settled();
+            self.blame(OFFSET_LOST, 0..0, lost, String::new());
+        }
+        self.allow_reading_again();
+        self.commits.clear();
     }
 
+    /// Notes that a commit of `offset` has replaced the higher offset `previous`.
+    fn go_back(&mut self, previous: i64, offset: i64) {
+        // If the server saw the request for this offset, it has worked out then why the offset goes back.
+        let (diagnosis, evidence) = match self.suspicion.take_if(|suspicion| suspicion.offset == offset) {
+            Some(suspicion) => (suspicion.diagnosis, suspicion.evidence),
+            None => ((Kind::WentBack, None), String::new()),
+        };
+        self.former_commit = self.settled();
+        self.blame(diagnosis, offset..previous, offset, evidence);
+
+        // A group that was set back must read again. A group that is known to replay has set itself back, and gets no such excuse.
+        if !self.blames.contains_key(&REPLAY) {
+            self.allow_reading_again();
+        }
+        self.commits.retain(|earlier| earlier.commit.offset <= offset);
+    }
+
+    /// Keeps second reports from counting as a replay.
+    fn allow_reading_again(&mut self) {
+        self.assigned_at = 0;
+        self.replay_below = 0;
+    }
+
+    /// Notes that the server has refused a commit of this offset.
+    pub(super) fn note_refused(&mut self, offset: i64, error: ErrorCode) {
+        let refused = self
+            .refused
+            .entry(Failure::classify(error))
+            .or_insert(RefusedCommits { offsets: Ranges::default(), last_error: error });
+        refused.offsets.insert(single_offset(offset));
+        refused.last_error = error;
+    }
+
+    /// Notes that the server has accepted a commit of this offset, so that it no longer counts as refused.
     pub(super) fn note_accepted(&mut self, offset: i64) {
-        for (offsets, _) in self.refused.values_mut().filter(|(offsets, _)| offsets.contains(offset)) {
-            *offsets = offsets.without(&Ranges::of(only(offset)));
+        for refused in self.refused.values_mut() {
+            if refused.offsets.contains(offset) {
+                refused.offsets = refused.offsets.without(&Ranges::from_range(single_offset(offset)));
+            }
         }
     }
 
-    /// The error of an earlier commit of this offset, if it is of this kind.
-    pub(super) fn refusal_of(&self, offset: i64, failure: Failure) -> Option<ErrorCode> {
-        self.refused.get(&failure).filter(|(offsets, _)| offsets.contains(offset)).map(|(_, error)| *error)
+    /// If a commit of this offset was refused with this kind of error, returns the last error of that kind.
+    pub(super) fn earlier_refusal(&self, offset: i64, failure: Failure) -> Option<ErrorCode> {
+        let refused = self.refused.get(&failure)?;
+        if refused.offsets.contains(offset) { Some(refused.last_error) } else { None }
     }
 
-    /// The offset is that of a record.
+    /// Notes the report of the record at this offset, and blames a commit that has passed the record before.
     pub(super) fn process(&mut self, offset: i64) {
         if self.processed.contains(offset) {
             if offset < self.replay_below {
-                self.blame(REPLAY, only(offset), self.replay_below, String::new());
+                self.blame(REPLAY, single_offset(offset), self.replay_below, String::new());
             }
-            return self.twice.insert(only(offset));
-        }
-        self.processed.insert(only(offset));
-        let passing = self.commits.iter().find(|stored| stored.commit.offset > offset).copied();
-        let Some(Stored { commit, reported_end }) = passing.filter(|one| one.commit.way == Way::Plain) else {
+            self.twice.insert(single_offset(offset));
             return;
-        };
-        let began_at_shutdown =
-            !self.blames.contains_key(&(Kind::CommittedEarly, Some(Mistake::CommitBeforeWork)))
-                && self.at_risk.get(&Mistake::CommitAtShutdown).is_some_and(|risked| risked.contains(offset));
-        // A consumer that commits first has not finished the last record of its commit either.
-        let mistake = if reported_end >= commit.offset {
+        }
+        self.processed.insert(single_offset(offset));
+
+        // In a transaction, the work and the commit take effect together, so its reports may come afterwards.
+        let first_passing = self.commits.iter().find(|stored| stored.commit.offset > offset).copied();
+        if let Some(early) = first_passing
+            && early.commit.commit_kind == CommitKind::Plain
+        {
+            self.blame_early_commit(offset, early);
+        }
+    }
+
+    /// Names the mistake behind a commit that has passed the record at `offset` before its report.
+    fn blame_early_commit(&mut self, offset: i64, early: Stored) {
+        // A consumer that has committed before the work at other times does not do so because of the shutdown.
+        let commits_before_work =
+            self.blames.contains_key(&(Kind::CommittedEarly, Some(Mistake::CommitBeforeWork)));
+        let began_at_shutdown = !commits_before_work && self.is_at_risk(Mistake::CommitAtShutdown, offset);
+
+        // If the last record of the commit was finished, that record has overtaken this one. A consumer that commits before its
+        // work has not finished the last record either.
+        let mistake = if early.reported_end >= early.commit.offset {
             Mistake::HighestFinished
         } else if began_at_shutdown {
             Mistake::CommitAtShutdown
         } else {
             Mistake::CommitBeforeWork
         };
-        let charge = (Kind::CommittedEarly, Some(mistake));
-        let began_at_rebalance = !self.blames.contains_key(&charge)
-            && self.at_risk.get(&Mistake::CommitAtRebalance).is_some_and(|risked| risked.contains(offset));
-        self.blame(charge, only(offset), commit.offset, String::new());
-        if began_at_rebalance {
+        let diagnosis = (Kind::CommittedEarly, Some(mistake));
+        let is_first_case = !self.blames.contains_key(&diagnosis);
+        self.blame(diagnosis, single_offset(offset), early.commit.offset, String::new());
+
+        if is_first_case && self.is_at_risk(Mistake::CommitAtRebalance, offset) {
             let advice = "this began in a rebalance, so also check that the rebalance listener commits only processed records (mistake 9)";
-            self.blames.entry(charge).or_default().advice = Some(advice);
+            self.blames.entry(diagnosis).or_default().advice = Some(advice);
         }
     }
 
-    pub(super) fn risk(&mut self, mistake: Mistake, offsets: Range<i64>) {
+    /// Notes that `mistake` is to blame if these records are never processed.
+    pub(super) fn note_risk(&mut self, mistake: Mistake, offsets: Range<i64>) {
         self.at_risk.entry(mistake).or_default().insert(offsets);
+    }
+
+    fn is_at_risk(&self, mistake: Mistake, offset: i64) -> bool {
+        self.at_risk.get(&mistake).is_some_and(|risked| risked.contains(offset))
     }
 
     /// The mistake by which the consumer may have dropped some of these records from its buffer.
     pub(super) fn cause_of_drop(&self, offsets: &Ranges) -> Option<Mistake> {
-        let mut causes = self.buffered.iter();
-        causes.find(|(_, buffered)| buffered.and(offsets).count() > 0).map(|(mistake, _)| *mistake)
+        let (mistake, _) = self.buffered.iter().find(|(_, buffered)| buffered.overlaps(offsets))?;
+        Some(*mistake)
     }
 
-    /// A member gets the partition, and must read it from the committed offset.
+    /// Notes that a member gets the partition, and must read it from the committed offset.
     pub(super) fn note_assigned(&mut self) {
         self.assigned_at = self.committed().unwrap_or(0);
 
@@ -260,45 +349,57 @@ impl Account {
             *offsets = offsets.below(self.assigned_at);
         }
 
+        // If the very next record is lost, the member has resumed after it.
         if let Some(next) = self.committed().or(self.processed.end()) {
-            self.risk(Mistake::WrongResume, only(next));
+            self.note_risk(Mistake::WrongResume, single_offset(next));
         }
     }
 
-    /// The owner has fetched from this offset since its assignment.
+    /// Notes that the owner has fetched from this offset. Below the offset at which it got the partition, that begins a replay.
     pub(super) fn note_position(&mut self, offset: i64) {
         if offset < self.assigned_at {
             self.replay_below = self.assigned_at;
         }
     }
 
-    /// No old work goes on, and the reports of the last transaction may have been cut off.
+    /// Notes that the process of the consumer has ended. No old work goes on, so any second report of a committed record is a replay.
     pub(super) fn note_consumer_ended(&mut self) {
         self.replay_below = self.committed().unwrap_or(0);
         self.excuse_last_transaction();
     }
 
-    /// The process that owned the partition has ended, perhaps between its last transaction and the reports.
+    /// If the last commit was in a transaction, excuses its records from being reported. The process that owned the partition
+    /// has ended, perhaps between that transaction and the reports.
     pub(super) fn excuse_last_transaction(&mut self) {
-        let mut newest = self.commits.iter().rev().map(|stored| stored.commit);
-        if let Some(Commit { offset, way: Way::InTransaction }) = newest.next() {
-            self.excused.insert(newest.next().map_or(0, |before| before.offset)..offset);
+        let mut newest_first = self.commits.iter().rev().map(|stored| stored.commit);
+        let Some(last) = newest_first.next() else { return };
+        if last.commit_kind == CommitKind::InTransaction {
+            let start = newest_first.next().map_or(0, |previous| previous.offset);
+            self.excused.insert(start..last.offset);
         }
     }
 
-    /// The offsets for which no report is missing.
+    /// The offsets for which no report is missing: the reported and the excused ones.
     pub(super) fn reported(&self) -> Ranges {
         let mut reported = self.processed.clone();
         reported.add(&self.excused);
         reported
     }
 
-    /// The number of ranges, and of bytes of text.
-    pub(super) fn size(&self) -> (usize, usize) {
-        let refused = self.refused.values().map(|(offsets, _)| offsets);
-        let blamed = self.blames.values().map(|blamed| &blamed.offsets).chain(self.at_risk.values());
-        let ranges = [&self.processed, &self.excused, &self.twice].into_iter().chain(refused).chain(blamed);
-        let ranges = ranges.chain(self.buffered.values());
-        (ranges.map(Ranges::range_count).sum(), self.blames.values().map(|one| one.evidence.len()).sum())
+    /// The number of ranges in all sets of offsets, for the estimate of the memory.
+    pub(super) fn range_count(&self) -> usize {
+        [&self.processed, &self.excused, &self.twice]
+            .into_iter()
+            .chain(self.refused.values().map(|refused| &refused.offsets))
+            .chain(self.blames.values().map(|blamed| &blamed.offsets))
+            .chain(self.at_risk.values())
+            .chain(self.buffered.values())
+            .map(Ranges::range_count)
+            .sum()
+    }
+
+    /// The size of all evidence, for the estimate of the memory.
+    pub(super) fn text_bytes(&self) -> usize {
+        self.blames.values().map(|blamed| blamed.evidence.len()).sum()
     }
 }

@@ -1,199 +1,300 @@
 //! The findings about a group in one partition.
+//!
+//! Each record that the group has not both consumed and committed gets one finding. Suppose that the log has the offsets 0 to 9. The
+//! group has fetched 2 to 4 and 6 to 8, has reported 2, 3, 6 and 7, and has committed 7:
+//!
+//! ```text
+//! 0, 1   BeforeStart      below the first offset that the group has touched
+//! 4      NeverProcessed   delivered and passed by the commit, but not reported
+//! 5      NeverDelivered   passed by the commit, but not delivered
+//! 7      Uncommitted      reported, but not passed by the commit
+//! 8, 9   Unfinished       neither reported nor passed
+//! ```
+//!
+//! Evidence that the account has collected during the test then names the mistake behind a finding, where it can.
 
 use std::ops::Range;
 
 use milepost_wire::ErrorCode;
 
-use super::account::{Account, Blamed, Failure, Way};
+use super::account::{Account, Blamed, CommitKind, Failure, single_offset};
 use super::ledger::Reads;
 use super::members::BeganAtEnd;
 use super::{Kind, Mistake};
 use crate::ranges::Ranges;
 
-/// A finding before the question is applied to it.
-pub(super) struct Found {
+/// A finding before the test's question has decided whether it fails, and before it is put in words.
+pub(super) struct DraftFinding {
     pub(super) kind: Kind,
     pub(super) mistake: Option<Mistake>,
-    /// It fails unless it is allowed.
+    /// Whether the finding fails the verdict unless the question allows it.
     pub(super) is_failure: bool,
-    /// The verdict waits for it to disappear.
+    /// Whether the verdict waits for the finding to disappear.
     pub(super) is_pending: bool,
     pub(super) blamed: Blamed,
 }
 
-impl Found {
+impl DraftFinding {
     fn new(kind: Kind, blamed: Blamed) -> Self {
+        // The kinds are declared with the failing ones first, up to `Incomplete`.
         let is_failure = kind <= Kind::Incomplete || kind == Kind::NotOwner;
         Self { kind, mistake: None, is_failure, is_pending: false, blamed }
     }
 
-    fn of(kind: Kind, offsets: Ranges) -> Self {
+    fn about_offsets(kind: Kind, offsets: Ranges) -> Self {
         Self::new(kind, Blamed { offsets, ..Blamed::default() })
+    }
+
+    /// A finding that is not about offsets.
+    pub(super) fn general(kind: Kind, detail: &str) -> Self {
+        Self::new(kind, Blamed { evidence: detail.to_owned(), ..Blamed::default() })
     }
 
     /// Blames a consumer that has dropped these records from its buffer.
     pub(super) fn blame_drop(&mut self, mistake: Mistake) {
         self.mistake = Some(mistake);
+        // The usual remedy of this mistake is about the failed record, but these are other records of the same poll.
         if mistake == Mistake::CommitAfterFailure {
             "it dropped them when a record of another partition failed".clone_into(&mut self.blamed.evidence);
             self.blamed.advice =
                 Some("after a failure, seek back in each partition of the poll, or stop without a commit");
         }
     }
-
-    /// One that is not about offsets.
-    pub(super) fn general(kind: Kind, detail: &str) -> Self {
-        Self::new(kind, Blamed { evidence: detail.to_owned(), ..Blamed::default() })
-    }
 }
 
+/// All that is known about one group in one partition.
 pub(super) struct Case<'a> {
     pub(super) account: &'a Account,
     pub(super) reads: &'a Reads,
     /// The reported records, or the delivered ones if the group reports nothing of this topic.
     pub(super) consumed: &'a Ranges,
     pub(super) began_at_end: Option<BeganAtEnd>,
-    /// Some of the reads may be those of another group.
+    /// Whether some of the reads may be those of another group with the same client id.
     pub(super) is_shared: bool,
-    /// The group has had its time to commit.
+    /// Whether the group has had its time to commit.
     pub(super) is_commit_due: bool,
-    /// In some partition, the group has shown that it knows which offset to commit.
+    /// Whether the group has shown, in any partition, that it knows which offset to commit.
     pub(super) has_committed_next_offset: bool,
 }
 
 impl Case<'_> {
-    /// `log` has its offsets, and the records that are not both consumed and committed.
-    pub(super) fn findings(&self, log: Option<(Range<i64>, Ranges)>) -> Vec<Found> {
-        let Self { account, reads, consumed, is_shared, .. } = *self;
-        let (first_fetch, last_fetch) = reads.positions.filter(|_| !is_shared).unzip();
-        let (lowest_commit, highest_commit) = account.bounds.unzip();
-        let start = [first_fetch, lowest_commit, account.processed.first()].into_iter().flatten().min();
-        let start = start.or(reads.positions.map(|(lowest, _)| lowest)).unwrap_or(0);
-        let reached = last_fetch.max(highest_commit).unwrap_or(0);
-        let (Range { start: log_start, end: log_end }, open) =
-            log.unwrap_or((reached..reached, Ranges::default()));
+    /// Returns the findings, sorted by kind.
+    ///
+    /// `log` has the offsets of the log, and its records that are not both consumed and committed. It is `None` for a deleted topic.
+    pub(super) fn findings(&self, log: Option<(Range<i64>, Ranges)>) -> Vec<DraftFinding> {
+        // A deleted topic counts as an empty log at the furthest offset that the group has reached.
+        let reached = self.furthest_offset();
+        let (log_offsets, open) = log.unwrap_or((reached..reached, Ranges::default()));
 
-        let missing = open.without(consumed);
-        let before_start = missing.below(start);
-        let missing = missing.without(&before_start);
-        let never_delivered = missing.without(&reads.delivered).below(reached);
-        let mut never_processed = missing.and(&reads.delivered).below(self.reports_due_below());
-        let unfinished = missing.without(&never_delivered).without(&never_processed);
-        let no_records = reads.covered.without(&reads.delivered);
-        let deleted = Ranges::of(start..log_start).without(consumed).without(&no_records);
-        // A record that the group received and skipped stays skipped when retention deletes it.
-        let skipped = deleted.and(&reads.delivered).below(self.reports_due_below());
-        let deleted = deleted.without(&skipped);
-        never_processed.add(&skipped);
+        let mut drafts = self.findings_about_records(log_offsets.start, &open);
 
-        let uncommitted = self.uncommitted(open.and(consumed), &unfinished);
-        let mut all = vec![
-            self.with_restart(self.lost(Kind::NeverDelivered, &never_delivered)),
-            self.with_restart(self.lost(Kind::NeverProcessed, &never_processed)),
-            self.with_restart(Found::of(Kind::Unfinished, unfinished)),
-            Found::of(Kind::DeliveredAgain, if is_shared { Ranges::default() } else { reads.again.clone() }),
-            Found::of(Kind::ProcessedTwice, account.twice.clone()),
-            self.with_restart(uncommitted),
-            Found::of(Kind::BeforeStart, before_start),
-            Found::of(Kind::DeletedUnread, deleted),
-        ];
-        all.retain(|found| found.blamed.offsets.count() > 0);
-        let blames = account.blames.iter();
-        all.extend(
-            blames.map(|(&(kind, mistake), blamed)| Found { mistake, ..Found::new(kind, blamed.clone()) }),
-        );
+        // The account has noted the mistakes of timing when they happened.
+        for (&(kind, mistake), blamed) in &self.account.blames {
+            drafts.push(DraftFinding { mistake, ..DraftFinding::new(kind, blamed.clone()) });
+        }
         if let Some(BeganAtEnd { offset, is_after_loss: true }) = self.began_at_end {
-            let found = Found::general(Kind::BeganAtEnd, &began_at(offset));
-            all.push(Found { mistake: Some(Mistake::StartAtLatest), ..found });
+            let draft = DraftFinding::general(Kind::BeganAtEnd, &describe_start_at_end(offset));
+            drafts.push(DraftFinding { mistake: Some(Mistake::StartAtLatest), ..draft });
         }
-        if let Some(commit) = highest_commit.filter(|commit| *commit > log_end) {
-            let blamed = Blamed { commits: vec![commit], evidence: log_end.to_string(), ..Blamed::default() };
-            all.push(Found::new(Kind::BeyondEnd, blamed));
-            // Each earlier commit of such a consumer looks like one before the work on the next record.
-            let follows =
-                |kind| kind <= Kind::CommittedEarly || matches!(kind, Kind::BeyondEnd | Kind::Replayed);
-            for found in all.iter_mut().filter(|found| commit - 1 == log_end && follows(found.kind)) {
-                found.mistake = Some(Mistake::OneTooHigh);
-            }
-        }
-        all.sort_by_key(|found| found.kind);
-        all
+        self.check_commit_beyond_end(log_offsets.end, &mut drafts);
+
+        drafts.sort_by_key(|draft| draft.kind);
+        drafts
     }
 
-    fn lost(&self, kind: Kind, offsets: &Ranges) -> Found {
+    /// The offset at which the group began: the lowest that it has fetched from, committed or reported.
+    fn start_offset(&self) -> i64 {
+        let first_fetch = self.reads.positions.map(|positions| positions.lowest);
+        let first_own_fetch = if self.is_shared { None } else { first_fetch };
+        let lowest_commit = self.account.commit_bounds.map(|bounds| bounds.lowest);
+        let lowest =
+            [first_own_fetch, lowest_commit, self.account.processed.first()].into_iter().flatten().min();
+        // A fetch that may be another group's counts only if nothing else is known.
+        lowest.or(first_fetch).unwrap_or(0)
+    }
+
+    /// The highest offset that the group has fetched from or committed. Fetches that may be another group's do not count.
+    fn furthest_offset(&self) -> i64 {
+        let last_own_fetch =
+            if self.is_shared { None } else { self.reads.positions.map(|positions| positions.highest) };
+        let highest_commit = self.account.commit_bounds.map(|bounds| bounds.highest);
+        [last_own_fetch, highest_commit].into_iter().flatten().max().unwrap_or(0)
+    }
+
+    /// Sorts records into findings. `open` has the records in the log that are not both consumed and committed.
+    fn findings_about_records(&self, log_start: i64, open: &Ranges) -> Vec<DraftFinding> {
+        let Self { account, reads, consumed, .. } = *self;
+        let start = self.start_offset();
+        let reports_due_below = self.reports_due_below();
+
+        // These records are still in the log, and the group has not consumed them.
+        let unconsumed = open.without(consumed);
+        let before_start = unconsumed.below(start);
+        let missing = unconsumed.without(&before_start);
+        let never_delivered = missing.without(&reads.delivered).below(self.furthest_offset());
+        let mut never_processed = missing.intersection(&reads.delivered).below(reports_due_below);
+        let unfinished = missing.without(&never_delivered).without(&never_processed);
+
+        // These records are gone from the log. One that the group received and skipped stays skipped when retention deletes it.
+        let deleted = Ranges::from_range(start..log_start).without(consumed).without(&reads.gaps());
+        let skipped = deleted.intersection(&reads.delivered).below(reports_due_below);
+        let deleted_unread = deleted.without(&skipped);
+        never_processed.add(&skipped);
+
+        let uncommitted = self.uncommitted(open.intersection(consumed), &unfinished);
+        // If two groups share a client id, a second delivery may have been for the other group.
+        let delivered_again = if self.is_shared { Ranges::default() } else { reads.again.clone() };
+        let mut drafts = vec![
+            self.blame_start_at_end(self.lost(Kind::NeverDelivered, &never_delivered)),
+            self.blame_start_at_end(self.lost(Kind::NeverProcessed, &never_processed)),
+            self.blame_start_at_end(DraftFinding::about_offsets(Kind::Unfinished, unfinished)),
+            DraftFinding::about_offsets(Kind::DeliveredAgain, delivered_again),
+            DraftFinding::about_offsets(Kind::ProcessedTwice, account.twice.clone()),
+            self.blame_start_at_end(uncommitted),
+            DraftFinding::about_offsets(Kind::BeforeStart, before_start),
+            DraftFinding::about_offsets(Kind::DeletedUnread, deleted_unread),
+        ];
+        drafts.retain(|draft| !draft.blamed.offsets.is_empty());
+        drafts
+    }
+
+    /// Adds a finding if the group has committed beyond the end of the log. A commit that is exactly one too high also explains others.
+    fn check_commit_beyond_end(&self, log_end: i64, drafts: &mut Vec<DraftFinding>) {
+        let Some(bounds) = self.account.commit_bounds else { return };
+        let commit = bounds.highest;
+        if commit <= log_end {
+            return;
+        }
+        let blamed = Blamed { commits: vec![commit], evidence: log_end.to_string(), ..Blamed::default() };
+        drafts.push(DraftFinding::new(Kind::BeyondEnd, blamed));
+
+        if commit - 1 != log_end {
+            return;
+        }
+        // Each earlier commit of such a consumer looks like one before the work on the next record.
+        for draft in drafts {
+            let is_consequence = matches!(
+                draft.kind,
+                Kind::NeverDelivered
+                    | Kind::NeverProcessed
+                    | Kind::CommittedEarly
+                    | Kind::BeyondEnd
+                    | Kind::Replayed
+            );
+            if is_consequence {
+                draft.mistake = Some(Mistake::OneTooHigh);
+            }
+        }
+    }
+
+    /// The finding about lost records. It names a mistake if an event during the test has put one of these records at risk.
+    fn lost(&self, kind: Kind, offsets: &Ranges) -> DraftFinding {
         use Mistake::{CommitAfterFailure, CommitAtRebalance, CommitAtShutdown, WrongResume};
         let is_cause = |mistake: &Mistake| {
-            self.account.at_risk.get(mistake).is_some_and(|risked| risked.and(offsets).count() > 0)
+            self.account.at_risk.get(mistake).is_some_and(|risked| risked.overlaps(offsets))
         };
-        let mut found = Found::of(kind, offsets.clone());
+        let mut draft = DraftFinding::about_offsets(kind, offsets.clone());
 
         // The strongest evidence comes first.
         if let Some(mistake) =
             [CommitAfterFailure, CommitAtShutdown, CommitAtRebalance].into_iter().find(is_cause)
         {
-            found.mistake = Some(mistake);
+            draft.mistake = Some(mistake);
         } else if let Some(mistake) = self.account.cause_of_drop(offsets) {
-            found.blame_drop(mistake);
+            draft.blame_drop(mistake);
         } else if is_cause(&WrongResume) {
-            found.mistake = Some(WrongResume);
+            draft.mistake = Some(WrongResume);
         }
-        found
+        draft
     }
 
-    /// Blames a start at the end of the log for the records just before it.
-    fn with_restart(&self, mut found: Found) -> Found {
+    /// If the group once began at the end of the log, and the finding has records before that point, blames that start.
+    fn blame_start_at_end(&self, mut draft: DraftFinding) -> DraftFinding {
         if let Some(BeganAtEnd { offset, .. }) = self.began_at_end
-            && found.blamed.offsets.first().is_some_and(|first| first < offset)
+            && draft.blamed.offsets.first().is_some_and(|first| first < offset)
         {
-            (found.mistake, found.blamed.evidence) = (Some(Mistake::StartAtLatest), began_at(offset));
+            draft.mistake = Some(Mistake::StartAtLatest);
+            draft.blamed.evidence = describe_start_at_end(offset);
         }
-        found
+        draft
     }
 
-    fn uncommitted(&self, offsets: Ranges, unfinished: &Ranges) -> Found {
-        let account = self.account;
-        let covering = account.refused.values().filter(|(sent, _)| sent.end() > offsets.end());
-        let errors: Vec<_> = covering.map(|(_, error)| *error).collect();
+    /// The finding about records that are consumed and not committed, with the reason if one is known.
+    fn uncommitted(&self, offsets: Ranges, unfinished: &Ranges) -> DraftFinding {
+        let errors = self.errors_of_covering_commits(&offsets);
         // A member that keeps its partition need not repeat a commit: its next one covers these records.
-        let is_passing = |error: &ErrorCode| {
-            Failure::of(*error) == Failure::Retried || *error == ErrorCode::RebalanceInProgress
-        };
-        let is_failure = self.is_commit_due && !errors.iter().any(is_passing);
-        // The last commit of a correct consumer comes before the record at its offset is finished.
-        let last = account.commits.back().filter(|last| {
-            let offset = last.commit.offset;
-            unfinished.count() == 0
-                && !self.has_committed_next_offset
-                && offsets == Ranges::of(offset..offset.saturating_add(1))
-                && (account.processed.end().is_none()
-                    || last.reported_end > offset
-                    || last.commit.way == Way::InTransaction)
+        let has_passing_error = errors.iter().any(|error| {
+            Failure::classify(*error) == Failure::Retried || *error == ErrorCode::RebalanceInProgress
         });
-        let (mistake, evidence) = match (errors.first(), last) {
-            (Some(error), _) => (None, format!("the server refused their commit with {}", error.name())),
-            _ if !is_failure => (None, String::new()),
-            (None, Some(last)) => {
-                let text = format!("its last commit is {}, the offset of that record", last.commit.offset);
-                (Some(Mistake::OneTooLow), text)
+        let is_failure = self.is_commit_due && !has_passing_error;
+
+        let mut mistake = None;
+        let mut evidence = String::new();
+        if let Some(error) = errors.first() {
+            evidence = format!("the server refused their commit with {}", error.name());
+        } else if is_failure {
+            if let Some(commit) = self.commit_one_too_low(&offsets, unfinished) {
+                mistake = Some(Mistake::OneTooLow);
+                evidence = format!("its last commit is {commit}, the offset of that record");
+            } else if self.account.commit_bounds.is_none() {
+                evidence = "it has never committed".to_owned();
+            } else if let Some(text) = self.effect_of_gaps() {
+                mistake = Some(Mistake::ExpectsNoGaps);
+                evidence = text;
             }
-            _ if account.bounds.is_none() => (None, "it has never committed".to_owned()),
-            _ => match self.effect_of_gaps() {
-                Some(text) => (Some(Mistake::ExpectsNoGaps), text),
-                None => (None, String::new()),
-            },
-        };
+        }
+
         let blamed = Blamed { offsets, evidence, ..Blamed::default() };
-        Found { kind: Kind::Uncommitted, mistake, is_failure, is_pending: !self.is_commit_due, blamed }
+        DraftFinding { kind: Kind::Uncommitted, mistake, is_failure, is_pending: !self.is_commit_due, blamed }
+    }
+
+    /// The errors with which the server has refused commits that would have passed all of these records.
+    fn errors_of_covering_commits(&self, offsets: &Ranges) -> Vec<ErrorCode> {
+        let mut errors = Vec::new();
+        for refused in self.account.refused.values() {
+            let Some(refused_end) = refused.offsets.end() else { continue };
+            if offsets.end().is_none_or(|records_end| records_end < refused_end) {
+                errors.push(refused.last_error);
+            }
+        }
+        errors
+    }
+
+    /// Returns the last commit if it shows that the consumer commits the offset of a record instead of the next one.
+    fn commit_one_too_low(&self, uncommitted: &Ranges, unfinished: &Ranges) -> Option<i64> {
+        let last = self.account.commits.back()?;
+        let offset = last.commit.offset;
+        // The mistake shows only at the end of the work, and a group that has once committed the right offset does not make it.
+        if !unfinished.is_empty() || self.has_committed_next_offset {
+            return None;
+        }
+        // The mistake leaves exactly one record uncommitted: the one at the committed offset.
+        if *uncommitted != Ranges::from_range(single_offset(offset)) {
+            return None;
+        }
+
+        // A correct consumer commits this offset too, but before the record there is finished. That order is unknown without
+        // reports, and in a transaction, whose reports may come afterwards.
+        let is_order_known =
+            !self.account.processed.is_empty() && last.commit.commit_kind != CommitKind::InTransaction;
+        if is_order_known && last.reported_end <= offset {
+            return None;
+        }
+        Some(offset)
     }
 
     /// Describes how the gaps among the consumed records explain a commit that is too low, if they do.
     fn effect_of_gaps(&self) -> Option<String> {
         let committed = self.account.committed()?;
         let end = self.consumed.end()?;
-        let gaps = self.reads.covered.without(&self.reads.delivered).below(end);
+        let gaps = self.reads.gaps().below(end);
+
+        // A consumer that waits for each offset never gets past the first gap.
         if gaps.first()? == committed {
             return Some(format!("its commits stop at offset {committed}, which no record has"));
         }
+
+        // A consumer that counts records falls short by the gaps among them: by all gaps, or by one before its last record.
         let counts_all = end.abs_diff(committed) == gaps.count();
         let counts_last_poll = committed == end - 1 && gaps.contains(committed - 1);
         if counts_all || counts_last_poll {
@@ -202,17 +303,21 @@ impl Case<'_> {
         None
     }
 
-    /// The records below this offset must have been reported. The reports of the last transaction may still be on their way.
+    /// The offset below which all delivered records must have been reported.
     fn reports_due_below(&self) -> i64 {
-        let mut newest = self.account.commits.iter().rev().map(|stored| stored.commit);
-        match newest.next() {
-            Some(last) if last.way == Way::InTransaction => newest.next().map_or(0, |commit| commit.offset),
-            Some(last) => last.offset,
-            None => self.account.bounds.map_or(0, |(_, highest)| highest),
+        let mut newest_first = self.account.commits.iter().rev().map(|stored| stored.commit);
+        let Some(last) = newest_first.next() else {
+            // The group has no offset, but it may have had one that has expired.
+            return self.account.commit_bounds.map_or(0, |bounds| bounds.highest);
+        };
+        if last.commit_kind == CommitKind::InTransaction {
+            // The reports of the last transaction may still be on their way, so the commit before it counts.
+            return newest_first.next().map_or(0, |previous| previous.offset);
         }
+        last.offset
     }
 }
 
-fn began_at(offset: i64) -> String {
+fn describe_start_at_end(offset: i64) -> String {
     format!("without a committed offset, the group began at the end of the log, at offset {offset}")
 }

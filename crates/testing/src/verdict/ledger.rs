@@ -1,6 +1,7 @@
 //! What clients have fetched, committed and reported, in bounded memory.
 //!
-//! A Fetch names no group. So the ledger keeps fetches by client id, and the client ids of each group.
+//! A Fetch names no group. So the ledger keeps fetches by client id, and the client ids of each group. For each partition, a group
+//! has an `Account` of its commits and reports, and an `Ownership` that says which member was last given the partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -8,10 +9,10 @@ use std::ops::Range;
 use milepost_model::{TopicId, TopicPartition};
 use milepost_wire::ErrorCode;
 
-use super::account::{Account, Commit, widen};
-use super::members::{BeganAtEnd, Claim, Members, Moment, Start, Terms, Visit};
+use super::Mistake;
+use super::account::{Account, Bounds, Commit};
+use super::members::{Arrival, BeganAtEnd, JoinSettings, Members, Moment, Ownership, Start};
 use super::work::Pace;
-use super::{Kind, Mistake};
 use crate::ranges::Ranges;
 
 /// About the most memory of a ledger. A full one takes nothing more, and its verdict fails.
@@ -20,30 +21,38 @@ const BYTES_MAX: usize = 64 << 20;
 const RANGE_BYTES: usize = 48;
 /// The memory of a group, an account or a reader with its first nodes, without its name.
 const ENTRY_BYTES: usize = 3 << 10;
-/// The memory of the claim to a partition, with the ids of two members.
-const CLAIM_BYTES: usize = 512;
+/// The memory of the ownership of a partition, with the ids of two members.
+const OWNERSHIP_BYTES: usize = 512;
 
 /// What the clients with one id have fetched from a partition.
 #[derive(Default)]
 pub(super) struct Reads {
     /// The lowest and the highest offset that they have asked for.
-    pub(super) positions: Option<(i64, i64)>,
+    pub(super) positions: Option<Bounds>,
     /// All offsets in the responses, also those of markers and gaps.
     pub(super) covered: Ranges,
+    /// The offsets of the records in the responses.
     pub(super) delivered: Ranges,
+    /// The offsets of the records that were delivered more than once.
     pub(super) again: Ranges,
 }
 
 impl Reads {
+    /// Merges other reads into these. A record that both have counts as delivered again.
     pub(super) fn add(&mut self, other: &Self) {
-        if let Some((lowest, highest)) = other.positions {
-            widen(&mut self.positions, lowest);
-            widen(&mut self.positions, highest);
+        if let Some(positions) = other.positions {
+            Bounds::widen(&mut self.positions, positions.lowest);
+            Bounds::widen(&mut self.positions, positions.highest);
         }
         self.again.add(&other.again);
-        self.again.add(&other.delivered.and(&self.delivered));
+        self.again.add(&other.delivered.intersection(&self.delivered));
         self.delivered.add(&other.delivered);
         self.covered.add(&other.covered);
+    }
+
+    /// The offsets that fetches have passed without getting a record, such as those of the markers of transactions.
+    pub(super) fn gaps(&self) -> Ranges {
+        self.covered.without(&self.delivered)
     }
 
     fn bytes(&self) -> usize {
@@ -61,32 +70,38 @@ pub(super) struct Group {
     pub(super) pace: Pace,
     /// Whether a member has given up some partitions and kept others.
     pub(super) has_revoked_partly: bool,
-    /// When a commit last failed with an error that client libraries pass on.
+    /// When a commit last failed with an error that client libraries pass on to the application, and that error.
     pub(super) refusal: Option<(u64, ErrorCode)>,
 }
 
 #[derive(Default)]
 pub(crate) struct Ledger {
+    /// The fetches of each partition, by client id.
     pub(super) reads: BTreeMap<TopicPartition, BTreeMap<String, Reads>>,
     pub(super) groups: BTreeMap<String, Group>,
-    /// Why the ledger takes no more.
+    /// Why the ledger takes no more observations, if it has stopped.
     pub(super) given_up: Option<String>,
+    /// An estimate of the ledger's memory. Each change subtracts the size of an entry before, and adds it afterwards.
     bytes: usize,
     /// The time of the observations that follow.
     pub(super) now: Moment,
     /// When a group last came further, or test mode last held it up.
     progress_ms: Option<u64>,
-    /// The last event after which client libraries repeat commits.
+    /// The time and the description of the last event after which client libraries repeat commits.
     pub(super) disturbance: Option<(u64, &'static str)>,
 }
 
-fn bytes_of(account: &Account) -> usize {
-    let (ranges, text_bytes) = account.size();
-    RANGE_BYTES * ranges + text_bytes
+/// Estimates the memory of an account.
+fn account_bytes(account: &Account) -> usize {
+    RANGE_BYTES * account.range_count() + account.text_bytes()
 }
 
-/// The value of a name. A new one counts towards `bytes`.
-fn named<'a, T: Default>(map: &'a mut BTreeMap<String, T>, name: &str, bytes: &mut usize) -> &'a mut T {
+/// Returns the entry with this name, and creates it if it is missing. The memory of a new entry is added to `bytes`.
+fn get_or_create<'a, T: Default>(
+    map: &'a mut BTreeMap<String, T>,
+    name: &str,
+    bytes: &mut usize,
+) -> &'a mut T {
     map.entry(name.to_owned()).or_insert_with(|| {
         *bytes += ENTRY_BYTES + name.len();
         T::default()
@@ -98,24 +113,30 @@ impl Ledger {
         self.now.ms = now_ms;
     }
 
-    /// A timer of the server was late by this much.
+    /// Notes that a timer of the server was late by this much.
     pub(crate) fn note_lag(&mut self, lag_ms: u64) {
         self.now.lag_ms += lag_ms;
     }
 
+    /// Whether any group has a member whose connection is open.
     pub(crate) fn has_members(&self) -> bool {
         self.groups.values().any(|group| group.members.connected().next().is_some())
     }
 
+    /// Restarts the time that `idle_ms` counts.
     pub(crate) fn note_progress(&mut self) {
         self.progress_ms = Some(self.now.ms);
     }
 
-    /// For how long nothing has come further. 0 before the first consumer.
+    /// For how long no group has come further. It is 0 before the first consumer.
     pub(crate) fn idle_ms(&self) -> u64 {
-        self.progress_ms.filter(|_| !self.groups.is_empty()).map_or(0, |then_ms| self.now.ms - then_ms)
+        if self.groups.is_empty() {
+            return 0;
+        }
+        self.progress_ms.map_or(0, |then_ms| self.now.ms - then_ms)
     }
 
+    /// Stops taking observations. The verdict then fails with the first reason.
     pub(crate) fn give_up(&mut self, why: String) {
         self.given_up.get_or_insert(why);
     }
@@ -125,7 +146,7 @@ impl Ledger {
         self.bytes = BYTES_MAX - bytes;
     }
 
-    /// Whether the ledger takes another observation.
+    /// Whether the ledger takes another observation. It gives up here if it has exceeded its memory.
     pub(crate) fn is_open(&mut self) -> bool {
         if self.bytes > BYTES_MAX {
             self.give_up(format!(
@@ -136,11 +157,14 @@ impl Ledger {
         self.given_up.is_none()
     }
 
-    /// A client has joined a group or committed for it.
+    /// Notes that a client has joined a group or committed for it. Its fetches count for that group.
     pub(crate) fn note_client(&mut self, group: &str, client_id: &str) {
-        if self.is_open()
-            && named(&mut self.groups, group, &mut self.bytes).client_ids.insert(client_id.to_owned())
-        {
+        if !self.is_open() {
+            return;
+        }
+        let group = get_or_create(&mut self.groups, group, &mut self.bytes);
+        let is_new_client = group.client_ids.insert(client_id.to_owned());
+        if is_new_client {
             self.bytes += 2 * RANGE_BYTES + client_id.len();
             self.note_progress();
         }
@@ -150,71 +174,90 @@ impl Ledger {
         self.groups.get_mut(group).map(|group| &mut group.members)
     }
 
-    /// A client without a membership asks for one.
-    pub(crate) fn note_join(&mut self, group: &str, visit: Visit, terms: Terms) {
+    /// The account of a group in a partition, if the group has committed or reported anything there.
+    pub(super) fn account(&self, group: &str, topic_partition: TopicPartition) -> Option<&Account> {
+        self.groups.get(group)?.accounts.get(&topic_partition)
+    }
+
+    /// The fetches of a partition, one entry for each client id.
+    pub(super) fn partition_reads(&self, topic_partition: TopicPartition) -> impl Iterator<Item = &Reads> {
+        self.reads.get(&topic_partition).into_iter().flat_map(BTreeMap::values)
+    }
+
+    /// Notes that a client without a membership asks for one.
+    pub(crate) fn note_join(&mut self, group: &str, arrival: Arrival, join_settings: JoinSettings) {
         let now = self.now;
         if let Some(members) = self.members(group) {
-            members.note_join(visit.connection, terms, now);
+            members.note_join(arrival.connection, join_settings, now);
         }
     }
 
-    /// The coordinator has accepted a request of a member, or of a client without a member id.
-    pub(crate) fn note_member(&mut self, group: &str, visit: Visit, member: &str) {
-        self.note_connection(group, visit, member);
+    /// Notes that the coordinator has accepted a request of a member, or of a client with an empty member id.
+    pub(crate) fn note_member(&mut self, group: &str, arrival: Arrival, member: &str) {
+        self.note_connection(group, arrival, member);
         let now = self.now;
-        match self.members(group) {
-            Some(members) if member.is_empty() => members.note_outsider(visit.connection),
-            Some(members) => members.note_member(visit.connection, member, now),
-            None => {}
+        let Some(members) = self.members(group) else { return };
+        if member.is_empty() {
+            members.note_outsider(arrival.connection);
+        } else {
+            members.note_member(arrival.connection, member, now);
         }
     }
 
+    /// Notes which partitions a joining member says that it still has.
     pub(crate) fn note_owned(&mut self, group: &str, member: &str, owned: &BTreeSet<TopicPartition>) {
         if let Some(members) = self.members(group) {
             members.note_owned(member, owned);
         }
     }
 
-    pub(crate) fn note_leave(&mut self, group: &str, visit: Visit) {
+    pub(crate) fn note_leave(&mut self, group: &str, arrival: Arrival) {
         let now = self.now;
         if let Some(members) = self.members(group) {
-            members.note_leave(visit, now.ms);
+            members.note_leave(arrival, now.ms);
         }
     }
 
+    /// Notes the end of a connection. If it was a member's, the client library may repeat the commits that were on it.
     pub(crate) fn note_closed(&mut self, connection: u64) {
         let mut was_member = false;
         for group in self.groups.values_mut() {
-            was_member |= group.members.note_closed(connection);
+            if group.members.note_closed(connection) {
+                was_member = true;
+            }
         }
         if was_member {
             self.note_disturbance("the end of a member's connection");
         }
     }
 
-    /// All members must find their coordinator again. Their old connections may stay open, and say nothing more about them.
+    /// Notes that all members must find their coordinator again. Their old connections may stay open, but say nothing more about them.
     pub(crate) fn note_new_coordinator(&mut self, cause: &'static str) {
-        self.groups.values_mut().for_each(|group| group.members.forget_connections());
+        for group in self.groups.values_mut() {
+            group.members.forget_connections();
+        }
         self.note_disturbance(cause);
         self.note_progress();
     }
 
-    /// Test mode removes or delays members, so the end of the present memberships is not their fault.
+    /// Notes that test mode removes or delays members, so the end of the present memberships is not their fault.
     pub(crate) fn excuse_members(&mut self) {
-        self.groups.values_mut().for_each(|group| group.members.excuse());
+        for group in self.groups.values_mut() {
+            group.members.excuse();
+        }
         self.note_progress();
     }
 
-    /// The process of the consumer has ended.
+    /// Notes in all accounts that the process of the consumer has ended.
     pub(crate) fn note_consumer_ended(&mut self) {
         for account in self.groups.values_mut().flat_map(|group| group.accounts.values_mut()) {
-            self.bytes -= bytes_of(account);
+            self.bytes -= account_bytes(account);
             account.note_consumer_ended();
-            self.bytes += bytes_of(account);
+            self.bytes += account_bytes(account);
         }
     }
 
-    /// A member gets its whole assignment, after the request with the number `since` has arrived.
+    /// Notes that a member gets its whole assignment, after the request with the number `since` has arrived.
     pub(crate) fn note_assignment(
         &mut self,
         name: &str,
@@ -225,99 +268,132 @@ impl Ledger {
         if !self.is_open() {
             return;
         }
-        let group = named(&mut self.groups, name, &mut self.bytes);
+        let group = get_or_create(&mut self.groups, name, &mut self.bytes);
         let before = group.members.in_use_by(member);
-        for at in before.difference(assigned) {
-            group.members.claims.entry(*at).and_modify(|claim| claim.is_in_use = false);
+        for revoked in before.difference(assigned) {
+            if let Some(ownership) = group.members.ownerships.get_mut(revoked) {
+                ownership.is_in_use = false;
+            }
         }
 
-        for at in assigned {
-            group.topics.insert(at.topic);
-            if !group.members.claims.contains_key(at) {
-                self.bytes += CLAIM_BYTES;
+        for topic_partition in assigned {
+            group.topics.insert(topic_partition.topic);
+            if !group.members.ownerships.contains_key(topic_partition) {
+                self.bytes += OWNERSHIP_BYTES;
             }
-            group.members.assign(*at, member, since);
-            if !before.contains(at)
-                && let Some(account) = group.accounts.get_mut(at)
+            group.members.assign(*topic_partition, member, since);
+            // A member keeps its position in a partition that it had. In a new one, it must start at the committed offset.
+            if !before.contains(topic_partition)
+                && let Some(account) = group.accounts.get_mut(topic_partition)
             {
-                self.bytes -= bytes_of(account);
+                self.bytes -= account_bytes(account);
                 account.note_assigned();
-                self.bytes += bytes_of(account);
+                self.bytes += account_bytes(account);
             }
         }
 
-        if !before.is_subset(assigned) && !before.is_disjoint(assigned) {
+        // A consumer that loses some partitions and keeps others may drop the buffered records of both kinds by mistake.
+        let loses_some = !before.is_subset(assigned);
+        let keeps_some = !before.is_disjoint(assigned);
+        if loses_some && keeps_some {
             group.has_revoked_partly = true;
-            self.note_buffered(name, Mistake::DropsKeptRecords, &|at| {
-                before.contains(&at) && assigned.contains(&at)
-            });
+            let is_kept =
+                |topic_partition| before.contains(&topic_partition) && assigned.contains(&topic_partition);
+            self.note_buffered(name, Mistake::DropsKeptRecords, &is_kept);
         }
     }
 
     /// Gives all partitions of a group to one member.
     pub(crate) fn note_taken(&mut self, group: &str, member: &str, since: u64) {
-        if let Some(members) = self.members(group) {
-            let partitions: Vec<_> = members.claims.keys().copied().collect();
-            partitions.into_iter().for_each(|at| members.assign(at, member, since));
+        let Some(members) = self.members(group) else { return };
+        let partitions: Vec<_> = members.ownerships.keys().copied().collect();
+        for topic_partition in partitions {
+            members.assign(topic_partition, member, since);
         }
     }
 
-    /// The claims of a client's groups to a partition, each with its account.
-    fn claims_of<'a>(
+    /// The ownership of a partition in each group that has this client, together with that group's account.
+    fn ownerships_for_client<'a>(
         &'a mut self,
         client_id: &'a str,
-        at: TopicPartition,
-    ) -> impl Iterator<Item = (&'a mut Claim, Option<&'a mut Account>)> {
+        topic_partition: TopicPartition,
+    ) -> impl Iterator<Item = (&'a mut Ownership, Option<&'a mut Account>)> {
         let groups = self.groups.values_mut().filter(move |group| group.client_ids.contains(client_id));
-        groups
-            .filter_map(move |group| Some((group.members.claims.get_mut(&at)?, group.accounts.get_mut(&at))))
+        groups.filter_map(move |group| {
+            let ownership = group.members.ownerships.get_mut(&topic_partition)?;
+            Some((ownership, group.accounts.get_mut(&topic_partition)))
+        })
     }
 
-    /// A client has asked for an offset of a log. `end` is the answer if it asked for the end.
-    pub(crate) fn note_listed(&mut self, client_id: &str, at: TopicPartition, end: Option<i64>) {
-        for (claim, account) in self.claims_of(client_id, at) {
-            claim.start = match (claim.start, end) {
-                (Start::Unknown, Some(end)) if account.as_deref().and_then(Account::committed).is_none() => {
-                    Start::AskedForEnd(end)
-                }
-                (Start::Unknown | Start::AskedForEnd(_), None) => Start::AskedForOther,
-                (start, _) => start,
-            };
+    /// Notes that a client has asked for an offset of a log. `end` is the answer if it asked for the end, and `None` otherwise.
+    ///
+    /// This is the evidence for a consumer that starts at the latest offset: its group has no offset, it asks only for the end, and
+    /// it then fetches from there.
+    pub(crate) fn note_listed(&mut self, client_id: &str, topic_partition: TopicPartition, end: Option<i64>) {
+        for (ownership, account) in self.ownerships_for_client(client_id, topic_partition) {
+            let has_offset = account.is_some_and(|account| account.committed().is_some());
+            match (ownership.start, end) {
+                (Start::Unknown, Some(end)) if !has_offset => ownership.start = Start::AskedForEnd(end),
+                (Start::Unknown | Start::AskedForEnd(_), None) => ownership.start = Start::AskedForOther,
+                _ => {}
+            }
         }
     }
 
-    /// A client has fetched from an offset. This comes before [`Ledger::note_fetch`], and also for a partition without news.
-    pub(crate) fn note_position(&mut self, client_id: &str, at: TopicPartition, offset: i64, visit: Visit) {
-        let readers = self.reads.get(&at).into_iter().flat_map(BTreeMap::values);
-        let is_repeated = readers.filter_map(|reads| reads.delivered.end()).any(|end| offset < end);
-        for (claim, mut account) in
-            self.claims_of(client_id, at).filter(|(claim, _)| claim.since < visit.number)
-        {
-            account.iter_mut().for_each(|account| account.note_position(offset));
-            if claim.start.has_fetched() {
+    /// Notes that a client has fetched from an offset. This comes before [`Ledger::note_fetch`], and also for a partition without news.
+    pub(crate) fn note_position(
+        &mut self,
+        client_id: &str,
+        topic_partition: TopicPartition,
+        offset: i64,
+        arrival: Arrival,
+    ) {
+        let is_repeated = self
+            .partition_reads(topic_partition)
+            .filter_map(|reads| reads.delivered.end())
+            .any(|end| offset < end);
+
+        for (ownership, mut account) in self.ownerships_for_client(client_id, topic_partition) {
+            // A fetch that arrived before the assignment says nothing about the new owner.
+            if arrival.number <= ownership.since {
                 continue;
             }
-            if claim.start == Start::AskedForEnd(offset) && offset > 0 {
-                let is_after_loss =
-                    account.is_some_and(|one| one.blames.contains_key(&(Kind::OffsetLost, None)));
-                if claim.began_at_end.is_none_or(|earlier| !earlier.is_after_loss) {
-                    claim.began_at_end = Some(BeganAtEnd { offset, is_after_loss });
+            if let Some(account) = &mut account {
+                account.note_position(offset);
+            }
+
+            // Only the first fetch after the assignment shows where the owner starts.
+            if ownership.start.has_fetched() {
+                continue;
+            }
+            // The end of an empty log is also its beginning, so a start at 0 skips nothing.
+            if ownership.start == Start::AskedForEnd(offset) && offset > 0 {
+                let is_after_loss = account.is_some_and(|account| account.has_lost_offset());
+                // The first start after a lost offset is the strongest evidence, so no later one replaces it.
+                if ownership.began_at_end.is_none_or(|earlier| !earlier.is_after_loss) {
+                    ownership.began_at_end = Some(BeganAtEnd { offset, is_after_loss });
                 }
             }
-            claim.start = if is_repeated { Start::Repeated(offset) } else { Start::Continued };
+            ownership.start = if is_repeated { Start::Repeated(offset) } else { Start::Continued };
         }
     }
 
     /// Whether the owner of a partition has left its group while this fetch waited.
-    pub(crate) fn is_abandoned(&mut self, client_id: &str, at: TopicPartition, visit: Visit) -> bool {
-        self.claims_of(client_id, at).any(|(claim, _)| claim.owner.is_none() && visit.number < claim.since)
+    pub(crate) fn is_abandoned(
+        &mut self,
+        client_id: &str,
+        topic_partition: TopicPartition,
+        arrival: Arrival,
+    ) -> bool {
+        self.ownerships_for_client(client_id, topic_partition)
+            .any(|(ownership, _)| ownership.owner.is_none() && arrival.number < ownership.since)
     }
 
-    /// `covered` reaches from the position of the fetch to the next one.
+    /// Notes the records in the answer to a fetch. `covered` reaches from the position of the fetch to the client's next position.
     pub(crate) fn note_fetch(
         &mut self,
         client_id: &str,
-        at: TopicPartition,
+        topic_partition: TopicPartition,
         covered: Range<i64>,
         delivered: Ranges,
     ) {
@@ -328,100 +404,118 @@ impl Ledger {
             let groups = self.groups.values_mut().filter(|group| group.client_ids.contains(client_id));
             for group in groups {
                 group.pace.note_delivery(delivered.count(), self.now.ms);
-                if let Some(account) = group.accounts.get_mut(&at) {
-                    account.credit.take_if(|credit| first < *credit);
+                // A group that reads records below its former commit again has to commit them again.
+                if let Some(account) = group.accounts.get_mut(&topic_partition)
+                    && account.former_commit.is_some_and(|former| first < former)
+                {
+                    account.former_commit = None;
                 }
             }
         }
-        let reads = named(self.reads.entry(at).or_default(), client_id, &mut self.bytes);
-        let is_progress = delivered.end() > reads.delivered.end();
+
+        let reads = get_or_create(self.reads.entry(topic_partition).or_default(), client_id, &mut self.bytes);
+        // Records that the client had got before are no progress.
+        let is_progress = delivered
+            .end()
+            .is_some_and(|end| reads.delivered.end().is_none_or(|earlier_end| earlier_end < end));
+        let fetch = Reads {
+            positions: Some(Bounds { lowest: covered.start, highest: covered.start }),
+            covered: Ranges::from_range(covered),
+            delivered,
+            again: Ranges::default(),
+        };
         self.bytes -= reads.bytes();
-        let positions = Some((covered.start, covered.start));
-        reads.add(&Reads { positions, covered: Ranges::of(covered), delivered, again: Ranges::default() });
+        reads.add(&fetch);
         self.bytes += reads.bytes();
         if is_progress {
             self.note_progress();
         }
     }
 
-    /// A record of `__consumer_offsets` at the offset `written_at` has taken effect. `None` is a tombstone.
+    /// Notes that the record of `__consumer_offsets` at the offset `written_at` has taken effect. A `commit` of `None` is a tombstone.
     pub(crate) fn note_commit(
         &mut self,
         group: &str,
-        at: TopicPartition,
+        topic_partition: TopicPartition,
         commit: Option<Commit>,
         written_at: i64,
     ) {
-        let account = self.groups.get(group).and_then(|group| group.accounts.get(&at));
-        if account.and_then(Account::committed) != commit.map(|commit| commit.offset) {
+        // A commit that repeats the committed offset is no progress.
+        let old_offset = self.account(group, topic_partition).and_then(Account::committed);
+        let new_offset = commit.map(|commit| commit.offset);
+        if old_offset != new_offset {
             self.note_progress();
             if let Some(group) = self.groups.get_mut(group) {
                 group.members.timeouts_in_a_row = 0;
                 group.pace.note_commit();
             }
         }
-        self.change(group, at, &|account, claim| {
-            if let Some((commit, mistake)) = commit.zip(claim.and_then(|claim| claim.handing_over)) {
-                account.risk(
-                    mistake,
-                    account.committed().max(account.processed.end()).unwrap_or(0)..commit.offset,
-                );
+
+        self.update_account(group, topic_partition, &|account, ownership| {
+            // A commit during a hand-over may pass records that the owner never processes. Those beyond both its last commit and its
+            // last report would then be lost by the hand-over.
+            if let Some(commit) = commit
+                && let Some(mistake) = ownership.and_then(|ownership| ownership.handing_over)
+            {
+                let reached = account.committed().unwrap_or(0).max(account.processed.end().unwrap_or(0));
+                account.note_risk(mistake, reached..commit.offset);
             }
             account.commit(commit, written_at);
         });
     }
 
-    /// The offset is that of a record.
-    pub(crate) fn note_processed(&mut self, group: &str, at: TopicPartition, offset: i64) {
+    /// Notes the report that a group has processed the record at this offset.
+    pub(crate) fn note_processed(&mut self, group: &str, topic_partition: TopicPartition, offset: i64) {
         self.note_progress();
-        self.change(group, at, &|account, _| account.process(offset));
+        self.update_account(group, topic_partition, &|account, _| account.process(offset));
         if let Some(group) = self.groups.get_mut(group) {
             group.pace.note_report(self.now.ms);
         }
     }
 
-    pub(super) fn change(
+    /// Calls `update` with the account of a group in a partition, which is created if it is missing, and with the partition's
+    /// ownership. It keeps the estimate of the memory right, and does nothing if the ledger has given up.
+    pub(super) fn update_account(
         &mut self,
         group: &str,
-        at: TopicPartition,
-        change: &dyn Fn(&mut Account, Option<&mut Claim>),
+        topic_partition: TopicPartition,
+        update: &dyn Fn(&mut Account, Option<&mut Ownership>),
     ) {
-        if self.is_open() {
-            let group = named(&mut self.groups, group, &mut self.bytes);
-            let account = group.accounts.entry(at).or_insert_with(|| {
-                self.bytes += ENTRY_BYTES;
-                Account::default()
-            });
-            self.bytes -= bytes_of(account);
-            change(account, group.members.claims.get_mut(&at));
-            self.bytes += bytes_of(account);
+        if !self.is_open() {
+            return;
         }
+        let group = get_or_create(&mut self.groups, group, &mut self.bytes);
+        let account = group.accounts.entry(topic_partition).or_insert_with(|| {
+            self.bytes += ENTRY_BYTES;
+            Account::default()
+        });
+
+        self.bytes -= account_bytes(account);
+        update(account, group.members.ownerships.get_mut(&topic_partition));
+        self.bytes += account_bytes(account);
     }
 
-    /// What the members of a group have joined with.
-    pub(crate) fn terms(&self, group: &str) -> Option<Terms> {
-        self.groups.get(group)?.members.terms
+    /// The settings with which a member of the group has last joined.
+    pub(crate) fn join_settings(&self, group: &str) -> Option<JoinSettings> {
+        self.groups.get(group)?.members.join_settings
     }
 
-    /// Whether a group has a committed offset now.
+    /// Whether a group has a committed offset above 0 at present.
     pub(crate) fn has_offsets(&self, group: &str) -> bool {
-        let mut accounts = self.groups.get(group).into_iter().flat_map(|group| group.accounts.values());
-        accounts.any(|account| account.committed().is_some_and(|offset| offset > 0))
+        let Some(group) = self.groups.get(group) else { return false };
+        group.accounts.values().filter_map(Account::committed).any(|offset| offset > 0)
     }
 
-    /// Whether a client has got records of this partition.
-    pub(crate) fn is_read(&self, at: TopicPartition) -> bool {
-        self.reads
-            .get(&at)
-            .into_iter()
-            .flat_map(BTreeMap::values)
-            .any(|reads| reads.delivered.end().is_some())
+    /// Whether any client has got records of this partition.
+    pub(crate) fn is_read(&self, topic_partition: TopicPartition) -> bool {
+        self.partition_reads(topic_partition).any(|reads| !reads.delivered.is_empty())
     }
 
-    /// Whether the ledger has anything about a topic.
+    /// Whether any group was assigned this topic, or has an account in it.
     pub(crate) fn mentions(&self, topic: TopicId) -> bool {
-        self.groups
-            .values()
-            .any(|group| group.topics.contains(&topic) || group.accounts.keys().any(|at| at.topic == topic))
+        self.groups.values().any(|group| {
+            group.topics.contains(&topic)
+                || group.accounts.keys().any(|topic_partition| topic_partition.topic == topic)
+        })
     }
 }

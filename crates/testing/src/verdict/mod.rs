@@ -1,5 +1,9 @@
 //! The verdict: `ledger` keeps what happened, `judge` compares that with the logs, and `words` explains the result. None of them does
 //! I/O.
+//!
+//! The server knows three things about a record: whether a fetch has *delivered* it, whether the test has *reported* it as
+//! processed, and whether a commit has passed it. Mistakes of timing, such as a commit before the report, are noted when they happen
+//! (`account`, `attempts`). Records that are missing are found when the test asks for the verdict (`case`).
 
 pub(crate) mod account;
 pub(crate) mod attempts;
@@ -122,6 +126,7 @@ impl Question {
         self.group.as_deref().is_none_or(|asked| asked == group)
     }
 
+    /// Whether a finding of this kind fails the verdict. `by_default` says whether it does if the question does not name the kind.
     fn fails(&self, kind: Kind, by_default: bool) -> bool {
         // Released tests forbid every lower commit with `went_back`.
         let is_forbidden =
@@ -147,7 +152,7 @@ pub struct Verdict {
     pub groups: Vec<GroupSummary>,
     /// The newest faults, in order.
     pub faults: Vec<Injected>,
-    /// Those that fail come first.
+    /// The findings, with the failing ones first.
     pub findings: Vec<Finding>,
     /// The number of findings that did not fit into the list.
     pub omitted_findings: usize,

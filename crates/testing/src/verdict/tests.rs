@@ -3,16 +3,16 @@ use std::ops::Range;
 use milepost_model::{PartitionIndex, TopicId, TopicPartition};
 use milepost_wire::ErrorCode;
 
-use super::account::{Commit, Way};
+use super::account::{Commit, CommitKind};
 use super::attempts::Attempt;
 use super::judge::{Circumstances, Logs, Time, judge};
 use super::ledger::Ledger;
-use super::members::{Protocol, Terms, Visit};
+use super::members::{Arrival, JoinSettings, Protocol};
 use super::{Kind, Mistake, Question, Verdict};
 use crate::Error;
 use crate::ranges::Ranges;
 
-const AT: TopicPartition = TopicPartition { topic: TopicId([1; 16]), partition: PartitionIndex(0) };
+const PARTITION: TopicPartition = TopicPartition { topic: TopicId([1; 16]), partition: PartitionIndex(0) };
 
 /// One partition with this number of records.
 struct Log(i64);
@@ -23,7 +23,7 @@ impl Logs for Log {
     }
 
     fn records(&mut self, _: TopicPartition, except: &Ranges) -> Result<Option<(Range<i64>, Ranges)>, Error> {
-        Ok(Some((0..self.0, Ranges::of(0..self.0).without(except))))
+        Ok(Some((0..self.0, Ranges::from_range(0..self.0).without(except))))
     }
 
     fn members(&mut self, _: &str) -> Result<Vec<String>, Error> {
@@ -33,18 +33,18 @@ impl Logs for Log {
 
 fn delivered(count: i64) -> Ledger {
     let mut ledger = Ledger::default();
-    ledger.note_fetch("c", AT, 0..count, Ranges::of(0..count));
+    ledger.note_fetch("c", PARTITION, 0..count, Ranges::from_range(0..count));
     ledger
 }
 
-fn commit(ledger: &mut Ledger, offset: i64, way: Way, written_at: i64) {
-    ledger.note_commit("g", AT, Some(Commit { offset, way }), written_at);
+fn commit(ledger: &mut Ledger, offset: i64, commit_kind: CommitKind, written_at: i64) {
+    ledger.note_commit("g", PARTITION, Some(Commit { offset, commit_kind }), written_at);
 }
 
 fn failures(ledger: &Ledger, count: i64) -> Vec<(Kind, u64)> {
     let faults = Circumstances { injected: &[], is_playing: false, reports_all: false, time: Time::Running };
     let findings = judge(ledger, &mut Log(count), faults, &Question::default()).unwrap().findings;
-    findings.iter().filter(|one| one.fails).map(|one| (one.kind, one.count)).collect()
+    findings.iter().filter(|finding| finding.fails).map(|finding| (finding.kind, finding.count)).collect()
 }
 
 #[test]
@@ -54,11 +54,11 @@ fn records_in_a_row_take_no_memory_and_too_many_gaps_fail_the_verdict() {
         let mut ledger = delivered(COUNT);
         ledger.leave_room(16 << 10);
         for offset in (0..COUNT).step_by(step) {
-            ledger.note_processed("g", AT, offset);
-            commit(&mut ledger, offset + 1, Way::Plain, offset);
+            ledger.note_processed("g", PARTITION, offset);
+            commit(&mut ledger, offset + 1, CommitKind::Plain, offset);
         }
         assert_eq!(failures(&ledger, COUNT), expected);
-        let account = &ledger.groups["g"].accounts[&AT];
+        let account = &ledger.groups["g"].accounts[&PARTITION];
         assert!(account.processed.range_count() + account.commits.len() < 400);
     }
 }
@@ -66,46 +66,53 @@ fn records_in_a_row_take_no_memory_and_too_many_gaps_fail_the_verdict() {
 #[test]
 fn reports_may_follow_their_transaction_but_not_stay_away() {
     let mut ledger = delivered(4);
-    commit(&mut ledger, 2, Way::InTransaction, 0);
-    ledger.note_processed("g", AT, 0);
+    commit(&mut ledger, 2, CommitKind::InTransaction, 0);
+    ledger.note_processed("g", PARTITION, 0);
     assert_eq!(failures(&ledger, 4), [(Kind::Unfinished, 3)]);
-    commit(&mut ledger, 4, Way::InTransaction, 1);
-    (2..4).for_each(|offset| ledger.note_processed("g", AT, offset));
+    commit(&mut ledger, 4, CommitKind::InTransaction, 1);
+    for offset in 2..4 {
+        ledger.note_processed("g", PARTITION, offset);
+    }
     assert_eq!(failures(&ledger, 4), [(Kind::NeverProcessed, 1)]);
 }
 
 #[test]
 fn a_kill_may_cut_off_the_reports_of_one_transaction() {
     let mut ledger = delivered(4);
-    commit(&mut ledger, 2, Way::InTransaction, 0);
+    commit(&mut ledger, 2, CommitKind::InTransaction, 0);
     ledger.note_consumer_ended();
-    commit(&mut ledger, 4, Way::InTransaction, 1);
-    (2..4).for_each(|offset| ledger.note_processed("g", AT, offset));
+    commit(&mut ledger, 4, CommitKind::InTransaction, 1);
+    for offset in 2..4 {
+        ledger.note_processed("g", PARTITION, offset);
+    }
     assert_eq!(failures(&ledger, 4), []);
     assert!(ledger.has_excused_records("g"));
-    (0..2).for_each(|offset| ledger.note_processed("g", AT, offset));
+    for offset in 0..2 {
+        ledger.note_processed("g", PARTITION, offset);
+    }
     assert!(!ledger.has_excused_records("g"));
 }
 
 #[test]
 fn a_transaction_goes_back_only_if_its_record_is_the_newer_one() {
     let mut ledger = delivered(4);
-    commit(&mut ledger, 4, Way::Plain, 8);
-    commit(&mut ledger, 1, Way::InTransaction, 7);
+    commit(&mut ledger, 4, CommitKind::Plain, 8);
+    commit(&mut ledger, 1, CommitKind::InTransaction, 7);
     assert_eq!(failures(&ledger, 4), []);
-    commit(&mut ledger, 1, Way::InTransaction, 9);
+    commit(&mut ledger, 1, CommitKind::InTransaction, 9);
     assert_eq!(failures(&ledger, 4), [(Kind::WentBack, 3)]);
 }
 
 #[test]
 fn the_highest_offset_overflows_nothing() {
     let mut ledger = delivered(1);
-    commit(&mut ledger, i64::MAX, Way::Plain, 0);
-    commit(&mut ledger, 0, Way::Plain, 1);
+    commit(&mut ledger, i64::MAX, CommitKind::Plain, 0);
+    commit(&mut ledger, 0, CommitKind::Plain, 1);
     assert_eq!(failures(&ledger, 1), [(Kind::WentBack, i64::MAX.unsigned_abs())]);
 }
 
-const TERMS: Terms = Terms { protocol: Protocol::Classic, poll_interval_ms: 1000, timeout_ms: 1000 };
+const JOIN_SETTINGS: JoinSettings =
+    JoinSettings { protocol: Protocol::Classic, poll_interval_ms: 1000, timeout_ms: 1000 };
 
 /// The group `g` with ten records in one partition. The coordinator has only the member `a`.
 #[derive(Default)]
@@ -125,36 +132,44 @@ impl Story {
     }
 
     /// Each member has its own connection.
-    fn visit(&mut self, member: &str) -> Visit {
+    fn arrival(&mut self, member: &str) -> Arrival {
         self.requests += 1;
-        Visit { connection: member.bytes().map(u64::from).sum(), number: self.requests }
+        Arrival { connection: member.bytes().map(u64::from).sum(), number: self.requests }
     }
 
     fn join(&mut self, member: &str) {
-        let visit = self.visit(member);
-        self.ledger.note_join("g", visit, TERMS);
-        self.ledger.note_member("g", visit, member);
+        let arrival = self.arrival(member);
+        self.ledger.note_join("g", arrival, JOIN_SETTINGS);
+        self.ledger.note_member("g", arrival, member);
     }
 
     fn assign(&mut self, member: &str, from: i64) {
         self.ledger.note_owned("g", member, &[].into());
-        self.ledger.note_assignment("g", member, &[AT].into(), self.requests);
-        let visit = self.visit(member);
-        self.ledger.note_position("c", AT, from, visit);
-        self.ledger.note_fetch("c", AT, from..10, Ranges::of(from..10));
+        self.ledger.note_assignment("g", member, &[PARTITION].into(), self.requests);
+        let arrival = self.arrival(member);
+        self.ledger.note_position("c", PARTITION, from, arrival);
+        self.ledger.note_fetch("c", PARTITION, from..10, Ranges::from_range(from..10));
     }
 
     fn process(&mut self, offsets: Range<i64>) {
-        offsets.for_each(|offset| self.ledger.note_processed("g", AT, offset));
+        for offset in offsets {
+            self.ledger.note_processed("g", PARTITION, offset);
+        }
     }
 
     fn send(&mut self, member: &str, offset: i64, error: ErrorCode) {
-        let (attempt, visit) =
-            (Attempt { group: "g", member, at: AT, offset, way: Way::Plain }, self.visit(member));
-        self.ledger.note_sent(&attempt, visit);
-        self.ledger.note_result(&attempt, visit, error);
+        let attempt = Attempt {
+            group: "g",
+            member,
+            topic_partition: PARTITION,
+            offset,
+            commit_kind: CommitKind::Plain,
+        };
+        let arrival = self.arrival(member);
+        self.ledger.note_sent(&attempt, arrival);
+        self.ledger.note_result(&attempt, arrival, error);
         if !error.is_error() {
-            commit(&mut self.ledger, offset, Way::Plain, self.requests.cast_signed());
+            commit(&mut self.ledger, offset, CommitKind::Plain, self.requests.cast_signed());
         }
     }
 
@@ -163,7 +178,7 @@ impl Story {
     }
 
     fn expire(&mut self) {
-        self.ledger.note_commit("g", AT, None, self.requests.cast_signed());
+        self.ledger.note_commit("g", PARTITION, None, self.requests.cast_signed());
     }
 
     fn verdict(&self, time: Time) -> Verdict {
@@ -173,7 +188,11 @@ impl Story {
 
     fn failures(&self) -> Vec<(Kind, Option<Mistake>)> {
         let findings = self.verdict(Time::Up).findings;
-        findings.iter().filter(|one| one.fails).map(|one| (one.kind, one.mistake)).collect()
+        findings
+            .iter()
+            .filter(|finding| finding.fails)
+            .map(|finding| (finding.kind, finding.mistake))
+            .collect()
     }
 
     fn says(&self, text: &str) -> bool {
@@ -184,7 +203,7 @@ impl Story {
 #[test]
 fn a_missing_commit_fails_when_the_group_has_had_its_time() {
     let close: fn(&mut Story) = |story| {
-        let connection = story.visit("a").connection;
+        let connection = story.arrival("a").connection;
         story.ledger.note_closed(connection);
     };
     for wait in [close, |story| story.ledger.set_time(7000)] {
@@ -288,7 +307,7 @@ fn a_commit_for_the_partition_of_another_member_names_both() {
 #[test]
 fn a_member_may_commit_what_its_client_has_not_revoked_yet() {
     let mut story = Story::new();
-    story.ledger.note_owned("g", "z", &[AT].into());
+    story.ledger.note_owned("g", "z", &[PARTITION].into());
     story.assign("a", 0);
     story.send("z", 10, ErrorCode::None);
     assert_eq!(story.failures(), []);
@@ -301,15 +320,17 @@ fn a_member_may_commit_what_its_client_has_not_revoked_yet() {
 fn timeouts_fail_from_the_third_on_unless_the_machine_or_a_fault_caused_them() {
     let excuse: fn(&mut Ledger) = Ledger::excuse_members;
     for (cause, first_failure) in
-        [(None, Some(3)), (Some(excuse), None), (Some(|it| it.note_lag(500)), Some(10))]
+        [(None, Some(3)), (Some(excuse), None), (Some(|ledger| ledger.note_lag(500)), Some(10))]
     {
         let mut story = Story::new();
         story.commit(10);
         let found = (1..=12).find(|count| {
             story.ledger.set_time(count * 1000);
-            cause.inspect(|cause| cause(&mut story.ledger));
-            let visit = story.visit("a");
-            story.ledger.note_leave("g", visit);
+            if let Some(cause) = cause {
+                cause(&mut story.ledger);
+            }
+            let arrival = story.arrival("a");
+            story.ledger.note_leave("g", arrival);
             story.join("a");
             story.failures() == [(Kind::LeftGroup, Some(Mistake::SlowPoll))]
         });
@@ -324,8 +345,8 @@ fn the_verdict_waits_for_a_removed_member_and_a_moment_after_its_return() {
     story.commit(10);
     story.join("z");
     assert!(!story.verdict(Time::Running).finished && story.says("member z is out of the group"));
-    let visit = story.visit("z");
-    story.ledger.note_closed(visit.connection);
+    let arrival = story.arrival("z");
+    story.ledger.note_closed(arrival.connection);
     assert!(story.verdict(Time::Running).finished);
     story.join("a");
     assert!(!story.verdict(Time::Running).finished);
@@ -344,10 +365,12 @@ fn a_start_at_the_end_is_a_mistake_only_if_the_client_asked_for_nothing_else() {
         story.commit(4);
         story.expire();
         story.ledger.note_owned("g", "a", &[].into());
-        story.ledger.note_assignment("g", "a", &[AT].into(), story.requests);
-        asked.into_iter().for_each(|end| story.ledger.note_listed("c", AT, end));
-        let visit = story.visit("a");
-        story.ledger.note_position("c", AT, 10, visit);
+        story.ledger.note_assignment("g", "a", &[PARTITION].into(), story.requests);
+        for end in asked {
+            story.ledger.note_listed("c", PARTITION, end);
+        }
+        let arrival = story.arrival("a");
+        story.ledger.note_position("c", PARTITION, 10, arrival);
         assert_eq!(story.failures(), [(Kind::Unfinished, mistake)]);
         assert_eq!(story.says("began_at_end"), mistake.is_some());
     }
@@ -357,11 +380,13 @@ fn a_start_at_the_end_is_a_mistake_only_if_the_client_asked_for_nothing_else() {
 fn forbidding_went_back_forbids_every_lower_commit() {
     let mut story = Story::new();
     story.ledger.note_disturbance("a move of the coordinator");
-    [10, 3, 10].into_iter().for_each(|offset| story.commit(offset));
+    for offset in [10, 3, 10] {
+        story.commit(offset);
+    }
     let failures = |question: Question| {
         let test = Circumstances { injected: &[], is_playing: false, reports_all: false, time: Time::Up };
         let findings = judge(&story.ledger, &mut Log(10), test, &question).unwrap().findings;
-        Vec::from_iter(findings.iter().filter(|one| one.fails).map(|one| one.kind))
+        Vec::from_iter(findings.iter().filter(|finding| finding.fails).map(|finding| finding.kind))
     };
     assert_eq!(failures(Question::default()), []);
     assert_eq!(failures(Question::default().forbid(Kind::WentBack)), [Kind::Rewound]);
@@ -408,7 +433,7 @@ fn a_lost_record_is_blamed_on_its_failure_or_else_on_the_start_at_it() {
         story.process(0..3);
         story.commit(3);
         if mistake == Mistake::CommitAfterFailure {
-            story.ledger.note_failed("g", &[(AT, 3)]);
+            story.ledger.note_failed("g", &[(PARTITION, 3)]);
         }
         story.assign("a", 3);
         story.process(4..10);
@@ -432,12 +457,12 @@ fn a_replay_is_told_from_old_work_and_from_a_group_that_was_set_back() {
 
 #[test]
 fn reports_are_due_only_for_topics_that_have_any() {
-    let other = TopicPartition { topic: TopicId([2; 16]), ..AT };
+    let other = TopicPartition { topic: TopicId([2; 16]), ..PARTITION };
     let mut story = Story::new();
     story.process(0..10);
     story.commit(10);
-    story.ledger.note_fetch("c", other, 0..10, Ranges::of(0..10));
-    story.ledger.note_commit("g", other, Some(Commit { offset: 10, way: Way::Plain }), 0);
+    story.ledger.note_fetch("c", other, 0..10, Ranges::from_range(0..10));
+    story.ledger.note_commit("g", other, Some(Commit { offset: 10, commit_kind: CommitKind::Plain }), 0);
     assert!(story.failures().is_empty() && story.says("note unreported_topic"));
     let test = Circumstances { injected: &[], is_playing: false, reports_all: false, time: Time::Up };
     let strict = Question::default().forbid(Kind::NoReports);
@@ -446,7 +471,8 @@ fn reports_are_due_only_for_topics_that_have_any() {
         (Protocol::Classic, strict.clone().allow(Kind::UnreportedTopic), true),
         (Protocol::OwnAssignor, strict, true),
     ] {
-        story.ledger.groups.get_mut("g").unwrap().members.terms = Some(Terms { protocol, ..TERMS });
+        story.ledger.groups.get_mut("g").unwrap().members.join_settings =
+            Some(JoinSettings { protocol, ..JOIN_SETTINGS });
         assert_eq!(judge(&story.ledger, &mut Log(10), test, &question).unwrap().passed, passed);
     }
     story.ledger.note_processed("g", other, 0);
@@ -485,13 +511,13 @@ fn a_last_commit_is_not_one_too_low_if_an_earlier_one_was_right() {
 
 #[test]
 fn records_that_wait_in_a_kept_partition_are_dropped_only_if_the_consumer_rests_or_goes_past_them() {
-    let revoked = TopicPartition { partition: PartitionIndex(1), ..AT };
+    let revoked = TopicPartition { partition: PartitionIndex(1), ..PARTITION };
     let partial_rebalance = || {
         let mut story = Story::new();
-        story.ledger.note_assignment("g", "a", &[AT, revoked].into(), story.requests);
+        story.ledger.note_assignment("g", "a", &[PARTITION, revoked].into(), story.requests);
         story.process(0..2);
         story.commit(2);
-        story.ledger.note_assignment("g", "a", &[AT].into(), story.requests);
+        story.ledger.note_assignment("g", "a", &[PARTITION].into(), story.requests);
         story
     };
     let mut story = partial_rebalance();
@@ -515,7 +541,7 @@ fn reports_under_another_group_id_name_the_group_that_reads() {
     let mut story = Story::new();
     story.commit(10);
     for offset in 0..10 {
-        story.ledger.note_processed("typo", AT, offset);
+        story.ledger.note_processed("typo", PARTITION, offset);
     }
     assert!(story.says("no consumer is in this group, but the group \"g\" reads these records"));
     assert!(!story.says("commit after the work"));

@@ -1,29 +1,41 @@
-//! The verdict for people.
+//! Puts findings and verdicts into words for people.
 
 use milepost_wire::ErrorCode;
 
 use super::account::Blamed;
-use super::members::Terms;
+use super::members::JoinSettings;
 use super::{Finding, Kind, Mistake, Verdict};
 
 fn counted(count: u64, thing: &str) -> String {
     format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
 }
 
-/// Such as `offsets 3, 7-9`.
-fn offsets(finding: &Finding) -> String {
-    let range = |&(first, last): &(i64, i64)| {
-        if first == last { first.to_string() } else { format!("{first}-{last}") }
-    };
-    let mut parts: Vec<_> = finding.offsets.iter().map(range).collect();
-    if finding.offsets.iter().map(|(first, last)| last.abs_diff(*first) + 1).sum::<u64>() < finding.count {
+/// Lists the offsets of a finding, such as `offsets 3, 7-9`. The list ends with `...` if the finding has more than it names.
+fn offsets_text(finding: &Finding) -> String {
+    let mut parts = Vec::new();
+    let mut named_count = 0;
+    for &(first, last) in &finding.offsets {
+        parts.push(if first == last { first.to_string() } else { format!("{first}-{last}") });
+        named_count += last.abs_diff(first) + 1;
+    }
+    if named_count < finding.count {
         parts.push("...".to_owned());
     }
     format!("offset{} {}", if finding.count == 1 { "" } else { "s" }, parts.join(", "))
 }
 
-pub(super) fn of_timeouts(count: u64, terms: Terms) -> String {
-    let Terms { poll_interval_ms, timeout_ms, .. } = terms;
+/// Lists the commits of a finding, such as `4, 9`. The list ends with `...` if more commits are to blame.
+fn commits_text(finding: &Finding, blamed: &Blamed) -> String {
+    let mut parts: Vec<_> = finding.commits.iter().map(ToString::to_string).collect();
+    if blamed.has_more_commits {
+        parts.push("...".to_owned());
+    }
+    parts.join(", ")
+}
+
+/// Says how often a consumer has timed out, and which limits it may have exceeded.
+pub(super) fn timeouts_text(count: u64, join_settings: JoinSettings) -> String {
+    let JoinSettings { poll_interval_ms, timeout_ms, .. } = join_settings;
     let session = if timeout_ms < poll_interval_ms {
         format!(" or its session timeout ({timeout_ms})")
     } else {
@@ -35,15 +47,15 @@ pub(super) fn of_timeouts(count: u64, terms: Terms) -> String {
     )
 }
 
-/// What has happened, and what to do if no mistake is known.
-fn sentence(finding: &Finding, blamed: &Blamed) -> (String, &'static str) {
-    let (offsets, detail) = (offsets(finding), &blamed.evidence);
+/// Says what has happened.
+fn description(finding: &Finding, blamed: &Blamed) -> String {
+    let offsets = offsets_text(finding);
     let records = format!("{} ({offsets})", counted(finding.count, "record"));
-    let commits = finding.commits.iter().map(ToString::to_string);
-    let commits =
-        commits.chain(blamed.has_more_commits.then(|| "...".to_owned())).collect::<Vec<_>>().join(", ");
+    let commits = commits_text(finding, blamed);
+    let detail = &blamed.evidence;
     let why = if detail.is_empty() { String::new() } else { format!(": {detail}") };
-    let text = match finding.kind {
+
+    match finding.kind {
         Kind::NeverDelivered => format!("the group skipped {records}{why}"),
         Kind::NeverProcessed => format!("the group committed but never processed {records}{why}"),
         Kind::CommittedEarly => format!("the group committed offset {commits} before it processed {records}"),
@@ -84,38 +96,45 @@ fn sentence(finding: &Finding, blamed: &Blamed) -> (String, &'static str) {
                 detail.escape_debug()
             )
         }
-    };
+    }
+}
+
+/// Says what to do about a finding whose mistake is unknown, if there is general advice for its kind.
+fn general_advice(finding: &Finding, blamed: &Blamed) -> Option<&'static str> {
     let advice = match finding.kind {
         Kind::NeverDelivered => "check auto.offset.reset, seeks and the offsets that it commits",
         Kind::WentBack => "commit from one place, and never an offset below one that was sent",
         Kind::Unfinished => "it has stopped, or the test must wait longer",
         Kind::NothingConsumed => "check the group id, the topic and auto.offset.reset",
         Kind::UnreportedTopic if finding.fails => "report its records, or allow unreported_topic",
-        Kind::Uncommitted if detail.ends_with(ErrorCode::FencedInstanceId.name()) => {
+        Kind::Uncommitted if blamed.evidence.ends_with(ErrorCode::FencedInstanceId.name()) => {
             "that error is fatal for a static member, so close the consumer and start a new one"
         }
         Kind::Uncommitted if finding.fails => {
             "commit after the work, and let the test wait until the verdict is finished"
         }
         Kind::SharedClientId => "give each group its own client.id",
-        _ => "",
+        _ => return None,
     };
-    (text, blamed.advice.unwrap_or(advice))
+    Some(advice)
 }
 
-/// Such as `mistake 1, commits one too low`.
-pub(crate) fn of_mistake(mistake: Mistake) -> String {
+/// Names a mistake, such as `mistake 1, commits one too low`.
+fn mistake_text(mistake: Mistake) -> String {
     format!("mistake {}, {}", mistake.number(), mistake.title())
 }
 
-pub(super) fn of_finding(finding: &Finding, blamed: &Blamed) -> String {
-    let sentence = match (sentence(finding, blamed), finding.mistake) {
-        ((text, _), Some(mistake)) => {
-            format!("{text}. That is {}; {}", of_mistake(mistake), blamed.advice.unwrap_or(mistake.remedy()))
-        }
-        ((text, ""), None) => text,
-        ((text, advice), None) => format!("{text}; {advice}"),
+/// The text of a finding: the group and partition, what has happened, and what to do.
+pub(super) fn finding_text(finding: &Finding, blamed: &Blamed) -> String {
+    let text = description(finding, blamed);
+    let sentence = if let Some(mistake) = finding.mistake {
+        format!("{text}. That is {}; {}", mistake_text(mistake), blamed.advice.unwrap_or(mistake.remedy()))
+    } else if let Some(advice) = blamed.advice.or(general_advice(finding, blamed)) {
+        format!("{text}; {advice}")
+    } else {
+        text
     };
+
     match (&finding.group, &finding.topic, finding.partition) {
         (Some(group), Some(topic), Some(partition)) => {
             format!("{}, {topic}:{partition}: {sentence}", group.escape_debug())
@@ -125,16 +144,19 @@ pub(super) fn of_finding(finding: &Finding, blamed: &Blamed) -> String {
     }
 }
 
-pub(crate) fn line_of(finding: &Finding) -> String {
+/// The line of a finding in a verdict or a report, such as `FAIL went_back: ...`.
+pub(crate) fn finding_line(finding: &Finding) -> String {
     let level = if finding.fails { "FAIL" } else { "note" };
-    format!("{level} {}: {}", name_of(finding.kind), finding.text)
+    format!("{level} {}: {}", kind_name(finding.kind), finding.text)
 }
 
-fn name_of(kind: Kind) -> String {
+/// The name of a kind as the JSON has it, such as `went_back`.
+fn kind_name(kind: Kind) -> String {
     serde_json::to_value(kind).expect("a kind is a name").as_str().unwrap_or_default().to_owned()
 }
 
-pub(super) fn of_verdict(verdict: &Verdict) -> String {
+/// The text of a verdict: its result, and one line for each group, fault and finding.
+pub(super) fn verdict_text(verdict: &Verdict) -> String {
     let mut lines = vec![format!("verdict: {}", if verdict.passed { "passed" } else { "FAILED" })];
     for group in &verdict.groups {
         let processed = group.processed.map(|count| format!(", {count} processed")).unwrap_or_default();
@@ -144,7 +166,7 @@ pub(super) fn of_verdict(verdict: &Verdict) -> String {
     for fault in &verdict.faults {
         lines.push(format!("fault {}: {}", fault.fault, counted(fault.hits as u64, "hit")));
     }
-    lines.extend(verdict.findings.iter().map(line_of));
+    lines.extend(verdict.findings.iter().map(finding_line));
     if verdict.omitted_findings > 0 {
         lines.push(format!("and {}", counted(verdict.omitted_findings as u64, "more finding")));
     }

@@ -1,20 +1,23 @@
 //! The work of a group while it goes on. A sweep finds the moments for its faults here, and learns what occasions the test has given.
+//!
+//! A record is *waiting* if a fetch has delivered it, and the group has neither reported it as processed nor committed past it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::{TopicId, TopicPartition};
 
 use super::Mistake;
-use super::account::{Account, only};
+use super::account::{Account, single_offset};
 use super::ledger::{Group, Ledger};
-use super::members::{Claim, name_of};
+use super::members::short_member_id;
 use crate::ranges::Ranges;
 
+/// How much a group has worked, how long that took, and how often it commits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Pace {
     /// The number of reported records, with repetitions.
     pub(crate) reports: u64,
-    /// That number when a committed offset last changed.
+    /// The value of `reports` when a committed offset last changed.
     pub(crate) reports_at_commit: u64,
     /// The most reports between two commits. The server sees no polls, so this is its guess at the size of one.
     pub(crate) batch_max: u64,
@@ -28,6 +31,7 @@ pub(crate) struct Pace {
 
 impl Pace {
     pub(super) fn note_delivery(&mut self, count: u64, now_ms: u64) {
+        // The consumer had nothing left to do, and the wait for new records is no work.
         if self.deliveries <= self.reports {
             self.since_ms = Some(now_ms);
         }
@@ -36,7 +40,10 @@ impl Pace {
 
     pub(super) fn note_report(&mut self, now_ms: u64) {
         self.reports += 1;
-        self.work_ms += now_ms - self.since_ms.replace(now_ms).unwrap_or(now_ms);
+        if let Some(since_ms) = self.since_ms {
+            self.work_ms += now_ms - since_ms;
+        }
+        self.since_ms = Some(now_ms);
     }
 
     /// Whether the consumer commits in batches, and has come exactly this far with both reports and commits.
@@ -51,12 +58,16 @@ impl Pace {
 }
 
 impl Group {
+    /// The partitions of which the group has reported a record.
     fn reported_partitions(&self) -> impl Iterator<Item = TopicPartition> {
-        self.accounts.iter().filter(|(_, account)| account.processed.end().is_some()).map(|(at, _)| *at)
+        self.accounts
+            .iter()
+            .filter(|(_, account)| !account.processed.is_empty())
+            .map(|(topic_partition, _)| *topic_partition)
     }
 
     pub(super) fn reported_topics(&self) -> BTreeSet<TopicId> {
-        self.reported_partitions().map(|at| at.topic).collect()
+        self.reported_partitions().map(|topic_partition| topic_partition.topic).collect()
     }
 }
 
@@ -74,15 +85,15 @@ impl Ledger {
     }
 
     /// Whether a group has this client, and was assigned this partition.
-    pub(crate) fn is_assigned(&self, group: &str, client_id: &str, at: TopicPartition) -> bool {
-        let group = self.groups.get(group);
-        group.is_some_and(|group| {
-            group.client_ids.contains(client_id) && group.members.claims.contains_key(&at)
-        })
+    pub(crate) fn is_assigned(&self, group: &str, client_id: &str, topic_partition: TopicPartition) -> bool {
+        let Some(group) = self.groups.get(group) else { return false };
+        group.client_ids.contains(client_id) && group.members.ownerships.contains_key(&topic_partition)
     }
 
-    pub(crate) fn is_committed(&self, group: &str, at: TopicPartition, offset: i64) -> bool {
-        self.groups.get(group).and_then(|group| group.accounts.get(&at)?.committed()) > Some(offset)
+    /// Whether the group has committed past the record at this offset.
+    pub(crate) fn is_committed(&self, group: &str, topic_partition: TopicPartition, offset: i64) -> bool {
+        let committed = self.account(group, topic_partition).and_then(Account::committed);
+        committed.is_some_and(|committed| committed > offset)
     }
 
     /// The number of records that are delivered, and neither reported nor committed.
@@ -94,24 +105,31 @@ impl Ledger {
     pub(crate) fn waiting_by_partition(&self, group: &str) -> BTreeMap<TopicPartition, Ranges> {
         let mut waiting = BTreeMap::new();
         let Some(group) = self.groups.get(group) else { return waiting };
-        let topics = group.reported_topics();
-        let untouched = Account::default();
-        let partitions: BTreeSet<_> = group.members.claims.keys().chain(group.accounts.keys()).collect();
-        for at in partitions.into_iter().filter(|at| topics.is_empty() || topics.contains(&at.topic)) {
-            let account = group.accounts.get(at).unwrap_or(&untouched);
+        let reported_topics = group.reported_topics();
+        let empty_account = Account::default();
+
+        let partitions: BTreeSet<_> = group.members.ownerships.keys().chain(group.accounts.keys()).collect();
+        for topic_partition in partitions {
+            // A framework may read topics of its own, whose records are never reported. Before the first report, all topics count.
+            if !reported_topics.is_empty() && !reported_topics.contains(&topic_partition.topic) {
+                continue;
+            }
             let mut delivered = Ranges::default();
-            for reads in self.reads.get(at).into_iter().flat_map(BTreeMap::values) {
+            for reads in self.partition_reads(*topic_partition) {
                 delivered.add(&reads.delivered);
             }
-            let committed = Ranges::of(0..account.committed().unwrap_or(0));
+
+            let account = group.accounts.get(topic_partition).unwrap_or(&empty_account);
+            let committed = Ranges::from_range(0..account.committed().unwrap_or(0));
             let offsets = delivered.without(&committed).without(&account.processed);
-            if offsets.count() > 0 {
-                waiting.insert(*at, offsets);
+            if !offsets.is_empty() {
+                waiting.insert(*topic_partition, offsets);
             }
         }
         waiting
     }
 
+    /// Whether a member of the group has given up some partitions and kept others.
     pub(crate) fn has_revoked_partly(&self, group: &str) -> bool {
         self.groups.get(group).is_some_and(|group| group.has_revoked_partly)
     }
@@ -125,78 +143,102 @@ impl Ledger {
 
     /// Whether a client has fetched past an offset that no record has.
     pub(crate) fn has_seen_gap(&self) -> bool {
-        let mut all = self.reads.values().flat_map(BTreeMap::values);
-        all.any(|reads| reads.covered.without(&reads.delivered).count() > 0)
+        self.reads.values().flat_map(BTreeMap::values).any(|reads| !reads.gaps().is_empty())
     }
 
-    /// The partitions of a group that none of these members owns, and another one does.
+    /// The partitions of a group that have an owner other than these members.
     pub(crate) fn owned_by_others(&self, group: &str, members: &[String]) -> BTreeSet<TopicPartition> {
-        let members: Vec<_> = members.iter().map(|member| name_of(member)).collect();
-        let claims = self.groups.get(group).into_iter().flat_map(|group| &group.members.claims);
-        let is_of_other = |claim: &Claim| claim.owner.as_ref().is_some_and(|owner| !members.contains(owner));
-        claims.filter(|(_, claim)| is_of_other(claim)).map(|(at, _)| *at).collect()
+        let mut partitions = BTreeSet::new();
+        let Some(group) = self.groups.get(group) else { return partitions };
+        let members: Vec<_> = members.iter().map(|member| short_member_id(member)).collect();
+        for (topic_partition, ownership) in &group.members.ownerships {
+            if let Some(owner) = &ownership.owner
+                && !members.contains(owner)
+            {
+                partitions.insert(*topic_partition);
+            }
+        }
+        partitions
     }
 
-    /// Whether records lack their reports, and pass only because the process ended after their transaction.
+    /// Whether delivered records lack their reports, and pass only because the process ended after their transaction.
     pub(crate) fn has_excused_records(&self, group: &str) -> bool {
         let Some(group) = self.groups.get(group) else { return false };
-        let topics = group.reported_topics();
-        group.accounts.iter().filter(|(at, _)| topics.contains(&at.topic)).any(|(at, account)| {
-            let missing = account.excused.without(&account.processed);
-            let mut readers = self.reads.get(at).into_iter().flat_map(BTreeMap::values);
-            readers.any(|reads| reads.delivered.and(&missing).count() > 0)
-        })
+        let reported_topics = group.reported_topics();
+        for (topic_partition, account) in &group.accounts {
+            if !reported_topics.contains(&topic_partition.topic) {
+                continue;
+            }
+            let unreported = account.excused.without(&account.processed);
+            if self.partition_reads(*topic_partition).any(|reads| reads.delivered.overlaps(&unreported)) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Whether a group has processed and committed all that it has got.
     pub(crate) fn has_caught_up(&self, name: &str) -> bool {
-        let mut accounts = self.groups.get(name).into_iter().flat_map(|group| group.accounts.values());
-        self.waiting(name) == 0 && accounts.all(|account| account.processed.end() <= account.committed())
+        let Some(group) = self.groups.get(name) else { return true };
+        let has_committed_its_reports = |account: &Account| match account.processed.end() {
+            Some(reported_end) => account.committed().is_some_and(|committed| committed >= reported_end),
+            None => true,
+        };
+        self.waiting(name) == 0 && group.accounts.values().all(has_committed_its_reports)
     }
 
-    /// The members of a group are about to give up their partitions in an orderly way, which is the occasion for this mistake.
+    /// Notes that the members of a group are about to give up their partitions in an orderly way, which is the occasion for `mistake`.
     pub(crate) fn note_hand_over(&mut self, group: &str, mistake: Mistake) {
-        let claims =
-            self.groups.get_mut(group).into_iter().flat_map(|group| group.members.claims.values_mut());
-        claims.for_each(|claim| claim.handing_over = Some(mistake));
+        let Some(group) = self.groups.get_mut(group) else { return };
+        for ownership in group.members.ownerships.values_mut() {
+            ownership.handing_over = Some(mistake);
+        }
     }
 
-    /// The process that owns these partitions is about to get SIGTERM. The other members may have to give up theirs too.
+    /// Notes that the process that owns these partitions is about to get SIGTERM. The other members may have to give up theirs in the
+    /// rebalance that follows.
     pub(crate) fn note_scale_in(&mut self, group: &str, partitions: &BTreeSet<TopicPartition>) {
         let Some(group) = self.groups.get_mut(group) else { return };
-        for (at, claim) in &mut group.members.claims {
-            let mistake =
-                if partitions.contains(at) { Mistake::CommitAtShutdown } else { Mistake::CommitAtRebalance };
-            claim.handing_over = Some(mistake);
+        for (topic_partition, ownership) in &mut group.members.ownerships {
+            let mistake = if partitions.contains(topic_partition) {
+                Mistake::CommitAtShutdown
+            } else {
+                Mistake::CommitAtRebalance
+            };
+            ownership.handing_over = Some(mistake);
         }
     }
 
-    /// The process that owned these partitions has ended, while another one goes on.
+    /// Notes that the process that owned these partitions has ended, while another one goes on.
     pub(crate) fn note_owner_ended(&mut self, group: &str, partitions: &BTreeSet<TopicPartition>) {
-        for at in partitions {
-            self.change(group, *at, &|account, _| account.excuse_last_transaction());
+        for topic_partition in partitions {
+            self.update_account(group, *topic_partition, &|account, _| account.excuse_last_transaction());
         }
     }
 
-    /// Test mode has refused the report of these records.
+    /// Notes that test mode has refused the report of these records, so that their handler fails.
     pub(crate) fn note_failed(&mut self, group: &str, failed: &[(TopicPartition, i64)]) {
-        for (at, offset) in failed {
-            self.change(group, *at, &|account, _| account.risk(Mistake::CommitAfterFailure, only(*offset)));
+        for (topic_partition, offset) in failed {
+            self.update_account(group, *topic_partition, &|account, _| {
+                account.note_risk(Mistake::CommitAfterFailure, single_offset(*offset));
+            });
         }
-        let is_other_partition = |at| failed.iter().all(|(failed_at, _)| *failed_at != at);
+        // A consumer that abandons its poll after the failure may also drop the records of other partitions.
+        let is_other_partition =
+            |topic_partition| failed.iter().all(|(failed_partition, _)| *failed_partition != topic_partition);
         self.note_buffered(group, Mistake::CommitAfterFailure, &is_other_partition);
     }
 
-    /// The consumer has an occasion to drop the waiting records of the selected partitions by this mistake.
+    /// Remembers the waiting records of the selected partitions. If the consumer never processes them, `mistake` is the cause.
     pub(super) fn note_buffered(
         &mut self,
         group: &str,
         mistake: Mistake,
         is_selected: &dyn Fn(TopicPartition) -> bool,
     ) {
-        for (at, offsets) in self.waiting_by_partition(group) {
-            if is_selected(at) {
-                self.change(group, at, &|account, _| {
+        for (topic_partition, offsets) in self.waiting_by_partition(group) {
+            if is_selected(topic_partition) {
+                self.update_account(group, topic_partition, &|account, _| {
                     account.buffered.entry(mistake).or_default().add(&offsets);
                 });
             }

@@ -16,14 +16,14 @@ use crate::command::Processed;
 use crate::inspect::Answer;
 use crate::verdict::judge::{Circumstances, judge};
 use crate::verdict::ledger::Ledger;
-use crate::verdict::members::Visit;
+use crate::verdict::members::Arrival;
 use crate::{Error, Question, Verdict};
 use commits::Commits;
 use fetches::Fetches;
 use topics::{LiveLogs, Topics};
 
-/// Reports of records that exist.
-pub(crate) type Checked = Vec<(Processed, TopicPartition)>;
+/// Reports of records that exist, each with the partition that it names.
+pub(crate) type CheckedReports = Vec<(Processed, TopicPartition)>;
 
 #[derive(Default)]
 pub(crate) struct Watch {
@@ -45,6 +45,7 @@ impl Watch {
         &mut self.ledger
     }
 
+    /// Runs an observation, unless the ledger has given up. An error makes the ledger give up, and never reaches a client.
     fn observe(&mut self, observe: impl FnOnce(&mut Self) -> Result<(), Error>) {
         if self.ledger().is_open()
             && let Err(error) = observe(self)
@@ -58,36 +59,47 @@ impl Watch {
         self.observe(|watch| watch.commits.catch_up(broker, &mut watch.topics, &mut watch.ledger));
     }
 
-    /// A request has arrived on a connection.
-    pub(crate) fn visit(&mut self, connection: u64) -> Visit {
+    /// Numbers a request that has arrived on a connection.
+    pub(crate) fn note_arrival(&mut self, connection: u64) -> Arrival {
         self.requests += 1;
-        Visit { connection, number: self.requests }
+        Arrival { connection, number: self.requests }
     }
 
+    /// Notes what a request shows before any fault hits it: which client belongs to which group, and who joins or leaves.
     pub(crate) fn note_request(
         &mut self,
         broker: &mut Broker,
-        (client_id, visit): (&str, Visit),
+        client_id: &str,
+        arrival: Arrival,
         request: &RequestBody<'_>,
     ) {
         let ledger = self.ledger();
         match request {
             RequestBody::JoinGroup(request) => {
                 ledger.note_client(request.group_id, client_id);
+                // A client without a member id is new, or has lost its membership.
                 if request.member_id.is_empty() {
-                    ledger.note_join(request.group_id, visit, requests::terms_of_classic(request));
+                    ledger.note_join(request.group_id, arrival, requests::classic_join_settings(request));
                 }
             }
             RequestBody::ConsumerGroupHeartbeat(request) => {
                 ledger.note_client(request.group_id, client_id);
+                // With KIP-848, a member joins with the epoch 0, and leaves with a negative one.
                 match request.member_epoch {
-                    0 => ledger.note_join(request.group_id, visit, requests::terms_of_consumer(request)),
-                    ..0 => ledger.note_leave(request.group_id, visit),
+                    0 => {
+                        ledger.note_join(
+                            request.group_id,
+                            arrival,
+                            requests::consumer_join_settings(request),
+                        );
+                    }
+                    ..0 => ledger.note_leave(request.group_id, arrival),
                     _ => {}
                 }
             }
-            RequestBody::LeaveGroup(request) => ledger.note_leave(request.group_id, visit),
+            RequestBody::LeaveGroup(request) => ledger.note_leave(request.group_id, arrival),
             RequestBody::OffsetCommit(request) => ledger.note_client(request.group_id, client_id),
+            // A commit in the log names its topic. It must be read while that name still leads to the topic's id.
             RequestBody::DeleteTopics(_) => {
                 self.observe(|watch| watch.topics.refresh(broker));
                 self.catch_up(broker);
@@ -100,7 +112,8 @@ impl Watch {
     pub(crate) fn note_answer(
         &mut self,
         broker: &mut Broker,
-        (client_id, visit): (&str, Visit),
+        client_id: &str,
+        arrival: Arrival,
         request: &RequestBody<'_>,
         answer: &Answer,
     ) {
@@ -108,8 +121,8 @@ impl Watch {
             let Self { ledger, topics, fetches, commits, .. } = watch;
             match request {
                 RequestBody::Fetch(request) => {
-                    let id_of = &mut |name: &str| topics.id(broker, name);
-                    fetches.note((client_id, visit), request, &answer.decode()?, id_of, ledger)
+                    let find_topic_id = &mut |name: &str| topics.id(broker, name);
+                    fetches.note(client_id, arrival, request, &answer.decode()?, find_topic_id, ledger)
                 }
                 RequestBody::ListOffsets(request) => watch.note_listed(broker, client_id, request, answer),
                 RequestBody::DeleteTopics(_) => {
@@ -117,7 +130,7 @@ impl Watch {
                     topics.forget_deleted(&|topic| ledger.mentions(topic));
                     commits.catch_up(broker, topics, ledger)
                 }
-                _ => watch.note_group_answer(broker, visit, request, answer),
+                _ => watch.note_group_answer(broker, arrival, request, answer),
             }
         });
     }
@@ -127,14 +140,18 @@ impl Watch {
         self.fetches.note_closed(connection);
     }
 
-    /// From now on, a member of test mode owns the partitions of a group.
+    /// Makes an imaginary member the owner of all partitions of a group, already for the request that has just arrived.
     pub(crate) fn note_taken(&mut self, group: &str, member: &str) {
         self.ledger.note_taken(group, member, self.requests - 1);
     }
 
-    /// Accepts all reports or none.
-    pub(crate) fn check(&mut self, broker: &mut Broker, reports: Vec<Processed>) -> Result<Checked, Error> {
-        let mut places = Vec::new();
+    /// Checks that each report names an offset in an existing log, and finds its partition. One wrong report fails them all.
+    pub(crate) fn check_reports(
+        &mut self,
+        broker: &mut Broker,
+        reports: Vec<Processed>,
+    ) -> Result<CheckedReports, Error> {
+        let mut partitions = Vec::new();
         for Processed { topic: name, partition, offset, .. } in &reports {
             let refused = |why: &str| {
                 Error::Refused(format!(
@@ -148,15 +165,16 @@ impl Watch {
                     "the log ends before {end}; report the offset of the record itself"
                 )));
             }
-            places.push(TopicPartition { topic, partition: PartitionIndex(*partition) });
+            partitions.push(TopicPartition { topic, partition: PartitionIndex(*partition) });
         }
-        Ok(reports.into_iter().zip(places).collect())
+        Ok(reports.into_iter().zip(partitions).collect())
     }
 
-    pub(crate) fn note_processed(&mut self, broker: &mut Broker, reports: &Checked) {
+    /// Enters reports in the ledger. The newest commits come first, so that the ledger sees a commit that was ahead of its report.
+    pub(crate) fn note_processed(&mut self, broker: &mut Broker, reports: &CheckedReports) {
         self.catch_up(broker);
-        for (report, at) in reports {
-            self.ledger.note_processed(&report.group, *at, report.offset);
+        for (report, topic_partition) in reports {
+            self.ledger.note_processed(&report.group, *topic_partition, report.offset);
         }
     }
 
@@ -168,6 +186,6 @@ impl Watch {
     ) -> Result<Verdict, Error> {
         self.catch_up(broker);
         self.topics.refresh(broker)?;
-        judge(&self.ledger, &mut LiveLogs(&self.topics, broker), test, question)
+        judge(&self.ledger, &mut LiveLogs { topics: &self.topics, broker }, test, question)
     }
 }

@@ -20,57 +20,71 @@ use crate::Error;
 use crate::broker::Broker;
 use crate::faults::frames;
 use crate::inspect::{Answer, LATEST};
-use crate::verdict::account::Way;
+use crate::verdict::account::CommitKind;
 use crate::verdict::attempts::Attempt;
-use crate::verdict::members::{Protocol, Terms, Visit};
+use crate::verdict::members::{Arrival, JoinSettings, Protocol};
 
 /// The assignors whose members take an empty assignment without user data. The last two are those of KafkaJS and kafka-go.
 const PLAIN_ASSIGNORS: [&str; 6] =
     ["range", "roundrobin", "sticky", "cooperative-sticky", "RoundRobinAssigner", "rack-affinity"];
 
-/// A partition as a commit names it: the topic by name or by id, and the index.
-type Named<'a> = (&'a str, TopicId, i32);
+/// A partition as a request names it: the name of the topic, its id, and the index. The name is empty in versions that use the id.
+type NamedPartition<'a> = (&'a str, TopicId, i32);
 
-pub(super) fn terms_of_classic(request: &JoinGroupRequest<'_>) -> Terms {
+/// Reads the timeouts and the kind of assignor from the request with which a classic member joins.
+pub(super) fn classic_join_settings(request: &JoinGroupRequest<'_>) -> JoinSettings {
     let session_ms = u64::try_from(request.session_timeout_ms).unwrap_or(0);
+    // Version 0 has no rebalance timeout, and the session timeout serves as one.
     let poll_interval_ms = u64::try_from(request.rebalance_timeout_ms).unwrap_or(session_ms);
     let is_plain = request.protocols.first().is_some_and(|protocol| PLAIN_ASSIGNORS.contains(&protocol.name));
     let protocol = if is_plain { Protocol::Classic } else { Protocol::OwnAssignor };
-    Terms { protocol, poll_interval_ms, timeout_ms: session_ms.min(poll_interval_ms) }
+    JoinSettings { protocol, poll_interval_ms, timeout_ms: session_ms.min(poll_interval_ms) }
 }
 
-pub(super) fn terms_of_consumer(request: &ConsumerGroupHeartbeatRequest<'_>) -> Terms {
+/// Reads the timeout from the heartbeat with which a member of KIP-848 joins. Such a member sends no session timeout.
+pub(super) fn consumer_join_settings(request: &ConsumerGroupHeartbeatRequest<'_>) -> JoinSettings {
     let poll_interval_ms = u64::try_from(request.rebalance_timeout_ms).unwrap_or(0);
-    Terms { protocol: Protocol::Consumer, poll_interval_ms, timeout_ms: poll_interval_ms }
+    JoinSettings { protocol: Protocol::Consumer, poll_interval_ms, timeout_ms: poll_interval_ms }
 }
 
 /// The error of each partition in the answer to a commit.
-fn results(way: Way, answer: &Answer) -> Result<Vec<(Named<'_>, ErrorCode)>, Error> {
+fn commit_results(
+    commit_kind: CommitKind,
+    answer: &Answer,
+) -> Result<Vec<(NamedPartition<'_>, ErrorCode)>, Error> {
     let mut results = Vec::new();
-    if way == Way::Plain {
+    if commit_kind == CommitKind::Plain {
         for topic in answer.decode::<OffsetCommitResponse<'_>>()?.topics {
-            let partitions = topic.partitions.iter();
-            results.extend(
-                partitions.map(|one| ((topic.name, topic.topic_id, one.partition_index), one.error_code)),
-            );
+            for partition in &topic.partitions {
+                results.push(((topic.name, topic.topic_id, partition.partition_index), partition.error_code));
+            }
         }
     } else {
         for topic in answer.decode::<TxnOffsetCommitResponse<'_>>()?.topics {
-            let partitions = topic.partitions.iter();
-            results.extend(
-                partitions.map(|one| ((topic.name, topic.topic_id, one.partition_index), one.error_code)),
-            );
+            for partition in &topic.partitions {
+                results.push(((topic.name, topic.topic_id, partition.partition_index), partition.error_code));
+            }
         }
     }
     Ok(results)
 }
 
+/// Whether a ListOffsets request asks for the end of this partition's log.
+fn asks_for_end(request: &ListOffsetsRequest<'_>, topic_name: &str, index: i32) -> bool {
+    request
+        .topics
+        .iter()
+        .filter(|topic| topic.name == topic_name)
+        .flat_map(|topic| &topic.partitions)
+        .any(|partition| partition.partition_index == index && partition.timestamp == LATEST)
+}
+
 impl Watch {
-    /// `None` if there is no such topic.
-    pub(crate) fn partition(
+    /// Finds the partition that a request names. Returns `None` if no topic has that name.
+    pub(crate) fn resolve_partition(
         &mut self,
         broker: &mut Broker,
-        named: Named<'_>,
+        named: NamedPartition<'_>,
     ) -> Result<Option<TopicPartition>, Error> {
         let (name, id, index) = named;
         let topic = if name.is_empty() { Some(id) } else { self.topics.id(broker, name)? };
@@ -84,43 +98,50 @@ impl Watch {
         request: &RequestBody<'a>,
     ) -> Result<Vec<Attempt<'a>>, Error> {
         let mut offsets = Vec::new();
-        let (group, member, way) = match request {
+        let (group, member, commit_kind) = match request {
             RequestBody::OffsetCommit(commit) => {
                 for topic in &commit.topics {
-                    let named = |index| (topic.name, topic.topic_id, index);
-                    offsets.extend(
-                        topic.partitions.iter().map(|one| (named(one.partition_index), one.committed_offset)),
-                    );
+                    for partition in &topic.partitions {
+                        let named = (topic.name, topic.topic_id, partition.partition_index);
+                        offsets.push((named, partition.committed_offset));
+                    }
                 }
-                (commit.group_id, commit.member_id, Way::Plain)
+                (commit.group_id, commit.member_id, CommitKind::Plain)
             }
             RequestBody::TxnOffsetCommit(commit) => {
                 for topic in &commit.topics {
-                    let named = |index| (topic.name, topic.topic_id, index);
-                    offsets.extend(
-                        topic.partitions.iter().map(|one| (named(one.partition_index), one.committed_offset)),
-                    );
+                    for partition in &topic.partitions {
+                        let named = (topic.name, topic.topic_id, partition.partition_index);
+                        offsets.push((named, partition.committed_offset));
+                    }
                 }
-                (commit.group_id, commit.member_id, Way::InTransaction)
+                (commit.group_id, commit.member_id, CommitKind::InTransaction)
             }
             _ => return Ok(Vec::new()),
         };
+
         let mut attempts = Vec::new();
         for (named, offset) in offsets {
-            let at = self.partition(broker, named)?.filter(|at| self.ledger.is_read(*at));
-            attempts.extend(at.map(|at| Attempt { group, member, at, offset, way }));
+            if let Some(topic_partition) = self.resolve_partition(broker, named)?
+                && self.ledger.is_read(topic_partition)
+            {
+                attempts.push(Attempt { group, member, topic_partition, offset, commit_kind });
+            }
         }
         Ok(attempts)
     }
 
-    /// The coordinator is about to get this request.
-    pub(crate) fn note_passed(&mut self, broker: &mut Broker, visit: Visit, request: &RequestBody<'_>) {
+    /// Notes the commits in a request that the coordinator is about to get.
+    pub(crate) fn note_passed(&mut self, broker: &mut Broker, arrival: Arrival, request: &RequestBody<'_>) {
         self.observe(|watch| {
             let attempts = watch.attempts(broker, request)?;
+            // An account keeps the explanation of only one lower commit, so the earlier commits must be read from the log first.
             if attempts.iter().any(|attempt| watch.ledger.may_go_back(attempt)) {
                 watch.commits.catch_up(broker, &mut watch.topics, &mut watch.ledger)?;
             }
-            attempts.iter().for_each(|attempt| watch.ledger.note_sent(attempt, visit));
+            for attempt in &attempts {
+                watch.ledger.note_sent(attempt, arrival);
+            }
             Ok(())
         });
     }
@@ -129,49 +150,81 @@ impl Watch {
     pub(super) fn note_group_answer(
         &mut self,
         broker: &mut Broker,
-        visit: Visit,
+        arrival: Arrival,
         request: &RequestBody<'_>,
         answer: &Answer,
     ) -> Result<(), Error> {
         match request {
-            RequestBody::SyncGroup(request) => return self.note_sync(broker, visit, request, answer),
-            RequestBody::JoinGroup(request) => return self.note_owned(broker, request, answer),
+            RequestBody::SyncGroup(request) => self.note_sync(broker, arrival, request, answer)?,
+            RequestBody::JoinGroup(request) => self.note_owned(broker, request, answer)?,
             RequestBody::Heartbeat(request) if answer.accepted::<HeartbeatResponse>().is_ok() => {
-                self.ledger.note_member(request.group_id, visit, request.member_id);
+                self.ledger.note_member(request.group_id, arrival, request.member_id);
             }
+            // A negative epoch means that the member leaves.
             RequestBody::ConsumerGroupHeartbeat(request) if request.member_epoch >= 0 => {
-                let Ok(response) = answer.accepted::<ConsumerGroupHeartbeatResponse<'_>>() else {
-                    return Ok(());
-                };
-                let member = response.member_id.unwrap_or(request.member_id);
-                self.ledger.note_member(request.group_id, visit, member);
-                // A member that joins again has lost all its partitions.
-                if request.member_epoch == 0 {
-                    self.ledger.note_owned(request.group_id, member, &BTreeSet::new());
-                }
-                if let Some(assignment) = response.assignment {
-                    self.catch_up(broker);
-                    let assigned = frames::partitions_in(&assignment.topic_partitions);
-                    self.ledger.note_assignment(request.group_id, member, &assigned, self.requests);
-                }
+                self.note_consumer_heartbeat(broker, arrival, request, answer);
             }
-            RequestBody::OffsetCommit(commit) if commit.member_id.is_empty() => {
-                self.ledger.note_member(commit.group_id, visit, "");
+            RequestBody::OffsetCommit(commit) => {
+                // A client outside the group sends no heartbeats, so only its commits show its connection.
+                if commit.member_id.is_empty() {
+                    self.ledger.note_member(commit.group_id, arrival, "");
+                }
+                self.note_commit_results(broker, arrival, request, answer)?;
             }
+            RequestBody::TxnOffsetCommit(_) => self.note_commit_results(broker, arrival, request, answer)?,
             _ => {}
         }
+        Ok(())
+    }
+
+    /// Notes the membership, and any new assignment, in the answer to a heartbeat of KIP-848.
+    fn note_consumer_heartbeat(
+        &mut self,
+        broker: &mut Broker,
+        arrival: Arrival,
+        request: &ConsumerGroupHeartbeatRequest<'_>,
+        answer: &Answer,
+    ) {
+        let Ok(response) = answer.accepted::<ConsumerGroupHeartbeatResponse<'_>>() else { return };
+        let member = response.member_id.unwrap_or(request.member_id);
+        self.ledger.note_member(request.group_id, arrival, member);
+
+        // A member that joins again has lost all its partitions.
+        if request.member_epoch == 0 {
+            self.ledger.note_owned(request.group_id, member, &BTreeSet::new());
+        }
+        if let Some(assignment) = response.assignment {
+            // The ledger must know where the new owner should go on.
+            self.catch_up(broker);
+            let assigned = frames::partitions_in(&assignment.topic_partitions);
+            self.ledger.note_assignment(request.group_id, member, &assigned, self.requests);
+        }
+    }
+
+    /// Notes for each partition of a commit whether the server has accepted it.
+    fn note_commit_results(
+        &mut self,
+        broker: &mut Broker,
+        arrival: Arrival,
+        request: &RequestBody<'_>,
+        answer: &Answer,
+    ) -> Result<(), Error> {
         let attempts = self.attempts(broker, request)?;
         let Some(first) = attempts.first() else { return Ok(()) };
-        for (named, error) in results(first.way, answer)? {
-            let at = self.partition(broker, named)?;
-            if let Some(attempt) = attempts.iter().find(|attempt| Some(attempt.at) == at) {
-                self.ledger.note_result(attempt, visit, error);
+        for (named, error) in commit_results(first.commit_kind, answer)? {
+            let Some(topic_partition) = self.resolve_partition(broker, named)? else { continue };
+            if let Some(attempt) = attempts.iter().find(|attempt| attempt.topic_partition == topic_partition)
+            {
+                self.ledger.note_result(attempt, arrival, error);
             }
         }
         Ok(())
     }
 
-    /// franz-go keeps its partitions through a removal, and revokes them only after its next assignment.
+    /// Notes the partitions that a classic member names as its own when it joins.
+    ///
+    /// They may have another owner by then: franz-go keeps its partitions through a removal, and revokes them only after its next
+    /// assignment.
     fn note_owned(
         &mut self,
         broker: &mut Broker,
@@ -180,32 +233,37 @@ impl Watch {
     ) -> Result<(), Error> {
         let Ok(response) = answer.accepted::<JoinGroupResponse<'_>>() else { return Ok(()) };
         let chosen = request.protocols.iter().find(|protocol| Some(protocol.name) == response.protocol_name);
-        // Other protocols than that of consumers have other metadata.
+        // Other protocols than that of consumers have other metadata. Their members count as owning nothing.
         let subscription = chosen.and_then(|protocol| Subscription::decode(protocol.metadata).ok());
+
         let mut owned = BTreeSet::new();
-        for one in subscription.unwrap_or_default().owned {
-            let Some(topic) = self.topics.id(broker, one.topic)? else { continue };
-            owned.extend(one.partitions.into_iter().map(|partition| TopicPartition { topic, partition }));
+        for entry in subscription.unwrap_or_default().owned {
+            let Some(topic) = self.topics.id(broker, entry.topic)? else { continue };
+            owned.extend(entry.partitions.into_iter().map(|partition| TopicPartition { topic, partition }));
         }
         self.ledger.note_owned(request.group_id, response.member_id, &owned);
         Ok(())
     }
 
+    /// Notes the membership and the assignment in the answer to SyncGroup.
     fn note_sync(
         &mut self,
         broker: &mut Broker,
-        visit: Visit,
+        arrival: Arrival,
         request: &SyncGroupRequest<'_>,
         answer: &Answer,
     ) -> Result<(), Error> {
         let Ok(response) = answer.accepted::<SyncGroupResponse<'_>>() else { return Ok(()) };
-        self.ledger.note_member(request.group_id, visit, request.member_id);
+        self.ledger.note_member(request.group_id, arrival, request.member_id);
+        // Only the protocol of consumers assigns partitions.
         if request.protocol_type.is_some_and(|name| name != "consumer") {
             return Ok(());
         }
+
         // The ledger must know where the new owner should go on.
         self.catch_up(broker);
-        // Old versions do not name their protocol, and other protocols have other assignments.
+
+        // Old versions do not name their protocol. An assignment of another protocol does not decode, and counts as empty.
         let mut assigned = BTreeSet::new();
         for entry in Assignment::decode(response.assignment).unwrap_or_default().partitions {
             let Some(topic) = self.topics.id(broker, entry.topic)? else { continue };
@@ -216,6 +274,7 @@ impl Watch {
         Ok(())
     }
 
+    /// Notes which offsets a client has asked for with ListOffsets. That shows whether it starts at the end of a log.
     pub(super) fn note_listed(
         &mut self,
         broker: &mut Broker,
@@ -223,18 +282,19 @@ impl Watch {
         request: &ListOffsetsRequest<'_>,
         answer: &Answer,
     ) -> Result<(), Error> {
-        // It matters whether the group has an offset now.
+        // The ledger must know whether the group has an offset at this moment.
         self.commits.catch_up(broker, &mut self.topics, &mut self.ledger)?;
+
         for listed in answer.decode::<ListOffsetsResponse<'_>>()?.topics {
-            let asked = request.topics.iter().filter(|topic| topic.name == listed.name);
-            for one in listed.partitions.iter().filter(|one| one.error_code == ErrorCode::None) {
-                let mut partitions = asked.clone().flat_map(|topic| &topic.partitions);
-                let is_end =
-                    partitions.any(|it| it.partition_index == one.partition_index && it.timestamp == LATEST);
-                if let Some(topic) = self.topics.id(broker, listed.name)? {
-                    let at = TopicPartition { topic, partition: PartitionIndex(one.partition_index) };
-                    self.ledger.note_listed(client_id, at, is_end.then_some(one.offset));
-                }
+            for partition in
+                listed.partitions.iter().filter(|partition| partition.error_code == ErrorCode::None)
+            {
+                let Some(topic) = self.topics.id(broker, listed.name)? else { continue };
+                let topic_partition =
+                    TopicPartition { topic, partition: PartitionIndex(partition.partition_index) };
+                let is_end = asks_for_end(request, listed.name, partition.partition_index);
+                let end = if is_end { Some(partition.offset) } else { None };
+                self.ledger.note_listed(client_id, topic_partition, end);
             }
         }
         Ok(())

@@ -13,13 +13,14 @@ use crate::verdict::judge::Logs;
 
 #[derive(Default)]
 pub(super) struct Topics {
-    /// The topics that exist.
+    /// The ids of the topics that exist, by name.
     ids: BTreeMap<String, TopicId>,
-    /// Also the deleted topics that a verdict needs.
+    /// The topics that exist, and the deleted topics that a verdict needs.
     known: BTreeMap<TopicId, Topic>,
 }
 
 impl Topics {
+    /// Asks the node which topics exist. Deleted topics stay known by their ids.
     pub(super) fn refresh(&mut self, broker: &mut Broker) -> Result<(), Error> {
         self.ids.clear();
         for topic in broker.topics()? {
@@ -29,10 +30,15 @@ impl Topics {
         Ok(())
     }
 
+    /// Forgets the deleted topics that no verdict needs.
     pub(super) fn forget_deleted(&mut self, is_needed: &dyn Fn(TopicId) -> bool) {
-        self.known.retain(|id, topic| self.ids.get(&topic.name) == Some(id) || is_needed(*id));
+        self.known.retain(|id, topic| {
+            let exists = self.ids.get(&topic.name) == Some(id);
+            exists || is_needed(*id)
+        });
     }
 
+    /// The id of the existing topic with this name. For an unknown name it asks the node again, because the topic may be new.
     pub(super) fn id(&mut self, broker: &mut Broker, name: &str) -> Result<Option<TopicId>, Error> {
         if !self.ids.contains_key(name) {
             self.refresh(broker)?;
@@ -41,25 +47,31 @@ impl Topics {
     }
 }
 
-pub(super) struct LiveLogs<'a>(pub(super) &'a Topics, pub(super) &'a mut Broker);
+/// Answers the judge's questions from the running node.
+pub(super) struct LiveLogs<'a> {
+    pub(super) topics: &'a Topics,
+    pub(super) broker: &'a mut Broker,
+}
 
 impl Logs for LiveLogs<'_> {
     fn topic(&self, id: TopicId) -> Option<(&str, usize)> {
-        self.0.known.get(&id).map(|topic| (topic.name.as_str(), topic.partition_count))
+        self.topics.known.get(&id).map(|topic| (topic.name.as_str(), topic.partition_count))
     }
 
     fn records(
         &mut self,
-        at: TopicPartition,
+        topic_partition: TopicPartition,
         except: &Ranges,
     ) -> Result<Option<(Range<i64>, Ranges)>, Error> {
-        let Self(topics, broker) = self;
-        let topic =
-            topics.known.get(&at.topic).filter(|topic| topics.ids.get(&topic.name) == Some(&topic.id));
-        topic.map(|topic| broker.log_records(&topic.name, at, except)).transpose()
+        let Some(topic) = self.topics.known.get(&topic_partition.topic) else { return Ok(None) };
+        // The topic was deleted if its name is gone, or belongs to a new topic.
+        if self.topics.ids.get(&topic.name) != Some(&topic.id) {
+            return Ok(None);
+        }
+        self.broker.log_records(&topic.name, topic_partition, except).map(Some)
     }
 
     fn members(&mut self, group: &str) -> Result<Vec<String>, Error> {
-        Ok(self.1.group(group)?.members.into_iter().map(|member| member.id).collect())
+        Ok(self.broker.group(group)?.members.into_iter().map(|member| member.id).collect())
     }
 }

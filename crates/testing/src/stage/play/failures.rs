@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use milepost_model::TopicPartition;
 
-use super::cues::BUSY_RECORD;
+use super::triggers::BUSY_RECORD;
 use crate::ranges::Ranges;
 
 /// The most failures in a run. Each may cost a start of the consumer.
@@ -30,29 +30,31 @@ impl Failures {
         reported: u64,
         waiting: &BTreeMap<TopicPartition, Ranges>,
     ) -> bool {
-        let has_failed = |(at, offset): &(TopicPartition, i64)| {
-            self.failed.get(at).is_some_and(|failed| failed.contains(*offset))
+        let has_failed = |(topic_partition, offset): &(TopicPartition, i64)| {
+            self.failed.get(topic_partition).is_some_and(|failed| failed.contains(*offset))
         };
         if self.count == FAILURES_MAX || records.iter().any(has_failed) {
             return false;
         }
 
-        let ends_partition = |(at, offset): &(TopicPartition, i64)| {
+        let ends_partition = |(topic_partition, offset): &(TopicPartition, i64)| {
             waiting
-                .get(at)
+                .get(topic_partition)
                 .is_some_and(|offsets| offsets.count() <= LAST_RECORDS && offsets.contains(*offset))
         };
-        let is_due = match self.count {
-            0 => reported + records.len() as u64 >= BUSY_RECORD,
-            _ => waiting.len() > 1 && records.iter().any(ends_partition),
+        let is_due = if self.count == 0 {
+            reported + records.len() as u64 >= BUSY_RECORD
+        } else {
+            // A later failure is useful only while the consumer also holds records of another partition.
+            waiting.len() > 1 && records.iter().any(ends_partition)
         };
         if !is_due {
             return false;
         }
 
         self.count += 1;
-        for (at, offset) in records {
-            self.failed.entry(*at).or_default().insert(*offset..offset + 1);
+        for (topic_partition, offset) in records {
+            self.failed.entry(*topic_partition).or_default().insert(*offset..offset + 1);
         }
         true
     }
@@ -67,16 +69,17 @@ mod tests {
     #[test]
     fn the_third_record_fails_and_the_last_two_of_each_partition_before_another() {
         let partition = |index| TopicPartition { topic: TopicId([1; 16]), partition: PartitionIndex(index) };
-        let mut waiting = BTreeMap::from([0, 1, 2].map(|index| (partition(index), Ranges::of(0..10))));
+        let mut waiting =
+            BTreeMap::from([0, 1, 2].map(|index| (partition(index), Ranges::from_range(0..10))));
         let mut failures = Failures::default();
         let mut failed = Vec::new();
         for (reported, number) in (0..).zip(0..30) {
-            let at = partition(number / 10);
+            let topic_partition = partition(number / 10);
             let offset = i64::from(number % 10);
-            while failures.choose(&[(at, offset)], reported, &waiting) {
+            while failures.choose(&[(topic_partition, offset)], reported, &waiting) {
                 failed.push(number);
             }
-            waiting.insert(at, Ranges::of(offset + 1..10));
+            waiting.insert(topic_partition, Ranges::from_range(offset + 1..10));
             waiting.retain(|_, offsets| offsets.count() > 0);
         }
         assert_eq!(failed, [2, 8, 9, 18, 19]);

@@ -3,103 +3,135 @@
 use std::time::Instant;
 
 use super::second_member::SecondMember;
-use super::{IDLE_MS, RUN_MAX, Step};
+use super::{IDLE_MS, RUN_MAX, Step, Trigger};
 use crate::stage::Stage;
 use crate::sweep::{Facts, Outcome, Progress, START_TIME};
 use crate::verdict::judge::Time;
 use crate::verdict::members::Protocol;
-use crate::{Error, Finding, Kind, Mistake, Question, Scenario, Verdict};
+use crate::{Error, Kind, Mistake, Question, Scenario, Verdict};
 
 /// How long a consumer with work left may stand still: longer than the default session of a member that has vanished.
 const STUCK_MS: u64 = 50_000;
 
 impl Stage {
-    /// The answer to a question of the test.
+    /// Answers a question of the test. In a sweep, the sweep's own question applies too.
     pub(crate) fn verdict(&mut self, question: &Question, time: Time) -> Result<Verdict, Error> {
         let Some(play) = &mut self.play else { return self.judge(question, time) };
         play.is_asked = true;
         let mut question = question.clone();
         question.allow.extend(&play.question.allow);
         question.forbid.extend(&play.question.forbid);
+
         let mut verdict = self.judge(&question, time)?;
-        verdict.finished |= self.is_hopeless(&verdict);
+        // The test must not run into its own timeout in each scenario.
+        if self.is_hopeless(&verdict) {
+            verdict.finished = true;
+        }
         Ok(verdict)
     }
 
-    /// Whether waiting cannot change the verdict. The test must not run into its own timeout in each scenario.
+    /// Whether further waiting cannot change the verdict.
     fn is_hopeless(&mut self, verdict: &Verdict) -> bool {
-        if let Some((since, _)) = self.test.act.starting {
-            return since.elapsed() >= START_TIME;
+        // A new process gets its whole time to start, whatever the verdict says meanwhile.
+        if let Some(restart) = self.test.scenario_state.restart {
+            return restart.since.elapsed() >= START_TIME;
         }
-        let failing = || verdict.findings.iter().filter(|finding| finding.fails);
-        let has = |kind| failing().any(|finding| finding.kind == kind);
-        let has_reports = verdict.groups.iter().any(|group| group.processed.is_some());
-        let is_explained = |finding: &Finding| {
-            matches!(finding.mistake, Some(Mistake::OneTooLow | Mistake::StartAtLatest))
-                || (finding.kind == Kind::Uncommitted && has_reports && !has(Kind::Unfinished))
-        };
-        let has_work_left = verdict
-            .findings
-            .iter()
-            .any(|finding| matches!(finding.kind, Kind::Unfinished | Kind::Uncommitted));
-        let lacks_only_reports = has(Kind::NoReports) && !has_work_left;
-        let limit_ms = if failing().any(is_explained) || lacks_only_reports { IDLE_MS } else { STUCK_MS };
-        has(Kind::LeftGroup)
-            || has(Kind::BeganAtEnd)
-            || self.test.watch.ledger().idle_ms() >= limit_ms
-            || self.test.act.elapsed() >= RUN_MAX
+        // A consumer that keeps timing out, or that has skipped to the end of the log, may never finish its records.
+        if fails_with(verdict, Kind::LeftGroup) || fails_with(verdict, Kind::BeganAtEnd) {
+            return true;
+        }
+
+        let idle_limit_ms = if explains_standstill(verdict) { IDLE_MS } else { STUCK_MS };
+        self.test.watch.ledger().idle_ms() >= idle_limit_ms || self.test.scenario_state.elapsed() >= RUN_MAX
     }
 
+    /// Tells the sweep how far the run is, and what it has to do with the processes of the consumer.
     pub(crate) fn progress(&mut self) -> Result<Progress, Error> {
-        let question = self.play.as_ref().map(|play| play.question.clone()).unwrap_or_default();
-        let verdict = self.judge(&question, Time::Running)?;
+        let verdict = self.judge(&self.sweep_question(), Time::Running)?;
         Ok(Progress {
             has_topic: self.broker.topics()?.iter().any(|topic| !topic.name.starts_with("__")),
             has_consumer: !verdict.groups.is_empty(),
-            due: match self.test.act.step {
+            due: match self.test.scenario_state.step {
                 Step::Due(ending) => Some(ending),
                 _ => None,
             },
-            needs_second_copy: self.test.act.second_member.as_ref().is_some_and(SecondMember::needs_process),
-            failed_reports: self.test.act.failures.count,
+            needs_second_copy: self
+                .test
+                .scenario_state
+                .second_member
+                .as_ref()
+                .is_some_and(SecondMember::needs_process),
+            failed_reports: self.test.scenario_state.failures.count,
             is_finished: verdict.finished,
             is_hopeless: self.is_hopeless(&verdict),
         })
     }
 
-    /// Many tests reset the server before and after their work.
+    /// In a sweep, keeps the outcome so far through a reset. Many tests reset the server before and after their work.
     pub(in crate::stage) fn keep_outcome(&mut self) -> Result<(), Error> {
-        if self.play.is_some() {
-            let outcome = self.outcome()?;
-            self.play.iter_mut().for_each(|play| play.earlier = Some(outcome.clone()));
+        if self.play.is_none() {
+            return Ok(());
+        }
+        let outcome = self.outcome()?;
+        if let Some(play) = &mut self.play {
+            play.earlier = Some(outcome);
         }
         Ok(())
     }
 
-    /// The test has ended.
+    /// The outcome of a test that has ended. If the test has reset the server, the most telling of its parts counts.
     pub(crate) fn outcome(&mut self) -> Result<Outcome, Error> {
         let play = self.play.as_mut().ok_or_else(|| Error::failed("the server plays no scenario"))?;
-        let (scenario, question, is_asked, earlier) =
-            (play.scenario, play.question.clone(), play.is_asked, play.earlier.take());
+        let scenario = play.scenario;
+        let question = play.question.clone();
+        let is_asked = play.is_asked;
+        let earlier = play.earlier.take();
+
         let was_playing = self.is_playing();
+        // The work behind a held report was done, so all of them count.
         self.release_reports(Instant::now() + RUN_MAX);
         let verdict = self.judge(&question, Time::Up)?;
         let facts = self.facts(&verdict)?;
-        let obstacle = self.test.act.obstacle.clone().or_else(|| facts.obstacle(scenario)).or_else(|| {
-            let early = "the test ended before the scenario; let it wait until the verdict is finished";
-            self.missed_occasion(scenario, facts).or(was_playing.then_some(early)).map(str::to_owned)
-        });
-        let outcome = Outcome { verdict, facts, obstacle, is_asked, has_begun: self.test.act.cue.is_some() };
-        let reports_all =
-            facts.reports_all && earlier.as_ref().is_none_or(|earlier| earlier.facts.reports_all);
-        let mut outcome = earlier.filter(|earlier| earlier.weight() > outcome.weight()).unwrap_or(outcome);
+        let obstacle = self.find_obstacle(scenario, facts, was_playing);
+        let latest = Outcome {
+            verdict,
+            facts,
+            obstacle,
+            is_asked,
+            has_begun: self.test.scenario_state.trigger.is_some(),
+        };
+
+        let Some(earlier) = earlier else { return Ok(latest) };
+        // Other runs may rely on reports for all topics only if each part of the test had them.
+        let reports_all = latest.facts.reports_all && earlier.facts.reports_all;
+        let mut outcome = if earlier.significance() > latest.significance() { earlier } else { latest };
         outcome.facts.reports_all = reports_all;
         Ok(outcome)
     }
 
+    /// Why the scenario has not shown what it should. Of several reasons, the first one here applies.
+    fn find_obstacle(&mut self, scenario: Scenario, facts: Facts, was_playing: bool) -> Option<String> {
+        if let Some(why) = &self.test.scenario_state.obstacle {
+            return Some(why.clone());
+        }
+        if let Some(why) = facts.obstacle(scenario) {
+            return Some(why);
+        }
+        if let Some(why) = self.missed_occasion(scenario, facts) {
+            return Some(why.to_owned());
+        }
+        if was_playing {
+            return Some(
+                "the test ended before the scenario; let it wait until the verdict is finished".to_owned(),
+            );
+        }
+        None
+    }
+
+    /// Why the consumer had no occasion for its mistake: nothing has triggered the scenario, or its fault came at a useless moment.
     fn missed_occasion(&mut self, scenario: Scenario, facts: Facts) -> Option<&'static str> {
-        let act = &self.test.act;
-        let Some((group, _)) = &act.cue else {
+        let scenario_state = &self.test.scenario_state;
+        let Some(Trigger { group, .. }) = &scenario_state.trigger else {
             return match scenario {
                 Scenario::NoFault => None,
                 Scenario::Gaps if self.test.watch.ledger().has_seen_gap() => None,
@@ -113,13 +145,13 @@ impl Stage {
             };
         };
         match scenario {
-            Scenario::RefusedCommit if !act.refused.is_empty() => {
+            Scenario::RefusedCommit if !scenario_state.refused.is_empty() => {
                 Some("no newer commit followed the refused one; commit each partition several times")
             }
-            Scenario::Rebalance if facts.terms?.protocol == Protocol::OwnAssignor => {
+            Scenario::Rebalance if facts.join_settings?.protocol == Protocol::OwnAssignor => {
                 Some("the consumer joined again, but its assignor may have left it all partitions")
             }
-            Scenario::Rebalance | Scenario::SecondMember if !act.was_told_in_time => {
+            Scenario::Rebalance | Scenario::SecondMember if !scenario_state.was_told_in_time => {
                 Some("the work was done before the next heartbeat; set heartbeat.interval.ms=100")
             }
             Scenario::SecondMember if self.test.watch.ledger().has_kept_only_finished_partitions(group) => {
@@ -128,39 +160,72 @@ impl Stage {
             Scenario::Shutdown if self.test.watch.ledger().has_excused_records(group) => Some(
                 "records of the last transaction have no reports, and may be lost; report them before the process ends",
             ),
-            Scenario::Restart if self.test.watch.ledger().pace(group).reports == act.reports_at_end => {
+            Scenario::Restart
+                if self.test.watch.ledger().pace(group).reports == scenario_state.reports_at_end =>
+            {
                 Some("no record was left for the time after the restart; write some dozens")
             }
             _ => None,
         }
     }
 
+    /// Collects what the run has shown of the test, over the groups in the verdict.
     fn facts(&mut self, verdict: &Verdict) -> Result<Facts, Error> {
         let ledger = self.test.watch.ledger();
-        let groups = || verdict.groups.iter().map(|one| one.group.as_str());
-        let partitions: Vec<_> = groups().flat_map(|group| ledger.reported_partitions(group)).collect();
+        let groups: Vec<_> = verdict.groups.iter().map(|summary| summary.group.as_str()).collect();
+        let partitions: Vec<_> = groups.iter().flat_map(|group| ledger.reported_partitions(group)).collect();
+
         let mut has_keys = false;
         for topic in self.broker.topics()? {
-            for at in partitions.iter().filter(|at| at.topic == topic.id) {
-                has_keys = has_keys || self.broker.has_keys(&topic.name, at.partition.0)?;
+            for topic_partition in
+                partitions.iter().filter(|topic_partition| topic_partition.topic == topic.id)
+            {
+                if !has_keys {
+                    has_keys = self.broker.has_keys(&topic.name, topic_partition.partition.0)?;
+                }
             }
         }
+
+        // Of several groups, the shortest poll interval and the pace of the busiest one count.
+        let join_settings = groups
+            .iter()
+            .filter_map(|group| ledger.join_settings(group))
+            .min_by_key(|join_settings| join_settings.poll_interval_ms);
+        let pace = groups.iter().map(|group| ledger.pace(group)).max_by_key(|pace| pace.reports);
+        let lacks_reports = verdict
+            .findings
+            .iter()
+            .any(|finding| matches!(finding.kind, Kind::NoReports | Kind::UnreportedTopic));
         Ok(Facts {
-            terms: groups()
-                .filter_map(|group| ledger.terms(group))
-                .min_by_key(|terms| terms.poll_interval_ms),
-            pace: groups()
-                .map(|group| ledger.pace(group))
-                .max_by_key(|pace| pace.reports)
-                .unwrap_or_default(),
+            join_settings,
+            pace: pace.unwrap_or_default(),
             partitions: partitions.len(),
             has_keys,
-            has_revoked_partly: groups().any(|group| ledger.has_revoked_partly(group)),
-            reports_all: !verdict
-                .findings
-                .iter()
-                .any(|one| matches!(one.kind, Kind::NoReports | Kind::UnreportedTopic)),
-            later_delay: self.test.act.slow.later,
+            has_revoked_partly: groups.iter().any(|group| ledger.has_revoked_partly(group)),
+            reports_all: !lacks_reports,
+            later_delay: self.test.scenario_state.slow.later,
         })
     }
+}
+
+/// Whether a finding of this kind fails the verdict.
+fn fails_with(verdict: &Verdict, kind: Kind) -> bool {
+    verdict.findings.iter().any(|finding| finding.fails && finding.kind == kind)
+}
+
+/// Whether the verdict shows why the consumer does no more, so that a short wait is enough.
+fn explains_standstill(verdict: &Verdict) -> bool {
+    let has_final_mistake = verdict.findings.iter().any(|finding| {
+        finding.fails && matches!(finding.mistake, Some(Mistake::OneTooLow | Mistake::StartAtLatest))
+    });
+
+    let has_reports = verdict.groups.iter().any(|group| group.processed.is_some());
+    let lacks_only_commits =
+        has_reports && fails_with(verdict, Kind::Uncommitted) && !fails_with(verdict, Kind::Unfinished);
+
+    let has_work_left =
+        verdict.findings.iter().any(|finding| matches!(finding.kind, Kind::Unfinished | Kind::Uncommitted));
+    let lacks_only_reports = fails_with(verdict, Kind::NoReports) && !has_work_left;
+
+    has_final_mistake || lacks_only_commits || lacks_only_reports
 }

@@ -15,13 +15,13 @@ use std::time::{Duration, Instant};
 use milepost_model::TopicPartition;
 use milepost_wire::{RequestBody, RequestHeader};
 
-use super::{IDLE_MS, NOTICE, QUIET_MS, RUN_MAX, Step};
+use super::{IDLE_MS, NOTICE, QUIET_MS, RUN_MAX, Step, Trigger};
 use crate::faults::horizon::Horizon;
 use crate::stage::Stage;
 use crate::stage::traffic::Route;
 use crate::sweep::{COPY_VARIABLE, Ending, START_TIME};
-use crate::verdict::members::Visit;
-use crate::watch::Checked;
+use crate::verdict::members::Arrival;
+use crate::watch::CheckedReports;
 use crate::{Error, Mistake};
 
 /// How long a step waits for a consumer to be at work, or to finish work that is not needed.
@@ -39,6 +39,7 @@ enum Phase {
     Starting,
     /// Its request to join waits.
     Joining,
+    /// The group divides the partitions between the copies.
     Rebalancing,
     /// Both copies have partitions.
     Sharing,
@@ -88,16 +89,17 @@ impl SecondMember {
 impl Stage {
     /// Enters the next phase if it is due.
     pub(super) fn scale_out(&mut self, group: &str) -> Result<(), Error> {
-        let act = &mut self.test.act;
-        let Some(second) = &mut act.second_member else { return Ok(()) };
+        let scenario_state = &mut self.test.scenario_state;
+        let Some(second) = &mut scenario_state.second_member else { return Ok(()) };
         let ledger = self.test.watch.ledger();
         let elapsed = second.phase_began.elapsed();
         let idle_ms = ledger.idle_ms();
-        let is_quiet = idle_ms >= QUIET_MS && act.horizon.as_ref().is_none_or(Horizon::is_fetched);
+        // The consumers are quiet if nothing has moved for a moment, and they have fetched all that is visible.
+        let is_quiet = idle_ms >= QUIET_MS && scenario_state.horizon.as_ref().is_none_or(Horizon::is_fetched);
         let has_work = ledger.waiting(group) > 0;
 
-        // A consumer that gathers records sends no report that could be the cue.
-        let is_cue_overdue = (is_quiet && has_work) || elapsed >= Duration::from_millis(WORK_TIMEOUT_MS);
+        // `Joining` and `Leaving` normally end at a report. But a consumer that gathers records sends none while it holds them.
+        let is_report_overdue = (is_quiet && has_work) || elapsed >= Duration::from_millis(WORK_TIMEOUT_MS);
         match second.phase {
             Phase::Alone if (is_quiet && !has_work) || idle_ms >= WORK_TIMEOUT_MS => {
                 let members = self.broker.group(group)?.members;
@@ -111,8 +113,9 @@ impl Stage {
                 let why = format!("the second copy did not join within {} s", START_TIME.as_secs());
                 self.give_up_second_member(group, why);
             }
+            // A process may take long to start, and that time does not count as idle.
             Phase::Starting => ledger.note_progress(),
-            Phase::Joining if is_cue_overdue => self.let_second_member_join(group),
+            Phase::Joining if is_report_overdue => self.let_second_member_join(group),
             Phase::Rebalancing => {
                 second.partitions = ledger.owned_by_others(group, &second.first_members);
                 if !second.partitions.is_empty() && self.broker.group(group)?.is_stable {
@@ -123,30 +126,34 @@ impl Stage {
                     self.give_up_second_member(group, why);
                 }
             }
-            // Some consumers commit their last records only when they stop.
+            // Some consumers commit their last records only when they stop, so a long standstill counts as caught up too.
             Phase::Sharing if (is_quiet && ledger.has_caught_up(group)) || idle_ms >= IDLE_MS => {
                 second.partitions = ledger.owned_by_others(group, &second.first_members);
                 second.enter(Phase::Leaving);
-                act.horizon = None;
+                scenario_state.horizon = None;
                 ledger.note_progress();
             }
-            Phase::Leaving if is_cue_overdue => act.begin(group, Step::Holding(Ending::Term)),
+            Phase::Leaving if is_report_overdue => scenario_state.begin(group, Step::Holding(Ending::Term)),
             _ => {}
         }
         Ok(())
     }
 
+    /// Enters a phase, and lets the consumers see one more quarter of each log.
     fn show_next_quarter(&mut self, phase: Phase) {
-        let act = &mut self.test.act;
-        if let (Some(second), Some(horizon)) = (&mut act.second_member, &mut act.horizon) {
+        let scenario_state = &mut self.test.scenario_state;
+        if let Some(second) = &mut scenario_state.second_member
+            && let Some(horizon) = &mut scenario_state.horizon
+        {
             second.enter(phase);
             horizon.advance();
         }
         self.test.watch.ledger().note_progress();
     }
 
+    /// Releases the second copy's request to join. The ledger treats the first copy's next commits as those of a hand-over.
     fn let_second_member_join(&mut self, group: &str) {
-        let Some(second) = &mut self.test.act.second_member else { return };
+        let Some(second) = &mut self.test.scenario_state.second_member else { return };
         second.enter(Phase::Rebalancing);
         self.test.watch.catch_up(&mut self.broker);
         let ledger = self.test.watch.ledger();
@@ -156,20 +163,20 @@ impl Stage {
 
     /// Lets the sweep kill the second copy, and the first finish alone.
     fn give_up_second_member(&mut self, group: &str, why: String) {
-        let act = &mut self.test.act;
-        act.obstacle = Some(why);
-        act.horizon = None;
-        act.begin(group, Step::Due(Ending::Kill));
+        let scenario_state = &mut self.test.scenario_state;
+        scenario_state.obstacle = Some(why);
+        scenario_state.horizon = None;
+        scenario_state.begin(group, Step::Due(Ending::Kill));
     }
 
-    /// The way of a request with which the second copy joins, if the scenario changes it.
-    pub(in crate::stage) fn cue_join(
+    /// Recognises the request with which the second copy joins, and holds it until the first copy is at work.
+    pub(in crate::stage) fn scenario_on_join(
         &mut self,
-        visit: Visit,
+        arrival: Arrival,
         header: &RequestHeader<'_>,
         request: &RequestBody<'_>,
     ) -> Option<Route> {
-        let second = self.test.act.second_member.as_ref()?;
+        let second = self.test.scenario_state.second_member.as_ref()?;
         let (group, instance) = match request {
             RequestBody::JoinGroup(join) => {
                 let asks_only_for_id = header.api_version >= MEMBER_ID_REQUIRED_FROM
@@ -185,58 +192,68 @@ impl Stage {
             }
             _ => return None,
         };
-        if visit.connection <= second.last_connection || !self.test.act.is_about(group) {
+        // The second copy has only connections that were opened after its start.
+        if arrival.connection <= second.last_connection || !self.test.scenario_state.is_about(group) {
             return None;
         }
 
-        // The second copy would fence the first.
-        if second.first_instances.iter().any(|first| Some(first.as_str()) == instance) {
+        // With the same instance id, the second copy would fence the first.
+        if let Some(instance) = instance
+            && second.first_instances.iter().any(|first| first == instance)
+        {
             let why = format!("both copies have the same group.instance.id; add ${COPY_VARIABLE} to it");
             self.give_up_second_member(group, why);
             return Some(Route::Disconnect);
         }
+
         if second.phase == Phase::Starting {
             self.show_next_quarter(Phase::Joining);
         }
-        self.holds_second_member().then_some(Route::Hold)
+        if self.holds_second_member() { Some(Route::Hold) } else { None }
     }
 
+    /// Whether the second copy's request to join has to wait.
     pub(crate) fn holds_second_member(&self) -> bool {
-        self.test.act.second_member.as_ref().is_some_and(|second| second.phase == Phase::Joining)
+        self.test.scenario_state.second_member.as_ref().is_some_and(|second| second.phase == Phase::Joining)
     }
 
-    /// How long the scenario delays a report, which shows that a copy is at work.
-    pub(super) fn cue_shared_report(
+    /// Reacts to a report, which shows that a copy is at work: the second copy then joins, or gets its signal. Returns how long the
+    /// answer waits, which keeps the record in work meanwhile.
+    pub(super) fn second_member_on_report(
         &mut self,
         group: &str,
-        reports: &Checked,
+        reports: &CheckedReports,
         notice_max: Duration,
     ) -> Option<Duration> {
-        let second = self.test.act.second_member.as_ref()?;
+        let second = self.test.scenario_state.second_member.as_ref()?;
         match second.phase {
             Phase::Joining => {
                 self.let_second_member_join(group);
                 Some(NOTICE.min(notice_max))
             }
-            Phase::Leaving if reports.iter().any(|(_, at)| second.partitions.contains(at)) => {
-                self.test.act.begin(group, Step::Holding(Ending::Term));
+            Phase::Leaving
+                if reports.iter().any(|(_, topic_partition)| second.partitions.contains(topic_partition)) =>
+            {
+                self.test.scenario_state.begin(group, Step::Holding(Ending::Term));
                 Some(RUN_MAX)
             }
             _ => None,
         }
     }
 
-    /// The process of the second copy has ended. The first need not wait for the end of its sessions.
+    /// Ends the scenario, because the process of the second copy has ended.
     pub(crate) fn note_second_copy_ended(&mut self) -> Result<(), Error> {
-        let Some(second) = self.test.act.second_member.take() else { return Ok(()) };
-        let Some((group, _)) = self.test.act.cue.clone() else { return Ok(()) };
-        self.test.act.step = Step::Over;
-        self.test.act.horizon = None;
+        let Some(second) = self.test.scenario_state.second_member.take() else { return Ok(()) };
+        let Some(Trigger { group, .. }) = self.test.scenario_state.trigger.clone() else { return Ok(()) };
+        self.test.scenario_state.step = Step::Over;
+        self.test.scenario_state.horizon = None;
 
+        // The work behind a held report was done, so all of them count.
         self.release_reports(Instant::now() + RUN_MAX);
         self.test.watch.catch_up(&mut self.broker);
         self.test.watch.ledger().note_owner_ended(&group, &second.partitions);
 
+        // Without the members of the second copy, the first need not wait for the end of their sessions.
         let mut members = self.broker.group(&group)?.members;
         members.retain(|member| !second.first_members.contains(&member.id));
         self.remove_members(&group, &members)
