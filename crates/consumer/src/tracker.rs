@@ -54,6 +54,8 @@ impl Tracker {
         if offset < 0 {
             return Err(Refused::InvalidOffset(offset));
         }
+
+        // The new window knows no committed offset, so the next commit writes `offset`. A seek gives no leader epoch.
         *window = Window::new(self.window, None);
         window.skip_to(offset, None);
         self.counts.rewinds += 1;

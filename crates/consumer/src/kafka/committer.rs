@@ -63,6 +63,7 @@ pub(super) struct Committer<C: ClientContext> {
     fenced_at: Option<Instant>,
     /// Since when the client waits for a hand-over. Its generation cannot change in that time.
     pub(super) revoking_since: Option<Instant>,
+    /// Whether a commit has failed in a way that no retry repairs.
     pub(super) is_broken: bool,
 }
 

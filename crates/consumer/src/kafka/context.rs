@@ -82,9 +82,11 @@ impl<C> Context<C> {
 }
 
 impl<C: ClientContext> ConsumerContext for Context<C> {
+    /// Leaves the rebalance to the polling loop. While the client closes, that loop has ended, and the rebalance is applied here.
     fn rebalance(&self, client: &Client<C>, kind: RDKafkaRespErr, list: &mut TopicPartitionList) {
         let rebalance = match kind {
             RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS => Rebalance::Assign(list.clone()),
+            // Any other code is a revocation or an error. After an error, rdkafka's own callback gives the partitions up too.
             _ => Rebalance::Revoke(list.clone()),
         };
         if !self.closing.load(Ordering::Acquire) {

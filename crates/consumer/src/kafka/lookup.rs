@@ -248,12 +248,13 @@ fn check_start_without_position(
     if start == Start::Fail {
         return Err(Error::NoPosition(partition.clone()));
     }
-    let PositionStore::Database { mark } = settings.store else { return Ok(()) };
+    let PositionStore::Database { copy_metadata } = settings.store else { return Ok(()) };
     let Some(GroupOffset { offset, metadata }) = group_offset else { return Ok(()) };
 
-    // An offset without the mark is no copy of a row: another consumer has left it in the group. Any start but the earliest
-    // could skip the records after it.
-    if start != Start::Earliest && metadata != mark {
+    // A consumer with a database copies its positions to the group, with `copy_metadata` as their metadata. Any other offset is the
+    // position of an earlier consumer without a database. Any start but the earliest could skip the records after that offset.
+    let is_copy_of_row = metadata == copy_metadata;
+    if start != Start::Earliest && !is_copy_of_row {
         return Err(Error::NoRow { partition: partition.clone(), offset });
     }
     log::warn!(

@@ -47,7 +47,7 @@ pub(crate) enum PositionStore {
     /// In the offsets of the consumer group.
     Group,
     /// In the caller's database. The group gets a copy with this metadata.
-    Database { mark: &'static str },
+    Database { copy_metadata: &'static str },
 }
 
 pub(super) struct Settings {

@@ -54,8 +54,13 @@ impl SqlConsumer {
         options: Options,
     ) -> Result<Self, Error> {
         let options = options.order(Order::Partition);
-        let running =
-            Running::start(config, context, topics, options, PositionStore::Database { mark: MARK })?;
+        let running = Running::start(
+            config,
+            context,
+            topics,
+            options,
+            PositionStore::Database { copy_metadata: MARK },
+        )?;
         Ok(Self { running, group: config.get("group.id").unwrap_or_default().into() })
     }
 

@@ -169,7 +169,9 @@ impl Dispatch {
     /// Half of the limit is reserved in equal parts, so that a stuck partition cannot starve the others.
     pub(super) fn rooms(&self) -> (Vec<Room>, usize) {
         let limit_bytes = self.options.max_bytes.unwrap_or(DEFAULT_MAX_BYTES);
-        let reserve_bytes = (limit_bytes / 2 / self.lanes.len().max(1)).max(1);
+        let partition_count = self.lanes.len().max(1);
+        // The reader takes a record of any size while one byte is free. So even under a tiny limit, each partition can hold a record.
+        let reserve_bytes = (limit_bytes / 2 / partition_count).max(1);
         // A reserve counts as taken even while its partition does not use it.
         let taken_bytes: usize = self.lanes.values().map(|lane| lane.held_bytes.max(reserve_bytes)).sum();
         let common_bytes = limit_bytes.saturating_sub(taken_bytes);

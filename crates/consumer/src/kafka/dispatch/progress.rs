@@ -71,7 +71,7 @@ impl Dispatch {
         let partition = &lane.lease.partition;
         let (offset, metadata, is_complete) = match self.store {
             // The group gets only a position that a later statement has found in the row.
-            PositionStore::Database { mark } => (lane.read_back?, mark.to_owned(), true),
+            PositionStore::Database { copy_metadata } => (lane.read_back?, copy_metadata.to_owned(), true),
             PositionStore::Group => {
                 let offset = self.position(partition)?;
                 let finished = self.finished_after_position(lane)?;

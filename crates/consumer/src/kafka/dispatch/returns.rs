@@ -128,27 +128,12 @@ impl Dispatch {
         // The error of a batch may be that of another record, so each is first tried alone.
         let is_hopeless = kind == FailureKind::Permanent && !record.shares_batch;
         // If the assignment has ended, the record belongs to the next owner, and this consumer does not give up on it.
-        let is_last_attempt = self.lane(&lease).is_some() && (has_no_attempt_left || is_hopeless);
-
-        if is_last_attempt {
-            let Some(topic) = self.dead_letter_topic.clone() else {
-                self.record_fatal(lease, &record, cause);
-                return;
-            };
-            // A record that failed in a batch gets one more attempt, alone, before it becomes a dead letter.
-            if !record.shares_batch {
-                // In the consumer's own dead-letter topic, each letter would be read, fail and be written again, without end.
-                if *topic == *lease.partition.topic() {
-                    let advice =
-                        "the consumer reads its own dead letters; choose a pattern that does not match";
-                    self.record_fatal(lease, &record, format!("{cause}; {advice} {topic}").into());
-                    return;
-                }
-                self.totals.warn(Subject::DeadLetter, format!("{failed}; it goes to {topic}"), now);
-                self.letters.push(Letter { lease, record, topic, cause: cause.to_string() });
-                self.totals.failed_work += 1;
-                return;
-            }
+        let is_still_assigned = self.lane(&lease).is_some();
+        // A record whose last attempt was in a batch gets one more, alone, so that no good record becomes a dead letter.
+        let gets_extra_attempt = record.shares_batch && self.dead_letter_topic.is_some();
+        if is_still_assigned && (has_no_attempt_left || is_hopeless) && !gets_extra_attempt {
+            self.give_up_record(lease, record, cause, &failed, now);
+            return;
         }
 
         self.totals.warn(Subject::Retry, format!("{failed}; it will come again"), now);
@@ -158,6 +143,25 @@ impl Dispatch {
         let delay =
             if kind == FailureKind::Permanent { Duration::ZERO } else { self.options.delay_after(attempt) };
         self.retry(lease, record, now + delay);
+        self.totals.failed_work += 1;
+    }
+
+    /// Makes a record that gets no further attempt a dead letter. Without a dead-letter topic, it stops the consumer.
+    /// `failed` describes the failure for the warning.
+    fn give_up_record(&mut self, lease: Lease, record: Delivered, cause: Cause, failed: &str, now: Instant) {
+        let Some(topic) = self.dead_letter_topic.clone() else {
+            self.record_fatal(lease, &record, cause);
+            return;
+        };
+        // In the consumer's own dead-letter topic, each letter would be read, fail and be written again, without end.
+        if *topic == *lease.partition.topic() {
+            let advice = "the consumer reads its own dead letters; choose a pattern that does not match";
+            self.record_fatal(lease, &record, format!("{cause}; {advice} {topic}").into());
+            return;
+        }
+
+        self.totals.warn(Subject::DeadLetter, format!("{failed}; it goes to {topic}"), now);
+        self.letters.push(Letter { lease, record, topic, cause: cause.to_string() });
         self.totals.failed_work += 1;
     }
 
