@@ -143,15 +143,20 @@ impl Run {
         !self.verdict.findings.iter().any(is_cut_short)
     }
 
-    /// For the run without a fault: whether the other runs would wait as long, and show nothing more.
+    /// Whether this run, which had no fault, has failed in a way that makes the other scenarios useless.
+    ///
+    /// If the required reports are missing, or the consumer does not come to the end of its records, each further run would wait
+    /// until the server gives up, and fail for the same reason.
     pub(super) fn ends_sweep(&self, facts: Facts) -> bool {
         if self.failures().any(|finding| finding.kind == Kind::NoReports) {
             return true;
         }
-        // Workers that commit their own records can leave the last one uncommitted. Only a slow record names that mistake.
-        let has_committed = facts.pace.reports_at_commit > 0;
+
+        // The sweep goes on if the consumer does commit, and has left records uncommitted for no known reason. Parallel workers that
+        // commit their own records can cause that, and only the scenario `slow-record` names their mistake.
+        let has_committed_after_a_report = facts.pace.reports_at_commit > 0;
         let lacks_last_commit = |finding: &Finding| {
-            has_committed && finding.kind == Kind::Uncommitted && finding.mistake.is_none()
+            has_committed_after_a_report && finding.kind == Kind::Uncommitted && finding.mistake.is_none()
         };
         self.verdict.findings.iter().any(|finding| is_cut_short(finding) && !lacks_last_commit(finding))
     }

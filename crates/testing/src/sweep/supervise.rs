@@ -153,25 +153,30 @@ impl Supervisor<'_> {
                     result.failure = Some(consumer.explain(&what));
                     return Ok(result);
                 }
+                // The scenario `second-member` cannot go on without the first copy, so the second is killed too.
                 second_copy = None;
+                consumer = self.restart(consumer, command)?;
             } else if progress.needs_second_copy || second_copy.is_some() {
+                // While there is a second copy, any signal that the scenario asks for is for that copy.
                 if let Some(obstacle) = self.supervise_second_copy(&mut second_copy, command, &progress)? {
                     result.obstacle = Some(obstacle);
                 }
-                continue;
             } else if let Some(ending) = progress.due {
                 self.end(&mut consumer, ending)?;
-            } else {
-                continue;
+                consumer = self.restart(consumer, command)?;
             }
-
-            // Dropping the process kills what is left of it, before the server hears of its end.
-            drop(consumer);
-            self.server.call(command::Command::ConsumerEnded)?;
-            consumer = self.start_copy(command(), 1)?;
         }
     }
 
+    /// Replaces the process of the first copy with a new one.
+    fn restart(&self, old_process: Process, command: &dyn Fn() -> Command) -> Result<Process, Error> {
+        // Dropping the process kills what is left of it, before the server hears of its end.
+        drop(old_process);
+        self.server.call(command::Command::ConsumerEnded)?;
+        self.start_copy(command(), 1)
+    }
+
+    /// Starts a process of the consumer, and tells it whether it is copy 1 or 2.
     fn start_copy(&self, mut command: Command, number: u8) -> Result<Process, Error> {
         command.env(COPY_VARIABLE, number.to_string());
         Process::start(command, self.server, self.output)

@@ -41,6 +41,9 @@ pub(super) type Diagnosis = (Kind, Option<Mistake>);
 const REPLAY: Diagnosis = (Kind::Replayed, Some(Mistake::WrongResume));
 const OFFSET_LOST: Diagnosis = (Kind::OffsetLost, None);
 
+/// The offsets of a finding that is about a commit, and about no record.
+pub(super) const NO_RECORDS: Range<i64> = 0..0;
+
 /// Offsets, and the first commits that are to blame for them.
 #[derive(Clone, Default)]
 pub(super) struct Blamed {
@@ -225,7 +228,7 @@ impl Account {
     fn lose_offset(&mut self) {
         if let Some(lost) = self.committed() {
             self.former_commit = self.settled();
-            self.blame(OFFSET_LOST, 0..0, lost, String::new());
+            self.blame(OFFSET_LOST, NO_RECORDS, lost, String::new());
         }
         self.allow_reading_again();
         self.commits.clear();

@@ -6,7 +6,7 @@
 use milepost_model::TopicPartition;
 use milepost_wire::ErrorCode;
 
-use super::account::{Account, CommitKind, Failure, Suspicion};
+use super::account::{Account, CommitKind, Failure, NO_RECORDS, Suspicion};
 use super::ledger::Ledger;
 use super::members::{Arrival, Ownership, Start, short_member_id};
 use super::{Kind, Mistake};
@@ -203,19 +203,22 @@ impl Ledger {
         });
     }
 
-    /// Blames a member whose commit was accepted for another member's partition, unless its client library may have caused that.
+    /// Notes an accepted commit. If it is for another member's partition, blames the sender, unless its client library may be the cause.
     fn note_accepted_commit(&mut self, attempt: &Attempt<'_>, arrival: Arrival) {
         self.update_account(attempt.group, attempt.topic_partition, &|account, ownership| {
             let ownership = ownership.as_deref();
+            // After a retriable error, the library sends the same commit again, without the application.
             let is_retry_by_library = account.earlier_refusal(attempt.offset, Failure::Retried).is_some();
-            let is_before_revocation = ownership
-                .is_some_and(|ownership| ownership.giving_up == Some(short_member_id(attempt.member)));
+            // A former owner whose client has not revoked the partition yet cannot know that another member has it.
+            let is_before_revocation = ownership.is_some_and(|ownership| {
+                ownership.unrevoked_former_owner == Some(short_member_id(attempt.member))
+            });
             if !is_retry_by_library
                 && !is_before_revocation
                 && let Some(evidence) = attempt.commit_for_other_owner(ownership, arrival)
             {
                 let diagnosis = (Kind::NotOwner, Some(Mistake::CommitAfterLoss));
-                account.blame(diagnosis, 0..0, attempt.offset, evidence);
+                account.blame(diagnosis, NO_RECORDS, attempt.offset, evidence);
             }
             account.note_accepted(attempt.offset);
         });

@@ -404,6 +404,9 @@ impl<'a> Judge<'a> {
     }
 
     /// Merges the fetches of a group's clients in a partition. Also returns one of their ids if another group uses it there too.
+    ///
+    /// A fetch names its client id, but no group. The fetches under a shared id may be those of the other group, so the verdict
+    /// must not rely on them, and tells the test about that id.
     fn group_reads(
         &self,
         name: &str,

@@ -84,7 +84,7 @@ pub(super) struct Ownership {
     /// The offset at which the group once began because it had none. It outlives assignments.
     pub(super) began_at_end: Option<BeganAtEnd>,
     /// A former owner that named the partition as its own in its last join. Its client has yet to revoke it, and may commit until then.
-    pub(super) giving_up: Option<String>,
+    pub(super) unrevoked_former_owner: Option<String>,
     /// Set when the owner was told to give the partition up. It is the owner's mistake if it then commits what it never processes.
     pub(super) handing_over: Option<Mistake>,
 }
@@ -248,7 +248,7 @@ impl Members {
             is_in_use: true,
             since,
             began_at_end: ownership.began_at_end,
-            giving_up: ownership.giving_up.take(),
+            unrevoked_former_owner: ownership.unrevoked_former_owner.take(),
             ..Ownership::default()
         };
     }
@@ -276,9 +276,9 @@ impl Members {
 
             // A former owner may still commit until its client has revoked the partition, which a later join shows.
             if says_it_owns && !is_owner {
-                ownership.giving_up = Some(member.clone());
-            } else if ownership.giving_up.as_ref() == Some(&member) {
-                ownership.giving_up = None;
+                ownership.unrevoked_former_owner = Some(member.clone());
+            } else if ownership.unrevoked_former_owner.as_ref() == Some(&member) {
+                ownership.unrevoked_former_owner = None;
             }
         }
     }
