@@ -35,13 +35,13 @@ pub(crate) struct Alteration<'a, Row> {
     /// Why there is nothing to do, if there are no rows.
     pub(crate) if_empty: &'a str,
     pub(crate) question: String,
-    /// What was done, once it is.
+    /// The sentence that reports the change after it is written.
     pub(crate) done: String,
     pub(crate) undo: Option<String>,
 }
 
 impl AlterationFlags {
-    /// Takes a change through all steps.
+    /// Shows the plan, asks for confirmation, calls `write`, waits until `is_visible` sees the change, and prints the result.
     pub(crate) fn apply<Row: Serialize>(
         &self,
         cluster: &mut Cluster,
@@ -61,30 +61,40 @@ impl AlterationFlags {
             }
             return Ok(());
         }
+
         if self.report.is_for_people() {
             show(&document)?;
         } else if !self.yes {
             say_above(
                 "the plan:",
-                report::table(columns, &document.changes, Surface::of_stderr()).trim_end(),
+                report::table(columns, &document.changes, Surface::for_stderr()).trim_end(),
             );
         }
         if !self.yes {
             confirm::ask(&question, "nothing was changed", &cluster.options().stop.clone())?;
         }
-        write(cluster).inspect_err(|error| {
+
+        if let Err(error) = write(cluster) {
+            // Without an answer, the request may have reached the cluster all the same.
             if error.is_connection() || matches!(error, ClientError::Stopped) {
                 say("the cluster may have made the change; --dry-run shows what is left to do");
             }
-        })?;
-        let seen = read_back(cluster, is_visible);
-        (document.written, document.undo) = (true, undo);
+            return Err(error.into());
+        }
+        let verified = read_back(cluster, is_visible);
+
+        // The change is written, so the user gets the result and the undo even if it cannot be read back.
+        document.written = true;
+        document.undo = undo;
         if self.report.is_for_people() {
             let undo = document.undo.as_ref().map(|undo| format!("undo: {undo}\n")).unwrap_or_default();
             output::print(&format!("{}\n{undo}", visible(&done)))?;
         } else {
             show(&document)?;
         }
-        Ok(seen.inspect_err(|_| say("the cluster accepted the change, but milepost cannot read it back"))?)
+        if verified.is_err() {
+            say("the cluster accepted the change, but milepost cannot read it back");
+        }
+        Ok(verified?)
     }
 }

@@ -36,9 +36,9 @@ pub(crate) const CLIENT_VARIABLES: [&str; 8] = [
     SNAPSHOTS_VARIABLE,
     SWEEP_SERVER_VARIABLE,
 ];
-/// Above these flags in the help.
+/// The heading of the connection flags in the help.
 pub(crate) const CONNECTION_HEADING: &str = "Connection options";
-/// Above the flags of a change.
+/// The heading of the flags of a change in the help.
 pub(crate) const SAFETY_HEADING: &str = "Safety options";
 
 /// The flags that select a cluster and how to connect to it.

@@ -10,7 +10,7 @@ use crate::failure::{Failure, say};
 use crate::visible::visible;
 
 /// How long to wait for an answer before checking whether a signal arrived.
-const GLANCE: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
 /// Asks on the terminal. Only `yes` confirms.
 ///
@@ -63,7 +63,7 @@ fn unreadable(error: &io::Error) -> Failure {
 /// Whether a line or the end of the input can be read.
 fn is_ready(stdin: &io::Stdin) -> Result<bool, Errno> {
     let mut watched = [PollFd::new(stdin, PollFlags::IN)];
-    match poll(&mut watched, Some(&GLANCE)) {
+    match poll(&mut watched, Some(&POLL_INTERVAL)) {
         Ok(ready) => Ok(ready > 0),
         // The caller checks which signal it was.
         Err(Errno::INTR) => Ok(false),

@@ -14,7 +14,7 @@ use milepost_positions::Problem;
 use crate::visible::{visible, visible_lines};
 use crate::{exit_code, remarks, typed};
 
-/// A reason. Each kind has an exit code of its own.
+/// Why a command did not succeed. Each kind has an exit code of its own.
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// The flags are invalid or contradict each other.
@@ -60,7 +60,7 @@ impl From<Error> for Failure {
 }
 
 impl Failure {
-    /// The reason, for a command that goes on.
+    /// The reason as text, for a command that reports it and goes on.
     pub(crate) fn into_message(self) -> String {
         match self {
             Self::Usage(message)
@@ -71,8 +71,8 @@ impl Failure {
         }
     }
 
-    /// Reports every error. The last one decides the exit code.
-    pub(crate) fn of_all(mut errors: Vec<impl Into<Error>>) -> Result<(), Self> {
+    /// Prints all errors but the last, and returns the last one, which thus decides the exit code. No errors mean success.
+    pub(crate) fn report_all(mut errors: Vec<impl Into<Error>>) -> Result<(), Self> {
         let last = errors.pop();
         for error in errors {
             say(&Self::from(error.into()).into_message());
@@ -85,8 +85,8 @@ impl Failure {
         Self::Failed(format!("cannot write to standard output: {error}"))
     }
 
-    /// The outcome of a stream, before it is combined with another one that a closed output must not hide.
-    pub(crate) fn of_stream(outcome: Result<(), Self>) -> Result<(), Self> {
+    /// Treats a closed standard output as the normal end of a stream, so that it cannot hide a later failure of the command.
+    pub(crate) fn ignore_broken_pipe(outcome: Result<(), Self>) -> Result<(), Self> {
         if matches!(outcome, Err(Self::BrokenPipe)) { Ok(()) } else { outcome }
     }
 }
@@ -125,12 +125,19 @@ pub(crate) fn say(message: &str) {
     say_written(&visible(message));
 }
 
-/// Writes a message to standard error, and a text of several lines below it.
-pub(crate) fn say_above(message: &str, made: &str) {
-    say_written(&format!("{}\n{made}", visible(message)));
+/// Writes each message to standard error.
+pub(crate) fn say_all(messages: impl IntoIterator<Item: AsRef<str>>) {
+    for message in messages {
+        say(message.as_ref());
+    }
 }
 
-/// If standard error is closed, nobody can be told.
+/// Writes a message to standard error, and a text of several lines below it. That text is not escaped, so it may have colours.
+pub(crate) fn say_above(message: &str, below: &str) {
+    say_written(&format!("{}\n{below}", visible(message)));
+}
+
+/// Writes text to standard error as it is. An error is ignored, because there is no other place to report it.
 fn say_written(text: &str) {
     let _ = writeln!(io::stderr(), "milepost: {text}");
 }

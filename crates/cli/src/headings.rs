@@ -28,7 +28,7 @@ const MORE_OF_GROUP: &str = "  \
 members, state, forecast, operations, create, pause, replay, remove-members,
   acknowledge, snapshot, undelete, config, protect*, retention*";
 
-/// clap adds this command later.
+/// The name and the description of the command `help`, which clap adds only later.
 const HELP: (&str, &str) = ("help", "Print the help of a command, or a help topic");
 
 /// Makes the help of the program and of `group` list their commands under headings.
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn every_command_has_exactly_one_place_in_the_help() {
-        let mut program = short_help::of_program(Arguments::command());
+        let mut program = short_help::apply(Arguments::command());
         program.build();
         let mut group = program.find_subcommand("group").unwrap().clone();
         assert_lists_all(program, PROGRAM, &[]);

@@ -21,8 +21,8 @@ fn all(mut program: Command) -> Vec<(String, Command)> {
     let mut found = Vec::new();
     let mut left = vec![(program.get_name().to_owned(), program)];
     while let Some((name, command)) = left.pop() {
-        let below = command.get_subcommands().filter(|one| one.get_name() != "help");
-        let below = below.map(|one| (format!("{name} {}", one.get_name()), one.clone()));
+        let below = command.get_subcommands().filter(|subcommand| subcommand.get_name() != "help");
+        let below = below.map(|subcommand| (format!("{name} {}", subcommand.get_name()), subcommand.clone()));
         left.extend(below.collect::<Vec<_>>().into_iter().rev());
         found.push((name, command));
     }
@@ -51,7 +51,7 @@ fn commands_and_flags_have_a_short_first_line() {
     for (name, command) in commands() {
         let about = command.get_about().map(ToString::to_string).unwrap_or_default();
         faults.extend(fault(&about).map(|fault| format!("{name} {fault}: {about}")));
-        for argument in command.get_arguments().filter(|one| !one.is_hide_set()) {
+        for argument in command.get_arguments().filter(|argument| !argument.is_hide_set()) {
             let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
             faults.extend(fault(&help).map(|fault| format!("{name} {argument} {fault}: {help}")));
         }
@@ -61,7 +61,7 @@ fn commands_and_flags_have_a_short_first_line() {
 
 #[test]
 fn the_short_help_names_the_omitted_options() {
-    let commands = all(short_help::of_program(Arguments::command()));
+    let commands = all(short_help::apply(Arguments::command()));
     let of = |name: &str| commands.iter().find(|(known, _)| known == name).unwrap().1.clone();
     let help = of("milepost group reset").render_help().to_string();
     assert!(!help.contains("--bootstrap") && help.contains("--dry-run"), "{help}");
@@ -85,7 +85,7 @@ fn tables_in_the_help_are_narrow() {
 
 /// What the program prints for a request for help, on a terminal of 80 columns.
 fn printed_help(words: &str) -> String {
-    let program = short_help::of_program(Arguments::command()).term_width(80);
+    let program = short_help::apply(Arguments::command()).term_width(80);
     let outcome = program.try_get_matches_from(words.split(' ')).unwrap_err();
     assert_eq!(outcome.kind(), clap::error::ErrorKind::DisplayHelp, "{outcome}");
     outcome.to_string()

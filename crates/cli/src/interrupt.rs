@@ -15,7 +15,9 @@ pub(crate) fn catch() -> Result<Stop, Failure> {
     Ok(Stop::watching(register()?))
 }
 
-/// The same for a change, which must also end in order when its terminal goes away. SIGHUP may come twice, so it never ends it at once.
+/// Like [`catch`], for a change, which must also end in order when its terminal goes away.
+///
+/// SIGHUP may come twice, so a second SIGHUP does not end the program at once.
 pub(crate) fn catch_with_hangup() -> Result<Stop, Failure> {
     let flag = register()?;
     if !ignores_hangup() {
@@ -39,12 +41,17 @@ fn register() -> Result<Arc<AtomicBool>, Failure> {
     Ok(flag)
 }
 
-/// Whether `nohup` has started the program. Only Linux tells; elsewhere, `nohup` shows by taking standard error from the terminal.
+/// Whether `nohup` has started the program.
+///
+/// Linux lists the ignored signals of a process. Other systems do not, and there the sign of `nohup` is that standard error is no terminal.
 fn ignores_hangup() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask =
         status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    mask.map_or_else(|| !std::io::stderr().is_terminal(), |mask| mask & (1 << (SIGHUP - 1)) != 0)
+    match mask {
+        Some(mask) => mask & (1 << (SIGHUP - 1)) != 0,
+        None => !std::io::stderr().is_terminal(),
+    }
 }
 
 fn unhandled(error: &std::io::Error) -> Failure {

@@ -10,7 +10,7 @@ pub(crate) struct Reading {
     /// What the command does, in the past tense.
     pub(crate) verb: &'static str,
     pub(crate) done: usize,
-    pub(crate) of: usize,
+    pub(crate) total: usize,
     /// What is counted.
     pub(crate) things: &'static str,
     pub(crate) bytes: u64,
@@ -24,12 +24,12 @@ pub(crate) struct Meter {
 
 impl Meter {
     pub(crate) fn show(&mut self, reading: Reading) {
-        let Reading { verb, done, of, things, bytes } = reading;
-        let line = format!("{verb} {done} of {of} {things}, {bytes} bytes");
+        let Reading { verb, done, total, things, bytes } = reading;
+        let line = format!("{verb} {done} of {total} {things}, {bytes} bytes");
         if std::io::stderr().is_terminal() {
             failure::say_over(&line);
             self.is_line_open = true;
-        } else if done == of {
+        } else if done == total {
             failure::say(&line);
         }
     }

@@ -18,7 +18,7 @@ static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 /// Standard output of a command.
 pub(crate) struct Output {
     out: BufWriter<Stdout>,
-    /// `None` unless it is a terminal.
+    /// How hidden characters are escaped, or `None` if standard output is no terminal.
     notation: Option<Notation>,
 }
 
@@ -50,6 +50,7 @@ impl Output {
     }
 }
 
+/// Turns the result of a write into that of the command. A closed pipe is only noted, so that the command goes on.
 fn outcome(written: io::Result<()>) -> Result<(), Failure> {
     match written {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
@@ -60,12 +61,12 @@ fn outcome(written: io::Result<()>) -> Result<(), Failure> {
     }
 }
 
-/// Ends a stream of which something was dropped.
+/// Fails with [`Failure::BrokenPipe`] if a write has found the pipe closed, which ends a command that prints a stream.
 pub(crate) fn check_written() -> Result<(), Failure> {
     if IS_CLOSED.load(Ordering::Relaxed) { Err(Failure::BrokenPipe) } else { Ok(()) }
 }
 
-/// Ends a stream whose reader has closed the pipe. A write would notice that only at the next record.
+/// Like [`check_written`], but it also asks the system whether the pipe is closed. A write would notice that only at the next record.
 pub(crate) fn check_open() -> Result<(), Failure> {
     let stdout = io::stdout();
     let mut watched = [PollFd::new(&stdout, PollFlags::empty())];

@@ -29,17 +29,17 @@ pub(crate) enum Palette {
 
 impl Palette {
     /// The palette for standard output.
-    pub(crate) fn of_stdout() -> Self {
-        Self::of(io::stdout().is_terminal(), |name| std::env::var_os(name))
+    pub(crate) fn for_stdout() -> Self {
+        Self::choose(io::stdout().is_terminal(), |name| std::env::var_os(name))
     }
 
     /// The palette for standard error.
-    pub(crate) fn of_stderr() -> Self {
-        Self::of(io::stderr().is_terminal(), |name| std::env::var_os(name))
+    pub(crate) fn for_stderr() -> Self {
+        Self::choose(io::stderr().is_terminal(), |name| std::env::var_os(name))
     }
 
     /// Coloured if it is a terminal, unless `NO_COLOR` has a value (<https://no-color.org>).
-    fn of(is_terminal: bool, variable: impl Fn(&str) -> Option<OsString>) -> Self {
+    fn choose(is_terminal: bool, variable: impl Fn(&str) -> Option<OsString>) -> Self {
         let forbidden = variable("NO_COLOR").is_some_and(|value| !value.is_empty());
         let dumb = variable("TERM").is_some_and(|terminal| terminal == "dumb");
         if is_terminal && !forbidden && !dumb { Self::Coloured } else { Self::Plain }
@@ -66,7 +66,7 @@ mod tests {
         let palette = |is_terminal, set: &[(&str, &str)]| {
             let value =
                 |name: &str| set.iter().find(|(known, _)| *known == name).map(|(_, value)| value.into());
-            Palette::of(is_terminal, value)
+            Palette::choose(is_terminal, value)
         };
         assert_eq!(palette(true, &[]), Palette::Coloured);
         assert_eq!(palette(true, &[("NO_COLOR", "")]), Palette::Coloured);

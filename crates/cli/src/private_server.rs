@@ -27,10 +27,11 @@ impl Server {
         Self::start_with(folder, port, &[])
     }
 
-    /// The same with further settings.
+    /// Like [`Server::start`], with further settings.
     pub(crate) fn start_with(folder: &Path, port: u16, settings: &[&str]) -> Result<Self, Failure> {
         let failed = |error: io::Error| Failure::Failed(format!("cannot start the server: {error}"));
-        let (data, log) = (folder.join("data"), folder.join("server.log"));
+        let data = folder.join("data");
+        let log = folder.join("server.log");
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
         command.args(["serve", "--log", "warn", "--listen"]).arg(format!("127.0.0.1:{port}"));
         command.arg("--data-dir").arg(&data);
@@ -38,16 +39,15 @@ impl Server {
             command.args(["--set", setting]);
         }
         // The settings of the user's own server must not apply.
-        let theirs = std::env::vars_os().map(|(name, _)| name);
-        for name in theirs.filter(|name| name.to_string_lossy().starts_with("MILEPOST_")) {
-            command.env_remove(name);
-        }
+        remove_own_variables(&mut command);
         // In a process group of its own, Ctrl-C reaches only this program, which then ends the server.
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped());
         command.stderr(File::create(&log).map_err(failed)?);
         let mut child = command.spawn().map_err(failed)?;
         let mut ready = String::new();
         let read = child.stdout.take().map(|stdout| BufReader::new(stdout).read_line(&mut ready));
+
+        // The server exists before any error is returned, so that dropping it kills the child.
         let mut server = Self { child, address: Address { host: String::new(), port: 0 }, data };
         read.transpose().map_err(failed)?;
         let listen = ready.split_whitespace().find_map(|word| word.strip_prefix("listen="));
@@ -67,10 +67,19 @@ impl Server {
         &self.data
     }
 
-    /// Kills it with SIGKILL.
+    /// Kills the server with SIGKILL.
     pub(crate) fn kill(mut self) -> Result<(), Failure> {
         let killed = self.child.kill().and_then(|()| self.child.wait());
         killed.map(drop).map_err(|error| Failure::Failed(format!("cannot kill the server: {error}")))
+    }
+}
+
+/// Keeps all environment variables `MILEPOST_*` from a child process.
+pub(crate) fn remove_own_variables(command: &mut Command) {
+    for (name, _) in std::env::vars_os() {
+        if name.to_string_lossy().starts_with("MILEPOST_") {
+            command.env_remove(name);
+        }
     }
 }
 

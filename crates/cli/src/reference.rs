@@ -61,7 +61,7 @@ fn section(name: &str, command: &Command, shared: &mut Shared) -> String {
     let usage = command.clone().render_usage().to_string();
     section.push_str(&format!("\n```text\n{}\n```\n\n", usage.trim_start_matches("Usage: ")));
     let mut others: Vec<(&str, Vec<String>)> = Vec::new();
-    for argument in command.get_arguments().filter(|one| !is_everywhere(one)) {
+    for argument in command.get_arguments().filter(|argument| !is_everywhere(argument)) {
         let Some(heading) = argument.get_help_heading() else {
             section.push_str(&entry(argument));
             continue;
@@ -118,7 +118,9 @@ fn entry(argument: &Arg) -> String {
         item.push_str(&format!(" [possible values: {}]", names.join(", ")));
     }
     item.push('\n');
-    paragraphs.for_each(|more| item.push_str(&format!("\n  {more}\n")));
+    for paragraph in paragraphs {
+        item.push_str(&format!("\n  {paragraph}\n"));
+    }
     for value in explained {
         let help = value.get_help().map(ToString::to_string).unwrap_or_default();
         item.push_str(&format!("  - `{}`: {}\n", value.get_name(), text(&help)));
@@ -127,8 +129,8 @@ fn entry(argument: &Arg) -> String {
 }
 
 fn signature(argument: &Arg) -> String {
-    let value = argument.get_value_names().filter(|_| argument.get_action().takes_values());
-    let value = value.map(|names| names.join(" "));
+    let value_names = if argument.get_action().takes_values() { argument.get_value_names() } else { None };
+    let value = value_names.map(|names| names.join(" "));
     match (argument.get_long(), argument.get_short(), value) {
         (Some(long), short, value) => {
             let short = short.map(|short| format!("`-{short}`, ")).unwrap_or_default();

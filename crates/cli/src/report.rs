@@ -53,7 +53,7 @@ pub(crate) enum IfEmpty<'a> {
 /// The heading of these flags in the help.
 pub(crate) const OUTPUT_HEADING: &str = "Output options";
 
-/// The names of columns in 28f9633, and their names today.
+/// The names that a released version had for columns, and their present names. `--columns` accepts both.
 const RENAMED_COLUMNS: [(&str, &str); 6] = [
     ("END", "LOG-END"),
     ("EPOCH", "LEADER-EPOCH"),
@@ -83,8 +83,8 @@ impl ReportFlags {
         matches!(self.format, ReportFormat::Table | ReportFormat::Wide)
     }
 
-    /// Whether the command chooses the output for people, because the user did not select columns.
-    pub(crate) fn is_for_any_words(&self) -> bool {
+    /// Whether the command is free to lay out its output for people: the user has chosen neither a format nor columns.
+    pub(crate) fn is_default_table(&self) -> bool {
         self.format == ReportFormat::Table && self.columns.is_empty()
     }
 
@@ -125,7 +125,7 @@ impl ReportFlags {
             ReportFormat::Json => Notation::Json,
             ReportFormat::Yaml | ReportFormat::Csv => Notation::Text,
         };
-        output::print_in(notation, &self.rendered(document, columns, rows, Surface::of_stdout())?)
+        output::print_in(notation, &self.rendered(document, columns, rows, Surface::for_stdout())?)
     }
 
     /// What [`ReportFlags::show`] prints.
@@ -144,10 +144,12 @@ impl ReportFlags {
             ReportFormat::Table | ReportFormat::Wide | ReportFormat::Csv => {
                 let rows: Vec<_> = rows.into_iter().collect();
                 let named = self.named(columns)?;
-                let chosen = match self.format {
-                    _ if !named.is_empty() => named.iter().collect(),
-                    ReportFormat::Table => shown(columns, &rows),
-                    _ => columns.iter().collect(),
+                let chosen = if !named.is_empty() {
+                    named.iter().collect()
+                } else if self.format == ReportFormat::Table {
+                    shown(columns, &rows)
+                } else {
+                    columns.iter().collect()
                 };
                 if self.format == ReportFormat::Csv {
                     let headings: Vec<&str> = chosen.iter().map(|column| column.name).collect();
@@ -225,6 +227,7 @@ impl LongDocument {
         let mut before = "{".to_owned();
         let fields = json(document)?;
         let fields = fields.as_object().into_iter().flatten().filter(|(_, value)| !value.is_array());
+        // The version comes first, and the other fields follow in alphabetical order.
         let (version, others): (Vec<_>, Vec<_>) = fields.partition(|(name, _)| *name == "version");
         for (name, value) in version.into_iter().chain(others) {
             before.push_str(&format!("{},", layout.field(name, &layout.text(value, 2))));
@@ -244,8 +247,9 @@ impl LongDocument {
     /// Ends the array, and writes the other lists of the document, which may have grown meanwhile.
     pub(crate) fn end(mut self, document: &impl Serialize) -> Result<(), Failure> {
         let layout = self.layout;
-        let mut end =
-            if self.before == "," { format!("{}]", layout.line(2)) } else { format!("{}]", self.before) };
+        // Without an element, the beginning of the document has not been written yet.
+        let has_elements = self.before == ",";
+        let mut end = if has_elements { format!("{}]", layout.line(2)) } else { format!("{}]", self.before) };
         let fields = json(document)?;
         let lists = fields.as_object().into_iter().flatten().filter(|(_, value)| value.is_array());
         for (name, value) in lists.filter(|(name, _)| *name != self.array) {

@@ -4,8 +4,8 @@ use clap::{Arg, ArgAction, Command};
 
 use crate::{DESCRIPTION, headings, help_topics};
 
-/// The program with the help that users see.
-pub(crate) fn of_program(program: Command) -> Command {
+/// Gives the program the help that users see.
+pub(crate) fn apply(program: Command) -> Command {
     let program = complete(program.about(DESCRIPTION));
     help_topics::apply(headings::apply(program))
 }
@@ -13,20 +13,23 @@ pub(crate) fn of_program(program: Command) -> Command {
 /// Completes the short help of the program and of all its commands. A last line names the kinds of options that only
 /// `--help` shows. `--version` is one of them.
 fn complete(command: Command) -> Command {
-    pointing(without_version(command.mut_subcommands(complete)))
+    point_to_long_help(hide_version(command.mut_subcommands(complete)))
 }
 
-fn without_version(command: Command) -> Command {
+fn hide_version(command: Command) -> Command {
     let version = Arg::new("version").short('V').long("version").help("Print version");
     command.disable_version_flag(true).arg(version.action(ArgAction::Version).hide_short_help(true))
 }
 
-fn pointing(command: Command) -> Command {
+/// Ends the short help with a line that names the headings of the options that only `--help` shows.
+fn point_to_long_help(command: Command) -> Command {
     let hidden = command.get_arguments().filter(|argument| argument.is_hide_short_help_set());
-    let all: Vec<&str> = hidden.filter_map(Arg::get_help_heading).collect();
-    // Options of one kind may be declared apart; the last one counts.
-    let last = (0..all.len()).filter(|index| !all[index + 1..].contains(&all[*index]));
-    let kinds: Vec<&str> = last.map(|index| all[index]).collect();
+    let mut kinds: Vec<&str> = Vec::new();
+    for heading in hidden.filter_map(Arg::get_help_heading) {
+        // Options of one kind may be declared apart. The last of them decides the place of the kind.
+        kinds.retain(|kind| *kind != heading);
+        kinds.push(heading);
+    }
     if kinds.is_empty() {
         return command;
     }

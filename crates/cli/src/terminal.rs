@@ -12,7 +12,7 @@ use crate::{confirm, remarks};
 
 #[derive(Default)]
 struct Terminal {
-    /// Whether it has said how to end a wait for members.
+    /// Whether the user has been told how to end a wait for members.
     has_offered: AtomicBool,
 }
 

@@ -7,9 +7,13 @@ use milepost_ops::quote::quoted;
 
 /// Why a time is invalid, and on the next line the typed command with the time that was probably meant.
 pub(crate) fn correction(error: &TimeError) -> String {
-    let corrected =
-        typed().zip(error.correction()).and_then(|(words, (typed, meant))| retyped(&words, typed, meant));
-    corrected.map_or_else(|| error.to_string(), |command| format!("{error}\n  {command}"))
+    if let Some(words) = typed()
+        && let Some((typed, meant)) = error.correction()
+        && let Some(command) = retyped(&words, typed, meant)
+    {
+        return format!("{error}\n  {command}");
+    }
+    error.to_string()
 }
 
 /// The typed command, with other words in place of one. `None` if that word occurs more than once.
@@ -23,8 +27,8 @@ fn typed() -> Option<Vec<String>> {
 }
 
 fn replaced(words: &[String], word: &str, others: &[&str]) -> Option<String> {
-    let mut places = (0..words.len()).filter(|index| words[*index] == word);
-    let (place, None) = (places.next()?, places.next()) else { return None };
+    let places: Vec<usize> = (0..words.len()).filter(|index| words[*index] == word).collect();
+    let [place] = places[..] else { return None };
     let before = words[..place].iter().map(String::as_str);
     let after = words[place + 1..].iter().map(String::as_str);
     Some(line(before.chain(others.iter().copied()).chain(after)))
@@ -35,31 +39,34 @@ fn line<'a>(words: impl Iterator<Item = &'a str>) -> String {
     std::iter::once("milepost".to_owned()).chain(words.map(quoted)).collect::<Vec<_>>().join(" ")
 }
 
-/// The command with its time corrected: in the word that has the time after an `@`, else in the value of a flag. `None` if several
-/// words match, because a group may have the same name.
+/// Returns the command line with the time `typed` replaced by `meant`.
+///
+/// The time is looked for after an `@`, and otherwise in the value of a flag. The result is `None` if several words match, because
+/// a group may have the same name.
 fn retyped(words: &[String], typed: &str, meant: &str) -> Option<String> {
-    let before = |index: usize| words[index].strip_suffix(typed);
-    let is_marked = |index: &usize| {
-        before(*index).is_some_and(|before| {
-            before == "@"
-                || (before.ends_with('@') && (before.starts_with('-') || before.starts_with("position")))
-        })
-    };
-    let is_value = |index: &usize| {
-        let is_behind_flag = *index > 0 && words[index - 1].starts_with('-');
-        before(*index).is_some_and(|before| match before {
-            "" => is_behind_flag,
-            _ => before.starts_with('-') && before.ends_with('='),
-        })
-    };
-    let mut places: Vec<usize> = (0..words.len()).filter(is_marked).collect();
-    if places.is_empty() {
-        places = (0..words.len()).filter(is_value).collect();
+    let mut after_at_sign = Vec::new();
+    let mut flag_values = Vec::new();
+    for (index, word) in words.iter().enumerate() {
+        let Some(prefix) = word.strip_suffix(typed) else { continue };
+
+        // These forms are `@TIME`, `--flag=@TIME` and `position@TIME`.
+        if prefix == "@"
+            || (prefix.ends_with('@') && (prefix.starts_with('-') || prefix.starts_with("position")))
+        {
+            after_at_sign.push((index, prefix));
+        }
+        // These forms are `--flag TIME` and `--flag=TIME`.
+        let follows_flag = index > 0 && words[index - 1].starts_with('-');
+        if (prefix.is_empty() && follows_flag) || (prefix.starts_with('-') && prefix.ends_with('=')) {
+            flag_values.push((index, prefix));
+        }
     }
-    let [place] = places.as_slice() else { return None };
-    let corrected = format!("{}{meant}", before(*place)?);
-    let words = words.iter().enumerate();
-    Some(line(words.map(|(index, word)| if index == *place { corrected.as_str() } else { word.as_str() })))
+
+    let matches = if after_at_sign.is_empty() { flag_values } else { after_at_sign };
+    let [(index, prefix)] = matches[..] else { return None };
+    let mut corrected = words.to_vec();
+    corrected[index] = format!("{prefix}{meant}");
+    Some(line(corrected.iter().map(String::as_str)))
 }
 
 /// Why a target is invalid, with the corrected command if it is known.

@@ -23,7 +23,7 @@ pub(crate) fn visible_lines(text: &str) -> Cow<'_, str> {
 pub(crate) enum Notation {
     /// As in tables: `\u{1b}`.
     Text,
-    /// The same, but the colours of the palette stay.
+    /// As in tables, but the colour codes of the palette stay.
     Coloured,
     /// As in the strings of JSON, which then still mean the same: `\u001b`.
     Json,

@@ -44,9 +44,12 @@ fn span(text: &str) -> Result<i64, String> {
 pub(super) fn run(flags: &AbortHanging) -> Result<(), Failure> {
     flags.alteration.report.check_columns(COLUMNS)?;
     let mut cluster = flags.alteration.cluster.connect()?;
-    let (open, until) = (open_in(&mut cluster, &flags.topic)?, clock::now().0.saturating_sub(flags.idle_for));
+    let open = open_transactions(&mut cluster, &flags.topic)?;
+    let idle_since_ms = clock::now().0.saturating_sub(flags.idle_for);
     let hanging = transactions::hanging(&mut cluster, open)?;
-    let (idle, recent): (Vec<_>, Vec<_>) = hanging.into_iter().partition(|one| one.last_timestamp.0 <= until);
+
+    let (idle, recent): (Vec<_>, Vec<_>) =
+        hanging.into_iter().partition(|transaction| transaction.last_timestamp.0 <= idle_since_ms);
     if !recent.is_empty() {
         let count = counted(recent.len(), "transaction");
         say(&format!(
@@ -62,27 +65,39 @@ pub(super) fn run(flags: &AbortHanging) -> Result<(), Failure> {
         done: format!("ended {count}"),
         undo: None,
     };
+
     // A producer may have begun another transaction during the question, which the marker would end too.
+    // So the command checks again which transactions hang.
     let abort = |cluster: &mut Cluster| {
-        transactions::hanging(cluster, idle.clone())?
-            .iter()
-            .try_for_each(|one| transactions::abort(cluster, one))
+        for transaction in &transactions::hanging(cluster, idle.clone())? {
+            transactions::abort(cluster, transaction)?;
+        }
+        Ok(())
     };
     let have_ended = |cluster: &mut Cluster| {
-        let key = |one: &OpenTransaction| (one.partition.clone(), one.first_offset);
-        let open = transactions::open(cluster, idle.iter().map(|one| one.partition.clone()))?;
-        Ok(open.iter().all(|one| idle.iter().all(|aborted| key(aborted) != key(one))))
+        let open = transactions::open(cluster, idle.iter().map(|aborted| aborted.partition.clone()))?;
+        let is_still_open = |aborted: &OpenTransaction| {
+            open.iter().any(|other| {
+                other.partition == aborted.partition && other.first_offset == aborted.first_offset
+            })
+        };
+        Ok(!idle.iter().any(is_still_open))
     };
     flags.alteration.apply(&mut cluster, alteration, abort, have_ended)
 }
 
-/// The open transactions in these topics, or else in all.
-fn open_in(cluster: &mut Cluster, topics: &[String]) -> Result<Vec<OpenTransaction>, ClientError> {
+/// Returns the open transactions in `topics`, or in all topics if none is named.
+fn open_transactions(cluster: &mut Cluster, topics: &[String]) -> Result<Vec<OpenTransaction>, ClientError> {
     let mut names: Vec<&str> = topics.iter().map(String::as_str).collect();
-    let metadata = cluster.metadata((!names.is_empty()).then_some(&names[..]))?;
+    let only_these = if names.is_empty() { None } else { Some(&names[..]) };
+    let metadata = cluster.metadata(only_these)?;
     if names.is_empty() {
         names.extend(metadata.topics.iter().map(|topic| topic.name.as_str()));
     }
-    let partitions: Result<Vec<_>, _> = names.iter().map(|name| metadata.partitions_of(name)).collect();
-    transactions::open(cluster, partitions?.concat())
+
+    let mut partitions = Vec::new();
+    for name in names {
+        partitions.extend(metadata.partitions_of(name)?);
+    }
+    transactions::open(cluster, partitions)
 }

@@ -17,7 +17,7 @@ use milepost_store_backends::RemoteStore;
 
 use super::backup::{scratch, store};
 use super::check::check_store;
-use super::import::{attempt, failed, show, show_upload};
+use super::import::{failed, new_attempt_id, show_progress, show_upload};
 use crate::cluster_flags::Format;
 use crate::documents::cluster::ClusterAcceptLoss as Report;
 use crate::failure::{Failure, say};
@@ -46,10 +46,10 @@ pub(crate) struct AcceptLoss {
 
 pub(crate) fn run(flags: &AcceptLoss) -> Result<(), Failure> {
     let remote = store(&flags.store)?;
-    let missing = match find_missing(&mut *remote.connect()).map_err(failed)? {
-        None => find_damage(&remote)?,
-        missing => missing,
-    };
+    let mut missing = find_missing(&mut *remote.connect()).map_err(failed)?;
+    if missing.is_none() {
+        missing = find_damage(&remote)?;
+    }
     let report = match missing {
         None => Report::without_loss(flags.dry_run),
         Some(missing) => accept(flags, &remote, &missing)?,
@@ -67,9 +67,9 @@ pub(crate) fn run(flags: &AcceptLoss) -> Result<(), Failure> {
     }
 }
 
-/// The first damaged file in a store that has all its objects. Only a check of all data finds it.
+/// Returns the first damaged file in a store that has all its objects. Only a check of all data finds such damage.
 fn find_damage(remote: &RemoteStore) -> Result<Option<String>, Failure> {
-    // The exit code of a check that was not possible belongs to `check`.
+    // Only `milepost check` has an exit code of its own for a check that was not possible. Here that is an ordinary failure.
     let checked = check_store(remote).map_err(|failure| match failure {
         Failure::NotChecked(reason) => failed(reason),
         other => other,
@@ -78,6 +78,7 @@ fn find_damage(remote: &RemoteStore) -> Result<Option<String>, Failure> {
     Ok(damage.map(|finding| finding.file.unwrap_or(finding.says)))
 }
 
+/// Asks for confirmation, and rebuilds the store from what is left in it. A dry run only finds out what is lost.
 fn accept(flags: &AcceptLoss, remote: &RemoteStore, missing: &str) -> Result<Report, Failure> {
     if !flags.yes && !flags.dry_run {
         say(&format!("{missing} is missing or damaged; --dry-run reports what is lost with it"));
@@ -86,7 +87,7 @@ fn accept(flags: &AcceptLoss, remote: &RemoteStore, missing: &str) -> Result<Rep
     let store = &mut *remote.connect();
     if !flags.dry_run {
         require_stopped(remote)?;
-        Remains::seal(store, attempt()).map_err(failed)?;
+        Remains::seal(store, new_attempt_id()).map_err(failed)?;
     }
     let folder = tempfile::TempDir::with_prefix("milepost-accept-loss-")
         .map_err(|error| failed(format!("cannot create a temporary folder: {error}")))?;
@@ -98,16 +99,17 @@ fn accept(flags: &AcceptLoss, remote: &RemoteStore, missing: &str) -> Result<Rep
     Ok(Report::new(flags.dry_run, missing, &remains, salvaged?))
 }
 
-/// An owner still has what the store has lost of its rounds, and its last checkpoint saves that.
+/// Fails if a server still owns the journal. The owner has the rounds that the store has lost, and its last checkpoint saves them.
 fn require_stopped(remote: &RemoteStore) -> Result<(), Failure> {
     let remote = remote.clone();
     let connect: Connect = Arc::new(move || remote.connect());
-    running_owner(&connect).map_err(failed)?.map_or(Ok(()), |owner| {
-        Err(failed(format!(
+    match running_owner(&connect).map_err(failed)? {
+        None => Ok(()),
+        Some(owner) => Err(failed(format!(
             "the server {owner} still runs, and may have what is lost; stop all servers with SIGTERM, so that they save it, and run the \
              command again"
-        )))
-    })
+        ))),
+    }
 }
 
 /// Copies what is left into a data folder, checks that, and uploads it.
@@ -119,26 +121,32 @@ fn rebuild(
     meter: &mut Meter,
 ) -> Result<Salvaged, Failure> {
     let settings = Loader::default().finish().map_err(|error| Failure::Usage(error.to_string()))?;
-    let (clock, store) = (SystemClock::default(), &mut *remote.connect());
+    let clock = SystemClock::default();
+    let store = &mut *remote.connect();
     let damaged = Damaged {
         document: remains.document.as_deref(),
         rounds: &remains.rounds,
         epoch: remains.epoch,
         read_file: &mut |name| remains.read_file(store, name),
     };
-    let salvaged = salvage(damaged, folder, &settings, &|| clock.now(), &mut |done| show(meter, done))
-        .map_err(failed)?;
-    let read = read_data_folder(folder, [scratch()?, scratch()?], clock.now(), &mut |done| show(meter, done));
+    let salvaged =
+        salvage(damaged, folder, &settings, &|| clock.now(), &mut |done| show_progress(meter, done))
+            .map_err(failed)?;
+    let read = read_data_folder(folder, [scratch()?, scratch()?], clock.now(), &mut |done| {
+        show_progress(meter, done);
+    });
     let (_, whole) = read.map_err(failed)?;
     if flags.dry_run {
         return Ok(salvaged);
     }
-    let tell = &mut |copied| show_upload(meter, copied);
-    match remains.replace(store, whole, attempt(), &VolumeSettings::default(), tell) {
+
+    let on_progress = &mut |copied| show_upload(meter, copied);
+    match remains.replace(store, whole, new_attempt_id(), &VolumeSettings::default(), on_progress) {
+        Ok(()) => Ok(salvaged),
         Err(ImportError::InUse(_)) => Err(failed(
             "a server has taken the journal over meanwhile; stop all servers, and run the command again",
         )),
-        replaced => replaced.map(|()| salvaged).map_err(failed),
+        Err(error) => Err(failed(error)),
     }
 }
 
@@ -147,8 +155,10 @@ fn losses(report: &Report) -> String {
     let range = |thing: &str, first: String, last: String| {
         if first == last { format!("{thing} {first}") } else { format!("{thing}s {first} to {last}") }
     };
-    let mut lines =
-        Vec::from_iter(report.missing.as_ref().map(|object| format!("missing or damaged: {object}")));
+    let mut lines = Vec::new();
+    if let Some(object) = &report.missing {
+        lines.push(format!("missing or damaged: {object}"));
+    }
     for rounds in &report.lost_rounds {
         lines.push(format!(
             "lost: {} of the journal",
@@ -166,7 +176,12 @@ fn losses(report: &Report) -> String {
     }
     for lost in &report.lost_offsets {
         let offsets = range("offset", lost.first.to_string(), lost.last.to_string());
-        lines.push(format!("lost: {offsets} of {}:{}{}", lost.topic, lost.partition, meaning(&lost.topic)));
+        lines.push(format!(
+            "lost: {offsets} of {}:{}{}",
+            lost.topic,
+            lost.partition,
+            advice_for_topic(&lost.topic)
+        ));
     }
     for topic in &report.recreated_topics {
         lines.push(format!(
@@ -176,12 +191,13 @@ fn losses(report: &Report) -> String {
     for topic in &report.deleted_topics {
         lines.push(format!("lost: the deletion of the topic {topic}; it is deleted again, and a later topic of that name stays"));
     }
-    for one in &report.aborted_transactions {
-        let offsets = range("offset", one.first.to_string(), one.last.to_string());
-        let owner = one.transactional_id.clone().unwrap_or_else(|| format!("producer {}", one.producer_id));
+    for aborted in &report.aborted_transactions {
+        let offsets = range("offset", aborted.first.to_string(), aborted.last.to_string());
+        let owner =
+            aborted.transactional_id.clone().unwrap_or_else(|| format!("producer {}", aborted.producer_id));
         lines.push(format!(
             "aborted: the transaction of {owner} at {offsets} of {}:{}; no log knows its outcome",
-            one.topic, one.partition
+            aborted.topic, aborted.partition
         ));
     }
     if !report.lost_rounds.is_empty() {
@@ -193,7 +209,8 @@ fn losses(report: &Report) -> String {
     lines.iter().map(|line| format!("{}\n", visible(line))).collect()
 }
 
-fn meaning(topic: &str) -> &'static str {
+/// Says what lost records mean for the user if they belong to an internal topic. The text is empty for other topics.
+fn advice_for_topic(topic: &str) -> &'static str {
     match topic {
         "__consumer_offsets" => "; groups may have gone back to earlier committed offsets",
         "__transaction_state" => "; restart the transactional producers",

@@ -39,10 +39,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let mut meter = Meter::default();
     let now = SystemClock::default().now();
     let mut show = |progress: Copied| {
-        let (done, of, bytes) = (progress.files, progress.of, progress.bytes);
-        // The result follows the last one.
-        if done < of {
-            meter.show(Reading { verb: "copied", done, of, things: "files", bytes });
+        // The last file needs no progress line, because the result follows at once.
+        if progress.files < progress.of {
+            meter.show(Reading {
+                verb: "copied",
+                done: progress.files,
+                total: progress.of,
+                things: "files",
+                bytes: progress.bytes,
+            });
         }
     };
     let scratch = scratch()?;
@@ -59,7 +64,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     match arguments.format {
         Format::Text => {
             let to = arguments.to.to_string_lossy();
-            let (files, bytes) = (counted(copied.files, "file"), copied.bytes);
+            let files = counted(copied.files, "file");
+            let bytes = copied.bytes;
             let check = quote::command("check", [&*to], "");
             output::print(&format!("copied {files} ({bytes} bytes) to {to}\nto check the copy: {check}\n"))
         }
@@ -73,7 +79,8 @@ pub(super) fn store(address: &str) -> Result<RemoteStore, Failure> {
         .map_err(|error| Failure::Usage(format!("--store: {error}")))
 }
 
-/// A file without a name, for what a start of the server would write.
+/// Creates a temporary file without a name. It takes the writes that a start of the server would make, so that a data folder can
+/// be opened without a change.
 pub(super) fn scratch() -> Result<std::fs::File, Failure> {
     tempfile::tempfile().map_err(|error| Failure::Failed(format!("cannot create a temporary file: {error}")))
 }

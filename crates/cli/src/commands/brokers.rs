@@ -28,7 +28,11 @@ pub(super) fn run(command: &Brokers) -> Result<(), Failure> {
     command.report.check_columns(COLUMNS)?;
     let metadata = command.cluster.connect()?.metadata(Some(&[]))?;
     let brokers = metadata.brokers.into_iter();
-    let brokers = brokers.map(|one| Broker { id: one.id, address: one.address.to_string(), rack: one.rack });
+    let brokers = brokers.map(|broker| Broker {
+        id: broker.id,
+        address: broker.address.to_string(),
+        rack: broker.rack,
+    });
     let document =
         BrokerList { version: VERSION, cluster_id: metadata.cluster_id, brokers: brokers.collect() };
     command.report.show(&document, COLUMNS, &document.brokers, IfEmpty::Say("the cluster names no brokers"))

@@ -22,7 +22,7 @@ use crate::table::{Cell, Column};
 use crate::visible::visible;
 
 /// How many findings of one rule the text shows in a row.
-const SHOWN_OF_A_RULE: usize = 5;
+const SHOWN_PER_RULE: usize = 5;
 
 const HELP: &str = "\
 Exit codes:
@@ -65,8 +65,8 @@ fn not_checked(error: &dyn std::fmt::Display) -> Failure {
 /// Checks a copy of a store that has all its objects.
 pub(super) fn check_store(store: &RemoteStore) -> Result<Checked, Failure> {
     let folder = tempfile::TempDir::with_prefix("milepost-check-").map_err(|error| not_checked(&error))?;
-    let (copy, from) =
-        (folder.path().join("copy"), Source::Store(&|to, tell| export(&mut *store.connect(), to, tell)));
+    let copy = folder.path().join("copy");
+    let from = Source::Store(&|to, tell| export(&mut *store.connect(), to, tell));
     match backup(from, &copy, &scratch()?, SystemClock::default().now(), &mut |_| {}) {
         Ok(_) => check_folder(&copy),
         Err(BackupError::Damaged(damage)) => Err(Failure::Failed(format!("the store is damaged: {damage}"))),
@@ -77,10 +77,15 @@ pub(super) fn check_store(store: &RemoteStore) -> Result<Checked, Failure> {
 fn check_folder(folder: &Path) -> Result<Checked, Failure> {
     let mut meter = Meter::default();
     let checked = check(folder, scratch()?, SystemClock::default().now(), &mut |progress| {
-        let (done, of, bytes) = (progress.partitions, progress.of, progress.bytes);
-        // The conclusion follows the last one.
-        if done < of {
-            meter.show(Reading { verb: "checked", done, of, things: "partitions", bytes });
+        // The last partition needs no progress line, because the conclusion follows at once.
+        if progress.partitions < progress.of {
+            meter.show(Reading {
+                verb: "checked",
+                done: progress.partitions,
+                total: progress.of,
+                things: "partitions",
+                bytes: progress.bytes,
+            });
         }
     });
     meter.end();
@@ -89,12 +94,13 @@ fn check_folder(folder: &Path) -> Result<Checked, Failure> {
 
 fn show(checked: &Checked, arguments: &Check) -> Result<(), Failure> {
     let document = Document::new(checked);
-    if arguments.report.is_for_any_words() {
-        output::print(&text(&document.findings, Palette::of_stdout()))?;
+    if arguments.report.is_default_table() {
+        output::print(&text(&document.findings, Palette::for_stdout()))?;
     } else {
         arguments.report.show(&document, COLUMNS, &document.findings, IfEmpty::Reported)?;
     }
-    conclusion(checked, if arguments.store.is_some() { "store" } else { "data folder" }, &arguments.report)
+    let place = if arguments.store.is_some() { "store" } else { "data folder" };
+    conclusion(checked, place, &arguments.report)
 }
 
 fn conclusion(checked: &Checked, place: &str, report: &ReportFlags) -> Result<(), Failure> {
@@ -116,20 +122,20 @@ fn conclusion(checked: &Checked, place: &str, report: &ReportFlags) -> Result<()
     Ok(())
 }
 
-/// The findings for people. Of many similar ones only the first are shown.
+/// Renders the findings for people. Of consecutive findings of one rule, only the first few appear, followed by the rule's advice.
 fn text(findings: &[Finding], palette: Palette) -> String {
     let mut text = String::new();
-    for alike in findings.chunk_by(|one, next| one.rule == next.rule) {
-        for finding in alike.iter().take(SHOWN_OF_A_RULE) {
+    for alike in findings.chunk_by(|finding, next| finding.rule == next.rule) {
+        for finding in alike.iter().take(SHOWN_PER_RULE) {
             let (word, tone) = severity(finding);
             let place = place(finding).map(|place| format!("  at {}\n", visible(&place))).unwrap_or_default();
             text += &format!("{}: {}\n{place}", palette.paint(word, tone), visible(&finding.says));
         }
         if let [first, ..] = alike {
-            if alike.len() > SHOWN_OF_A_RULE {
+            if alike.len() > SHOWN_PER_RULE {
                 text += &format!(
                     "… and {} more like this; --format csv lists all\n",
-                    alike.len() - SHOWN_OF_A_RULE
+                    alike.len() - SHOWN_PER_RULE
                 );
             }
             text += &format!("  {}\n  {}\n\n", first.why, first.fix);
@@ -140,12 +146,16 @@ fn text(findings: &[Finding], palette: Palette) -> String {
 
 /// Where the finding is, as far as that is known.
 fn place(finding: &Finding) -> Option<String> {
-    let byte = finding.position.map(|position| format!(" byte {position}")).unwrap_or_default();
-    let file = finding.file.as_ref().map(|file| format!("{file}{byte}"));
-    let offset = finding.offset.map(|offset| format!(" offset {offset}")).unwrap_or_default();
-    let partition = partition(finding).map(|partition| format!("{partition}{offset}"));
-    let known: Vec<String> = file.into_iter().chain(partition).collect();
-    (!known.is_empty()).then(|| known.join(", "))
+    let mut parts = Vec::new();
+    if let Some(file) = &finding.file {
+        let byte = finding.position.map(|position| format!(" byte {position}")).unwrap_or_default();
+        parts.push(format!("{file}{byte}"));
+    }
+    if let Some(partition) = partition(finding) {
+        let offset = finding.offset.map(|offset| format!(" offset {offset}")).unwrap_or_default();
+        parts.push(format!("{partition}{offset}"));
+    }
+    if parts.is_empty() { None } else { Some(parts.join(", ")) }
 }
 
 fn partition(finding: &Finding) -> Option<String> {

@@ -164,10 +164,11 @@ fn status(flags: &Status) -> Result<(), Failure> {
     flags.report.check_columns(ServerRow::COLUMNS)?;
     let (mut cluster, status) = connect(&flags.cluster)?;
     let background = tasks::background(&mut cluster, Wanted::All)?;
-    let has_words = flags.report.is_for_any_words();
+    let has_words = flags.report.is_default_table();
     if has_words {
         let store = if status.is_store_reachable { "answers" } else { "does not answer" };
-        let (id, level) = (visible(&status.cluster_id), status.format_level);
+        let id = visible(&status.cluster_id);
+        let level = status.format_level;
         let warning = if status.store_has_standby == Some(false) { NO_STANDBY } else { "" };
         let behind = background.as_ref().map(background_warnings).unwrap_or_default();
         output::print(&format!(
@@ -182,8 +183,9 @@ fn status(flags: &Status) -> Result<(), Failure> {
         IfEmpty::Reported,
     )?;
     if has_words && !document.takeovers.is_empty() {
-        let (columns, headings) = (Vec::from_iter(TAKEOVER_COLUMNS), flags.report.headings());
-        let takeovers = table::render_rows(0, &columns, headings, &document.takeovers, Surface::of_stdout());
+        let columns: Vec<_> = TAKEOVER_COLUMNS.iter().collect();
+        let headings = flags.report.headings();
+        let takeovers = table::render_rows(0, &columns, headings, &document.takeovers, Surface::for_stdout());
         output::print(&format!("\n{takeovers}"))?;
     }
     Ok(())
@@ -214,17 +216,23 @@ fn background_warnings(background: &Background) -> String {
 
 fn hand_over(flags: &HandOver) -> Result<(), Failure> {
     let (mut cluster, before) = connect(&flags.cluster)?;
-    let successor = flags.to.as_ref().or(before.first_in_line().map(|server| &server.name));
-    let alone =
-        || Failure::Failed(format!("{} is the only running server; start another one first", before.owner));
-    let after = servers::hand_over(&mut cluster, successor.ok_or_else(alone)?)?;
+    let first_in_line = before.first_in_line().map(|server| &server.name);
+    let Some(successor) = flags.to.as_ref().or(first_in_line) else {
+        return Err(Failure::Failed(format!(
+            "{} is the only running server; start another one first",
+            before.owner
+        )));
+    };
+    let after = servers::hand_over(&mut cluster, successor)?;
+
     let done = ClusterHandOver {
         version: VERSION,
         old_owner: before.owner,
         new_owner: after.owner,
         epoch: after.epoch,
     };
-    let (old, new) = (visible(&done.old_owner), visible(&done.new_owner));
+    let old = visible(&done.old_owner);
+    let new = visible(&done.new_owner);
     match flags.format {
         Format::Json => output::print_json(&done),
         Format::Text if old == new => output::print(&format!("{new} owns the journal already\n")),
@@ -234,7 +242,10 @@ fn hand_over(flags: &HandOver) -> Result<(), Failure> {
 
 fn upgrade(flags: &Upgrade) -> Result<(), Failure> {
     let (mut cluster, status) = connect(&flags.cluster)?;
-    let (old, new) = (status.format_level, flags.level.unwrap_or(status.newest_level()));
+    let old = status.format_level;
+    let new = flags.level.unwrap_or(status.newest_level());
+
+    // The cluster validates the upgrade first, so that the user is not asked about one that would be refused.
     let check =
         servers::Upgrade { format_level: new, ignore_absent: flags.ignore_absent, validate_only: true };
     servers::upgrade(&mut cluster, check)?;
@@ -247,6 +258,7 @@ fn upgrade(flags: &Upgrade) -> Result<(), Failure> {
         }
         servers::upgrade(&mut cluster, servers::Upgrade { validate_only: false, ..check })?;
     }
+
     let verb = if flags.dry_run { "would raise" } else { "raised" };
     match flags.format {
         Format::Json => output::print_json(&ClusterUpgrade {

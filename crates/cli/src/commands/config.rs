@@ -60,25 +60,23 @@ pub(super) fn parse_setting(text: &str) -> Result<(String, String), String> {
     Ok((name.trim().to_owned(), value.to_owned()))
 }
 
-pub(super) fn of_topic(command: &TopicConfig) -> Result<(), Failure> {
+pub(super) fn run_for_topic(command: &TopicConfig) -> Result<(), Failure> {
     command.flags.run(Kind::Topic, &command.topic)
 }
 
-pub(super) fn of_group(command: &mut GroupConfig) -> Result<(), Failure> {
+/// Runs `group config`. It refuses the settings that can lose offsets or records, because those have safer commands of their own.
+pub(super) fn run_for_group(command: &mut GroupConfig) -> Result<(), Failure> {
     let flags = &mut command.flags;
     flags.alteration.cluster.resolve_group(&mut command.group)?;
-    if flags.set.iter().map(|(name, _)| name).chain(&flags.unset).any(|name| name == GROUP_RETENTION) {
+
+    let changed_names: Vec<&str> =
+        flags.set.iter().map(|(name, _)| name).chain(&flags.unset).map(String::as_str).collect();
+    if changed_names.contains(&GROUP_RETENTION) {
         return Err(Failure::Usage(format!(
             "{GROUP_RETENTION} can let offsets expire; change it with `milepost group retention`, which saves them first"
         )));
     }
-    if let Some(name) = flags
-        .set
-        .iter()
-        .map(|(name, _)| name)
-        .chain(&flags.unset)
-        .find(|name| [HOLD_BYTES, PROTECTED_TOPICS].contains(&name.as_str()))
-    {
+    if let Some(name) = changed_names.iter().find(|name| [HOLD_BYTES, PROTECTED_TOPICS].contains(name)) {
         return Err(Failure::Usage(format!(
             "{name} can let retention delete unread records; change it with `milepost group protect`, which shows them first"
         )));
@@ -117,8 +115,9 @@ impl ConfigFlags {
         let report = &self.alteration.report;
         report.check_columns(SETTINGS)?;
         let found = settings::describe(&mut self.alteration.cluster.connect()?, kind, name)?;
-        let shown = found.into_iter().filter(|(_, one)| self.all || one.is_own);
-        let shown = shown.map(|(name, one)| Setting { name, value: one.value, is_own: one.is_own });
+        let shown = found.into_iter().filter(|(_, setting)| self.all || setting.is_own);
+        let shown =
+            shown.map(|(name, setting)| Setting { name, value: setting.value, is_own: setting.is_own });
         let document = SettingList { version: VERSION, settings: shown.collect() };
         let if_empty = format!("{name} has no settings of its own; --all shows the defaults");
         report.show(&document, SETTINGS, &document.settings, IfEmpty::Say(&if_empty))
@@ -128,7 +127,8 @@ impl ConfigFlags {
         self.alteration.report.check_columns(CHANGES)?;
         let mut cluster = self.alteration.cluster.connect()?;
         let changes = plan(&settings::describe(&mut cluster, kind, name)?, &self.set, &self.unset)?;
-        let pairs: Vec<_> = changes.iter().map(|one| (one.name.as_str(), one.new.as_deref())).collect();
+        let pairs: Vec<_> =
+            changes.iter().map(|change| (change.name.as_str(), change.new.as_deref())).collect();
         if !pairs.is_empty() {
             settings::alter(&mut cluster, (kind, name), &pairs, Mode::Check)?;
         }
@@ -158,16 +158,22 @@ impl ConfigFlags {
         )
     }
 
-    /// `None` if the broker hides an old value.
+    /// The command that takes the changes back. `None` if the broker hides an old value, or a shell cannot pass it.
     fn undo(&self, kind: Kind, name: &str, changes: &[Change]) -> Option<String> {
-        let flag = |change: &Change| match change.old.as_ref().filter(|old| old.is_own) {
-            Some(old) => {
-                let value = old.value.as_ref().filter(|value| quote::can_be_passed(value))?;
-                Some(quote::flag("--set", &format!("{}={value}", change.name)))
+        let mut flags = String::new();
+        for change in changes {
+            match &change.old {
+                Some(old) if old.is_own => {
+                    let value = old.value.as_ref()?;
+                    if !quote::can_be_passed(value) {
+                        return None;
+                    }
+                    flags += &quote::flag("--set", &format!("{}={value}", change.name));
+                }
+                _ => flags += &quote::flag("--unset", &change.name),
             }
-            None => Some(quote::flag("--unset", &change.name)),
-        };
-        let flags = changes.iter().map(flag).collect::<Option<String>>()? + &self.alteration.cluster.words();
+        }
+        flags += &self.alteration.cluster.words();
         Some(quote::command(&format!("{} config", kind.word()), [name], &flags))
     }
 }

@@ -151,7 +151,7 @@ fn milliseconds(text: &str) -> Result<u64, &'static str> {
 }
 
 impl Action {
-    /// The path and the body.
+    /// The path and the body of the HTTP request for this action.
     fn request(&self) -> (&'static str, Value) {
         match self {
             Self::Rebalance { group } => ("faults/rebalance", json!({ "group": group })),
@@ -193,12 +193,17 @@ pub(crate) fn run(control: &Control) -> ExitCode {
         Ok(answer) => answer,
         Err(error) => return failure::exit(Err(error)),
     };
-    let printed = failure::exit(match control.action {
-        Action::Verdict { format: Format::Json, .. } => output::print_json(&answer),
-        _ => answer["text"].as_str().map_or(Ok(()), |text| output::print(&format!("{text}\n"))),
-    });
+    let printed = if matches!(control.action, Action::Verdict { format: Format::Json, .. }) {
+        output::print_json(&answer)
+    } else if let Some(text) = answer["text"].as_str() {
+        output::print(&format!("{text}\n"))
+    } else {
+        Ok(())
+    };
+    let code = failure::exit(printed);
+
     let has_failed = matches!(control.action, Action::Verdict { .. }) && answer["passed"] != true;
-    if has_failed { exit_code::verdict_failed() } else { printed }
+    if has_failed { exit_code::verdict_failed() } else { code }
 }
 
 fn send(control: &Control) -> Result<Value, Failure> {
@@ -212,6 +217,8 @@ fn send(control: &Control) -> Result<Value, Failure> {
     let url = format!("{scheme}{}/{path}", base.trim_end_matches('/'));
     let timeout = TIMEOUT + Duration::from_millis(body["wait_ms"].as_u64().unwrap_or(0));
     let request = Request { url: &url, method: Method::Post(&body.to_string()), headers: &[] };
+
+    // An answer that is not the expected JSON comes from some other kind of server.
     let foreign = || Failure::Failed(format!("{base} takes no commands; {HINT}"));
     let parse = |answer: &[u8]| serde_json::from_slice::<Value>(answer).map_err(|_| foreign());
     match milepost_http::send(request, &Authorities::System, timeout) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use milepost_doctor::{Finding, Fix, Severity};
 use milepost_kafka_admin::{Cause, counted};
-use milepost_ops::doctor::{Ignored, Judge, Query, examine};
+use milepost_ops::doctor::{Examination, Ignored, Judge, Query, examine};
 use milepost_systems::rules;
 
 use crate::cluster_flags::{
@@ -57,7 +57,7 @@ pub(crate) struct Doctor {
     ///
     /// RULE leaves out a rule, RULE:GROUP does that for one group, and *:GROUP leaves out all findings of a group. In GROUP, `*` stands
     /// for any text. These findings do not count for the exit code either. Can be given several times.
-    #[arg(long, value_name = "RULE[:GROUP],...", value_delimiter = ',', value_parser = ignored)]
+    #[arg(long, value_name = "RULE[:GROUP],...", value_delimiter = ',', value_parser = parse_ignored)]
     ignore: Vec<Ignored>,
 
     /// Least severity that gives an exit code other than 0
@@ -65,7 +65,7 @@ pub(crate) struct Doctor {
     fail_on: FailOn,
 
     /// Explain a rule, and check nothing
-    #[arg(long, value_name = "RULE", value_parser = rule, conflicts_with_all = ["groups", "ignore", "format"])]
+    #[arg(long, value_name = "RULE", value_parser = parse_rule_id, conflicts_with_all = ["groups", "ignore", "format"])]
     explain: Option<String>,
     #[command(flatten)]
     lag_limits: LagLimitFlags,
@@ -112,12 +112,17 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     };
     let session = doctor.lag_limits.apply(doctor.cluster.session_with(&doctor.recorded, &doctor.store)?);
     let examination = examine(&session, &query)?;
-    let (parts, unseen) = (&examination.parts, examination.unseen());
-    let missed = parts.iter().find_map(|part| part.missed.clone());
-    for reason in unseen.iter().filter(|reason| Some(*reason) != missed.as_ref()) {
-        say(&format!("not checked: {reason}"));
+
+    // `missed` says that a group which the user has named does not exist. It becomes the error of the command below.
+    let unseen = examination.unseen();
+    let missed = examination.parts.iter().find_map(|part| part.missed.clone());
+    for reason in &unseen {
+        if missed.as_ref() != Some(reason) {
+            say(&format!("not checked: {reason}"));
+        }
     }
-    let rows = examination.findings(|found| shown(doctor, found));
+
+    let rows = examination.findings(|found| table_findings(doctor, found));
     doctor.report.show(&examination.document(), COLUMNS, rows, IfEmpty::Reported)?;
     if query.is_for_people {
         for note in examination.undecided_sentence().into_iter().chain(examination.unknown_losses()) {
@@ -127,65 +132,78 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     if examination.ignored > 0 {
         say(&format!("ignored {}", counted(examination.ignored, "finding")));
     }
-    let none = if examination.ignored > 0 { "no other findings" } else { "no findings" };
+
     // A listed group may have been deleted since. But for a named group that does not exist, no findings would be
     // misleading.
     if let Some(reason) = missed {
         return Err(Failure::Failed(reason.message));
     }
-    match examination.worst() {
-        Some(worst) if worst >= doctor.fail_on.severity() => Err(Failure::Found(worst)),
-        Some(_) if unseen.iter().any(|reason| reason.cause == Cause::Unreachable) => {
-            Err(Failure::Unreachable("not everything could be checked".to_owned()))
+
+    let was_unreachable = unseen.iter().any(|reason| reason.cause == Cause::Unreachable);
+    if let Some(worst) = examination.worst() {
+        if worst >= doctor.fail_on.severity() {
+            return Err(Failure::Found(worst));
         }
-        Some(_) => Ok(()),
-        None if unseen.iter().any(|reason| reason.cause == Cause::Unreachable) => {
-            Err(Failure::Unreachable(format!("{none}, but not everything could be checked")))
+        if was_unreachable {
+            return Err(Failure::Unreachable("not everything could be checked".to_owned()));
         }
-        None => {
-            if doctor.report.is_for_people() {
-                say(
-                    &match (parts.iter().map(|part| part.checked).sum::<usize>(), examination.has_addresses) {
-                        (0, false) if parts.iter().any(|part| !part.facts.groups.is_empty()) => {
-                            "no group could be checked".to_owned()
-                        }
-                        (0, false) => query.selection.why_empty().to_owned(),
-                        (count, false) => format!("{none} in {}", counted(count, "group")),
-                        (count, true) => format!("{none} in {}", counted(count, "reader")),
-                    },
-                );
-            }
-            Ok(())
-        }
+        return Ok(());
+    }
+
+    let no_findings = if examination.ignored > 0 { "no other findings" } else { "no findings" };
+    if was_unreachable {
+        return Err(Failure::Unreachable(format!("{no_findings}, but not everything could be checked")));
+    }
+    if doctor.report.is_for_people() {
+        say(&summary_without_findings(&examination, &query, no_findings));
+    }
+    Ok(())
+}
+
+/// The last line of a run that has found nothing. It says how much was checked, because a check of nothing proves nothing.
+fn summary_without_findings(examination: &Examination, query: &Query, no_findings: &str) -> String {
+    let checked: usize = examination.parts.iter().map(|part| part.checked).sum();
+    if examination.has_addresses {
+        format!("{no_findings} in {}", counted(checked, "reader"))
+    } else if checked > 0 {
+        format!("{no_findings} in {}", counted(checked, "group"))
+    } else if examination.parts.iter().any(|part| !part.facts.groups.is_empty()) {
+        "no group could be checked".to_owned()
+    } else {
+        query.selection.why_empty().to_owned()
     }
 }
 
-/// The findings in a table. Many findings of a rule in one group are a single line, and so are all notices of a rule.
-fn shown(doctor: &Doctor, found: &[Finding]) -> Vec<Finding> {
+/// Returns the findings as a table shows them. For people, many findings of a rule in one group become a single line, and so do all
+/// notices of a rule.
+fn table_findings(doctor: &Doctor, found: &[Finding]) -> Vec<Finding> {
     if !doctor.report.is_for_people() {
         return found.to_vec();
     }
+
     let serious: Vec<&Finding> = found.iter().filter(|finding| finding.severity > Severity::Notice).collect();
-    let alike =
-        serious.chunk_by(|one, next| one.rule == next.rule && one.subject.group == next.subject.group);
+    let alike = serious
+        .chunk_by(|finding, next| finding.rule == next.rule && finding.subject.group == next.subject.group);
     let mut lines: Vec<Finding> = alike.flat_map(folded).collect();
 
     let mut notices: BTreeMap<&str, Vec<&Finding>> = BTreeMap::new();
     for notice in found.iter().filter(|finding| finding.severity == Severity::Notice) {
         notices.entry(notice.rule).or_default().push(notice);
     }
-    lines.extend(notices.values().map(|of_rule| folded_notices(of_rule)));
+    lines.extend(notices.values().map(|same_rule| folded_notices(same_rule)));
     lines
 }
 
-/// The lines for the findings of one rule about one group.
+/// Returns the lines for the findings of one rule about one group: a single line if they are many and one fix covers them all.
 fn folded(alike: &[&Finding]) -> Vec<Finding> {
     let fixes: Vec<&Fix> = alike.iter().map(|finding| &finding.fix).collect();
-    let Some(fix) = Fix::merged(&fixes).filter(|_| alike.len() >= FOLDED_FROM) else {
-        return alike.iter().copied().cloned().collect();
-    };
-    let message = format!("{} (and {} more; --format csv shows all)", alike[0].message, alike.len() - 1);
-    vec![Finding { message, fix, ..alike[0].clone() }]
+    if alike.len() >= FOLDED_FROM
+        && let Some(fix) = Fix::merged(&fixes)
+    {
+        let message = format!("{} (and {} more; --format csv shows all)", alike[0].message, alike.len() - 1);
+        return vec![Finding { message, fix, ..alike[0].clone() }];
+    }
+    alike.iter().copied().cloned().collect()
 }
 
 /// The line for all notices of one rule. It has the fix of the first group.
@@ -194,8 +212,8 @@ fn folded_notices(notices: &[&Finding]) -> Finding {
     if notices.len() == 1 {
         return first.clone();
     }
-    let of_first_group = notices.iter().take_while(|notice| notice.subject.group == first.subject.group);
-    let fixes: Vec<&Fix> = of_first_group.map(|notice| &notice.fix).collect();
+    let first_group_notices = notices.iter().take_while(|notice| notice.subject.group == first.subject.group);
+    let fixes: Vec<&Fix> = first_group_notices.map(|notice| &notice.fix).collect();
     let groups: BTreeSet<&String> =
         notices.iter().filter_map(|notice| notice.subject.group.as_ref()).collect();
 
@@ -224,26 +242,26 @@ const COLUMNS: &[Column<documents::Finding>] = &[
 ];
 
 /// A value of `--ignore`.
-fn ignored(text: &str) -> Result<Ignored, String> {
+fn parse_ignored(text: &str) -> Result<Ignored, String> {
     let Some((id, readers)) = text.split_once(':') else {
-        let rule = rule(text)
+        let rule = parse_rule_id(text)
             .map_err(|why| format!("{why}; to leave out a group of this name, write '*:{text}'"))?;
         return Ok(Ignored { rule: Some(rule), readers: None });
     };
     if readers.is_empty() {
         return Err("no group follows the colon; expected RULE, RULE:GROUP or *:GROUP".to_owned());
     }
-    let rule = if id == "*" { None } else { Some(rule(id)?) };
+    let rule = if id == "*" { None } else { Some(parse_rule_id(id)?) };
     Ok(Ignored { rule, readers: Some(readers.to_owned()) })
 }
 
-/// The id of a rule. A mistyped one would ignore nothing.
-fn rule(text: &str) -> Result<String, String> {
+/// Accepts only the id of an existing rule, because a mistyped id would ignore nothing. The error suggests the most similar id.
+fn parse_rule_id(text: &str) -> Result<String, String> {
     let similarity = |id: &&str| strsim::jaro_winkler(text, id);
-    match rules::ids().into_iter().max_by(|one, other| similarity(one).total_cmp(&similarity(other))) {
-        Some(id) if id == text => Ok(text.to_owned()),
-        nearest => {
-            Err(format!("no rule has this id; the most similar one is {}", nearest.unwrap_or_default()))
-        }
+    let nearest =
+        rules::ids().into_iter().max_by(|left, right| similarity(left).total_cmp(&similarity(right)));
+    if nearest == Some(text) {
+        return Ok(text.to_owned());
     }
+    Err(format!("no rule has this id; the most similar one is {}", nearest.unwrap_or_default()))
 }

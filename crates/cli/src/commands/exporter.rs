@@ -81,23 +81,23 @@ pub(super) fn listen(endpoint: &Endpoint) -> Result<(SocketAddr, TcpListener), F
         .map_err(|error| Failure::Failed(format!("cannot listen on {endpoint}: {error}")))
 }
 
-/// The last page, and why the cluster did not answer, if so.
+/// The page of the last poll, and the reason if nothing answered that poll.
 #[derive(Debug)]
-struct Last {
+struct LastPage {
     page: Arc<str>,
     problem: Option<String>,
 }
 
 /// What the port shows; `None` until the cluster was asked for the first time.
 #[derive(Default)]
-struct PageCache(Mutex<Option<Last>>);
+struct PageCache(Mutex<Option<LastPage>>);
 
 impl PageCache {
-    fn with<T>(&self, read: impl FnOnce(Option<&Last>) -> T) -> T {
+    fn with<T>(&self, read: impl FnOnce(Option<&LastPage>) -> T) -> T {
         read(self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref())
     }
 
-    fn replace(&self, last: Last) {
+    fn replace(&self, last: LastPage) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(last);
     }
 }
@@ -115,8 +115,8 @@ impl Source for PageCache {
 
     fn ready(&self) -> Health {
         self.with(|last| match last {
-            Some(Last { problem: None, .. }) => Health::Good("ready".to_owned()),
-            Some(Last { problem: Some(problem), .. }) => Health::Bad(problem.clone()),
+            Some(LastPage { problem: None, .. }) => Health::Good("ready".to_owned()),
+            Some(LastPage { problem: Some(problem), .. }) => Health::Bad(problem.clone()),
             None => Health::Bad(NOT_YET.to_owned()),
         })
     }
@@ -124,69 +124,113 @@ impl Source for PageCache {
 
 pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
     let (address, socket) = listen(&exporter.listen)?;
-    let session =
+    let mut session =
         exporter.lag_limits.apply(exporter.cluster.session_with(&exporter.recorded, &exporter.store)?);
+    // Invalid lag limits end the command before it connects.
     session.lag_limits()?;
     // The history is that of the profile, also for a cluster that an address names.
-    let (session, stop) = (Session { recorded: session.named_history()?, ..session.clone() }, session.stop);
-    let (mut kafka, mut others) = match record::addresses(&session, &exporter.addresses)? {
-        None => (Some((session.clone(), Some(Connected::open(exporter, &session)?))), None),
-        Some(pipeline) => {
-            // A whole cluster keeps the metrics that dashboards for Kafka know.
-            let mut pipeline = pipeline.with_timeout(TIMEOUT);
-            let whole = pipeline
-                .addresses
-                .iter()
-                .find(|address| is_kafka(address) && address.path.is_empty())
-                .cloned();
-            pipeline.keep(|address| Some(address) != whole.as_ref());
-            let kafka = whole.map(|address| (pipeline.kafka_session(&address), None));
-            (kafka, Some(Others::open(exporter, &pipeline)?))
-        }
-    };
+    session.recorded = session.named_history()?;
+    let Sources { mut kafka, mut others } = open_sources(exporter, &session)?;
+
     let cache = Arc::new(PageCache::default());
     milepost_metrics::serve(socket, Arc::clone(&cache) as Arc<dyn Source>)
         .map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
     output::print(&format!("milepost exporter ready listen={address}\n"))?;
+
     let started_at = SystemTime::now();
     let mut reported = Vec::new();
     loop {
-        let (begun, mut statuses) = (Instant::now(), Statuses::default());
-        let collected = kafka
-            .as_mut()
-            .map(|(session, connected)| Connected::collect(connected, exporter, session, &mut statuses));
+        let begun = Instant::now();
+        let mut statuses = Statuses::default();
+        let collected = kafka.as_mut().map(|kafka| kafka.collect(exporter, &mut statuses));
         let poll = others.as_mut().map(|others| others.poll(exporter, &mut statuses));
-        if stop.is_set() {
+        if session.stop.is_set() {
             break;
         }
-        let connected = kafka.as_ref().and_then(|(_, connected)| connected.as_ref());
-        let is_recorder_current =
-            connected.and_then(|one| one.recorder.as_ref()).map(|one| one.freshness.is_current());
+
+        let connected = kafka.as_ref().and_then(|kafka| kafka.connected.as_ref());
+        let recorder = connected.and_then(|connected| connected.recorder.as_ref());
+        let is_recorder_current = recorder.map(|recorder| recorder.freshness.is_current());
         let polled = Polled {
             collected,
             statuses,
             poll: poll.transpose()?,
             took: begun.elapsed(),
             time: clock::now(),
-            blind: connected.map(|one| one.exporter.blind()).unwrap_or_default(),
+            blind: connected.map(|connected| connected.exporter.blind()).unwrap_or_default(),
             is_recorder_current,
         };
         record::report(&session, &mut reported, polled.reasons());
         let findings = finding_series(&polled, connected, others.as_ref());
-        cache.replace(last(polled, findings, started_at, exporter.series_max));
-        if !clock::pause_until(begun + exporter.interval, &stop) {
+        cache.replace(render_page(polled, findings, started_at, exporter.series_max));
+
+        if !clock::pause_until(begun + exporter.interval, &session.stop) {
             break;
         }
     }
-    let polled = others.and_then(|others| others.recorder).map_or(Ok(()), pipeline::Recorder::finish);
-    kafka
-        .and_then(|(_, connected)| connected?.recorder)
-        .map_or(Ok(()), Recorder::finish)
-        .and(polled.map_err(Failure::from))
+
+    // Each recorder stores its last samples, even if the other one fails.
+    let others_finished =
+        others.and_then(|others| others.recorder).map_or(Ok(()), pipeline::Recorder::finish);
+    if let Some(recorder) = kafka.and_then(|kafka| kafka.connected?.recorder) {
+        recorder.finish()?;
+    }
+    Ok(others_finished?)
+}
+
+/// What the exporter polls.
+struct Sources {
+    kafka: Option<KafkaSource>,
+    others: Option<OtherSystems>,
+}
+
+fn open_sources(exporter: &Exporter, session: &Session) -> Result<Sources, Failure> {
+    let Some(pipeline) = record::addresses(session, &exporter.addresses)? else {
+        // Without addresses there is only the Kafka cluster, and it must answer at the start.
+        let connected = KafkaCluster::open(exporter, session)?;
+        let kafka = KafkaSource { session: session.clone(), connected: Some(connected) };
+        return Ok(Sources { kafka: Some(kafka), others: None });
+    };
+
+    // The first address of a whole Kafka cluster is polled apart from the others, so that it keeps the metrics that dashboards
+    // for Kafka know.
+    let mut pipeline = pipeline.with_timeout(TIMEOUT);
+    let whole_cluster =
+        pipeline.addresses.iter().find(|address| is_kafka(address) && address.path.is_empty()).cloned();
+    pipeline.keep(|address| Some(address) != whole_cluster.as_ref());
+    let kafka = whole_cluster
+        .map(|address| KafkaSource { session: pipeline.kafka_session(&address), connected: None });
+    Ok(Sources { kafka, others: Some(OtherSystems::open(exporter, &pipeline)?) })
+}
+
+/// A Kafka cluster that may not have answered yet.
+struct KafkaSource {
+    session: Session,
+    connected: Option<KafkaCluster>,
+}
+
+impl KafkaSource {
+    /// Polls the cluster. It connects first if necessary: beside other systems, the exporter also starts while Kafka is down.
+    fn collect(&mut self, exporter: &Exporter, statuses: &mut Statuses) -> Result<Exported, String> {
+        let kafka = match &mut self.connected {
+            Some(kafka) => kafka,
+            None => self
+                .connected
+                .insert(KafkaCluster::open(exporter, &self.session).map_err(Failure::into_message)?),
+        };
+
+        let filter = exporter.filter.with_names(&[]).filter;
+        let collected = kafka.exporter.collect(&mut kafka.cluster, &filter, &mut kafka.monitor, statuses);
+        match &collected {
+            Ok(_) => kafka.checks.step(kafka.monitor.memory_mut()),
+            Err(_) => kafka.monitor.fail_poll(),
+        }
+        collected.map_err(|error| error.to_string())
+    }
 }
 
 /// The Kafka cluster, once it has answered.
-struct Connected {
+struct KafkaCluster {
     cluster: Cluster,
     monitor: Monitor,
     exporter: export::Exporter,
@@ -194,7 +238,7 @@ struct Connected {
     recorder: Option<Recorder>,
 }
 
-impl Connected {
+impl KafkaCluster {
     fn open(exporter: &Exporter, session: &Session) -> Result<Self, Failure> {
         let mut cluster = session.connect_for_steps_of(TIMEOUT)?;
         let mut session = session.clone();
@@ -207,7 +251,7 @@ impl Connected {
         let selection = exporter.filter.with_names(&[]);
         let mut owner = session.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
         if selection.has_filters() {
-            // It must not replace the memory of a process that sees all groups.
+            // An exporter with filters has a memory of its own. It must not replace that of a process that sees all groups.
             owner += &format!(" {:?}", selection.filter);
         }
         let memory = Memory::keep(&session, Owner::Cluster(&owner), session.lag_limits()?);
@@ -216,30 +260,10 @@ impl Connected {
         let exporter = export::Exporter::new(session, exporter.series_max, exporter.expiry_interval);
         Ok(Self { cluster, monitor: Monitor::without_lags().assessing(memory), exporter, checks, recorder })
     }
-
-    /// Connects first if necessary: beside other systems, the exporter also starts while Kafka is down.
-    fn collect(
-        slot: &mut Option<Self>,
-        exporter: &Exporter,
-        session: &Session,
-        statuses: &mut Statuses,
-    ) -> Result<Exported, String> {
-        let this = match slot {
-            Some(this) => this,
-            None => slot.insert(Self::open(exporter, session).map_err(Failure::into_message)?),
-        };
-        let filter = exporter.filter.with_names(&[]).filter;
-        let collected = this.exporter.collect(&mut this.cluster, &filter, &mut this.monitor, statuses);
-        match &collected {
-            Ok(_) => this.checks.step(this.monitor.memory_mut()),
-            Err(_) => this.monitor.fail_poll(),
-        }
-        collected.map_err(|error| error.to_string())
-    }
 }
 
-/// The other addresses.
-struct Others {
+/// All addresses except that of the whole Kafka cluster.
+struct OtherSystems {
     pipeline: Pipeline,
     poller: Poller,
     monitor: Monitor,
@@ -247,19 +271,8 @@ struct Others {
     recorder: Option<pipeline::Recorder>,
 }
 
-impl Others {
+impl OtherSystems {
     fn open(exporter: &Exporter, pipeline: &Pipeline) -> Result<Self, Failure> {
-        let open = || {
-            let options = exporter.recording.polled(&pipeline.session)?;
-            let polled: Vec<_> =
-                pipeline.addresses.iter().filter(|address| !is_kafka(address)).cloned().collect();
-            pipeline::Recorder::open(
-                &pipeline.session,
-                &polled,
-                &pipeline::RecorderOptions { poll_interval: exporter.interval, ..options },
-            )
-            .map_err(Failure::from)
-        };
         let addresses: Vec<String> = pipeline.addresses.iter().map(ToString::to_string).collect();
         let memory = Memory::keep(
             &pipeline.session,
@@ -267,29 +280,38 @@ impl Others {
             pipeline.session.lag_limits()?,
         );
         let checked = Checked::Addresses(Box::new(pipeline.clone()));
-        Ok(Self {
-            pipeline: pipeline.clone(),
-            poller: Poller::new(pipeline)?,
-            monitor: Monitor::default().assessing(memory),
-            checks: Checks::new(checked, exporter.filter.with_names(&[]), exporter.expiry_interval),
-            recorder: exporter.record.then(open).transpose()?,
-        })
+        let poller = Poller::new(pipeline)?;
+        let monitor = Monitor::default().assessing(memory);
+        let checks = Checks::new(checked, exporter.filter.with_names(&[]), exporter.expiry_interval);
+        let recorder = if exporter.record { Some(Self::open_recorder(exporter, pipeline)?) } else { None };
+        Ok(Self { pipeline: pipeline.clone(), poller, monitor, checks, recorder })
     }
 
-    /// The recorder gets all readers: one that a filter hides would seem removed.
+    /// Opens the histories of the addresses outside Kafka. The exporter's own polls feed them.
+    fn open_recorder(exporter: &Exporter, pipeline: &Pipeline) -> Result<pipeline::Recorder, Failure> {
+        let options = exporter.recording.polled(&pipeline.session)?;
+        let options = pipeline::RecorderOptions { poll_interval: exporter.interval, ..options };
+        let addresses: Vec<_> =
+            pipeline.addresses.iter().filter(|address| !is_kafka(address)).cloned().collect();
+        Ok(pipeline::Recorder::open(&pipeline.session, &addresses, &options)?)
+    }
+
+    /// Polls the addresses, and adds the status of each reader that passes the filters to `statuses`.
     fn poll(&mut self, exporter: &Exporter, statuses: &mut Statuses) -> Result<Arc<Poll>, Failure> {
         let mut poll = self.poller.poll(Effort::Routine)?;
+
+        // The recorder gets all readers, because a reader that a filter hides would seem removed.
         if let Some(recorder) = &mut self.recorder {
             recorder.observe(&poll)?;
         }
         let filter = exporter.filter.with_names(&[]).filter;
-        poll.listings
-            .iter_mut()
-            .for_each(|listing| listing.readers.retain(|reader| filter.takes_reader(reader)));
+        for listing in &mut poll.listings {
+            listing.readers.retain(|reader| filter.takes_reader(reader));
+        }
+
         let poll = Arc::new(poll);
-        for ((system, reader), status) in
-            poll.readers().zip(self.monitor.observe_addresses(&self.pipeline, &poll, &[]))
-        {
+        let observed = self.monitor.observe_addresses(&self.pipeline, &poll, &[]);
+        for ((system, reader), status) in poll.readers().zip(observed) {
             statuses.add(system, &reader.address, &status);
         }
         if !self.pipeline.addresses.iter().all(is_kafka) {
@@ -300,7 +322,11 @@ impl Others {
 }
 
 /// The findings of the polls, of the checks, and about the exporter's own view. They stay while a cluster does not answer.
-fn finding_series(polled: &Polled, kafka: Option<&Connected>, others: Option<&Others>) -> FindingSeries {
+fn finding_series(
+    polled: &Polled,
+    kafka: Option<&KafkaCluster>,
+    others: Option<&OtherSystems>,
+) -> FindingSeries {
     let mut series = FindingSeries::default();
     let mut obstacles = Obstacles {
         poll_failure: polled
@@ -321,28 +347,37 @@ fn finding_series(polled: &Polled, kafka: Option<&Connected>, others: Option<&Ot
     if let Some(others) = others {
         obstacles.check_failure = obstacles.check_failure.or(others.checks.failure.as_deref());
     }
+
+    // The findings about the exporter's own view count for Kafka if it is polled, and otherwise for the first other system.
     let first_listing = polled.poll.as_ref().and_then(|poll| poll.listings.first());
-    let system =
-        first_listing.filter(|_| polled.collected.is_none()).map_or("kafka", |listing| listing.system);
+    let system = match first_listing {
+        Some(listing) if polled.collected.is_none() => listing.system,
+        _ => "kafka",
+    };
     for finding in visibility::findings(&obstacles) {
         series.add(system, "", finding.rule, finding.severity, true);
     }
 
-    if let Some((others, poll)) = others.zip(polled.poll.as_ref()) {
+    if let (Some(others), Some(poll)) = (others, &polled.poll) {
         series.add_of_addresses(others.monitor.findings().chain(&others.checks.found));
         series.add_of_addresses(&visibility::of_addresses(poll));
     }
     series
 }
 
-/// The exporter is ready if anything has answered.
-fn last(polled: Polled, findings: FindingSeries, started_at: SystemTime, series_max: usize) -> Last {
+/// Renders the metrics of a poll. The exporter counts as ready if any cluster or system has answered.
+fn render_page(
+    polled: Polled,
+    findings: FindingSeries,
+    started_at: SystemTime,
+    series_max: usize,
+) -> LastPage {
     let is_ready = polled.is_up() || polled.poll.as_ref().is_some_and(|poll| !poll.listings.is_empty());
-    let problem = polled.reasons().into_iter().next().filter(|_| !is_ready);
+    let problem = if is_ready { None } else { polled.reasons().into_iter().next() };
     let page = render(move |page| {
         write_process(page, started_at)?;
         polled.write(page, series_max)?;
         findings.write(page, series_max)
     });
-    Last { page: page.into(), problem }
+    LastPage { page: page.into(), problem }
 }

@@ -86,14 +86,16 @@ fn into_folder(import: &Import, to: &Path, meter: &mut Meter) -> Result<Imported
     };
     let settings = Loader::default().finish().map_err(|error| Failure::Usage(error.to_string()))?;
     let clock = SystemClock::default();
-    import::import(&order, &settings, &|| clock.now(), &mut SystemRandom, &mut |done| show(meter, done))
-        .map_err(failed)
+    import::import(&order, &settings, &|| clock.now(), &mut SystemRandom, &mut |done| {
+        show_progress(meter, done);
+    })
+    .map_err(failed)
 }
 
-/// The folder of a Kafka broker becomes a temporary data folder first.
+/// Fills the store of a new cluster. The folder of a Kafka broker is converted into a temporary data folder first.
 fn into_store(import: &Import, address: &str, meter: &mut Meter) -> Result<Imported, Failure> {
-    let is_ours = is_data_folder(&import.from);
-    if is_ours && import.offsets_only {
+    let is_milepost_folder = is_data_folder(&import.from);
+    if is_milepost_folder && import.offsets_only {
         return Err(Failure::Usage(
             "--offsets-only needs the folder of a Kafka broker; to move only the offsets of a milepost server, use group export".to_owned(),
         ));
@@ -105,7 +107,7 @@ fn into_store(import: &Import, address: &str, meter: &mut Meter) -> Result<Impor
             "the store still has objects of the cluster {id}; specify a new path or database"
         )));
     }
-    if is_ours {
+    if is_milepost_folder {
         return upload(&import.from, &store, import.mode(), meter);
     }
     let converted = tempfile::TempDir::with_prefix("milepost-import-")
@@ -119,49 +121,63 @@ fn into_store(import: &Import, address: &str, meter: &mut Meter) -> Result<Impor
 
 fn upload(folder: &Path, store: &RemoteStore, mode: Mode, meter: &mut Meter) -> Result<Imported, Failure> {
     let now = SystemClock::default().now();
-    let read = read_data_folder(folder, [scratch()?, scratch()?], now, &mut |done| show(meter, done));
+    let read =
+        read_data_folder(folder, [scratch()?, scratch()?], now, &mut |done| show_progress(meter, done));
     let (imported, whole) = read.map_err(failed)?;
-    if mode == Mode::Write {
-        let (settings, tell) = (VolumeSettings::default(), &mut |copied| show_upload(meter, copied));
-        milepost_engine_shared::import(&mut *store.connect(), whole, attempt(), &settings, tell)
-            .map_err(failed)?;
-        if let Some(id) = &imported.cluster_id
-            && let Err(error) = milepost_cluster::name_cluster(&mut *store.connect(), id)
-        {
-            say(&format!(
-                "the import is complete, and the first server will record the id of the cluster: {error}"
-            ));
-        }
+    if mode != Mode::Write {
+        return Ok(imported);
+    }
+
+    let settings = VolumeSettings::default();
+    let on_progress = &mut |copied| show_upload(meter, copied);
+    milepost_engine_shared::import(&mut *store.connect(), whole, new_attempt_id(), &settings, on_progress)
+        .map_err(failed)?;
+    if let Some(id) = &imported.cluster_id
+        && let Err(error) = milepost_cluster::name_cluster(&mut *store.connect(), id)
+    {
+        say(&format!(
+            "the import is complete, and the first server will record the id of the cluster: {error}"
+        ));
     }
     Ok(imported)
 }
 
 /// A random number that tells the objects of this run from all others.
-pub(super) fn attempt() -> u128 {
+pub(super) fn new_attempt_id() -> u128 {
     let mut attempt = [0; 16];
     SystemRandom.fill(&mut attempt);
     u128::from_le_bytes(attempt)
 }
 
 pub(super) fn show_upload(meter: &mut Meter, copied: Copied) {
-    let (done, of, bytes) = (copied.files, copied.of, copied.bytes);
-    meter.show(Reading { verb: "uploaded", done, of, things: "files", bytes });
+    meter.show(Reading {
+        verb: "uploaded",
+        done: copied.files,
+        total: copied.of,
+        things: "files",
+        bytes: copied.bytes,
+    });
 }
 
-pub(super) fn show(meter: &mut Meter, progress: Progress) {
+pub(super) fn show_progress(meter: &mut Meter, progress: Progress) {
     let verb = match progress.stage {
         Stage::Checking => "checked",
         Stage::Writing => "wrote",
     };
-    let (done, of, bytes) = (progress.partitions, progress.of, progress.bytes);
-    meter.show(Reading { verb, done, of, things: "partitions", bytes });
+    meter.show(Reading {
+        verb,
+        done: progress.partitions,
+        total: progress.of,
+        things: "partitions",
+        bytes: progress.bytes,
+    });
 }
 
 pub(super) fn failed(error: impl Display) -> Failure {
     Failure::Failed(error.to_string())
 }
 
-/// The import keeps the level of its source, so that older servers can run the cluster.
+/// Names the format level of the new cluster. The import keeps the level of its source, so that older servers can run the cluster.
 fn level_sentence(level: i16) -> String {
     if level >= FORMAT_LEVEL_MAX {
         return format!("the cluster has format level {level}, the newest\n");
@@ -212,7 +228,7 @@ fn sentences(import: &Import, imported: &Imported) -> String {
                  keep all records until you change it\n";
     }
     if !import.dry_run && import.store.is_some() {
-        // The address may contain a password.
+        // The text does not repeat the address of the store, which may contain a password.
         text +=
             "to start the cluster, run milepost serve with the same --store, and a --node for each server\n";
         text += &level_sentence(imported.format_level);

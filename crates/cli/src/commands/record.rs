@@ -131,7 +131,7 @@ impl RecordingFlags {
 /// The clock and the output of a recording.
 pub(super) struct Console {
     started: Instant,
-    /// `None`: it prints no events.
+    /// The format in which events are printed, or `None` if they are not printed.
     format: Option<Format>,
     /// Why printing has failed.
     failure: Option<Failure>,
@@ -184,7 +184,11 @@ impl Host for Console {
     }
 
     fn on_event(&mut self, event: &Event) {
-        let printed = match self.format.filter(|_| self.failure.is_none()) {
+        // After a failure to print, `Console::record` ends the recording. The first failure is the one to report.
+        if self.failure.is_some() {
+            return;
+        }
+        let printed = match self.format {
             Some(Format::Text) => output::print(&format!("{}\n", visible(&line(event)))),
             Some(Format::Json) => output::print_line(&RecordedEvent::from(event)),
             None => return,
@@ -199,9 +203,10 @@ impl Host for Console {
 
 fn line(event: &Event) -> String {
     let offset = |position: &Option<Position>| {
-        position.as_ref().map_or("none".to_owned(), |one| one.offset.to_string())
+        position.as_ref().map_or("none".to_owned(), |position| position.offset.to_string())
     };
-    let words = |one: &Move| format!("{} {} -> {}", one.place, offset(&one.before), offset(&one.after));
+    let words =
+        |moved: &Move| format!("{} {} -> {}", moved.place, offset(&moved.before), offset(&moved.after));
     let moves: Vec<String> = event.moves.iter().map(words).collect();
     let inexact = if event.is_exact { "" } else { " (not exact)" };
     format!(
@@ -218,30 +223,44 @@ pub(crate) fn run(record: &Record) -> Result<(), Failure> {
     let Some(mut pipeline) = addresses(&session, &record.addresses)? else {
         return follow(record, &session, session.connect()?);
     };
+
+    // Each Kafka cluster gets a thread of its own. This thread polls the addresses of all other systems.
     let kafka = pipeline.addresses.iter().filter(|address| is_kafka(address));
     let mut clusters: Vec<Session> = kafka.map(|address| pipeline.kafka_session(address)).collect();
-    clusters.dedup_by(|one, other| one.bootstrap == other.bootstrap);
+    clusters.dedup_by(|session, previous| session.bootstrap == previous.bootstrap);
     pipeline.keep(|address| !is_kafka(address));
     let poller = Poller::new(&pipeline)?;
-    let (pipeline, stop) = (&pipeline, &pipeline.session.stop);
+    let pipeline = &pipeline;
+
     // The first failure ends all recorders, so that a supervisor notices it.
-    let ending = |outcome: Result<(), Failure>| Failure::of_stream(outcome.inspect_err(|_| stop.set()));
+    let stop_all_on_failure = |outcome: Result<(), Failure>| {
+        if outcome.is_err() {
+            pipeline.session.stop.set();
+        }
+        Failure::ignore_broken_pipe(outcome)
+    };
     std::thread::scope(|scope| {
-        let following = |kafka| scope.spawn(move || ending(follow_when_reachable(record, kafka, pipeline)));
-        let threads: Vec<_> = clusters.iter().map(following).collect();
-        let polled = if pipeline.addresses.is_empty() {
-            Ok(())
-        } else {
-            ending(poll_and_print(record, pipeline, poller))
-        };
-        let joined = threads.into_iter().map(|thread| {
-            thread.join().unwrap_or_else(|_| Err(Failure::Failed("the recorder has failed".to_owned())))
-        });
-        joined.collect::<Vec<_>>().into_iter().fold(polled, Result::and)
+        let mut threads = Vec::new();
+        for kafka in &clusters {
+            threads.push(
+                scope.spawn(move || stop_all_on_failure(follow_when_reachable(record, kafka, pipeline))),
+            );
+        }
+        let mut outcome = Ok(());
+        if !pipeline.addresses.is_empty() {
+            outcome = stop_all_on_failure(poll_and_print(record, pipeline, poller));
+        }
+
+        for thread in threads {
+            let joined =
+                thread.join().unwrap_or_else(|_| Err(Failure::Failed("the recorder has failed".to_owned())));
+            outcome = outcome.and(joined);
+        }
+        outcome
     })
 }
 
-/// The operands of a command that takes addresses, and no groups.
+/// Resolves the operands of a command that takes addresses, but no groups. `None` means the Kafka cluster of the session.
 pub(super) fn addresses(session: &Session, names: &[String]) -> Result<Option<Pipeline>, Failure> {
     match Pipeline::of(session, names)? {
         None if !names.is_empty() => Err(Failure::Usage(
@@ -258,13 +277,14 @@ fn follow(record: &Record, session: &Session, mut cluster: Cluster) -> Result<()
     console.record(&mut cluster, recording, |_| {})
 }
 
+/// Records one Kafka cluster, and tries again whenever the cluster cannot be reached.
 fn follow_when_reachable(record: &Record, kafka: &Session, pipeline: &Pipeline) -> Result<(), Failure> {
     loop {
-        match kafka
-            .connect()
-            .map_err(Failure::from)
-            .and_then(|cluster| follow(record, &pipeline.session, cluster))
-        {
+        let outcome = match kafka.connect() {
+            Ok(cluster) => follow(record, &pipeline.session, cluster),
+            Err(error) => Err(Failure::from(error)),
+        };
+        match outcome {
             Err(Failure::Unreachable(why)) => say(&why),
             Err(Failure::Stopped) => return Ok(()),
             outcome => return outcome,
@@ -301,19 +321,17 @@ pub(super) fn poll(
     options: &RecorderOptions,
     after_poll: impl Fn(&[Note]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let (mut recorder, mut reported) =
-        (Recorder::open(&pipeline.session, &pipeline.addresses, options)?, Vec::new());
+    let mut recorder = Recorder::open(&pipeline.session, &pipeline.addresses, options)?;
+    let mut reported = Vec::new();
     let outcome = loop {
         let next = Instant::now() + options.poll_interval;
         let poll = match poller.poll(Effort::Routine) {
             Err(Error::Stopped) => break Ok(()),
             poll => poll?,
         };
-        report(
-            &pipeline.session,
-            &mut reported,
-            poll.errors().into_iter().map(|problem| problem.message).collect(),
-        );
+        let reasons = poll.errors().into_iter().map(|problem| problem.message).collect();
+        report(&pipeline.session, &mut reported, reasons);
+
         let outcome = after_poll(&recorder.observe(&poll)?);
         if outcome.is_err() || !clock::pause_until(next, &pipeline.session.stop) {
             break outcome;
@@ -323,13 +341,15 @@ pub(super) fn poll(
     outcome
 }
 
-/// Reports why something is missing, unless it was reported the last time.
+/// Reports why a poll is incomplete, but only if the reasons differ from those in `reported`, which it then replaces.
 pub(super) fn report(session: &Session, reported: &mut Vec<String>, reasons: Vec<String>) {
-    if reasons != *reported {
-        match reasons.is_empty() {
-            true => say("the cluster answers completely again"),
-            false => session.note_few(&reasons),
-        }
-        *reported = reasons;
+    if reasons == *reported {
+        return;
     }
+    if reasons.is_empty() {
+        say("the cluster answers completely again");
+    } else {
+        session.note_few(&reasons);
+    }
+    *reported = reasons;
 }

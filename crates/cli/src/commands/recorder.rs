@@ -1,4 +1,5 @@
-//! The threads with which the exporter and the page record. A failure ends neither of them, because all else that they do still holds.
+//! The threads with which the exporter and the page record a history. If a recorder fails, it tries again. The exporter and the page
+//! go on meanwhile, because the rest of their work does not depend on it.
 
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -24,67 +25,92 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    /// Opens the history first, so that the caller learns why it cannot.
+    /// Starts to record a cluster that has answered. The history is opened before the thread starts, so that the caller gets that error.
     pub(super) fn start(cluster: &Cluster, options: Options) -> Result<Self, Failure> {
         let stop = cluster.options().stop.clone();
-        let (mut cluster, mut console) = (cluster.another(stop.clone())?, Console::new(None));
+        let mut cluster = cluster.another(stop.clone())?;
+        let mut console = Console::new(None);
         let mut opened = Some(console.open(&mut cluster, &options)?);
-        Self::repeat("the recorder".to_owned(), Freshness::default(), stop, move |freshness| {
-            let recording = opened.take().map_or_else(|| console.open(&mut cluster, &options), Ok)?;
+        Self::spawn_with_retries("the recorder".to_owned(), Freshness::default(), stop, move |freshness| {
+            // Only the first attempt has the open recording. After a failure, the history is opened again.
+            let recording = match opened.take() {
+                Some(recording) => recording,
+                None => console.open(&mut cluster, &options)?,
+            };
             follow(&mut console, &mut cluster, recording, &options, freshness)
         })
     }
 
-    /// Waits for the cluster. It leaves the history to a server that keeps one, unless the user has named a folder or topic.
-    pub(super) fn of_cluster(
+    /// Starts to record a cluster that may not answer yet.
+    ///
+    /// The recorder stays idle while the server keeps a history itself, unless the user has named a folder or topic.
+    pub(super) fn start_for_cluster(
         name: &str,
         session: Session,
         flags: RecordingFlags,
         freshness: Freshness,
     ) -> Result<Self, Failure> {
-        Self::repeat(format!("the recorder of {name}"), freshness, session.stop.clone(), move |freshness| {
-            let mut cluster = session.connect()?;
-            while session.named_history()?.is_none() && is_server_recording(&mut cluster)? {
-                freshness.note(Some(clock::now()), Duration::ZERO);
-                cluster.pause(RETRY_PAUSE)?;
-            }
-            let (options, mut console) = (flags.options(&session, &mut cluster)?, Console::new(None));
-            let recording = console.open(&mut cluster, &options)?;
-            follow(&mut console, &mut cluster, recording, &options, freshness)
-        })
+        Self::spawn_with_retries(
+            format!("the recorder of {name}"),
+            freshness,
+            session.stop.clone(),
+            move |freshness| {
+                let mut cluster = session.connect()?;
+                while session.named_history()?.is_none() && is_server_recording(&mut cluster)? {
+                    freshness.note(Some(clock::now()), Duration::ZERO);
+                    cluster.pause(RETRY_PAUSE)?;
+                }
+
+                let options = flags.options(&session, &mut cluster)?;
+                let mut console = Console::new(None);
+                let recording = console.open(&mut cluster, &options)?;
+                follow(&mut console, &mut cluster, recording, &options, freshness)
+            },
+        )
     }
 
     /// Polls the addresses of other systems.
-    pub(super) fn of_others(
+    pub(super) fn start_for_other_systems(
         pipeline: Pipeline,
         flags: &RecordingFlags,
         freshness: Freshness,
     ) -> Result<Self, Failure> {
-        let (options, stop) = (flags.polled(&pipeline.session)?, pipeline.session.stop.clone());
-        Self::repeat("the recorder of other systems".to_owned(), freshness, stop, move |freshness| {
-            record::poll(&pipeline, Poller::new(&pipeline)?, &options, |_| {
-                freshness.note(Some(clock::now()), options.poll_interval);
-                Ok(())
-            })
-        })
+        let options = flags.polled(&pipeline.session)?;
+        let stop = pipeline.session.stop.clone();
+        Self::spawn_with_retries(
+            "the recorder of other systems".to_owned(),
+            freshness,
+            stop,
+            move |freshness| {
+                record::poll(&pipeline, Poller::new(&pipeline)?, &options, |_| {
+                    freshness.note(Some(clock::now()), options.poll_interval);
+                    Ok(())
+                })
+            },
+        )
     }
 
-    fn repeat(
+    /// Runs `record` in a thread, and runs it again after each failure, until it succeeds or `stop` is set.
+    fn spawn_with_retries(
         name: String,
         freshness: Freshness,
         stop: Stop,
         mut record: impl FnMut(&Freshness) -> Result<(), Failure> + Send + 'static,
     ) -> Result<Self, Failure> {
-        let (shared, mut said) = (freshness.clone(), String::new());
+        let shared = freshness.clone();
+        let mut last_reported = String::new();
         let run = move || {
             while let Err(failure) = record(&shared) {
                 let pause =
                     if matches!(failure, Failure::Unreachable(_)) { RECONNECT_PAUSE } else { RETRY_PAUSE };
-                let (was_current, why) = (shared.is_current(), failure.into_message());
+                let was_current = shared.is_current();
+                let why = failure.into_message();
                 shared.note(None, Duration::ZERO);
-                if !stop.is_set() && (was_current || why != said) {
+
+                // The same failure is reported again only if the recorder has worked in between.
+                if !stop.is_set() && (was_current || why != last_reported) {
                     say(&format!("{name} has failed, and tries again in {} s: {why}", pause.as_secs()));
-                    said = why;
+                    last_reported = why;
                 }
                 if !clock::pause_until(Instant::now() + pause, &stop) {
                     return;
@@ -109,5 +135,5 @@ fn follow(
     options: &Options,
     freshness: &Freshness,
 ) -> Result<(), Failure> {
-    console.record(cluster, recording, |one| freshness.note(one.through(), options.poll_interval))
+    console.record(cluster, recording, |recording| freshness.note(recording.through(), options.poll_interval))
 }

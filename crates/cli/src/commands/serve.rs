@@ -35,7 +35,7 @@ const ADD_SCRAM: &str = "MILEPOST_ADD_SCRAM";
 const KAFKA_IS_READY: &str =
     "[KafkaServer id=1] started, Kafka Server started, Transitioning from RECOVERY to RUNNING";
 
-/// Above the flags for monitoring, in the help.
+/// The heading of the flags for monitoring, in the help.
 const MONITORING: &str = "Monitoring options";
 
 /// The flags of `serve`.
@@ -165,7 +165,7 @@ pub(crate) fn run(serve: &Serve) -> ExitCode {
         Err(Failure::Storage(message)) => (message, exit_code::storage_failed()),
     };
     if serve.log_format == LogFormat::Json && tracing::enabled!(tracing::Level::ERROR) {
-        // Who collects the log expects JSON up to the end.
+        // A log collector expects JSON up to the last line.
         tracing::error!("{message}");
         return code;
     }
@@ -185,7 +185,7 @@ fn start_log(filter: &str, format: LogFormat) -> Result<(), Failure> {
     let registry = tracing_subscriber::registry();
     match format {
         LogFormat::Text => {
-            registry.with(lines::text(std::io::stderr, Palette::of_stderr()).with_filter(targets)).init();
+            registry.with(lines::text(std::io::stderr, Palette::for_stderr()).with_filter(targets)).init();
         }
         LogFormat::Json => registry.with(lines::json(std::io::stderr).with_filter(targets)).init(),
     }
@@ -200,16 +200,20 @@ fn log_targets(filter: &str) -> Result<Targets, String> {
     if let Some(unknown) = levels.find(|level| level.parse::<LevelFilter>().is_err()) {
         return Err(format!("unknown level {unknown:?}; use error, warn, info, debug, trace or off"));
     }
+
     let targets: Targets = filter.parse().map_err(|error| format!("{error}"))?;
-    let aliased = targets.iter().flat_map(|(target, level)| {
-        MODULE_ALIASES.iter().filter_map(move |(alias, module)| {
-            Some((format!("{module}{}", target.strip_prefix(alias)?), level))
-        })
-    });
-    Ok(targets.clone().with_targets(aliased))
+    let mut aliased = Vec::new();
+    for (target, level) in &targets {
+        for (alias, module) in MODULE_ALIASES {
+            if let Some(rest) = target.strip_prefix(alias) {
+                aliased.push((format!("{module}{rest}"), level));
+            }
+        }
+    }
+    Ok(targets.with_targets(aliased))
 }
 
-/// The names that filters for released versions have, and the modules that they stand for.
+/// The module names of released versions, which existing log filters use, each with a module that it stands for.
 const MODULE_ALIASES: [(&str, &str); 10] = [
     ("milepost_broker", "milepost_node"),
     ("milepost_broker", "milepost_server"),
@@ -232,7 +236,10 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     if cfg!(debug_assertions) {
         tracing::info!("{DEVELOPMENT_BUILD}");
     }
-    settings.notices.iter().for_each(|notice| tracing::warn!("{notice}"));
+    for notice in &settings.notices {
+        tracing::warn!("{notice}");
+    }
+
     let folder = DataFolder {
         flush: storage::FlushMode::Auto,
         path: serve.data_dir.clone(),
@@ -255,6 +262,7 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     })?;
     warn_if_open(&settings);
     warn_if_metrics_are_open(&settings);
+
     let clock = SystemClock::default();
     let log_settings = milepost_config::log_settings(&settings);
     if let Some(store) = &serve.cluster.store {
@@ -267,6 +275,7 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
         announce(&bound, serve, Some(&place), page.as_ref())?;
         return serve_node(bound, node, clock, open);
     }
+
     let in_folder =
         |error: &dyn std::fmt::Display| Failure::Start(format!("{}: {error}", serve.data_dir.display()));
     let open: OpenEngine = Arc::new(move || storage::open(&folder));
@@ -296,39 +305,48 @@ fn serve_node(bound: Bound, node: Node, clock: SystemClock, open: OpenEngine) ->
     Ok(())
 }
 
+/// Loads the settings. The file of `--config` is TOML, or the properties of a Kafka broker: its extension decides, or else its content.
 fn load_settings(serve: &Serve) -> Result<BrokerSettings, Failure> {
-    let Some(file) = &serve.config else { return load_above(serve, |_| Ok(())) };
-    let as_toml = || load_above(serve, |loader| loader.file(file));
-    let is_named = |extension: &str| file.extension().is_some_and(|own| own == extension);
-    if !is_named("properties") && (is_named("toml") || !has_properties(file)) {
-        return as_toml();
+    let Some(file) = &serve.config else { return load_with_overrides(serve, |_| Ok(())) };
+    let load_as_toml = || load_with_overrides(serve, |loader| loader.file(file));
+
+    let is_properties = match file.extension().and_then(|extension| extension.to_str()) {
+        Some("properties") => true,
+        Some("toml") => false,
+        _ => looks_like_properties(file),
+    };
+    if !is_properties {
+        return load_as_toml();
     }
+
     let pairs = server_properties(file).map_err(Failure::Configuration)?;
-    let has_names_of_toml = pairs.keys().any(|name| is_of_toml(name));
-    let as_properties = load_above(serve, |loader| loader.properties(file, pairs));
-    // 28f9633 read every file as TOML. A pipe cannot be read again.
-    if (as_properties.is_err() || has_names_of_toml) && file.is_file() {
-        return as_toml().or(as_properties);
+    let has_toml_names = pairs.keys().any(|name| starts_like_toml(name));
+    let as_properties = load_with_overrides(serve, |loader| loader.properties(file, pairs));
+
+    // A released version read every file as TOML, whatever its name, and such a file must still work. A pipe cannot be read again.
+    if (as_properties.is_err() || has_toml_names) && file.is_file() {
+        return load_as_toml().or(as_properties);
     }
     as_properties
 }
 
 /// Whether a file is not TOML, and has no sign that it was meant to be. A pipe counts as TOML, because it cannot be read twice.
-fn has_properties(file: &Path) -> bool {
-    let is_plain =
-        |pairs: Properties| !pairs.iter().any(|(name, value)| is_of_toml(name) || is_of_toml(value));
+fn looks_like_properties(file: &Path) -> bool {
+    let is_plain = |pairs: Properties| {
+        !pairs.iter().any(|(name, value)| starts_like_toml(name) || starts_like_toml(value))
+    };
     file.is_file()
         && matches!(Loader::default().file(file), Err(ConfigError::File { .. }))
         && server_properties(file).is_ok_and(is_plain)
 }
 
 /// Whether a name or value begins as a table, list or quoted text of TOML. As properties, those would be ignored or keep their quotes.
-fn is_of_toml(text: &str) -> bool {
+fn starts_like_toml(text: &str) -> bool {
     text.starts_with(['[', '"', '\''])
 }
 
-/// The settings of the environment and the flags, above those that `read_file` sets.
-fn load_above(
+/// Loads the settings that `read_file` sets, and overrides them with the environment and the flags.
+fn load_with_overrides(
     serve: &Serve,
     read_file: impl FnOnce(&mut Loader) -> Result<(), ConfigError>,
 ) -> Result<BrokerSettings, Failure> {
@@ -433,7 +451,8 @@ fn announce(
         (Some(store), Some(node)) => format!("store={store} node={node}"),
         _ => format!("data={} durability={durability}", serve.data_dir.display()),
     };
-    let (page, mut out) = (UiProcess::words(page), std::io::stdout().lock());
+    let page = UiProcess::words(page);
+    let mut out = std::io::stdout().lock();
     writeln!(
         out,
         "milepost ready listen={} {data}{metrics}{page}{kafka}",

@@ -130,20 +130,20 @@ pub(crate) struct Takeover {
 
 impl ClusterStatus {
     pub(crate) fn new(status: Status, background: Option<tasks::Background>) -> Self {
-        let servers = status.servers.into_iter().map(|one| Server {
-            name: one.name,
-            id: one.id,
-            state: one.state,
-            address: one.address.map(|address| address.to_string()),
-            rack: one.rack,
-            program_version: one.version,
-            max_format_level: one.format_level_max,
+        let servers = status.servers.into_iter().map(|server| Server {
+            name: server.name,
+            id: server.id,
+            state: server.state,
+            address: server.address.map(|address| address.to_string()),
+            rack: server.rack,
+            program_version: server.version,
+            max_format_level: server.format_level_max,
         });
-        let takeovers = status.takeovers.into_iter().map(|one| Takeover {
-            epoch: one.epoch,
-            server: one.server,
-            timestamp: one.time.0,
-            cause: one.cause,
+        let takeovers = status.takeovers.into_iter().map(|takeover| Takeover {
+            epoch: takeover.epoch,
+            server: takeover.server,
+            timestamp: takeover.time.0,
+            cause: takeover.cause,
         });
         Self {
             version: VERSION,
@@ -242,13 +242,13 @@ impl ClusterAcceptLoss {
             first: lost.offsets.start.0,
             last: lost.offsets.end.0 - 1,
         });
-        let aborted = salvaged.aborted.into_iter().map(|one| AbortedTransaction {
-            transactional_id: one.transactional_id,
-            producer_id: one.producer_id.0,
-            topic: one.topic,
-            partition: one.partition,
-            first: one.offsets.start.0,
-            last: one.offsets.end.0 - 1,
+        let aborted = salvaged.aborted.into_iter().map(|aborted| AbortedTransaction {
+            transactional_id: aborted.transactional_id,
+            producer_id: aborted.producer_id.0,
+            topic: aborted.topic,
+            partition: aborted.partition,
+            first: aborted.offsets.start.0,
+            last: aborted.offsets.end.0 - 1,
         });
         Self {
             missing: Some(missing.to_owned()),

@@ -147,11 +147,11 @@ impl Group {
             worst: figures
                 .worst
                 .as_ref()
-                .map(|one| Place { topic: one.topic.to_string(), partition: one.partition.0 }),
+                .map(|worst| Place { topic: worst.topic.to_string(), partition: worst.partition.0 }),
             partitions: group
                 .partitions
                 .iter()
-                .map(|(place, one)| Partition::new(group, place, one))
+                .map(|(place, watched)| Partition::new(group, place, watched))
                 .collect(),
             unknown: Optional(group.unknown.as_ref().map(Problem::from)),
         }
@@ -159,23 +159,23 @@ impl Group {
 }
 
 impl Partition {
-    fn new(group: &WatchedGroup, place: &TopicPartition, one: &WatchedPartition) -> Self {
+    fn new(group: &WatchedGroup, place: &TopicPartition, watched: &WatchedPartition) -> Self {
         Self {
             topic: place.topic.to_string(),
             partition: place.partition.0,
-            offset: one.committed.map(|offset| offset.0),
-            log_end: one.end.map(|offset| offset.0),
-            standing: one.standing.into(),
-            lag: lag_number(&one.lag),
-            waiting: one.waiting,
-            time_lag_ms: one.time_lag_ms,
-            pace: Pace::new(one.consumption(), one.production(), one.catch_up()),
-            member: group.member_of(one).map(|member| Owner {
+            offset: watched.committed.map(|offset| offset.0),
+            log_end: watched.end.map(|offset| offset.0),
+            standing: watched.standing.into(),
+            lag: lag_number(&watched.lag),
+            waiting: watched.waiting,
+            time_lag_ms: watched.time_lag_ms,
+            pace: Pace::new(watched.consumption(), watched.production(), watched.catch_up()),
+            member: group.member_of(watched).map(|member| Owner {
                 member_id: member.member_id.clone(),
                 client_id: member.client_id.clone(),
                 host: member.host.clone(),
             }),
-            problem: if let Lag::Unknown(reason) = &one.lag { Some(reason.into()) } else { None },
+            problem: if let Lag::Unknown(reason) = &watched.lag { Some(reason.into()) } else { None },
         }
     }
 }

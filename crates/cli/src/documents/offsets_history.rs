@@ -102,13 +102,18 @@ impl OffsetsHistory {
             Reach::Since(since) => (Complete::Since, Some(since.0)),
             Reach::Nothing => (Complete::Unknown, None),
         };
-        let mut before = BTreeMap::new();
-        let event = |event: &'a history::Event| {
-            let mut one = Event::from(event);
-            let previous = before.insert(&event.partition, one.offset).flatten();
-            one.moved = one.offset.zip(previous).map(|(offset, previous)| offset - previous);
-            one
-        };
+
+        let mut last_offsets = BTreeMap::new();
+        let mut described = Vec::new();
+        for event in events {
+            let mut row = Event::from(event);
+            let previous = last_offsets.insert(&event.partition, row.offset).flatten();
+            if let (Some(offset), Some(previous)) = (row.offset, previous) {
+                row.moved = Some(offset - previous);
+            }
+            described.push(row);
+        }
+
         Self {
             version: VERSION,
             group: group.to_owned(),
@@ -116,7 +121,7 @@ impl OffsetsHistory {
             complete,
             complete_since_ms: since,
             pending: history.pending(),
-            events: events.into_iter().map(event).collect(),
+            events: described,
         }
     }
 }

@@ -149,7 +149,9 @@ fn page() -> String {
         };
         page.push_str(&format!("\n## {}\n\n{}{form}\n\n", names.join(", "), document.description));
         page.push_str("| field | type | meaning |\n| --- | --- | --- |\n");
-        document.fields.iter().for_each(|field| page.push_str(&line(field)));
+        for field in &document.fields {
+            page.push_str(&line(field));
+        }
     }
     page
 }

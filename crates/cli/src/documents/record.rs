@@ -51,14 +51,15 @@ impl From<&Event> for RecordedEvent {
 }
 
 impl From<&Move> for Partition {
-    fn from(one: &Move) -> Self {
+    fn from(moved: &Move) -> Self {
         let committed = |position: &Position| Committed {
             offset: position.offset,
             leader_epoch: position.leader_epoch,
             metadata: position.metadata.as_deref().unwrap_or_default().to_owned(),
         };
-        let [old, new] = [&one.before, &one.after].map(|position| position.as_ref().map(committed));
+        let old = moved.before.as_ref().map(committed);
+        let new = moved.after.as_ref().map(committed);
         let offsets = OldAndNew::new(old.as_ref(), new.as_ref());
-        Self { topic: one.place.topic.to_string(), partition: one.place.partition.0, offsets }
+        Self { topic: moved.place.topic.to_string(), partition: moved.place.partition.0, offsets }
     }
 }

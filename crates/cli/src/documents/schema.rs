@@ -37,7 +37,9 @@ fn walk(schema: &Value, path: &str, fields: &mut Vec<Field>) {
     for form in &forms {
         let elements = ["items", "additionalProperties"].into_iter().filter_map(|name| form.get(name));
         let list = if path.is_empty() { "." } else { path };
-        elements.for_each(|element| walk(element, &format!("{list}[]"), fields));
+        for element in elements {
+            walk(element, &format!("{list}[]"), fields);
+        }
     }
     let properties = |form: &Map<String, Value>| form.get("properties").and_then(Value::as_object).cloned();
     let names: BTreeSet<String> =
@@ -47,7 +49,7 @@ fn walk(schema: &Value, path: &str, fields: &mut Vec<Field>) {
             forms.iter().filter_map(|form| Some((form, properties(form)?.get(&name)?.clone()))).collect();
         let is_required = |form: &Map<String, Value>| {
             let required = form.get("required").and_then(Value::as_array);
-            required.is_some_and(|required| required.iter().any(|one| *one == name))
+            required.is_some_and(|required| required.iter().any(|required_name| *required_name == name))
         };
         let (form, first) = &found[0];
         let path = format!("{path}.{name}");
@@ -61,7 +63,9 @@ fn walk(schema: &Value, path: &str, fields: &mut Vec<Field>) {
             description: format!("{only}{}", description(first)),
             values: found.iter().flat_map(|(form, property)| values(property, form)).collect(),
         });
-        found.iter().for_each(|(_, property)| walk(property, &path, fields));
+        for (_, property) in &found {
+            walk(property, &path, fields);
+        }
     }
 }
 
@@ -75,7 +79,7 @@ fn name_of(form: &Map<String, Value>) -> Option<&str> {
 fn variants(schema: &Value) -> Vec<Map<String, Value>> {
     let alternatives = ["anyOf", "oneOf"].into_iter().find_map(|name| schema.get(name)?.as_array());
     match alternatives {
-        Some(all) => all.iter().filter(|one| !is_null(one)).flat_map(variants).collect(),
+        Some(all) => all.iter().filter(|alternative| !is_null(alternative)).flat_map(variants).collect(),
         None => schema.as_object().cloned().into_iter().collect(),
     }
 }
@@ -104,10 +108,12 @@ fn kind(schema: &Value) -> String {
 
 /// One type, in the plural if there are several values.
 fn kind_of(schema: &Map<String, Value>, plural: &str) -> String {
-    let of_many = |schema: &Value| {
-        let mut kinds: Vec<String> = variants(schema).iter().map(|one| kind_of(one, "s")).collect();
+    let element_kinds = |schema: &Value| {
+        let mut kinds: Vec<String> = variants(schema).iter().map(|variant| kind_of(variant, "s")).collect();
         kinds.dedup();
-        kinds.extend(may_be_null(schema).then(|| "null".to_owned()));
+        if may_be_null(schema) {
+            kinds.push("null".to_owned());
+        }
         kinds.join(" or ")
     };
     let names = schema.get("type").map(|kind| match kind {
@@ -116,9 +122,9 @@ fn kind_of(schema: &Map<String, Value>, plural: &str) -> String {
     });
     let name = names.iter().flatten().filter_map(Value::as_str).find(|name| *name != "null");
     match (name, schema.get("items"), schema.get("additionalProperties")) {
-        (Some("array"), Some(items), _) => format!("list{plural} of {}", of_many(items)),
+        (Some("array"), Some(items), _) => format!("list{plural} of {}", element_kinds(items)),
         (Some("object"), _, Some(values)) if values.is_object() => {
-            format!("object{plural} of {}", of_many(values))
+            format!("object{plural} of {}", element_kinds(values))
         }
         (Some(name), ..) => format!("{name}{plural}"),
         // Fields that Kafka's own schemas describe.
@@ -129,13 +135,13 @@ fn kind_of(schema: &Map<String, Value>, plural: &str) -> String {
 /// The values of an enumeration, or the value that distinguishes a variant from the others.
 fn values(property: &Value, variant: &Map<String, Value>) -> Vec<(String, String)> {
     let mut values = Vec::new();
-    for one in variants(property) {
-        if let Some(Value::String(value)) = one.get("const") {
+    for form in variants(property) {
+        if let Some(Value::String(value)) = form.get("const") {
             // The meaning of a variant's name is the description of the variant.
-            let meaning = if property.get("const").is_some() { text(variant) } else { text(&one) };
+            let meaning = if property.get("const").is_some() { text(variant) } else { text(&form) };
             values.push((value.clone(), meaning));
         }
-        let listed = one.get("enum").and_then(Value::as_array).into_iter().flatten();
+        let listed = form.get("enum").and_then(Value::as_array).into_iter().flatten();
         values.extend(listed.filter_map(Value::as_str).map(|value| (value.to_owned(), String::new())));
     }
     values

@@ -125,7 +125,7 @@ impl From<&TopicDescription> for Topic {
             name: topic.name.clone(),
             id: topic.id.map(|id| id.to_string()),
             internal: topic.is_internal,
-            configs: configs.map(|one| (one.name.clone(), one.value.clone())).collect(),
+            configs: configs.map(|setting| (setting.name.clone(), setting.value.clone())).collect(),
             configs_unknown: Optional(unknown.as_ref().map(Problem::from)),
             partitions: topic.partitions.iter().map(Partition::from).collect(),
         }

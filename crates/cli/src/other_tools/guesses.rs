@@ -1,8 +1,8 @@
-//! The first guesses of new users: command lines that neither milepost nor another tool has. Pure.
+//! The first guesses of new users: command lines that neither milepost nor another tool has. This module does no I/O.
 
 use clap::Command;
 
-use super::table::{COMMANDS, ours};
+use super::table::{COMMANDS, our_word};
 use super::words::Word;
 
 /// The flags that make `lag` describe groups, instead of listing them.
@@ -42,7 +42,7 @@ pub(super) fn command(root: &Command, words: Vec<Word>) -> Option<Guess> {
     }
     if name == "clone" {
         // kafkactl names the subject after the verb, and can also clone topics.
-        if !follows_group && ours(COMMANDS, &take_plain(&mut rest)?) != Some("group") {
+        if !follows_group && our_word(COMMANDS, &take_plain(&mut rest)?) != Some("group") {
             return None;
         }
         return clone(rest);
@@ -103,8 +103,8 @@ fn verb(mut words: Vec<Word>) -> Option<Verb> {
     let mut follows_group = false;
     loop {
         let name = take_plain(&mut words)?;
-        match ours(COMMANDS, &name) {
-            // The name of another tool.
+        match our_word(COMMANDS, &name) {
+            // The word is the name of another tool, which says nothing about the command.
             Some("") => {}
             Some("group") => follows_group = true,
             _ => return Some(Verb { name, follows_group, rest: words }),

@@ -36,12 +36,12 @@ fn parse_like_kafka<A: Parser>(tool: &str, typed: &[OsString]) -> Result<A, Exit
         return Ok(parse_from::<A>(&["milepost", "--version"]).unwrap_or_else(|version| version.exit()));
     }
     // Here a translated command runs even if it changes something, so it must be a command of the tool.
-    match rewrite::rewrite(A::command(), &words).filter(|meant| !meant.is_guess) {
-        Some(meant) if meant.trust == Trust::Incomplete => {
-            Err(shown("something is missing. Replace the words in capitals", &meant))
+    match rewrite::rewrite(A::command(), &words).filter(|rewritten| !rewritten.is_guess) {
+        Some(rewritten) if rewritten.trust == Trust::Incomplete => {
+            Err(show_command("something is missing. Replace the words in capitals", &rewritten))
         }
-        Some(meant) => Ok(parse_from::<A>(&meant.like_kafka().arguments())
-            .unwrap_or_else(|refused| without_trap(refused).exit())),
+        Some(rewritten) => Ok(parse_from::<A>(&rewritten.like_kafka().arguments())
+            .unwrap_or_else(|refused| without_dangerous_tip(refused).exit())),
         None => {
             let unknown = "milepost does not understand this command of Kafka's tool; see milepost --help";
             say(rewrite::elsewhere(&words).unwrap_or(unknown));
@@ -61,56 +61,61 @@ pub(crate) fn parse<A: Parser>() -> Result<A, ExitCode> {
     }
     let refused = match parse_from::<A>(&typed) {
         Ok(arguments) => return Ok(arguments),
-        Err(refused) => without_trap(refused),
+        Err(refused) => without_dangerous_tip(refused),
     };
     if !refused.use_stderr() {
-        // `--help` or `--version`.
+        // clap reports `--help` and `--version` as errors too.
         refused.exit();
     }
+
+    // The command line is not one of ours. It may be a known mistake, or the command of another tool.
     let words: Option<Vec<String>> = typed.into_iter().skip(1).map(|word| word.into_string().ok()).collect();
     let words = words.unwrap_or_default();
     if let Some(hint) = rewrite::hint(A::command(), &words) {
         say(hint);
         return Err(exit_code::bad_configuration());
     }
-    let Some(meant) = rewrite::rewrite(A::command(), &words) else {
+    let Some(rewritten) = rewrite::rewrite(A::command(), &words) else {
         let tool =
             words.first().filter(|word| word.starts_with("kafka-") || table::TOOLS.contains(&word.as_str()));
-        match (rewrite::elsewhere(&words), tool) {
-            (Some(advice), _) => say(advice),
-            (None, Some(tool)) => {
-                say(&format!("milepost cannot translate this command of {tool}; see milepost --help"));
-            }
-            (None, None) => refused.exit(),
+        if let Some(advice) = rewrite::elsewhere(&words) {
+            say(advice);
+        } else if let Some(tool) = tool {
+            say(&format!("milepost cannot translate this command of {tool}; see milepost --help"));
+        } else {
+            refused.exit();
         }
         return Err(exit_code::bad_configuration());
     };
-    if meant.trust == Trust::Incomplete {
-        return Err(shown("to do this with milepost, replace the words in capitals and run", &meant));
+    if rewritten.trust == Trust::Incomplete {
+        return Err(show_command(
+            "to do this with milepost, replace the words in capitals and run",
+            &rewritten,
+        ));
     }
-    let arguments =
-        parse_from::<A>(&meant.arguments()).unwrap_or_else(|refused| without_trap(refused).exit());
-    match meant.trust {
+    let arguments = parse_from::<A>(&rewritten.arguments())
+        .unwrap_or_else(|refused| without_dangerous_tip(refused).exit());
+    match rewritten.trust {
         Trust::Same => Ok(arguments),
         Trust::Reads => {
-            say(&format!("running instead: {}", meant.command()));
+            say(&format!("running instead: {}", rewritten.command()));
             Ok(arguments)
         }
         Trust::Changes | Trust::Incomplete => {
-            Err(shown("nothing was changed. To do this with milepost, run", &meant))
+            Err(show_command("nothing was changed. To do this with milepost, run", &rewritten))
         }
     }
 }
 
 /// As `A::try_parse_from`, with our short help.
 fn parse_from<A: Parser>(words: &[impl AsRef<OsStr>]) -> Result<A, clap::Error> {
-    let matches = short_help::of_program(A::command()).try_get_matches_from(words)?;
+    let matches = short_help::apply(A::command()).try_get_matches_from(words)?;
     A::from_arg_matches(&matches).map_err(|error| error.format(&mut A::command()))
 }
 
 /// Removes clap's tip to put `--` before an unknown flag. Following it would run the command: `topic delete t -- --dry`
 /// deletes the topic `t`.
-fn without_trap(mut refused: clap::Error) -> clap::Error {
+fn without_dangerous_tip(mut refused: clap::Error) -> clap::Error {
     if let Some(ContextValue::StyledStrs(mut tips)) = refused.remove(ContextKind::Suggested) {
         tips.retain(|tip| !tip.to_string().starts_with("to pass '"));
         if !tips.is_empty() {
@@ -121,8 +126,8 @@ fn without_trap(mut refused: clap::Error) -> clap::Error {
 }
 
 /// Shows a command for the user to run.
-fn shown(above: &str, meant: &Rewritten) -> ExitCode {
-    say_above(&format!("{above}:"), &format!("  {}", meant.command()));
+fn show_command(above: &str, rewritten: &Rewritten) -> ExitCode {
+    say_above(&format!("{above}:"), &format!("  {}", rewritten.command()));
     exit_code::bad_configuration()
 }
 
@@ -135,7 +140,7 @@ mod tests {
     fn no_tip_turns_an_unknown_flag_into_an_operand() {
         let shown = |words: &str| {
             let refused = Arguments::try_parse_from(words.split(' ')).unwrap_err();
-            without_trap(refused).to_string()
+            without_dangerous_tip(refused).to_string()
         };
         let unknown = shown("milepost topic delete t --nonsense --yes");
         assert!(unknown.contains("'--nonsense'") && !unknown.contains("tip:"), "{unknown}");

@@ -1,4 +1,25 @@
-//! Translates a command line of another tool into one of ours, from clap's description of the commands. Pure.
+//! Translates a command line of another tool into one of ours, from clap's description of the commands. This module does no I/O.
+//!
+//! A translation has four steps:
+//!
+//! 1. [`words`] splits the line into flags with their values, and plain words.
+//! 2. [`find_command`] finds our command: by its own name, else by the nouns and verbs of other tools, else by a guess.
+//! 3. [`Translation`] turns each remaining flag into flags or operands of ours, as [`FLAG_ALIASES`] says.
+//! 4. The greatest [`Difference`] between the two lines decides the [`Trust`]: whether the result runs, or is only shown.
+//!
+//! ```text
+//! kafka-consumer-groups --reset-offsets --group billing --topic orders --to-earliest --execute
+//!
+//! kafka-consumer-groups, --reset-offsets   the noun `group` and the verb `reset`
+//! --group billing                          the first operand
+//! --to-earliest                            the last operand, `earliest`
+//! --topic orders                           stays, because `group reset` has this flag
+//! --execute                                --yes
+//!
+//! milepost group reset billing earliest --topic orders --yes
+//! ```
+//!
+//! This result differs in more than spelling, and it changes offsets. So it has [`Trust::Changes`], and the user must run it.
 
 use std::collections::BTreeSet;
 
@@ -7,9 +28,9 @@ use milepost_ops::quote;
 
 use super::table::{
     Becomes, COMMANDS, ELSEWHERE, FIRST_WORDS, FLAG_ALIASES, FlagAlias, LIKE_KAFKA, OFFSET_NOUNS,
-    ONLY_OF_GROUPS, READING, WRITING, ours,
+    ONLY_OF_GROUPS, READING, WRITING, our_word,
 };
-use super::words::{Word, own, words};
+use super::words::{Word, own_flag, words};
 use super::{guesses, values};
 
 const FIXED_KEY: &str = "milepost has no flag for one key of all records; begin each line with KEY: and run milepost produce TOPIC --key-separator :";
@@ -17,7 +38,7 @@ const FIXED_KEY: &str = "milepost has no flag for one key of all records; begin 
 /// How a translated command differs from what the user typed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Trust {
-    /// Only in the order or names of flags.
+    /// It differs only in the order or the names of flags.
     Same,
     /// It is another command, which only reads.
     Reads,
@@ -32,7 +53,7 @@ pub(super) enum Trust {
 pub(super) struct Rewritten {
     path: String,
     operands: Vec<String>,
-    /// By their long names, without dashes.
+    /// The flags by their long names, without dashes, and their values.
     flags: Vec<(String, Option<String>)>,
     pub(super) trust: Trust,
     /// Whether the command comes from [`guesses`]. None of Kafka's tools has such a command.
@@ -43,20 +64,31 @@ impl Rewritten {
     /// Makes the command behave like the tool of Kafka that it stands for.
     pub(super) fn like_kafka(mut self) -> Self {
         let is_confirmed = self.flags.iter().any(|(name, _)| name == "yes" || name == "dry-run");
-        let added = LIKE_KAFKA.iter().filter(|(path, _)| *path == self.path && !is_confirmed);
-        let added = added.flat_map(|(_, flags)| flags.iter());
-        self.flags.extend(added.map(|(name, value)| ((*name).to_owned(), value.map(str::to_owned))));
+        if is_confirmed {
+            return self;
+        }
+        if let Some((_, added)) = LIKE_KAFKA.iter().find(|(path, _)| *path == self.path) {
+            for (name, value) in *added {
+                self.flags.push(((*name).to_owned(), value.map(str::to_owned)));
+            }
+        }
         self
     }
 
     /// The arguments of the program, with its name first.
     pub(super) fn arguments(&self) -> Vec<String> {
-        let flags = self.flags.iter().map(|(name, value)| match value {
-            Some(value) => format!("--{name}={value}"),
-            None => format!("--{name}"),
-        });
-        let path = std::iter::once("milepost").chain(self.path.split(' ')).map(str::to_owned);
-        path.chain(flags).chain(["--".to_owned()]).chain(self.operands.iter().cloned()).collect()
+        let mut arguments = vec!["milepost".to_owned()];
+        arguments.extend(self.path.split(' ').map(str::to_owned));
+        for (name, value) in &self.flags {
+            arguments.push(match value {
+                Some(value) => format!("--{name}={value}"),
+                None => format!("--{name}"),
+            });
+        }
+        // After `--`, an operand may begin with a dash.
+        arguments.push("--".to_owned());
+        arguments.extend(self.operands.iter().cloned());
+        arguments
     }
 
     /// The command line for a shell.
@@ -73,63 +105,73 @@ impl Rewritten {
 /// Translates a command line. `None` if it is not one of another tool.
 pub(super) fn rewrite(mut root: Command, typed: &[String]) -> Option<Rewritten> {
     root.build();
-    let mut named = command(&root, words(&root, typed))?;
-    if named.path == "group reset" && named.rest.iter().any(|word| word.is_flag(&["--export"])) {
-        named = export_of_current_offsets(named.rest)?;
+    let mut found = find_command(&root, words(&root, typed))?;
+    if found.path == "group reset" && found.rest.iter().any(|word| word.is_flag(&["--export"])) {
+        found = export_of_current_offsets(found.rest)?;
     }
-    let Named { path, rest, how, is_guess } = named;
+    let FoundCommand { path, rest, difference, is_guess } = found;
     let leaf = path.split(' ').try_fold(&root, |command, name| command.find_subcommand(name))?;
-    let mut meant = Meant { difference: how, ..Meant::default() };
+
+    let mut translation = Translation { difference, ..Translation::default() };
     let takes_target = ["group reset", "group create"].contains(&path.as_str());
     for word in rest {
         match word {
             Word::Plain(text) => {
-                // Clap takes a target such as -1h for a flag.
+                // Clap takes a target such as -1h for a flag, so the typed line needs the `--` of the translated one.
                 if takes_target && text.starts_with('-') && text.parse::<f64>().is_err() {
-                    meant.difference = meant.difference.max(Difference::Spelling);
+                    translation.difference = translation.difference.max(Difference::Spelling);
                 }
-                meant.operands.push(text);
+                translation.operands.push(text);
             }
-            Word::Flag { name, value } => meant.flag(leaf, &path, &name, value)?,
+            Word::Flag { name, value } => translation.add_flag(leaf, &path, &name, value)?,
         }
     }
+
     // Without a topic the partitions would be dropped, and the change would cover more than the user asked for.
-    let has_topic = meant.flags.iter().any(|(name, _)| name == "topic");
-    if !meant.partitions.is_empty() && !has_topic && !READING.contains(&path.as_str()) {
+    let is_reading_command = READING.contains(&path.as_str());
+    if !translation.partitions.is_empty() && !translation.has_flag(&["topic"]) && !is_reading_command {
         return None;
     }
-    meant.name_partitions();
-    meant.name_all_topics();
-    let is_whole = meant.end(leaf);
-    let is_writing = meant.flags.iter().any(|(name, _)| WRITING.contains(&name.as_str()));
-    let asks_for_help = meant.flags.iter().any(|(name, _)| name == "help");
-    let trust = match meant.difference {
-        Difference::None => return None,
-        Difference::Spelling => Trust::Same,
-        Difference::Meaning if asks_for_help => Trust::Same,
-        Difference::Meaning if !is_whole => Trust::Incomplete,
-        Difference::Meaning if READING.contains(&path.as_str()) && !is_writing => Trust::Reads,
-        Difference::Meaning => Trust::Changes,
+    translation.name_partitions();
+    translation.name_all_topics();
+    let has_all_operands = translation.finish_operands(leaf);
+
+    if translation.difference == Difference::None {
+        return None;
+    }
+    let trust = if translation.difference == Difference::Spelling || translation.has_flag(&["help"]) {
+        Trust::Same
+    } else if !has_all_operands {
+        Trust::Incomplete
+    } else if is_reading_command && !translation.has_flag(WRITING) {
+        Trust::Reads
+    } else {
+        Trust::Changes
     };
-    Some(Rewritten { path, operands: meant.operands, flags: meant.flags, trust, is_guess })
+    Some(Rewritten { path, operands: translation.operands, flags: translation.flags, trust, is_guess })
 }
 
 /// Kafka's tool exports offsets as the plan of a reset that moves nothing. It has an equivalent only if it covers all topics.
-fn export_of_current_offsets(mut rest: Vec<Word>) -> Option<Named> {
+fn export_of_current_offsets(mut rest: Vec<Word>) -> Option<FoundCommand> {
     let has = |flags: &[&str]| rest.iter().any(|word| word.is_flag(flags));
     if !has(&["--to-current"]) || !has(&["--all-topics"]) || has(&["--execute", "--topic"]) {
         return None;
     }
     rest.retain(|word| !word.is_flag(&["--export", "--to-current", "--all-topics", "--dry-run"]));
     rest.push(Word::Flag { name: "--as".to_owned(), value: Some("csv".to_owned()) });
-    Some(Named { path: "group export".to_owned(), rest, how: Difference::Meaning, is_guess: false })
+    Some(FoundCommand {
+        path: "group export".to_owned(),
+        rest,
+        difference: Difference::Meaning,
+        is_guess: false,
+    })
 }
 
 /// What to run instead of a first guess that milepost cannot translate safely.
 pub(super) fn hint(mut root: Command, typed: &[String]) -> Option<&'static str> {
     root.build();
     let words = words(&root, typed);
-    match command(&root, words.clone()) {
+    match find_command(&root, words.clone()) {
         Some(named) if has_fixed_key(&named) => Some(FIXED_KEY),
         Some(named) => guesses::hint_for_arguments(&named.path, &named.rest),
         None => guesses::hint_for_verb(words),
@@ -137,8 +179,8 @@ pub(super) fn hint(mut root: Command, typed: &[String]) -> Option<&'static str> 
 }
 
 /// Whether the producer of another tool has `-k`. There it is the key of all records, and in milepost a separator.
-fn has_fixed_key(named: &Named) -> bool {
-    let is_foreign_producer = named.path == "produce" && named.how == Difference::Meaning;
+fn has_fixed_key(named: &FoundCommand) -> bool {
+    let is_foreign_producer = named.path == "produce" && named.difference == Difference::Meaning;
     is_foreign_producer && named.rest.iter().any(|word| word.is_flag(&["-k", "--key"]))
 }
 
@@ -152,31 +194,35 @@ pub(super) fn elsewhere(typed: &[String]) -> Option<&'static str> {
 enum Difference {
     #[default]
     None,
-    /// In the order or the names of flags.
+    /// Only the order or the names of flags differ.
     Spelling,
-    /// In more than that.
+    /// The command has another name, or a flag needs more than a new name.
     Meaning,
 }
 
 /// The command, and the other words of the command line.
-struct Named {
+struct FoundCommand {
     path: String,
     rest: Vec<Word>,
-    how: Difference,
+    difference: Difference,
     is_guess: bool,
 }
 
 /// Finds the command by its name in milepost or in another tool.
-fn command(root: &Command, words: Vec<Word>) -> Option<Named> {
-    let (mut command, mut path, mut rest) = (root, Vec::new(), Vec::new());
-    let mut how = Difference::None;
+fn find_command(root: &Command, words: Vec<Word>) -> Option<FoundCommand> {
+    let mut command = root;
+    let mut path = Vec::new();
+    let mut rest = Vec::new();
+    let mut difference = Difference::None;
     for word in &words {
         match word {
             Word::Plain(name) if command.has_subcommands() => {
-                let Some(found) = command.find_subcommand(name) else { return foreign(root, words) };
+                let Some(found) = command.find_subcommand(name) else {
+                    return find_foreign_command(root, words);
+                };
                 if !rest.is_empty() {
-                    // There are flags before it.
-                    how = Difference::Spelling;
+                    // Flags stand before the name of the command, which clap does not accept.
+                    difference = Difference::Spelling;
                 }
                 path.push(found.get_name());
                 command = found;
@@ -185,43 +231,53 @@ fn command(root: &Command, words: Vec<Word>) -> Option<Named> {
         }
     }
     if command.has_subcommands() {
-        foreign(root, words)
+        find_foreign_command(root, words)
     } else {
-        Some(Named { path: path.join(" "), rest, how, is_guess: false })
+        Some(FoundCommand { path: path.join(" "), rest, difference, is_guess: false })
     }
 }
 
 /// Finds the command for words that name none of ours.
-fn foreign(root: &Command, words: Vec<Word>) -> Option<Named> {
-    if let Some(named) = translated(words.clone()) {
+fn find_foreign_command(root: &Command, words: Vec<Word>) -> Option<FoundCommand> {
+    if let Some(named) = command_of_other_tool(words.clone()) {
         return Some(named);
     }
     let guess = guesses::command(root, words)?;
-    Some(Named { path: guess.path, rest: guess.rest, how: Difference::Meaning, is_guess: true })
+    Some(FoundCommand { path: guess.path, rest: guess.rest, difference: Difference::Meaning, is_guess: true })
 }
 
 /// Finds the command by its names in other tools: the first words, and flags such as `--describe`.
-fn translated(words: Vec<Word>) -> Option<Named> {
-    let (mut nouns, mut verbs, mut rest) = (Vec::<&str>::new(), Vec::new(), Vec::new());
-    let mut is_beginning = true;
+fn command_of_other_tool(words: Vec<Word>) -> Option<FoundCommand> {
+    let mut nouns: Vec<&str> = Vec::new();
+    let mut verbs = Vec::new();
+    let mut rest = Vec::new();
+    let mut has_seen_operand = false;
     let mut is_about_offsets = false;
     for word in words {
+        // A part of the command's name is a plain word before the first operand, or a flag without a value.
         let name = match &word {
-            Word::Plain(name) if is_beginning && !is_operand(name, &nouns, &verbs) => Some(name.as_str()),
+            Word::Plain(name) if !has_seen_operand && !is_operand(name, &nouns, &verbs) => {
+                Some(name.as_str())
+            }
             Word::Flag { name, value: None } => Some(name.as_str()),
             _ => None,
         };
         // rpk also has its users below `acl`.
         let first_words = if matches!(nouns[..], [] | ["acl"]) { FIRST_WORDS } else { &[] };
-        match name.and_then(|name| ours(COMMANDS, name).or_else(|| ours(first_words, name))) {
+        match name.and_then(|name| our_word(COMMANDS, name).or_else(|| our_word(first_words, name))) {
+            // A word such as the name of the tool says nothing about the command.
             Some("") => {}
-            Some(noun) if ["group", "topic", "user", "acl"].contains(&noun) || is_whole(noun) => {
-                is_about_offsets |= name.is_some_and(|name| OFFSET_NOUNS.contains(&name));
+            Some(noun) if ["group", "topic", "user", "acl"].contains(&noun) || needs_no_verb(noun) => {
+                if name.is_some_and(|name| OFFSET_NOUNS.contains(&name)) {
+                    is_about_offsets = true;
+                }
                 nouns.push(noun);
             }
             Some(verb) => verbs.push(verb),
             None => {
-                is_beginning &= !matches!(word, Word::Plain(_));
+                if word.is_plain() {
+                    has_seen_operand = true;
+                }
                 rest.push(word);
             }
         }
@@ -229,15 +285,22 @@ fn translated(words: Vec<Word>) -> Option<Named> {
     if has_conflicting_actions(&verbs) {
         return None;
     }
-    // The last word counts in `topic consume` and in `--describe --members`.
+
+    // Any other verb outranks `describe`, as in `--describe --members`. The last noun counts, as in `topic consume`.
     let verb = verbs.iter().find(|verb| **verb != "describe").or(verbs.first());
-    let is_of_groups = verb.is_some_and(|verb| ONLY_OF_GROUPS.contains(verb));
-    let noun = nouns.pop().or(is_of_groups.then_some("group")).or_else(|| subject(&rest))?;
-    let mut path = if is_whole(noun) { noun.to_owned() } else { format!("{noun} {}", verb?) };
+    let noun = if let Some(noun) = nouns.pop() {
+        noun
+    } else if verb.is_some_and(|verb| ONLY_OF_GROUPS.contains(verb)) {
+        "group"
+    } else {
+        noun_from_flags(&rest)?
+    };
+
+    let mut path = if needs_no_verb(noun) { noun.to_owned() } else { format!("{noun} {}", verb?) };
     if path == "group delete" && is_about_offsets {
         path = "group delete-offsets".to_owned();
     }
-    Some(Named { path, rest, how: Difference::Meaning, is_guess: false })
+    Some(FoundCommand { path, rest, difference: Difference::Meaning, is_guess: false })
 }
 
 /// Whether a word follows a complete command that takes names. It is then a name, also if it looks like a command, as a topic
@@ -247,7 +310,7 @@ fn is_operand(word: &str, nouns: &[&str], verbs: &[&str]) -> bool {
         None | Some("acl" | "topic list" | "cluster brokers") => false,
         // People also write `consumer-group-offset` as two words.
         Some("group") if OFFSET_NOUNS.contains(&word) => false,
-        Some(noun) => is_whole(noun) || !verbs.is_empty(),
+        Some(noun) => needs_no_verb(noun) || !verbs.is_empty(),
     }
 }
 
@@ -260,12 +323,12 @@ fn has_conflicting_actions(verbs: &[&str]) -> bool {
 }
 
 /// Whether these words of ours are a whole command, which needs no verb.
-fn is_whole(ours: &str) -> bool {
+fn needs_no_verb(ours: &str) -> bool {
     ours.contains(' ') || ["consume", "produce"].contains(&ours)
 }
 
-/// What a command is about, by its flags.
-fn subject(words: &[Word]) -> Option<&'static str> {
+/// Infers from the flags what a command without a noun is about.
+fn noun_from_flags(words: &[Word]) -> Option<&'static str> {
     let has = |flags: &[&str]| words.iter().any(|word| word.is_flag(flags));
     let is_about = |kind: &str| {
         words.iter().any(|word| matches!(word, Word::Flag { name, value: Some(value) } if name == "--entity-type" && value == kind))
@@ -274,14 +337,16 @@ fn subject(words: &[Word]) -> Option<&'static str> {
         Some("consume")
     } else if has(&["--group", "--all-groups"]) || is_about("groups") {
         Some("group")
+    } else if has(&["--topic"]) || is_about("topics") {
+        Some("topic")
     } else {
-        (has(&["--topic"]) || is_about("topics")).then_some("topic")
+        None
     }
 }
 
 /// The translation so far.
 #[derive(Debug, Default)]
-struct Meant {
+struct Translation {
     /// The first operands, if flags named them.
     subjects: Vec<String>,
     operands: Vec<String>,
@@ -290,28 +355,36 @@ struct Meant {
     flags: Vec<(String, Option<String>)>,
     partitions: Vec<String>,
     /// Whether the command is about all topics unless it names some.
-    is_of_all_topics: bool,
+    covers_all_topics: bool,
     difference: Difference,
 }
 
-impl Meant {
+impl Translation {
+    fn has_flag(&self, names: &[&str]) -> bool {
+        self.flags.iter().any(|(name, _)| names.contains(&name.as_str()))
+    }
+
     /// Adds a flag of ours or of another tool. An unknown one stays, so that clap reports it.
-    fn flag(&mut self, leaf: &Command, path: &str, name: &str, value: Option<String>) -> Option<()> {
-        let of_path = |alias: &&FlagAlias| alias.names.contains(&name) && alias.of.contains(&path);
-        let own = own(leaf, name);
-        let alias = FLAG_ALIASES
-            .iter()
-            .find(of_path)
-            .or_else(|| if own.is_some() { None } else { alias(path, name) })
-            .filter(|alias| fits(alias, leaf, value.as_deref()));
-        let Some(alias) = alias else {
+    ///
+    /// Returns `None` if the flag is known but has no equivalent with this value.
+    fn add_flag(&mut self, leaf: &Command, path: &str, name: &str, value: Option<String>) -> Option<()> {
+        // An alias for exactly this command outranks the command's own flag, which outranks an alias for several commands.
+        let own = own_flag(leaf, name);
+        let mut alias =
+            FLAG_ALIASES.iter().find(|alias| alias.names.contains(&name) && alias.commands.contains(&path));
+        if alias.is_none() && own.is_none() {
+            alias = general_alias(path, name);
+        }
+        let Some(alias) = alias.filter(|alias| is_usable(alias, leaf, value.as_deref())) else {
             let long = own.and_then(Arg::get_long).unwrap_or_else(|| name.trim_start_matches('-'));
             self.flags.push((long.to_owned(), value));
             return Some(());
         };
-        let is_name = matches!(alias.becomes, Becomes::Flag(_) | Becomes::Format);
-        self.difference =
-            self.difference.max(if is_name { Difference::Spelling } else { Difference::Meaning });
+
+        let is_only_renamed = matches!(alias.becomes, Becomes::Flag(_) | Becomes::Format);
+        let difference = if is_only_renamed { Difference::Spelling } else { Difference::Meaning };
+        self.difference = self.difference.max(difference);
+
         let mut add = |name: &str, value| self.flags.push((name.to_owned(), value));
         match alias.becomes {
             Becomes::Flag(ours) => add(ours, Some(value?)),
@@ -320,16 +393,26 @@ impl Meant {
                     add(name, Some(value));
                 }
             }
-            Becomes::Flags(ours) => ours.iter().for_each(|(name, value)| add(name, value.map(str::to_owned))),
-            Becomes::Value(read) => {
-                read(&value?)?.into_iter().for_each(|(name, value)| add(name, Some(value)));
+            Becomes::Flags(ours) => {
+                for (name, value) in ours {
+                    add(name, value.map(str::to_owned));
+                }
             }
-            Becomes::Switches(read) => read(&value?)?.iter().for_each(|name| add(name, None)),
+            Becomes::Value(read) => {
+                for (name, value) in read(&value?)? {
+                    add(name, Some(value));
+                }
+            }
+            Becomes::Switches(read) => {
+                for name in read(&value?)? {
+                    add(name, None);
+                }
+            }
             Becomes::Subject => self.subjects.push(value?),
             Becomes::Target(read) => self.set_target(read(&value?)?)?,
             Becomes::Seek(read) => {
                 self.set_target(read(&value?)?)?;
-                self.is_of_all_topics = true;
+                self.covers_all_topics = true;
             }
             Becomes::Place(place) => self.set_target(place.to_owned())?,
             Becomes::Partitions => self.partitions.push(value?),
@@ -337,7 +420,7 @@ impl Meant {
         Some(())
     }
 
-    /// In milepost, partitions follow their topic: `TOPIC:0,1`.
+    /// Appends the partitions to each `--topic`, because in milepost they follow their topic: `TOPIC:0,1`.
     fn name_partitions(&mut self) {
         if self.partitions.is_empty() {
             return;
@@ -359,53 +442,65 @@ impl Meant {
         Some(())
     }
 
-    /// In milepost, a reset of all topics needs `--all-topics`.
+    /// Adds `--all-topics` if the other tool's command moves all topics by default, because milepost needs the flag for that.
     fn name_all_topics(&mut self) {
-        let is_named = self.flags.iter().any(|(name, _)| name == "topic" || name == "all-topics");
-        if self.is_of_all_topics && !is_named {
+        if self.covers_all_topics && !self.has_flag(&["topic", "all-topics"]) {
             self.flags.push(("all-topics".to_owned(), None));
         }
     }
 
-    /// Puts the operands in order. A missing one is replaced by its name in capitals. Returns whether none is missing.
-    fn end(&mut self, leaf: &Command) -> bool {
+    /// Puts the operands in order: the subjects, the plain words, the target. Returns whether the command has all that it requires.
+    ///
+    /// In the command of another tool, each missing operand is replaced by its name in capitals.
+    fn finish_operands(&mut self, leaf: &Command) -> bool {
         self.operands.splice(0..0, self.subjects.drain(..));
-        let is_chosen = self.flags.iter().any(|(name, _)| name == "all-groups" || name == "match");
-        let names = leaf.get_positionals().filter(|one| one.is_required_set()).map(placeholder);
-        // The names of a positional that takes several operands are separated by bars.
-        let names = names.flat_map(|names| names.split('|').map(str::to_owned).collect::<Vec<_>>());
-        let needed: Vec<String> = names.filter(|name| !is_chosen || name != "GROUP").collect();
-        let targets = usize::from(self.target.is_some());
-        let lacking = needed.len().saturating_sub(self.operands.len() + targets);
+
+        let selects_groups_by_flag = self.has_flag(&["all-groups", "match"]);
+        let mut required: Vec<String> = Vec::new();
+        for positional in leaf.get_positionals().filter(|positional| positional.is_required_set()) {
+            // The names of a positional that takes several operands are separated by bars, as in GROUP|TARGET.
+            required.extend(placeholder(positional).split('|').map(str::to_owned));
+        }
+        if selects_groups_by_flag {
+            required.retain(|name| name != "GROUP");
+        }
+        if self.target.is_some() {
+            // The target is the last required operand.
+            required.pop();
+        }
+
+        let missing = required.get(self.operands.len()..).unwrap_or_default();
         if self.difference == Difference::Meaning {
-            let end = needed.len().saturating_sub(targets);
-            self.operands.extend(needed[end.saturating_sub(lacking)..end].iter().cloned());
+            self.operands.extend(missing.iter().cloned());
         }
         self.operands.extend(self.target.take());
-        lacking == 0
+        missing.is_empty()
     }
 }
 
-fn alias(path: &str, name: &str) -> Option<&'static FlagAlias> {
-    let is_of = |of: &&str| {
-        of.is_empty() || path == *of || path.strip_prefix(*of).is_some_and(|rest| rest.starts_with(' '))
+/// Finds the alias of a flag for this command, for its first word, or for all commands.
+fn general_alias(path: &str, name: &str) -> Option<&'static FlagAlias> {
+    let covers_path = |command: &&str| {
+        command.is_empty()
+            || path == *command
+            || path.strip_prefix(*command).is_some_and(|rest| rest.starts_with(' '))
     };
-    FLAG_ALIASES.iter().find(|alias| alias.names.contains(&name) && alias.of.iter().any(&is_of))
+    FLAG_ALIASES.iter().find(|alias| alias.names.contains(&name) && alias.commands.iter().any(&covers_path))
 }
 
-/// A flag such as `--json` takes no value, and needs a command with a format. Otherwise clap refuses it under the name that the
-/// user typed.
-fn fits(alias: &FlagAlias, leaf: &Command, value: Option<&str>) -> bool {
+/// Whether an alias can be used here. A flag such as `--json` takes no value, and needs a command with a format. Otherwise it stays
+/// as it is, so that clap refuses it under the name that the user typed.
+fn is_usable(alias: &FlagAlias, leaf: &Command, value: Option<&str>) -> bool {
     if !matches!(alias.becomes, Becomes::Format) {
         return true;
     }
-    let has_format = own(leaf, "--format").is_some() || own(leaf, "--as").is_some();
+    let has_format = own_flag(leaf, "--format").is_some() || own_flag(leaf, "--as").is_some();
     has_format && value.is_none()
 }
 
 /// The flag with which a command selects this format.
 fn format_flag(leaf: &Command, format: &str) -> values::Flags {
-    if own(leaf, "--as").is_some() {
+    if own_flag(leaf, "--as").is_some() {
         return values::export_format(format);
     }
     Some(vec![("format", format.to_owned())])

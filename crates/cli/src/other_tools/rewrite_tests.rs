@@ -193,7 +193,7 @@ fn every_alias_names_an_existing_flag_and_command() {
     let exists =
         |path: &str| path.split(' ').try_fold(&root, |command, name| command.find_subcommand(name)).is_some();
     for alias in FLAG_ALIASES {
-        for of in alias.of.iter().filter(|of| !of.is_empty()) {
+        for of in alias.commands.iter().filter(|of| !of.is_empty()) {
             assert!(exists(of), "{alias:?}");
         }
         let flags: Vec<&str> = match alias.becomes {
@@ -209,7 +209,8 @@ fn every_alias_names_an_existing_flag_and_command() {
 }
 
 fn is_known(command: &Command, flag: &str) -> bool {
-    own(command, flag).is_some() || command.get_subcommands().any(|one| is_known(one, flag))
+    own_flag(command, flag).is_some()
+        || command.get_subcommands().any(|subcommand| is_known(subcommand, flag))
 }
 
 #[test]

@@ -145,7 +145,7 @@ pub(super) enum Becomes {
     Target(fn(&str) -> Option<String>),
     /// As `Target`, for `seek` of rpk and kcl: without topics, it moves all of them.
     Seek(fn(&str) -> Option<String>),
-    /// The same without a value.
+    /// This fixed target of a reset. The flag has no value.
     Place(&'static str),
     /// Partitions of the topic in another flag.
     Partitions,
@@ -163,12 +163,16 @@ pub(super) struct FlagAlias {
     /// How it is written.
     pub(super) names: &'static [&'static str],
     /// The commands that it applies to, or their first word. An empty string means all commands.
-    pub(super) of: &'static [&'static str],
+    pub(super) commands: &'static [&'static str],
     pub(super) becomes: Becomes,
 }
 
-const fn alias(names: &'static [&'static str], of: &'static [&'static str], becomes: Becomes) -> FlagAlias {
-    FlagAlias { names, of, becomes }
+const fn alias(
+    names: &'static [&'static str],
+    commands: &'static [&'static str],
+    becomes: Becomes,
+) -> FlagAlias {
+    FlagAlias { names, commands, becomes }
 }
 
 const CONFIGS: &[&str] = &["topic config", "group config"];
@@ -248,8 +252,8 @@ pub(super) const FLAG_ALIASES: &[FlagAlias] = &[
     alias(&["-o", "--output"], &[""], Becomes::Flag("format")),
 ];
 
-/// Our word for a part of a command's name.
-pub(super) fn ours(table: &[(&'static str, &[&str])], typed: &str) -> Option<&'static str> {
-    let is_it = |(ours, theirs): &&(&'static str, &[&str])| *ours == typed || theirs.contains(&typed);
-    table.iter().find(is_it).map(|(ours, _)| *ours)
+/// Looks up our word for a part of a command's name, which the user may have typed in our words or in those of another tool.
+pub(super) fn our_word(table: &[(&'static str, &[&str])], typed: &str) -> Option<&'static str> {
+    let (ours, _) = table.iter().find(|(ours, theirs)| *ours == typed || theirs.contains(&typed))?;
+    Some(ours)
 }

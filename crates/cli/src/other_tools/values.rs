@@ -31,9 +31,10 @@ pub(super) fn export_format(text: &str) -> Flags {
 
 /// `-f` is a template in kcat and rpk, which contains the newline itself, and `--from` in milepost.
 pub(super) fn template_or_place(text: &str) -> Flags {
-    match text.contains('%') {
-        true => flag("format", text.strip_suffix("\\n").unwrap_or(text)),
-        false => flag("from", place(text)?),
+    if text.contains('%') {
+        flag("format", text.strip_suffix("\\n").unwrap_or(text))
+    } else {
+        flag("from", place(text)?)
     }
 }
 
@@ -54,11 +55,15 @@ pub(super) fn topics(text: &str) -> Flags {
     Some(text.split(',').map(|topic| ("topic", topic.to_owned())).collect())
 }
 
-/// `a=1,b=[x,y]` of kafka-configs.
+/// Splits `a=1,b=[x,y]` of kafka-configs into one `--set` for each setting. A comma in brackets belongs to the value.
 pub(super) fn settings(text: &str) -> Flags {
     let mut is_in_list = false;
     let settings = text.split(|letter| {
-        is_in_list = letter == '[' || (is_in_list && letter != ']');
+        match letter {
+            '[' => is_in_list = true,
+            ']' => is_in_list = false,
+            _ => {}
+        }
         letter == ',' && !is_in_list
     });
     Some(settings.map(|setting| ("set", setting.replace(['[', ']'], ""))).collect())
@@ -68,7 +73,7 @@ pub(super) fn names_of_settings(text: &str) -> Flags {
     Some(text.split(',').map(|name| ("unset", name.trim().to_owned())).collect())
 }
 
-/// The name of the command already has the type.
+/// Accepts `--entity-type` for topics and groups. It becomes no flag, because the name of our command already has the type.
 pub(super) fn entity_type(text: &str) -> Option<&'static [&'static str]> {
     ["topics", "groups"].contains(&text).then_some(&[])
 }
@@ -90,10 +95,14 @@ fn place(text: &str) -> Option<String> {
     match text {
         "beginning" | "start" | "oldest" | "earliest" => Some("earliest".to_owned()),
         "end" | "newest" | "latest" => Some("latest".to_owned()),
-        _ => match text.strip_prefix("s@").or_else(|| text.strip_prefix('@')) {
-            Some(time) => since_1970(time),
-            None => number(text.strip_prefix('-').unwrap_or(text)).map(|_| text.to_owned()),
-        },
+        _ => {
+            if let Some(time) = text.strip_prefix("s@").or_else(|| text.strip_prefix('@')) {
+                return since_1970(time);
+            }
+            // An offset and -N are written as in milepost.
+            number(text.strip_prefix('-').unwrap_or(text))?;
+            Some(text.to_owned())
+        }
     }
 }
 
@@ -143,19 +152,23 @@ pub(super) fn seek(text: &str) -> Option<String> {
     }
 }
 
-/// A time since 1970 in any unit, which its length determines, in milliseconds.
+/// Converts a time since 1970 to milliseconds. The number of digits tells whether it is in seconds, milliseconds, microseconds or
+/// nanoseconds.
 fn since_1970(text: &str) -> Option<String> {
     let time = number(text)?;
     let ms = match time.len() {
         ..=11 => format!("{time}000"),
         12..=14 => time.to_owned(),
-        length => time[..length - if length <= 17 { 3 } else { 6 }].to_owned(),
+        length @ 15..=17 => time[..length - 3].to_owned(),
+        length => time[..length - 6].to_owned(),
     };
     Some(format!("@{ms}"))
 }
 
+/// Returns the text if it consists of digits.
 fn number(text: &str) -> Option<&str> {
-    (!text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())).then_some(text)
+    let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    is_number.then_some(text)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Splits a command line into flags with their values, and other words. Pure.
+//! Splits a command line into flags with their values, and other words. This module does no I/O.
 
 use clap::{Arg, Command};
 
@@ -42,7 +42,7 @@ pub(super) fn words(root: &Command, typed: &[String]) -> Vec<Word> {
     words
 }
 
-/// Whether it is a flag, not a negative number.
+/// Whether a word is a flag. A negative number is none, nor is a single dash.
 fn is_flag(word: &str) -> bool {
     word.len() > 1 && word.starts_with('-') && !word[1..].starts_with(|letter: char| letter.is_ascii_digit())
 }
@@ -50,21 +50,21 @@ fn is_flag(word: &str) -> bool {
 /// Whether the flag takes a value, in milepost or in another tool.
 fn takes_value(command: &Command, flag: &str) -> bool {
     let alias = FLAG_ALIASES.iter().find(|alias| alias.names.contains(&flag));
-    alias.is_some_and(|alias| alias.becomes.takes_value()) || is_valued(command, flag)
+    alias.is_some_and(|alias| alias.becomes.takes_value()) || takes_value_in_milepost(command, flag)
 }
 
-fn is_valued(command: &Command, flag: &str) -> bool {
-    own(command, flag).is_some_and(|arg| arg.get_action().takes_values())
-        || command.get_subcommands().any(|one| is_valued(one, flag))
+fn takes_value_in_milepost(command: &Command, flag: &str) -> bool {
+    own_flag(command, flag).is_some_and(|arg| arg.get_action().takes_values())
+        || command.get_subcommands().any(|subcommand| takes_value_in_milepost(subcommand, flag))
 }
 
 /// A command's own flag of this name.
-pub(super) fn own<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
-    let is_it = |arg: &&Arg| match flag.strip_prefix("--") {
+pub(super) fn own_flag<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
+    let has_this_name = |arg: &&Arg| match flag.strip_prefix("--") {
         Some(long) => arg.get_long() == Some(long),
         None => {
             arg.get_short().is_some_and(|short| flag.strip_prefix('-') == Some(short.to_string().as_str()))
         }
     };
-    command.get_arguments().find(is_it)
+    command.get_arguments().find(has_this_name)
 }

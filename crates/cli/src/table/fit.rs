@@ -1,7 +1,26 @@
 //! Lays out a table that is wider than its terminal. It shortens nothing, so names stay different and can be copied.
 //!
-//! A column with the same value in all rows is named once, above the table. A cell that is still too wide leaves its line: one of the
-//! first column goes above its row, any other below it, with its heading.
+//! A column with the same value in all rows is named once, above the table. A cell that is still too wide leaves its line: a cell of
+//! the first column goes above its row as a title, and any other goes below its row, with its heading.
+//!
+//! The layout first sets the constant columns aside. It then takes the widest cells out of the other columns until those fit. At last
+//! it puts back the constant columns for which there is room, the narrowest first. This table needs 38 columns of a terminal:
+//!
+//! ```text
+//! GROUP    TOPIC   MEMBER            LAG
+//! billing  orders  m-1               5
+//! billing  clicks  consumer-billing  12
+//! ```
+//!
+//! The terminal has 26. Without GROUP, the table needs 29, and without its widest cell 19. With GROUP again it would need 28:
+//!
+//! ```text
+//! GROUP: billing
+//! TOPIC   MEMBER  LAG
+//! orders  m-1     5
+//! clicks          12
+//!   MEMBER: consumer-billing
+//! ```
 
 use std::collections::BTreeSet;
 
@@ -16,7 +35,7 @@ const HANGING: usize = 2;
 /// A column that stays in the table.
 struct Kept {
     index: usize,
-    /// The widths that it may have: that of its heading, and of each wider cell. It has the last one.
+    /// The widths that the column may have: that of its heading, and that of each wider cell. It has the greatest of them.
     widths: BTreeSet<usize>,
 }
 
@@ -36,58 +55,101 @@ pub(super) struct Table<'a> {
     pub(super) width: usize,
 }
 
+/// Where the columns of a table go. The numbers are indexes of columns.
+struct Layout {
+    /// The columns of the grid, from left to right.
+    kept: Vec<Kept>,
+    /// The constant columns that are named once, above the table.
+    lifted: Vec<usize>,
+    /// The columns that are not constant. Their cells leave the grid if they are too wide.
+    varying: Vec<usize>,
+    /// The first of these columns, if it was narrowed. Its wide cells go above their rows.
+    title: Option<usize>,
+}
+
 impl Table<'_> {
-    /// The text of the table, unless it fits as it is.
+    /// Returns the text of the table, or `None` if the table has no rows or fits as it is.
     pub(super) fn fitted(&self) -> Option<String> {
-        let all: Vec<Kept> = (0..self.headings.len()).map(|index| self.column(index)).collect();
-        let first_row = self.rows.first().filter(|_| !self.fits(&all))?;
+        let columns: Vec<Kept> = (0..self.headings.len()).map(|index| self.column(index)).collect();
+        let first_row = self.rows.first()?;
+        if self.fits(&columns) {
+            return None;
+        }
+        let layout = self.layout(columns, first_row);
+
+        let mut text = self.labelled(self.indent, first_row, &layout.lifted);
+        if self.shown == Headings::Shown {
+            let headings: Vec<Cell> =
+                self.headings.iter().map(|name| Cell::toned(*name, Tone::Heading)).collect();
+            text += &self.grid_line(&layout.kept, &headings);
+        }
+        let mut previous: Option<&[Cell]> = None;
+        for row in self.rows {
+            text += &self.row_lines(&layout, row, previous);
+            previous = Some(row);
+        }
+        Some(text)
+    }
+
+    fn layout(&self, columns: Vec<Kept>, first_row: &[Cell]) -> Layout {
+        // A column can move above the table only with its heading.
         let is_constant = |column: &Kept| {
             self.shown == Headings::Shown
                 && self.rows.iter().all(|row| row[column.index].text == first_row[column.index].text)
         };
-        let (mut above, mut kept): (Vec<Kept>, Vec<Kept>) = all.into_iter().partition(is_constant);
+        let (mut constant, mut kept): (Vec<Kept>, Vec<Kept>) = columns.into_iter().partition(is_constant);
         let varying: Vec<usize> = kept.iter().map(|column| column.index).collect();
+
         self.narrow(&mut kept);
-        // A cell above its row has no heading, so its column must stay the first one.
-        let title = kept.first().filter(|first| first.width() < self.column(first.index).width());
-        let title = title.map(|first| first.index);
-        above.sort_by_key(Kept::width);
+        let title = match kept.first() {
+            Some(first) if first.width() < self.column(first.index).width() => Some(first.index),
+            _ => None,
+        };
+
+        constant.sort_by_key(Kept::width);
         let mut lifted = Vec::new();
-        for column in above {
+        for column in constant {
             let index = column.index;
+            // A cell above its row has no heading, so its column must stay the first one.
+            let is_before_title = title.is_some_and(|title| index < title);
             kept.push(column);
-            if title > Some(index) || !self.fits(&kept) {
+            if is_before_title || !self.fits(&kept) {
                 kept.pop();
                 lifted.push(index);
             }
         }
+
         kept.sort_by_key(|column| column.index);
         lifted.sort_unstable();
+        Layout { kept, lifted, varying, title }
+    }
 
-        let mut text = self.labelled(self.indent, first_row, &lifted);
-        if self.shown == Headings::Shown {
-            let headings: Vec<Cell> =
-                self.headings.iter().map(|name| Cell::toned(*name, Tone::Heading)).collect();
-            text += &self.grid_line(&kept, &headings);
+    /// The lines of one row: its title, its cells in the grid, and its cells that are too wide for the grid.
+    fn row_lines(&self, layout: &Layout, row: &[Cell], previous: Option<&[Cell]>) -> String {
+        let is_in_grid = |index: usize| {
+            layout
+                .kept
+                .iter()
+                .any(|column| column.index == index && row[index].shown().width() <= column.width())
+        };
+
+        // Consecutive rows with the same title share it.
+        let mut text = String::new();
+        if let Some(index) = layout.title
+            && !is_in_grid(index)
+            && previous.is_none_or(|previous| previous[index].text != row[index].text)
+        {
+            text += &self.wrapped(self.indent, None, &row[index]);
         }
-        let mut before: Option<&[Cell]> = None;
-        for row in self.rows {
-            let has_left = |index: &usize| {
-                kept.iter()
-                    .all(|column| column.index != *index || row[*index].shown().width() > column.width())
-            };
-            if let Some(index) = title.filter(has_left)
-                && before.is_none_or(|before| before[index].text != row[index].text)
-            {
-                text += &self.wrapped(self.indent, None, &row[index]);
-            }
-            text += &self.grid_line(&kept, row);
-            let below: Vec<usize> =
-                varying.iter().copied().filter(|index| Some(*index) != title).filter(has_left).collect();
-            text += &self.labelled(self.indent + HANGING, row, &below);
-            before = Some(row);
-        }
-        Some(text)
+        text += &self.grid_line(&layout.kept, row);
+
+        let below: Vec<usize> = layout
+            .varying
+            .iter()
+            .copied()
+            .filter(|index| layout.title != Some(*index) && !is_in_grid(*index))
+            .collect();
+        text + &self.labelled(self.indent + HANGING, row, &below)
     }
 
     fn column(&self, index: usize) -> Kept {
@@ -103,13 +165,16 @@ impl Table<'_> {
     /// Takes the widest cells out until the rest fits. A column without any cell leaves too, except the first.
     fn narrow(&self, kept: &mut Vec<Kept>) {
         while !self.fits(kept) {
+            // The first column cannot become narrower than its heading, because it must stay.
             let candidates = (0..kept.len()).filter(|at| *at > 0 || kept[0].widths.len() > 1);
             let Some(widest) = candidates.max_by_key(|at| kept[*at].width()) else { return };
             let column = &mut kept[widest];
             column.widths.pop_last();
-            let (index, width) = (column.index, column.width());
-            let is_used = || self.rows.iter().any(|row| (1..=width).contains(&row[index].shown().width()));
-            if widest > 0 && column.widths.len() <= 1 && !is_used() {
+
+            let width = column.width();
+            let has_cells =
+                self.rows.iter().any(|row| (1..=width).contains(&row[column.index].shown().width()));
+            if widest > 0 && column.widths.len() <= 1 && !has_cells {
                 kept.remove(widest);
             }
         }
@@ -119,8 +184,8 @@ impl Table<'_> {
     fn grid_line(&self, kept: &[Kept], row: &[Cell]) -> String {
         let cells = kept.iter().map(|column| {
             let cell = &row[column.index];
-            let shown = Some(cell.shown()).filter(|shown| shown.width() <= column.width());
-            (shown.unwrap_or_default(), cell.tone, column.width())
+            let shown = if cell.shown().width() <= column.width() { cell.shown() } else { "".into() };
+            (shown, cell.tone, column.width())
         });
         let cells: Vec<_> = cells.collect();
         if cells.iter().all(|(shown, ..)| shown.is_empty()) {
@@ -129,16 +194,21 @@ impl Table<'_> {
         line(self.indent, &cells, self.palette)
     }
 
-    /// These cells as `HEADING: value`, as many on a line as fit.
+    /// Writes the cells of a row at these indexes as `HEADING: value`, as many on a line as fit.
     fn labelled(&self, indent: usize, row: &[Cell], indexes: &[usize]) -> String {
-        let (mut text, mut room) = (String::new(), 0);
-        for (heading, cell) in indexes.iter().map(|index| (self.headings[*index], &row[*index])) {
-            let (label, shown) = (format!("{heading}:"), cell.shown());
-            let width = label.width() + 1 + shown.width();
+        let mut text = String::new();
+        let mut room = 0;
+        for index in indexes {
+            let cell = &row[*index];
+            let shown = cell.shown();
             if shown.is_empty() {
                 continue;
             }
+
+            let label = format!("{}:", self.headings[*index]);
+            let width = label.width() + 1 + shown.width();
             if GAP + width <= room {
+                // The cell continues the last line, whose line break is removed.
                 text.pop();
                 text += &self.wrapped(GAP, Some(&label), cell);
                 room -= GAP + width;
@@ -156,8 +226,11 @@ impl Table<'_> {
         let shown = cell.shown();
         let words = if shown.starts_with("milepost ") { vec![&*shown] } else { shown.split(' ').collect() };
         let words = words.into_iter().map(|word| (word, cell.tone));
-        let (mut text, mut used) = (String::new(), 0);
+
+        let mut text = String::new();
+        let mut used = 0;
         for (word, tone) in label.map(|label| (label, Tone::Heading)).into_iter().chain(words) {
+            // The word fits into the line if at most `room` columns are before it.
             let room = self.width.saturating_sub(word.width());
             let blanks = if text.is_empty() {
                 indent.min(room)

@@ -29,15 +29,15 @@ impl Surface {
     /// No colours and no limit.
     pub(crate) const PLAIN: Self = Self { palette: Palette::Plain, width: None };
 
-    pub(crate) fn of_stdout() -> Self {
-        Self::of(io::stdout(), Palette::of_stdout())
+    pub(crate) fn for_stdout() -> Self {
+        Self::new(io::stdout(), Palette::for_stdout())
     }
 
-    pub(crate) fn of_stderr() -> Self {
-        Self::of(io::stderr(), Palette::of_stderr())
+    pub(crate) fn for_stderr() -> Self {
+        Self::new(io::stderr(), Palette::for_stderr())
     }
 
-    fn of(stream: impl AsFd, palette: Palette) -> Self {
+    fn new(stream: impl AsFd, palette: Palette) -> Self {
         let width = rustix::termios::tcgetwinsize(stream).ok().map(|size| usize::from(size.ws_col));
         // A terminal that does not know its size reports 0.
         Self { palette, width: width.filter(|width| *width > 0) }
@@ -78,6 +78,11 @@ impl Cell {
     /// A value, or a dash if there is none. 0 is a value.
     pub(crate) fn or_dash(value: Option<impl ToString>) -> Self {
         value.map_or_else(|| Self::from("-"), |value| Self::from(value.to_string()))
+    }
+
+    /// Values with commas in between, or a dash if there are none.
+    pub(crate) fn list_or_dash(values: &[String]) -> Self {
+        if values.is_empty() { Self::from("-") } else { Self::from(values.join(", ")) }
     }
 }
 
@@ -195,34 +200,41 @@ pub(crate) fn render(
     surface: Surface,
 ) -> String {
     let Surface { palette, width } = surface;
-    if let Some(text) =
-        width.and_then(|width| fit::Table { indent, headings, shown, rows, palette, width }.fitted())
-    {
-        return text;
+    if let Some(width) = width {
+        let table = fit::Table { indent, headings, shown, rows, palette, width };
+        if let Some(text) = table.fitted() {
+            return text;
+        }
     }
-    let width = |(index, heading): (usize, &&str)| {
-        let heading = if shown == Headings::Shown { heading.width() } else { 0 };
-        let cells = rows.iter().filter_map(|row| row.get(index)).map(|cell| cell.shown().width());
-        heading.max(width_of(cells.collect()))
-    };
-    let widths: Vec<usize> = headings.iter().enumerate().map(width).collect();
-    let line = |cells: &[Cell]| {
+
+    let mut widths = Vec::new();
+    for (index, heading) in headings.iter().enumerate() {
+        let heading_width = if shown == Headings::Shown { heading.width() } else { 0 };
+        let cell_widths = rows.iter().filter_map(|row| row.get(index)).map(|cell| cell.shown().width());
+        widths.push(heading_width.max(column_width(cell_widths.collect())));
+    }
+    let render_row = |cells: &[Cell]| {
         let cells: Vec<_> =
             cells.iter().zip(&widths).map(|(cell, width)| (cell.shown(), cell.tone, *width)).collect();
         line(indent, &cells, palette)
     };
+
     let mut text = String::new();
     if shown == Headings::Shown {
-        text +=
-            &line(&headings.iter().map(|heading| Cell::toned(*heading, Tone::Heading)).collect::<Vec<_>>());
+        let headings: Vec<Cell> =
+            headings.iter().map(|heading| Cell::toned(*heading, Tone::Heading)).collect();
+        text += &render_row(&headings);
     }
-    text.extend(rows.iter().map(|row| line(row)));
+    for row in rows {
+        text += &render_row(row);
+    }
     text
 }
 
 /// One line of cells, each with the width of its column.
 fn line(indent: usize, cells: &[(Cow<'_, str>, Tone, usize)], palette: Palette) -> String {
     let mut text = " ".repeat(indent);
+    // The line ends with its last cell that is not empty, so that it has no blanks at its end.
     let last = cells.iter().rposition(|(shown, ..)| !shown.is_empty()).map_or(0, |index| index + 1);
     for (index, (shown, tone, width)) in cells[..last].iter().enumerate() {
         text.push_str(&palette.paint(shown, *tone));
@@ -235,10 +247,10 @@ fn line(indent: usize, cells: &[(Cow<'_, str>, Tone, usize)], palette: Palette) 
 
 /// The width of a column with these cells: that of the widest cell, without cells that are far longer than most. Such a cell moves
 /// the rest of its own line, and does not widen the others.
-fn width_of(mut cells: Vec<usize>) -> usize {
+fn column_width(mut cells: Vec<usize>) -> usize {
     cells.sort_unstable();
-    let usual = cells.get(cells.len().saturating_sub(1) / 2).copied().unwrap_or(0);
-    let most = LONG_CELL.max(2 * usual);
+    let median = cells.get(cells.len().saturating_sub(1) / 2).copied().unwrap_or(0);
+    let most = LONG_CELL.max(2 * median);
     cells.into_iter().rfind(|width| *width <= most).unwrap_or(0)
 }
 
@@ -278,7 +290,10 @@ mod tests {
         let table = render(0, &["NAME", "X"], Headings::Hidden, &rows, Surface::PLAIN);
         assert_eq!(table, format!("a   1\nbb  2\n{long}  3\n"));
         // If most cells are long, the column has their width as usual.
-        assert_eq!((width_of(vec![90, 100, 95]), width_of(vec![5, 61]), width_of(Vec::new())), (100, 5, 0));
+        assert_eq!(
+            (column_width(vec![90, 100, 95]), column_width(vec![5, 61]), column_width(Vec::new())),
+            (100, 5, 0)
+        );
     }
 
     #[test]

@@ -12,7 +12,7 @@ use milepost_ops::quote;
 use crate::documents::administration::resource_word;
 use crate::failure::{Failure, say};
 
-/// Above the rarer flags in the help.
+/// The heading of the rarer flags in the help.
 const HEADING: &str = "Rule options";
 
 /// The resources of rules.
@@ -39,9 +39,14 @@ impl ResourceFlags {
             (ResourceType::Group, &self.group),
             (ResourceType::TransactionalId, &self.transactional_id),
         ];
-        let named =
-            lists.into_iter().flat_map(|(kind, names)| names.iter().map(move |name| (kind, name.clone())));
-        named.chain(self.cluster.then(|| (ResourceType::Cluster, CLUSTER_NAME.to_owned()))).collect()
+        let mut named = Vec::new();
+        for (kind, names) in lists {
+            named.extend(names.iter().map(|name| (kind, name.clone())));
+        }
+        if self.cluster {
+            named.push((ResourceType::Cluster, CLUSTER_NAME.to_owned()));
+        }
+        named
     }
 }
 
@@ -77,10 +82,12 @@ pub(super) struct RuleFlags {
     host: Vec<String>,
 }
 
-/// A name without a type is that of a user.
+/// Parses a principal, such as `User:alice`. A name without a type is that of a user.
 pub(super) fn parse_principal(text: &str) -> Result<String, &'static str> {
+    if text.is_empty() {
+        return Err("the name is empty; '*' is everybody");
+    }
     match text.split_once(':') {
-        _ if text.is_empty() => Err("the name is empty; '*' is everybody"),
         None => Ok(format!("User:{text}")),
         Some((_, "")) => Err("the name after the colon is empty"),
         Some((kind, _)) if kind != "User" && kind.eq_ignore_ascii_case("user") => {
@@ -111,7 +118,14 @@ impl RuleFlags {
                 "--prefixed has no name to apply to; use --topic, --group or --transactional-id",
             ));
         }
-        let roles = [(Role::Producer, self.producer), (Role::Consumer, self.consumer)];
+
+        let mut roles = Vec::new();
+        if self.producer {
+            roles.push(Role::Producer);
+        }
+        if self.consumer {
+            roles.push(Role::Consumer);
+        }
         Ok(Rules {
             permission,
             principals: principals.to_vec(),
@@ -119,12 +133,12 @@ impl RuleFlags {
             resources,
             pattern_type: if self.prefixed { PatternType::Prefixed } else { PatternType::Literal },
             operations: self.operation.clone(),
-            roles: roles.into_iter().filter_map(|(role, is_given)| is_given.then_some(role)).collect(),
+            roles,
         })
     }
 
-    /// The single rules. Refuses flags that would have no effect.
-    pub(super) fn each(&self) -> Result<Vec<Acl>, Failure> {
+    /// Returns an ACL for each combination of user, operation, resource and host. Refuses flags that would have no effect.
+    pub(super) fn expand(&self) -> Result<Vec<Acl>, Failure> {
         let rules = self.rules()?;
         if !rules.roles.is_empty() && self.resources.topic.is_empty() {
             return Err(usage("a producer or a consumer needs a topic; use --topic"));
@@ -135,9 +149,12 @@ impl RuleFlags {
         if rules.resources.is_empty() {
             return Err(usage("no resource is named; use --topic, --group, --transactional-id or --cluster"));
         }
-        let is_unused = |kind| rules.roles.iter().all(|role| role.needs(kind).is_empty());
-        let unused = rules.resources.iter().find(|(kind, _)| rules.operations.is_empty() && is_unused(*kind));
-        if let Some((kind, _)) = unused {
+
+        // Without --operation, the operations come from the roles, and a role has none for some kinds of resources.
+        let has_no_role = |kind| rules.roles.iter().all(|role| role.needs(kind).is_empty());
+        if rules.operations.is_empty()
+            && let Some((kind, _)) = rules.resources.iter().find(|(kind, _)| has_no_role(*kind))
+        {
             let flag = resource_word(*kind);
             return Err(usage(&format!(
                 "no operation applies to --{flag}; use --operation, --producer or --consumer"
@@ -175,22 +192,44 @@ fn usage(message: &str) -> Failure {
 
 /// A command line that creates or deletes exactly these rules. `None` if no flag or no shell can name one of them.
 pub(super) fn command_line(command: &str, rules: &[Acl], cluster_flags: &str) -> Option<String> {
-    let is_nameable = |rule: &Acl| {
-        !matches!(rule.resource_type, ResourceType::DelegationToken | ResourceType::User)
-            && [&rule.name, &rule.principal, &rule.host].into_iter().all(|word| quote::can_be_passed(word))
-    };
-    let line = |set: &Rules| {
-        let who = if set.permission == Permission::Allow { "--allow" } else { "--deny" };
-        let mut flags: String = set.principals.iter().map(|one| quote::flag(who, one)).collect();
-        let operations: Vec<String> = set.operations.iter().map(ToString::to_string).collect();
-        flags += &quote::flag("--operation", &operations.join(","));
-        flags.extend(set.resources.iter().map(|(kind, name)| match kind {
-            ResourceType::Cluster => " --cluster".to_owned(),
-            kind => quote::flag(&format!("--{}", resource_word(*kind)), name),
-        }));
-        flags.extend((set.pattern_type == PatternType::Prefixed).then_some(" --prefixed"));
-        flags.extend(set.hosts.iter().map(|host| quote::flag("--host", host)));
-        format!("milepost {command}{flags}{cluster_flags}")
-    };
-    rules.iter().all(is_nameable).then(|| Rules::of(rules).iter().map(line).collect::<Vec<_>>().join(" && "))
+    if !rules.iter().all(can_be_named) {
+        return None;
+    }
+    let commands: Vec<String> = Rules::of(rules)
+        .iter()
+        .map(|set| format!("milepost {command}{}{cluster_flags}", flags_for(set)))
+        .collect();
+    Some(commands.join(" && "))
+}
+
+fn can_be_named(rule: &Acl) -> bool {
+    let has_flag = !matches!(rule.resource_type, ResourceType::DelegationToken | ResourceType::User);
+    has_flag && [&rule.name, &rule.principal, &rule.host].into_iter().all(|word| quote::can_be_passed(word))
+}
+
+/// The flags that name a set of rules. Each flag has a space before it.
+fn flags_for(set: &Rules) -> String {
+    let mut flags = String::new();
+    let permission_flag = if set.permission == Permission::Allow { "--allow" } else { "--deny" };
+    for principal in &set.principals {
+        flags += &quote::flag(permission_flag, principal);
+    }
+
+    let operations: Vec<String> = set.operations.iter().map(ToString::to_string).collect();
+    flags += &quote::flag("--operation", &operations.join(","));
+
+    for (kind, name) in &set.resources {
+        if *kind == ResourceType::Cluster {
+            flags += " --cluster";
+        } else {
+            flags += &quote::flag(&format!("--{}", resource_word(*kind)), name);
+        }
+    }
+    if set.pattern_type == PatternType::Prefixed {
+        flags += " --prefixed";
+    }
+    for host in &set.hosts {
+        flags += &quote::flag("--host", host);
+    }
+    flags
 }

@@ -98,13 +98,18 @@ fn list(command: &List) -> Result<(), Failure> {
     let (_, rules) = connect(&command.cluster, &command.report)?;
     let resources = command.resources.named();
     let applies = |rule: &&Acl| {
-        let to_resource = |(kind, name): &(ResourceType, String)| {
-            let (resource_type, name) = (Some(*kind), Some(name.as_str()));
-            AclFilter { resource_type, name, pattern: PatternFilter::Match, ..AclFilter::default() }
-                .selects(rule)
+        let applies_to_resource = |(kind, name): &(ResourceType, String)| {
+            let filter = AclFilter {
+                resource_type: Some(*kind),
+                name: Some(name.as_str()),
+                pattern: PatternFilter::Match,
+                ..AclFilter::default()
+            };
+            filter.selects(rule)
         };
-        (command.user.is_empty() || rule.principal == EVERYBODY || command.user.contains(&rule.principal))
-            && (resources.is_empty() || resources.iter().any(to_resource))
+        let applies_to_user =
+            command.user.is_empty() || rule.principal == EVERYBODY || command.user.contains(&rule.principal);
+        applies_to_user && (resources.is_empty() || resources.iter().any(applies_to_resource))
     };
     let document = AclList { version: VERSION, acls: rules.iter().filter(applies).map(Rule::from).collect() };
     let if_empty = if rules.is_empty() { "the cluster has no ACLs" } else { "no ACL applies" };
@@ -112,8 +117,11 @@ fn list(command: &List) -> Result<(), Failure> {
 }
 
 fn create(command: &Create) -> Result<(), Failure> {
-    let mut rules = command.rules.each()?;
-    rules.iter().try_for_each(flags::check_new)?;
+    let mut rules = command.rules.expand()?;
+    for rule in &rules {
+        flags::check_new(rule)?;
+    }
+
     let flags = &command.alteration;
     let (mut cluster, existing) = connect(&flags.cluster, &flags.report)?;
     rules.retain(|rule| existing.binary_search(rule).is_err());
@@ -136,7 +144,7 @@ fn create(command: &Create) -> Result<(), Failure> {
 
 fn delete(command: &Delete) -> Result<(), Failure> {
     let named = command.rules.rules()?;
-    let exact = if command.all { Vec::new() } else { command.rules.each()? };
+    let exact = if command.all { Vec::new() } else { command.rules.expand()? };
     let flags = &command.alteration;
     let (mut cluster, mut rules) = connect(&flags.cluster, &flags.report)?;
     rules.retain(|rule| if command.all { named.covers(rule) } else { exact.binary_search(rule).is_ok() });

@@ -20,7 +20,7 @@ const SEPARATOR_VARIABLE: &str = "_CLAP_IFS";
 
 /// The line of the generated script that passes the current word, without its opening quote.
 const WORD_AS_GIVEN: &str = r#"words[COMP_CWORD]="$2""#;
-/// The same with the opening quote.
+/// The replacement of that line, which passes the word with its opening quote.
 const WORD_WITH_QUOTE: &str = r#"words[COMP_CWORD]="$2"
         if [[ "$2" != [\"\']* && "${COMP_WORDS[COMP_CWORD]}" == [\"\']* ]]; then
             words[COMP_CWORD]="${COMP_WORDS[COMP_CWORD]:0:1}$2"
@@ -68,6 +68,8 @@ impl EnvCompleter for Bash {
         let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
         let (words, index) = line::join(&words, index);
         let words: Vec<Typed> = words.iter().map(|word| typed::read(word)).collect();
+
+        // Bash keeps the first `kept` bytes of the word at the cursor, so the answers are only the rest of each name.
         let (open, kept) = words.get(index).map_or((Quotes::None, 0), |word| (word.open, word.kept));
         let words = words.into_iter().map(|word| OsString::from(word.text)).collect();
         let candidates = engine::complete(command, words, index, folder)?;

@@ -26,7 +26,8 @@ pub(super) fn read() -> Option<Line> {
     // The scripts pass the name of the program, options of the shell, `--`, and the words.
     let words = std::env::args_os().skip_while(|word| word != "--").skip(1);
     let words: Vec<String> = words.filter_map(|word| word.into_string().ok()).collect();
-    let words = join(&words, 0).0.into_iter();
+    let (words, _) = join(&words, 0);
+    let words = words.into_iter();
     // Bash passes words as typed.
     parse(words.map(|word| if is_bash_asking() { typed::read(&word).text } else { word }))
 }
@@ -52,13 +53,15 @@ fn parse(words: impl IntoIterator<Item = String>) -> Option<Line> {
 /// Joins the words that bash split, and returns them with the index of the word at the cursor. It assumes that there
 /// are no spaces around colons.
 pub(super) fn join(words: &[String], index: usize) -> (Vec<String>, usize) {
-    let breaks = |word: &str| !word.is_empty() && word.chars().all(|letter| matches!(letter, ':' | '='));
+    let is_separator =
+        |word: &str| !word.is_empty() && word.chars().all(|letter| matches!(letter, ':' | '='));
     let mut joined: Vec<String> = Vec::with_capacity(words.len());
     let mut cursor = 0;
     for (number, word) in words.iter().enumerate() {
-        let goes_on = number > 1 && (breaks(word) || breaks(&words[number - 1]));
+        // Word 0 is the program, to which nothing is joined.
+        let continues_last = number > 1 && (is_separator(word) || is_separator(&words[number - 1]));
         match joined.last_mut() {
-            Some(last) if goes_on => last.push_str(word),
+            Some(last) if continues_last => last.push_str(word),
             _ => joined.push(word.clone()),
         }
         if number <= index {

@@ -23,7 +23,9 @@ pub(super) struct Typed {
 
 /// Reads a word, without substitutions.
 pub(super) fn read(word: &str) -> Typed {
-    let (mut text, mut quotes, mut kept) = (String::new(), Quotes::None, 0);
+    let mut text = String::new();
+    let mut quotes = Quotes::None;
+    let mut kept = 0;
     let mut letters = word.chars();
     while let Some(letter) = letters.next() {
         match (quotes, letter) {

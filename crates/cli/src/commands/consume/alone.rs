@@ -11,7 +11,7 @@ use milepost_ops::recorded::past::Past;
 
 use super::Consume;
 use super::from::Place;
-use super::printer::{Appetite, Printer};
+use super::printer::{Demand, Printer};
 use crate::cluster_flags::StoreFlags;
 use crate::failure::Failure;
 
@@ -27,23 +27,27 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
     let mut printer = Printer::new(consume);
     printer.until = match consume.until {
         None => BTreeMap::new(),
-        Some(Start::At(offset)) => partitions.iter().map(|one| (one.clone(), offset)).collect(),
+        Some(Start::At(offset)) => partitions.iter().map(|partition| (partition.clone(), offset)).collect(),
         Some(place) => start::positions(&mut cluster, &partitions, place)?,
     };
-    let until =
-        |one: &TopicPartition, end: Offset| printer.until.get(one).map_or(end, |until| end.min(*until));
-    let ends = if has_end {
-        let asked = partitions.iter().map(|one| (one.clone(), isolation.end())).collect();
-        let ends = offsets::list(&mut cluster, &asked)?;
-        ends.into_iter().filter_map(|(one, end)| Some((one.clone(), until(&one, end?)))).collect()
-    } else {
-        BTreeMap::new()
-    };
+
+    // In each partition, the command stops at the present end of the log, or at --until if that comes first.
+    let mut ends = BTreeMap::new();
+    if has_end {
+        let asked = partitions.iter().map(|partition| (partition.clone(), isolation.end())).collect();
+        for (partition, log_end) in offsets::list(&mut cluster, &asked)? {
+            let Some(log_end) = log_end else { continue };
+            let end = printer.until.get(&partition).map_or(log_end, |until| log_end.min(*until));
+            ends.insert(partition, end);
+        }
+    }
+
     let mut reader = Reader::new(cluster.options(), isolation);
-    reader.assign(match consume.from.as_ref().unwrap_or(&Place::InLog(Start::Earliest)) {
+    let starts = match consume.from.as_ref().unwrap_or(&Place::InLog(Start::Earliest)) {
         Place::InLog(from) => start::positions(&mut cluster, &partitions, *from)?,
         Place::Past(past) => past_positions(consume, &mut cluster, &partitions, past)?,
-    });
+    };
+    reader.assign(starts);
 
     while !(has_end && reader.has_reached(&ends)) {
         reader.stop_at(&printer.until);
@@ -52,14 +56,15 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
             Err(ClientError::Stopped) => return consume.stopped(),
             Err(error) => return Err(error.into()),
         };
-        if printer.print(&polled)? == Appetite::Enough {
+        if printer.print(&polled)? == Demand::Enough {
             break;
         }
     }
     Ok(())
 }
 
-/// Where a group was. A partition in which it had no offset, or whose records there are gone, begins at its first record.
+/// Returns where a group was at a past time. A partition begins at its first record if the group had no offset there, or if the
+/// records at that offset are gone.
 fn past_positions(
     consume: &Consume,
     cluster: &mut Cluster,
@@ -75,18 +80,21 @@ fn past_positions(
     let session = consume.cluster.session_with(&consume.recorded, &StoreFlags::default())?;
     let past = Past::load(&session, cluster, target, &[])?;
     let earlier = past.positions(&session, cluster, group, &topics)??;
-    Failure::of_all(earlier.left_out.into_values().collect())?;
+    Failure::report_all(earlier.left_out.into_values().collect())?;
+
     let mut positions = BTreeMap::new();
-    for (one, (first, end)) in offsets::ends(cluster, partitions)? {
-        let offset =
-            earlier.positions.get(&one).and_then(Option::as_ref).map_or(first, |past| past.offset.max(first));
+    for (partition, (first, end)) in offsets::ends(cluster, partitions)? {
+        let offset = match earlier.positions.get(&partition) {
+            Some(Some(past)) => past.offset.max(first),
+            _ => first,
+        };
         if offset > end {
-            let partition = one.to_string();
+            let partition = partition.to_string();
             return Err(
                 ClientError::OutOfRange { partition, asked: offset.0, start: first.0, end: end.0 }.into()
             );
         }
-        positions.insert(one, offset);
+        positions.insert(partition, offset);
     }
     Ok(positions)
 }

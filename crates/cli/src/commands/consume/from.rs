@@ -27,11 +27,14 @@ pub(crate) fn parse(text: &str) -> Result<Start, String> {
     if let Some(time) = text.strip_prefix('@') {
         return parse_time(time, clock::now()).map(Start::Since).map_err(|error| typed::correction(&error));
     }
-    let start = match text.strip_prefix('-') {
-        _ if text.eq_ignore_ascii_case("earliest") => Some(Start::Earliest),
-        _ if text.eq_ignore_ascii_case("latest") => Some(Start::Latest),
-        Some(count) => digits(count).map(Start::BeforeEnd),
-        None => digits(text).map(Offset).map(Start::At),
+    let start = if text.eq_ignore_ascii_case("earliest") {
+        Some(Start::Earliest)
+    } else if text.eq_ignore_ascii_case("latest") {
+        Some(Start::Latest)
+    } else if let Some(count) = text.strip_prefix('-') {
+        digits(count).map(Start::BeforeEnd)
+    } else {
+        digits(text).map(Offset).map(Start::At)
     };
     start.ok_or_else(|| match parse_time(text, clock::now()) {
         Ok(_) => format!("a time begins with @: @{text}"),

@@ -16,7 +16,7 @@ use milepost_ops::quote;
 
 use super::Consume;
 use super::from::Place;
-use super::printer::{Appetite, Printer};
+use super::printer::{Demand, Printer};
 use crate::failure::{self, Failure};
 
 /// How long to wait for records before checking the state of the group again.
@@ -27,7 +27,7 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 const FINISH: Duration = Duration::from_secs(5);
 
 /// A member of the group.
-struct Work<'a> {
+struct Consumer<'a> {
     consume: &'a Consume,
     cluster: Cluster,
     member: GroupMember,
@@ -57,15 +57,15 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
     let options = GroupOptions { reset, isolation: consume.isolation.into(), ..GroupOptions::new(group) };
     let member = GroupMember::new(&mut cluster, options, &consume.topics)?;
     let printer = Printer::new(consume);
-    let mut work =
-        Work { consume, cluster, member, printer, ends: BTreeMap::new(), committed_at: Instant::now() };
-    let outcome = match work.go_on_until_done() {
+    let mut consumer =
+        Consumer { consume, cluster, member, printer, ends: BTreeMap::new(), committed_at: Instant::now() };
+    let outcome = match consumer.read_until_done() {
         Err(Failure::Stopped) => consume.stopped(),
-        outcome => Failure::of_stream(outcome),
+        outcome => Failure::ignore_broken_pipe(outcome),
     };
     // In any case, commit what was written and leave, so that the other members need not wait for the session to time
     // out.
-    let finished = work.finish();
+    let finished = consumer.finish();
     outcome.and(finished)
 }
 
@@ -78,8 +78,8 @@ fn reset_command(consume: &Consume, group: &str, from: &Place) -> Option<String>
         Place::InLog(Start::Since(time)) => format!("@{}", write_time(*time)),
         Place::InLog(Start::BeforeEnd(_)) => return None,
         Place::Past(past) => {
-            let of = past.group.as_ref().map(|group| format!(":{group}")).unwrap_or_default();
-            format!("position{of}@{}", write_time(past.time))
+            let group_suffix = past.group.as_ref().map(|group| format!(":{group}")).unwrap_or_default();
+            format!("position{group_suffix}@{}", write_time(past.time))
         }
     };
     let topics: String = consume.topics.iter().map(|topic| quote::flag("--topic", topic)).collect();
@@ -94,11 +94,15 @@ fn say_where_from_is_ignored(
     from: &Place,
 ) -> Result<(), Failure> {
     let commits = groups::committed(cluster, &[group], Pending::Passed)?.remove(group).transpose()?;
-    let is_read = |one: &TopicPartition| consume.topics.iter().any(|topic| **topic == *one.topic);
-    let committed =
-        commits.iter().flatten().filter(|(one, commit)| is_read(one) && matches!(commit, Ok(Some(_))));
-    let committed: Vec<String> = committed.map(|(one, _)| one.to_string()).collect();
-    if let (false, Some(command)) = (committed.is_empty(), reset_command(consume, group, from)) {
+    let is_read = |partition: &TopicPartition| consume.topics.iter().any(|topic| **topic == *partition.topic);
+    let committed = commits
+        .iter()
+        .flatten()
+        .filter(|(partition, commit)| is_read(partition) && matches!(commit, Ok(Some(_))));
+    let committed: Vec<String> = committed.map(|(partition, _)| partition.to_string()).collect();
+    if !committed.is_empty()
+        && let Some(command) = reset_command(consume, group, from)
+    {
         failure::say(&format!(
             "--from has no effect where the group has committed offsets ({}); to move the group, stop its members and run: {command}",
             few(committed.iter().map(String::as_str))
@@ -107,18 +111,19 @@ fn say_where_from_is_ignored(
     Ok(())
 }
 
-impl Work<'_> {
-    fn go_on_until_done(&mut self) -> Result<(), Failure> {
+impl Consumer<'_> {
+    fn read_until_done(&mut self) -> Result<(), Failure> {
         loop {
             match self.member.poll(&mut self.cluster, WAIT)? {
                 GroupEvent::Records(polled) => {
-                    if self.take(&polled)? == Appetite::Enough {
+                    if self.print_and_commit(&polled)? == Demand::Enough {
                         return Ok(());
                     }
                 }
                 GroupEvent::Assigned(positions) => self.note_ends(&positions)?,
                 GroupEvent::Rebalancing => self.commit()?,
                 GroupEvent::Lost(code) => {
+                    // The member has lost its partitions, so it must forget the offsets that it was going to commit.
                     self.printer.take_written();
                     failure::say(&format!(
                         "the group removed this member, which now joins again; uncommitted records will be read again: {}",
@@ -129,23 +134,24 @@ impl Work<'_> {
         }
     }
 
-    fn take(&mut self, polled: &Polled) -> Result<Appetite, Failure> {
-        let appetite = self.printer.print(polled)?;
+    fn print_and_commit(&mut self, polled: &Polled) -> Result<Demand, Failure> {
+        let demand = self.printer.print(polled)?;
         if self.committed_at.elapsed() >= COMMIT_INTERVAL {
             self.commit()?;
         }
         let at_end = self.consume.until_end && self.member.has_reached(&self.ends);
-        Ok(if at_end { Appetite::Enough } else { appetite })
+        Ok(if at_end { Demand::Enough } else { demand })
     }
 
+    /// With `--until-end`, notes the present ends of newly assigned partitions.
     fn note_ends(&mut self, positions: &BTreeMap<TopicPartition, Offset>) -> Result<(), Failure> {
         if self.consume.until_end {
             let asked = positions
                 .keys()
-                .map(|one| (one.clone(), Isolation::from(self.consume.isolation).end()))
+                .map(|partition| (partition.clone(), Isolation::from(self.consume.isolation).end()))
                 .collect();
             let ends = offsets::list(&mut self.cluster, &asked)?;
-            self.ends = ends.into_iter().filter_map(|(one, end)| Some((one, end?))).collect();
+            self.ends = ends.into_iter().filter_map(|(partition, end)| Some((partition, end?))).collect();
         }
         Ok(())
     }
@@ -163,6 +169,7 @@ impl Work<'_> {
         Ok(())
     }
 
+    /// Commits what was printed, and leaves the group, even if that commit fails.
     fn finish(mut self) -> Result<(), Failure> {
         self.cluster.finish_within(FINISH);
         let committed = self.commit();

@@ -130,18 +130,18 @@ impl Consume {
             .collect()
     }
 
-    /// Whether it runs until the user stops it.
+    /// Whether the command runs until the user stops it.
     fn is_endless(&self) -> bool {
         self.count.is_none() && !self.until_end && self.until.is_none() && self.skipped.is_none()
     }
 
-    /// An endless command succeeds when it is stopped; any other one was interrupted.
+    /// The result after a signal. That is the normal end of an endless command, but it interrupts any other.
     fn stopped(&self) -> Result<(), Failure> {
         if self.is_endless() { Ok(()) } else { Err(Failure::Stopped) }
     }
 }
 
-/// Reads and writes.
+/// Prints records: as a member of a group, from the ranges that a group has skipped, or without a group.
 pub(crate) fn run(consume: &Consume) -> Result<(), Failure> {
     match (&consume.group, &consume.skipped) {
         (Some(group), _) => grouped::run(consume, group),

@@ -16,7 +16,7 @@ use crate::visible::Notation;
 
 /// Whether to read more records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Appetite {
+pub(super) enum Demand {
     More,
     Enough,
 }
@@ -24,13 +24,13 @@ pub(super) enum Appetite {
 /// Writes to standard output.
 pub(super) struct Printer<'a> {
     template: &'a Template,
-    /// Only with `--decode`.
+    /// The decoder of keys and values, if `--decode` is given.
     decoder: Option<Decoder>,
     output: Output,
     /// How many records are left to write, if there is a limit.
     left: Option<u64>,
     pub(super) printed: u64,
-    /// The offsets before which it stops.
+    /// For each partition with a limit, the first offset that is not printed.
     pub(super) until: BTreeMap<TopicPartition, Offset>,
     /// The offsets to commit since the last [`Printer::take_written`].
     written: BTreeMap<TopicPartition, Committed>,
@@ -53,32 +53,35 @@ impl<'a> Printer<'a> {
     }
 
     /// Writes records up to the limit, and flushes them.
-    pub(super) fn print(&mut self, polled: &Polled) -> Result<Appetite, Failure> {
+    pub(super) fn print(&mut self, polled: &Polled) -> Result<Demand, Failure> {
         output::check_open()?;
-        polled.moved.iter().for_each(say_moved);
+        for moved in &polled.moved {
+            say_moved(moved);
+        }
+
         let mut written = BTreeMap::new();
         for fetched in &polled.fetched {
-            let appetite = self.write(fetched, &mut written)?;
-            if appetite == Appetite::Enough {
+            let demand = self.write(fetched, &mut written)?;
+            if demand == Demand::Enough {
                 break;
             }
         }
         self.output.flush()?;
         output::check_written()?;
-        // Only after the flush: records in the buffer are not written yet.
+        // The offsets may be committed only after the flush, because records in the buffer are not written yet.
         self.written.extend(written);
-        Ok(self.appetite())
+        Ok(self.demand())
     }
 
-    fn appetite(&self) -> Appetite {
-        if self.left == Some(0) { Appetite::Enough } else { Appetite::More }
+    fn demand(&self) -> Demand {
+        if self.left == Some(0) { Demand::Enough } else { Demand::More }
     }
 
     fn write(
         &mut self,
         fetched: &Fetched,
         written: &mut BTreeMap<TopicPartition, Committed>,
-    ) -> Result<Appetite, Failure> {
+    ) -> Result<Demand, Failure> {
         let partition = fetched.partition();
         let until = self.until.get(partition).copied();
         let ended = fetched.each(|record| {
@@ -92,11 +95,11 @@ impl<'a> Printer<'a> {
             Ok::<_, Failure>(ControlFlow::Continue(()))
         })?;
         if ended.is_break() {
-            return Ok(self.appetite());
+            return Ok(self.demand());
         }
-        // After the last record there may be markers, and gaps from compaction.
+        // The commit also passes the transaction markers and the gaps from compaction that may follow the last record.
         written.insert(partition.clone(), fetched.next());
-        Ok(Appetite::More)
+        Ok(Demand::More)
     }
 
     /// Takes the offsets to commit for the records that were written and flushed.

@@ -5,7 +5,7 @@ use milepost_ops::recorded::skipped::{self, Query, Skipped};
 
 use super::Consume;
 use super::alone::WAIT;
-use super::printer::{Appetite, Printer};
+use super::printer::{Demand, Printer};
 use crate::cluster_flags::StoreFlags;
 use crate::failure::{Failure, say};
 
@@ -25,23 +25,24 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
     let Skipped { ranges, mut missing, .. } = skipped::find(&session, &mut cluster, &query)?;
     let mut reader = Reader::new(cluster.options(), consume.isolation.into());
     let mut printer = Printer::new(consume);
-    for (partition, range) in
-        ranges.iter().flat_map(|(one, ranges)| ranges.iter().map(move |range| (one, range)))
-    {
-        reader.assign([(partition.clone(), range.start)]);
-        printer.until.insert(partition.clone(), range.end);
-        while !reader.has_reached(&printer.until) {
-            let polled = reader.poll(&mut cluster, WAIT)?;
-            if !polled.moved.is_empty() {
-                missing.push(milepost_ops::Error::Failed(format!(
-                    "{partition}: retention has just deleted skipped records"
-                )));
-            }
-            if printer.print(&polled)? == Appetite::Enough {
-                return Failure::of_all(missing);
+    for (partition, partition_ranges) in &ranges {
+        for range in partition_ranges {
+            reader.assign([(partition.clone(), range.start)]);
+            printer.until.insert(partition.clone(), range.end);
+            while !reader.has_reached(&printer.until) {
+                let polled = reader.poll(&mut cluster, WAIT)?;
+                if !polled.moved.is_empty() {
+                    missing.push(milepost_ops::Error::Failed(format!(
+                        "{partition}: retention has just deleted skipped records"
+                    )));
+                }
+                if printer.print(&polled)? == Demand::Enough {
+                    return Failure::report_all(missing);
+                }
             }
         }
     }
+
     let offsets: u64 = ranges.values().flatten().map(|range| range.end.0.abs_diff(range.start.0)).sum();
     if printer.printed < offsets {
         say(&format!(
@@ -49,5 +50,5 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
             printer.printed
         ));
     }
-    Failure::of_all(missing)
+    Failure::report_all(missing)
 }

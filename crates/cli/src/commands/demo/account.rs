@@ -28,10 +28,10 @@ pub(super) struct Sum {
 /// Counts the records, and checks that every acknowledged one was read.
 pub(super) fn add_up(acknowledged: &BTreeSet<String>, read: &[Read]) -> Result<Sum, Failure> {
     let mut times: BTreeMap<(&TopicPartition, Offset), usize> = BTreeMap::new();
-    for one in read {
-        *times.entry((&one.partition, one.offset)).or_default() += 1;
+    for record in read {
+        *times.entry((&record.partition, record.offset)).or_default() += 1;
     }
-    let values: BTreeSet<&String> = read.iter().map(|one| &one.value).collect();
+    let values: BTreeSet<&String> = read.iter().map(|record| &record.value).collect();
     let lost = acknowledged.iter().filter(|value| !values.contains(value)).count();
     if lost > 0 {
         let lost = counted(lost, "acknowledged record");

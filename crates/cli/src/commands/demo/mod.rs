@@ -39,7 +39,7 @@ pub(crate) fn run(demo: &Demo) -> Result<(), Failure> {
         .prefix("milepost-demo-")
         .tempdir()
         .map_err(|error| Failure::Failed(format!("cannot create a temporary folder: {error}")))?;
-    // This also ends the server, before its folder is deleted.
+    // The server has ended when these functions return, and so before its folder is deleted.
     let outcome = match &demo.ui {
         Some(listen) => shop::run(folder.path(), listen, &stop),
         None => story::tell(folder.path(), &stop),

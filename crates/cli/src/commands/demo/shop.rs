@@ -30,10 +30,11 @@ const DELETION: Duration = Duration::from_secs(4);
 const RESTART: Duration = Duration::from_secs(7);
 const MINUTE_MS: i64 = 60_000;
 
-/// Rates are records a second in each partition.
+/// A topic of the shop.
 struct Topic {
     name: &'static str,
     partitions: i32,
+    /// Records per second in each partition.
     rate: f64,
     retention_minutes: i64,
     /// The records that it has at the start reach back this far.
@@ -47,18 +48,30 @@ const CLICKS: Topic =
 const PAYMENTS: Topic =
     Topic { name: "payments", partitions: 2, rate: 4.0, retention_minutes: 3 * 24 * 60, age_minutes: 20 };
 
-/// A group, its topic, the part of the log that it has read, and its speed as a multiple of the topic's; 0 if it has stopped.
-const GROUPS: [(&str, &Topic, f64, f64); 9] = [
-    ("billing", &ORDERS, 1.0, 3.0),
-    ("shipping", &ORDERS, 1.0, 3.0),
-    ("ledger", &PAYMENTS, 1.0, 3.0),
-    ("fraud-check", &PAYMENTS, 0.4, 6.0),
-    ("recommendations", &CLICKS, 0.7, 2.5),
-    ("search-indexer", &CLICKS, 0.5, 0.6),
-    ("warehouse-export", &CLICKS, 0.2, 0.0),
-    ("monthly-report", &PAYMENTS, 0.6, 0.0),
-    ("image-resizer", &ORDERS, 0.7, 0.0),
+/// A consumer group of the shop.
+struct Group {
+    name: &'static str,
+    topic: &'static Topic,
+    /// The part of the log that the group has read at the start, from 0 to 1.
+    part_read: f64,
+    /// How fast the group reads, as a multiple of the topic's rate. A group with 0 has stopped.
+    speed: f64,
+}
+
+const GROUPS: [Group; 9] = [
+    Group { name: "billing", topic: &ORDERS, part_read: 1.0, speed: 3.0 },
+    Group { name: "shipping", topic: &ORDERS, part_read: 1.0, speed: 3.0 },
+    Group { name: "ledger", topic: &PAYMENTS, part_read: 1.0, speed: 3.0 },
+    Group { name: "fraud-check", topic: &PAYMENTS, part_read: 0.4, speed: 6.0 },
+    Group { name: "recommendations", topic: &CLICKS, part_read: 0.7, speed: 2.5 },
+    Group { name: "search-indexer", topic: &CLICKS, part_read: 0.5, speed: 0.6 },
+    Group { name: "warehouse-export", topic: &CLICKS, part_read: 0.2, speed: 0.0 },
+    Group { name: "monthly-report", topic: &PAYMENTS, part_read: 0.6, speed: 0.0 },
+    Group { name: "image-resizer", topic: &ORDERS, part_read: 0.7, speed: 0.0 },
 ];
+
+/// The group that is deleted during the demo, and then skips records.
+const INVOICES: Group = Group { name: "invoices", topic: &ORDERS, part_read: 0.85, speed: 0.0 };
 
 impl Topic {
     fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
@@ -71,7 +84,9 @@ impl Topic {
     }
 
     fn record(&self, number: i64, age_ms: i64) -> OutgoingRecord {
-        let (customer, cents) = (number * 7919 % 997, number * 104_729 % 20_000);
+        // The factors are primes, which make the values look random.
+        let customer = number * 7919 % 997;
+        let cents = number * 104_729 % 20_000;
         let value =
             format!(r#"{{"id":{number},"type":"{}","cents":{cents}}}"#, self.name.trim_end_matches('s'));
         OutgoingRecord {
@@ -99,13 +114,15 @@ pub(super) fn run(folder: &Path, listen: &str, stop: &Stop) -> Result<(), Failur
          seconds\ninvoices skips records: open it, and go back. Ctrl-C ends the demo.\n"
     ))?;
     let ended = thread::scope(|scope| {
-        let readers = GROUPS.iter().filter(|group| group.3 > 0.0);
-        let mut threads: Vec<_> = readers
-            .map(|(name, topic, _, speed)| scope.spawn(|| read(address, name, topic, *speed, stop)))
-            .collect();
+        let mut threads = Vec::new();
+        for group in GROUPS.iter().filter(|group| group.speed > 0.0) {
+            threads.push(scope.spawn(|| read(address, group.name, group.topic, group.speed, stop)));
+        }
         threads.push(scope.spawn(|| skip(address, stop)));
         let written = write(&mut cluster, producers);
         stop.set();
+
+        // A signal is the normal end of each thread. The first other failure is that of the demo.
         let failed = |_| Err(Failure::Failed("a thread has failed".to_owned()));
         let results = threads.into_iter().map(|thread| thread.join().unwrap_or_else(failed)).chain([written]);
         results.filter(|result| !matches!(result, Err(Failure::Stopped))).collect()
@@ -121,6 +138,7 @@ fn connect(address: &Address, client_id: &str, stop: &Stop) -> Result<Cluster, F
     )?)
 }
 
+/// Creates a topic, and writes its backlog with timestamps that reach into the past.
 fn fill(cluster: &mut Cluster, topic: &Topic) -> Result<Producer, Failure> {
     // Retention deletes whole segments, so they are small.
     let configs = [("retention.ms", topic.retention_minutes * MINUTE_MS), ("segment.ms", MINUTE_MS)];
@@ -134,12 +152,13 @@ fn fill(cluster: &mut Cluster, topic: &Topic) -> Result<Producer, Failure> {
             configs,
         },
     )?;
-    let (mut producer, count) =
-        (Producer::open(cluster, topic.name, ProducerOptions::default())?, topic.backlog());
+
+    let mut producer = Producer::open(cluster, topic.name, ProducerOptions::default())?;
+    let count = topic.backlog();
     for number in 0..count {
-        for one in topic.partitions() {
+        for partition in topic.partitions() {
             let age_ms = topic.age_minutes * MINUTE_MS * (count - number) / count;
-            producer.send_to(cluster, Some(one.partition), topic.record(number, age_ms))?;
+            producer.send_to(cluster, Some(partition.partition), topic.record(number, age_ms))?;
         }
         // A segment ends only between batches.
         if number % (count / topic.age_minutes) == 0 {
@@ -150,39 +169,49 @@ fn fill(cluster: &mut Cluster, topic: &Topic) -> Result<Producer, Failure> {
     Ok(producer)
 }
 
-fn at(offset: i64, metadata: &str) -> Committed {
-    // Nobody else has led these logs.
+fn committed_at(offset: i64, metadata: &str) -> Committed {
+    // The server is new, so its logs are in their first leader epoch.
     Committed { offset: Offset(offset), leader_epoch: Some(LeaderEpoch(0)), metadata: metadata.to_owned() }
 }
 
+/// Commits the first offsets of all groups.
 fn place_groups(cluster: &mut Cluster) -> Result<(), Failure> {
-    // The map of a parallel consumer: runs of records that are open and done, in turn.
+    // `image-resizer` has the metadata of a parallel consumer: the lengths of runs of records that are open and done, in turn.
     let runs = [60_u16, 180, 40, 240, 110, 150].into_iter().flat_map(u16::to_be_bytes);
     let holes = BASE64.encode(Vec::from_iter([b'n'].into_iter().chain(runs)));
-    for (name, topic, part, _) in GROUPS.into_iter().chain([("invoices", &ORDERS, 0.85, 0.0)]) {
-        let offset = |one: &TopicPartition| {
-            (part - (1.0 - part) * 0.06 * f64::from(one.partition.0)) * topic.backlog() as f64
-        };
+
+    for Group { name, topic, part_read, .. } in GROUPS.into_iter().chain([INVOICES]) {
         let metadata = if name == "image-resizer" { &holes } else { "" };
-        let offsets = topic.partitions().map(|one| (one.clone(), at(offset(&one) as i64, metadata)));
-        groups::alter(cluster, name, &offsets.collect())?.into_values().try_for_each(|altered| altered)?;
+        let mut offsets = BTreeMap::new();
+        for partition in topic.partitions() {
+            // A group that lags is a little further behind in each later partition.
+            let part = part_read - (1.0 - part_read) * 0.06 * f64::from(partition.partition.0);
+            let offset = part * topic.backlog() as f64;
+            offsets.insert(partition, committed_at(offset as i64, metadata));
+        }
+        for altered in groups::alter(cluster, name, &offsets)?.into_values() {
+            altered?;
+        }
     }
     Ok(groups::set_retention(cluster, "monthly-report", Some(Retention::Minutes(150)))?)
 }
 
-/// Writes in waves.
+/// Writes records until a signal comes. The rate of each topic swings around its mean.
 fn write(cluster: &mut Cluster, mut producers: Vec<(&Topic, Producer)>) -> Result<(), Failure> {
-    let (begun, mut written) = (Instant::now(), vec![0; producers.len()]);
+    let begun = Instant::now();
+    let mut written = vec![0; producers.len()];
     loop {
         cluster.pause(TICK)?;
         let seconds = begun.elapsed().as_secs_f64();
         for ((topic, producer), written) in producers.iter_mut().zip(&mut written) {
             let due = (topic.rate * (seconds + 1.5 * (seconds / 3.0).sin())) as i64;
-            for number in std::mem::replace(written, due)..due {
-                for one in topic.partitions() {
+            let first = *written;
+            *written = due;
+            for number in first..due {
+                for partition in topic.partitions() {
                     producer.send_to(
                         cluster,
-                        Some(one.partition),
+                        Some(partition.partition),
                         topic.record(topic.backlog() + number, 0),
                     )?;
                 }
@@ -192,51 +221,63 @@ fn write(cluster: &mut Cluster, mut producers: Vec<(&Topic, Producer)>) -> Resul
     }
 }
 
-/// A member that fetches all records, and needs time to process them.
+/// Runs a member that fetches all records at once, but commits them only as fast as `speed` lets it process them.
 fn read(address: &Address, group: &str, topic: &Topic, speed: f64, stop: &Stop) -> Result<(), Failure> {
     let mut cluster = connect(address, &format!("{group}-1"), stop)?;
     let mut member = GroupMember::new(&mut cluster, GroupOptions::new(group), &[topic.name.to_owned()])?;
-    let (mut done, mut fetched): (BTreeMap<TopicPartition, f64>, BTreeMap<TopicPartition, Offset>) =
-        Default::default();
-    let mut last = Instant::now();
+    let mut processed: BTreeMap<TopicPartition, f64> = BTreeMap::new();
+    let mut fetched: BTreeMap<TopicPartition, Offset> = BTreeMap::new();
+    let mut last_commit = Instant::now();
     loop {
         match member.poll(&mut cluster, TICK)? {
             GroupEvent::Assigned(positions) => {
-                done = positions.iter().map(|(one, offset)| (one.clone(), offset.0 as f64)).collect();
+                processed = positions
+                    .iter()
+                    .map(|(partition, offset)| (partition.clone(), offset.0 as f64))
+                    .collect();
                 fetched = positions;
             }
             GroupEvent::Records(polled) => {
-                fetched.extend(polled.fetched.iter().map(|one| (one.partition().clone(), one.next_offset())));
+                for records in &polled.fetched {
+                    fetched.insert(records.partition().clone(), records.next_offset());
+                }
             }
             _ => continue,
         }
-        if last.elapsed() >= 4 * TICK {
-            let step =
-                topic.rate * speed * std::mem::replace(&mut last, Instant::now()).elapsed().as_secs_f64();
-            done.iter_mut().for_each(|(one, done)| *done = (*done + step).min(fetched[one].0 as f64));
-            // A member that was fenced joins again at its next poll.
-            member.commit(
-                &mut cluster,
-                &done.iter().map(|(one, done)| (one.clone(), at(*done as i64, ""))).collect(),
-            )?;
+        if last_commit.elapsed() < 4 * TICK {
+            continue;
         }
+
+        let step = topic.rate * speed * last_commit.elapsed().as_secs_f64();
+        last_commit = Instant::now();
+        let mut offsets = BTreeMap::new();
+        for (partition, position) in &mut processed {
+            *position = (*position + step).min(fetched[partition].0 as f64);
+            offsets.insert(partition.clone(), committed_at(*position as i64, ""));
+        }
+        // The outcome does not matter: a member that was fenced joins again at its next poll.
+        member.commit(&mut cluster, &offsets)?;
     }
 }
 
-/// Somebody deletes a group, and its consumer starts again at the end.
+/// Plays an accident: somebody deletes a group, and its consumer starts again at the end of the log.
 fn skip(address: &Address, stop: &Stop) -> Result<(), Failure> {
-    let (begun, mut cluster) = (Instant::now(), connect(address, "cleanup-job", stop)?);
+    let begun = Instant::now();
+    let mut cluster = connect(address, "cleanup-job", stop)?;
+
     clock::pause_until(begun + DELETION, stop);
-    groups::delete(&mut cluster, &["invoices"])?.into_values().try_for_each(|deleted| deleted)?;
+    for deleted in groups::delete(&mut cluster, &[INVOICES.name])?.into_values() {
+        deleted?;
+    }
+
     clock::pause_until(begun + RESTART, stop);
-    let options = GroupOptions { reset: ResetPolicy::Latest, ..GroupOptions::new("invoices") };
+    let options = GroupOptions { reset: ResetPolicy::Latest, ..GroupOptions::new(INVOICES.name) };
     let mut member = GroupMember::new(&mut cluster, options, &[ORDERS.name.to_owned()])?;
     loop {
         if let GroupEvent::Assigned(positions) = member.poll(&mut cluster, TICK)? {
-            member.commit(
-                &mut cluster,
-                &positions.into_iter().map(|(one, offset)| (one, at(offset.0, ""))).collect(),
-            )?;
+            let offsets =
+                positions.into_iter().map(|(partition, offset)| (partition, committed_at(offset.0, "")));
+            member.commit(&mut cluster, &offsets.collect())?;
             return Ok(member.leave(&mut cluster)?);
         }
     }

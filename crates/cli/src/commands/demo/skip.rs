@@ -16,20 +16,24 @@ use serde_json::Value;
 
 use super::parts::{GROUP, TOPIC, line, order, step, value};
 use crate::failure::Failure;
+use crate::private_server::remove_own_variables;
 
 /// Records that arrive while the group has no offsets.
 const MISSED: usize = 30;
 const UNDO_TIMEOUT: Duration = Duration::from_secs(120);
 const WAIT: Duration = Duration::from_millis(200);
 
-/// Runs these steps. `written` is the number of records so far, all of which the group has read.
+/// Runs steps 8 to 10 of the demo. `written` is the number of records so far, all of which the group has read.
 pub(super) fn tell(
     cluster: &mut Cluster,
     producer: &mut Producer,
     written: usize,
-    (address, folder): (&Address, &Path),
+    address: &Address,
+    folder: &Path,
 ) -> Result<(), Failure> {
-    groups::delete(cluster, &[GROUP])?.into_values().try_for_each(|deleted| deleted)?;
+    for deleted in groups::delete(cluster, &[GROUP])?.into_values() {
+        deleted?;
+    }
     for number in written..written + MISSED {
         producer.send(cluster, order(number))?;
     }
@@ -60,6 +64,7 @@ pub(super) fn tell(
     Ok(member.leave(cluster)?)
 }
 
+/// Runs `group undo --live` while `member` keeps polling and committing. Returns the values that the member has read.
 fn read_during_undo(
     cluster: &mut Cluster,
     member: &mut GroupMember,
@@ -69,7 +74,8 @@ fn read_during_undo(
         let mut undo = Some(
             scope.spawn(|| program.run(&["group", "undo", GROUP, "--live", "--watch", "0s", "--yes"], None)),
         );
-        let (mut read, deadline) = (BTreeSet::new(), Deadline::after(UNDO_TIMEOUT));
+        let mut read = BTreeSet::new();
+        let deadline = Deadline::after(UNDO_TIMEOUT);
         while undo.is_some() || (read.len() < MISSED && deadline.left().is_some()) {
             if let Some(undo) = undo.take_if(|undo| undo.is_finished()) {
                 undo.join().map_err(|_| bug("the undo panicked"))??;
@@ -101,7 +107,7 @@ fn start_at_the_end(cluster: &mut Cluster) -> Result<GroupMember, Failure> {
     };
     let committed = |offset| Committed { offset, leader_epoch: None, metadata: String::new() };
     let offsets: BTreeMap<_, _> =
-        positions.into_iter().map(|(one, offset)| (one, committed(offset))).collect();
+        positions.into_iter().map(|(partition, offset)| (partition, committed(offset))).collect();
     commit(cluster, &mut member, &offsets)?;
     Ok(member)
 }
@@ -132,10 +138,7 @@ impl Program<'_> {
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
         command.args(words).arg("--bootstrap").arg(self.address.to_string());
         // The settings of the user must not apply.
-        let theirs = std::env::vars_os().map(|(name, _)| name);
-        for name in theirs.filter(|name| name.to_string_lossy().starts_with("MILEPOST_")) {
-            command.env_remove(name);
-        }
+        remove_own_variables(&mut command);
         command.env("XDG_DATA_HOME", self.folder).process_group(0).stdin(Stdio::null());
         let output = command.output().map_err(failed)?;
         if self.stop.is_set() {

@@ -61,7 +61,7 @@ pub(super) fn tell(folder: &Path, stop: &Stop) -> Result<(), Failure> {
     let after = read_after(&address, stop, &mut cluster)?;
     let sum = account::add_up(&acknowledged, &[before, after].concat())?;
     tell_sum(acknowledged.len(), &sum)?;
-    skip::tell(&mut cluster, &mut producer, acknowledged.len(), (&address, folder))?;
+    skip::tell(&mut cluster, &mut producer, acknowledged.len(), &address, folder)?;
     tell_group(&mut cluster)
 }
 
@@ -105,15 +105,17 @@ fn read_before(address: &Address, stop: &Stop) -> Result<(Vec<Read>, Vec<Member>
         read.extend(member.read_to(READ)?);
         Ok((read, member))
     })?;
-    finished.sort_by(|left, right| left.1.partition().cmp(right.1.partition()));
-    let (mut read, mut members) = (Vec::new(), Vec::new());
-    for (number, (of_member, member)) in (1..).zip(finished) {
+    finished.sort_by(|(_, left), (_, right)| left.partition().cmp(right.partition()));
+
+    let mut read = Vec::new();
+    let mut members = Vec::new();
+    for (number, (member_read, member)) in (1..).zip(finished) {
         line(&format!(
             "member {number} has {}: read {COMMITTED} records, committed={COMMITTED}, then read {} more without committing",
             member.partition(),
-            of_member.len() as i64 - COMMITTED.0,
+            member_read.len() as i64 - COMMITTED.0,
         ))?;
-        read.extend(of_member);
+        read.extend(member_read);
         members.push(member);
     }
     Ok((read, members))
@@ -165,16 +167,17 @@ fn read_after(address: &Address, stop: &Stop, cluster: &mut Cluster) -> Result<V
         member.commit()?;
         Ok((from, read, member))
     })?;
-    finished.sort_by(|left, right| left.2.partition().cmp(right.2.partition()));
+    finished.sort_by(|(_, _, left), (_, _, right)| left.partition().cmp(right.partition()));
+
     let mut read = Vec::new();
-    for (number, (from, of_member, member)) in (3..).zip(finished) {
+    for (number, (from, member_read, member)) in (3..).zip(finished) {
         line(&format!(
             "member {number} has {}: resumed at {from}, read {} records, committed={}",
             member.partition(),
-            of_member.len(),
+            member_read.len(),
             member.next,
         ))?;
-        read.extend(of_member);
+        read.extend(member_read);
         member.leave()?;
     }
     Ok(read)
@@ -223,5 +226,8 @@ fn tell_group(cluster: &mut Cluster) -> Result<(), Failure> {
         ]);
     }
     let headings = ["GROUP", "TOPIC", "PARTITION", "COMMITTED", "END", "LAG"];
-    output::print(&format!("\n{}", table::render(0, &headings, Headings::Shown, &rows, Surface::of_stdout())))
+    output::print(&format!(
+        "\n{}",
+        table::render(0, &headings, Headings::Shown, &rows, Surface::for_stdout())
+    ))
 }

@@ -24,7 +24,7 @@ pub(crate) struct Acknowledge {
     /// Group whose skips you accept
     group: String,
     /// Why; `milepost group history` shows it
-    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    #[arg(long, value_name = "TEXT", value_parser = parse_reason)]
     reason: String,
     /// Only this topic, or partitions of it: orders:0,1
     ///
@@ -48,12 +48,15 @@ pub(super) fn run(flags: &Acknowledge) -> Result<(), Failure> {
             shown_name(&flags.group)
         ));
     }
-    ended.iter().try_for_each(|sentence| output::print(&format!("acknowledged: {}\n", visible(sentence))))
+    for sentence in &ended {
+        output::print(&format!("acknowledged: {}\n", visible(sentence)))?;
+    }
+    Ok(())
 }
 
-fn reason(text: &str) -> Result<String, String> {
+fn parse_reason(text: &str) -> Result<String, String> {
     if text.trim().is_empty() {
         return Err("say why the records may stay unread".to_owned());
     }
-    super::change::reason(text)
+    super::change::parse_reason(text)
 }

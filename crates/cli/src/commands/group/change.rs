@@ -13,7 +13,7 @@ use milepost_ops::{Code, Error, Session};
 use super::readers::MoveFlags;
 use super::{plan_view, words};
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, SAFETY_HEADING as HEADING, StoreFlags};
-use crate::failure::{Failure, say, say_above};
+use crate::failure::{Failure, say, say_above, say_all};
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Headings, Surface};
 use crate::terminal::say_warnings;
@@ -33,7 +33,7 @@ pub(super) struct ChangeFlags {
     #[arg(long, help_heading = HEADING, hide_short_help = true)]
     strict: bool,
     /// Why you make the change; `milepost group operations` shows it
-    #[arg(long, value_name = "TEXT", value_parser = reason, help_heading = HEADING, hide_short_help = true)]
+    #[arg(long, value_name = "TEXT", value_parser = parse_reason, help_heading = HEADING, hide_short_help = true)]
     reason: Option<String>,
     /// Do not save a snapshot first; the change cannot be undone then
     #[arg(long, help_heading = HEADING, hide_short_help = true)]
@@ -62,7 +62,9 @@ impl ChangeFlags {
         self.cluster.session_for_change(&self.recorded, &self.store)
     }
 
-    /// The flags of this struct complete the options.
+    /// Plans the change, shows the plan, asks for confirmation, applies the change and prints the result.
+    ///
+    /// `--no-snapshot`, `--yes` and `--strict` replace the corresponding fields of `options`.
     pub(super) fn run_with(
         &self,
         session: &Session,
@@ -75,41 +77,48 @@ impl ChangeFlags {
             is_strict: self.strict,
             ..options
         };
-        let why_empty =
-            if let Request::Delete(selection) = &request { Some(selection.why_empty()) } else { None };
+        let why_empty = match &request {
+            Request::Delete(selection) => Some(selection.why_empty()),
+            _ => None,
+        };
         let mut prepared = self.plan(session, request, &options)?;
         let document = prepared.document();
         let is_noop = prepared.subjects().is_empty();
         let refusals = prepared.refusals();
         plan_view::check_columns(&self.report, &document.change)?;
 
-        // By address, and with --strict, a refused change shows its plan too.
-        let shows_refused = refusals
-            .iter()
-            .any(|refusal| refusal.code == Code::Strict || matches!(document.change, Document::Moves(_)));
-        let is_plan_the_result = self.dry_run || is_noop || shows_refused;
-        let is_asked = refusals.is_empty() && prepared.needs_approval();
+        // A refused change shows its plan too, if it moves readers by address or if --strict has refused it.
+        let is_move_by_address = matches!(document.change, Document::Moves(_));
+        let shows_refused_plan =
+            refusals.iter().any(|refusal| refusal.code == Code::Strict || is_move_by_address);
+        let is_plan_the_result = self.dry_run || is_noop || shows_refused_plan;
+        let needs_confirmation = refusals.is_empty() && prepared.needs_approval();
+
         if !is_noop {
             self.show_clusters(&document)?;
         }
-        prepared.take_notes().iter().for_each(|note| say(note));
+        say_all(prepared.take_notes());
         if is_plan_the_result {
-            let if_empty =
-                why_empty.filter(|_| prepared.errors().is_empty()).map_or(IfEmpty::Reported, IfEmpty::Say);
+            let if_empty = match why_empty {
+                Some(why_empty) if prepared.errors().is_empty() => IfEmpty::Say(why_empty),
+                _ => IfEmpty::Reported,
+            };
             plan_view::show_plan(&self.report, &mut prepared, &document, if_empty)?;
-            prepared.noop_note().into_iter().for_each(say);
-        } else if is_asked {
+            if let Some(note) = prepared.noop_note() {
+                say(note);
+            }
+        } else if needs_confirmation {
             self.show_plan_to_confirm(&mut prepared, &document)?;
         }
         say_warnings(prepared.warnings());
 
         // A dry run has the same exit code as the change.
         if self.dry_run {
-            return Failure::of_all(prepared.errors());
+            return Failure::report_all(prepared.errors());
         }
-        Failure::of_all(refusals.into_iter().map(Error::Refused).collect())?;
-        if is_asked && !self.yes {
-            ask(session, &prepared, &document.change)?;
+        Failure::report_all(refusals.into_iter().map(Error::Refused).collect())?;
+        if needs_confirmation && !self.yes {
+            ask_for_confirmation(session, &prepared, &document.change)?;
         }
 
         let approval = Approval {
@@ -119,15 +128,18 @@ impl ChangeFlags {
         };
         let outcome =
             prepared.apply(approval, &mut |notice| self.tell_before_write(&notice, &document.change))?;
-        let shown = if is_noop { Ok(()) } else { plan_view::show_outcome(&self.report, &outcome) };
+
+        // The user must get the undo command and the errors of the change, even if the result cannot be printed.
+        let printed = if is_noop { Ok(()) } else { plan_view::show_outcome(&self.report, &outcome) };
         self.tell_after_write(&outcome);
-        Failure::of_all(outcome.report.errors).and(shown)
+        Failure::report_all(outcome.report.errors)?;
+        printed
     }
 
-    /// The first line of a plan. Documents have a field for it.
+    /// Prints the first line of a plan, which names the clusters. JSON and YAML have a field for the clusters instead.
     fn show_clusters(&self, document: &PlanDocument) -> Result<(), Failure> {
         let line = plan_view::clusters(&document.fields.clusters);
-        if self.report.is_for_any_words() && self.report.headings() == Headings::Shown {
+        if self.report.is_default_table() && self.report.headings() == Headings::Shown {
             return output::print(&format!("{}\n", visible(&line)));
         }
         if self.report.is_for_people() || !(self.yes || self.dry_run) {
@@ -137,44 +149,61 @@ impl ChangeFlags {
     }
 
     fn tell_before_write(&self, notice: &Notice, document: &Document) {
-        if !matches!(notice, Notice::Undo(_)) || !self.prints_undo_last(document) {
-            self.tell(&notice.to_string());
+        if matches!(notice, Notice::Undo(_)) && self.prints_undo_last(document) {
+            return;
         }
+        self.tell(&notice.to_string());
     }
 
-    /// A move in another system takes several steps, and whoever kills it needs the undo. One commit is written or not.
+    /// Whether the undo command is printed after the result, and not before the write.
+    ///
+    /// A move in another system takes several steps, so a user who kills it halfway must have the undo command already.
+    /// A commit in Kafka is either written or not, so there the undo command can wait.
     fn prints_undo_last(&self, document: &Document) -> bool {
         self.report.is_for_people() && !matches!(document, Document::Moves(_))
     }
 
     fn tell_after_write(&self, Outcome { report, document, .. }: &Outcome) {
-        if let Some(undo) = report.undo.as_ref().filter(|_| self.prints_undo_last(&document.change)) {
+        if let Some(undo) = &report.undo
+            && self.prints_undo_last(&document.change)
+        {
             self.tell(&Notice::Undo(undo.clone()).to_string());
         }
         if let Some(resend) = &report.resend {
             self.tell(&format!("to send the other skipped records to a TOPIC: {resend}"));
         }
-        report.notes.iter().for_each(|note| say(note));
-        report.keepers.iter().for_each(|line| self.tell(line));
+        say_all(&report.notes);
+        for line in &report.keepers {
+            self.tell(line);
+        }
         say_warnings(&report.warnings);
     }
 
-    /// Plans the request. A person at a terminal may choose the undo of an open skip instead of that of the last event.
+    /// Plans the request.
+    ///
+    /// An undo takes back the last event by default. If the group has an open skip in another event, a person at a terminal is
+    /// asked whether to undo that skip instead.
     fn plan(&self, session: &Session, request: Request, options: &Options) -> Result<Prepared, Failure> {
-        let undone = if let Request::Undo { name, .. } = &request { Some(name.clone()) } else { None };
+        let name_to_undo = match &request {
+            Request::Undo { name, .. } => Some(name.clone()),
+            _ => None,
+        };
         let mut prepared = change::plan(session, request, options)?;
-        let is_asked = !self.yes && !self.dry_run && std::io::stdin().is_terminal();
-        let Some((name, event)) = undone.zip(prepared.open_skip).filter(|_| is_asked) else {
+
+        let can_ask = !self.yes && !self.dry_run && std::io::stdin().is_terminal();
+        if !can_ask {
+            return Ok(prepared);
+        }
+        let (Some(name), Some(event)) = (name_to_undo, prepared.open_skip) else {
             return Ok(prepared);
         };
-        // The notes name that event, and the question needs them.
-        prepared.take_notes().iter().for_each(|note| say(note));
-        match confirm::ask(
-            &format!("Plan the undo of {event} instead?"),
-            "nothing was changed",
-            &session.stop,
-        ) {
+
+        // The notes describe the open skip, so they come before the question.
+        say_all(prepared.take_notes());
+        let question = format!("Plan the undo of {event} instead?");
+        match confirm::ask(&question, "nothing was changed", &session.stop) {
             Ok(()) => Ok(change::plan(session, Request::Undo { name, event: Some(event) }, options)?),
+            // Ctrl-C ends the command, whereas "no" keeps the first plan.
             Err(failure) if session.stop.is_set() => Err(failure),
             Err(_) => Ok(prepared),
         }
@@ -186,18 +215,14 @@ impl ChangeFlags {
             return Ok(());
         }
         if self.report.is_for_people() {
-            return output::print(&plan_view::text(
-                &self.report,
-                prepared,
-                &document.change,
-                Surface::of_stdout(),
-            )?);
+            let text = plan_view::text(&self.report, prepared, &document.change, Surface::for_stdout())?;
+            return output::print(&text);
         }
         if self.yes {
             return Ok(());
         }
         // Standard output is for the document at the end.
-        let text = plan_view::text(&self.report, prepared, &document.change, Surface::of_stderr())?;
+        let text = plan_view::text(&self.report, prepared, &document.change, Surface::for_stderr())?;
         if !text.is_empty() {
             say_above("the plan:", &text);
         }
@@ -216,7 +241,7 @@ const fn is_deletion(document: &Document) -> bool {
     matches!(document, Document::Deletions(_) | Document::Keepers(_))
 }
 
-fn ask(session: &Session, prepared: &Prepared, document: &Document) -> Result<(), Failure> {
+fn ask_for_confirmation(session: &Session, prepared: &Prepared, document: &Document) -> Result<(), Failure> {
     let subjects = prepared.subjects();
     let names = few(subjects.iter().map(|subject| subject.address.as_deref().unwrap_or(&subject.name)));
     let skipping =
@@ -245,7 +270,7 @@ fn ask(session: &Session, prepared: &Prepared, document: &Document) -> Result<()
     confirm::ask(&question, otherwise, &session.stop)
 }
 
-pub(super) fn reason(text: &str) -> Result<String, String> {
+pub(super) fn parse_reason(text: &str) -> Result<String, String> {
     if text.chars().count() > change::REASON_CHARS_MAX {
         return Err(format!("use at most {} characters", change::REASON_CHARS_MAX));
     }

@@ -52,7 +52,7 @@ pub(super) struct PlaceFlags {
     /// Write the offsets of topic OLD for NEW; repeatable
     ///
     /// An asterisk in both names stands for any text: '*=source.*' adds the prefix "source." to every topic.
-    #[arg(long = "map-topic", value_name = "OLD=NEW", value_parser = topics)]
+    #[arg(long = "map-topic", value_name = "OLD=NEW", value_parser = parse_topic_mapping)]
     maps: Vec<(String, String)>,
     /// Find positions by record time instead of offset
     ///
@@ -91,17 +91,19 @@ impl PlaceFlags {
     }
 }
 
-/// Parses `OLD=NEW`. Either may be the group with the empty name.
-pub(super) fn groups(text: &str) -> Result<(String, String), String> {
+/// Parses `OLD=NEW` for groups. Either side may be empty, because Kafka allows a group with the empty name.
+pub(super) fn parse_group_mapping(text: &str) -> Result<(String, String), String> {
     let (old, new) = text.split_once('=').ok_or("expected OLD=NEW")?;
     Ok((old.to_owned(), new.to_owned()))
 }
 
-/// Parses `OLD=NEW` of topics, whose names are never empty.
-fn topics(text: &str) -> Result<(String, String), String> {
-    groups(text).and_then(|pair| {
-        if pair.0.is_empty() || pair.1.is_empty() { Err("expected OLD=NEW".to_owned()) } else { Ok(pair) }
-    })
+/// Parses `OLD=NEW` for topics, whose names are never empty.
+fn parse_topic_mapping(text: &str) -> Result<(String, String), String> {
+    let (old, new) = parse_group_mapping(text)?;
+    if old.is_empty() || new.is_empty() {
+        return Err("expected OLD=NEW".to_owned());
+    }
+    Ok((old, new))
 }
 
 pub(super) fn run(copy: &Copy) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! `milepost group describe`.
 
 use clap::{Args, ValueEnum};
-use milepost_kafka_admin::{TopicFilter, counted};
+use milepost_kafka_admin::{Reason, TopicFilter, counted};
 use milepost_ops::Session;
 use milepost_ops::inspect::describe::{self as ops, Query};
 use milepost_ops::select::{Lanes, Selection, refuse};
@@ -9,7 +9,7 @@ use milepost_positions::Effort;
 
 use super::readers::show::{self, Rows, Shown};
 use super::select::SelectionFlags;
-use super::sums::{Summed, sums};
+use super::sums::{Summed, sum_columns};
 use super::{metadata_view, words};
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags};
 use crate::documents::group_describe::{Group, GroupDescribe, Partition, Topic};
@@ -101,13 +101,13 @@ pub(super) fn run(describe: &Describe) -> Result<(), Failure> {
             only_with_lag: describe.only_with_lag,
         };
         let rows = if describe.by == By::Group { Rows::Readers } else { Rows::Lanes };
-        return show::run(&pipeline, shown, (Effort::Thorough, rows), &describe.report);
+        return show::run(&pipeline, shown, Effort::Thorough, rows, &describe.report);
     }
-    of_groups(describe, &session, selection)
+    describe_groups(describe, &session, selection)
 }
 
-fn of_groups(describe: &Describe, session: &Session, selection: Selection) -> Result<(), Failure> {
-    describe.check()?;
+fn describe_groups(describe: &Describe, session: &Session, selection: Selection) -> Result<(), Failure> {
+    describe.check_columns()?;
     let query = Query {
         selection,
         topics: describe.topics.clone(),
@@ -121,31 +121,45 @@ fn of_groups(describe: &Describe, session: &Session, selection: Selection) -> Re
         },
         is_for_people: describe.report.is_for_people(),
     };
-    // JSON is written group by group, and never held as a whole.
-    let is_json = describe.report.format == ReportFormat::Json;
-    let begin =
-        || LongDocument::new(Layout::Indented, "groups", &GroupDescribe(Groups::new(Vec::new(), &[])));
-    let (mut written, mut groups) = (None, Vec::new());
-    let described = ops::describe(session, &query, |group| match &mut written {
-        None if is_json => written.insert(begin()?).push(&group),
-        Some(written) => written.push(&group),
-        None => {
+
+    let errors = if describe.report.format == ReportFormat::Json {
+        stream_json(session, &query)?
+    } else {
+        let mut groups = Vec::new();
+        let described = ops::describe(session, &query, |group| -> Result<(), Failure> {
             groups.push(group);
             Ok(())
-        }
-    })?;
-    let document = GroupDescribe(Groups::new(groups, &described.errors));
-    if is_json {
-        written.map_or_else(begin, Ok)?.end(&document)?;
-    } else {
+        })?;
+        let document = GroupDescribe(Groups::new(groups, &described.errors));
         describe.print(&document, described.why_empty.map_or(IfEmpty::Reported, IfEmpty::Say))?;
-    }
-    Failure::of_all(described.errors)
+        described.errors
+    };
+    Failure::report_all(errors)
+}
+
+/// Prints the JSON document group by group, so that it is never in memory as a whole. Returns the errors that it lists.
+fn stream_json(session: &Session, query: &Query) -> Result<Vec<Reason>, Failure> {
+    let begin_document =
+        || LongDocument::new(Layout::Indented, "groups", &GroupDescribe(Groups::new(Vec::new(), &[])));
+
+    // The document begins with the first group, so that a command which fails before that prints nothing.
+    let mut output = None;
+    let described = ops::describe(session, query, |group| match &mut output {
+        None => output.insert(begin_document()?).push(&group),
+        Some(output) => output.push(&group),
+    })?;
+
+    let output = match output {
+        Some(output) => output,
+        None => begin_document()?,
+    };
+    output.end(&GroupDescribe(Groups::new(Vec::new(), &described.errors)))?;
+    Ok(described.errors)
 }
 
 impl Describe {
     /// Refuses columns that the table does not have.
-    fn check(&self) -> Result<(), Failure> {
+    fn check_columns(&self) -> Result<(), Failure> {
         match self.by {
             By::Partition => self.report.check_columns(&self.partition_columns()),
             By::Topic => self.report.check_columns(&topic_columns(self.time_lag)),
@@ -158,7 +172,12 @@ impl Describe {
         match self.by {
             By::Partition => {
                 let rows = groups.iter().flat_map(|group| {
-                    group.partitions.0.iter().flatten().map(move |one| PartitionRow { group, one })
+                    group
+                        .partitions
+                        .0
+                        .iter()
+                        .flatten()
+                        .map(move |partition| PartitionRow { group, partition })
                 });
                 self.report.show(document, &self.partition_columns(), rows, if_empty)
             }
@@ -174,18 +193,22 @@ impl Describe {
 
     fn partition_columns<'a>(&self) -> Vec<Column<PartitionRow<'a>>> {
         let mut columns = PartitionRow::COLUMNS.to_vec();
-        let time_lag = |row: &PartitionRow<'a>| words::time_lag(row.one.time_lag_ms);
+        let time_lag = |row: &PartitionRow<'a>| words::time_lag(row.partition.time_lag_ms);
+        let time_lag_column = if self.time_lag {
+            Column::new("TIME-LAG", time_lag)
+        } else {
+            Column::if_any(
+                "TIME-LAG",
+                |row: &PartitionRow<'a>| words::is_long(row.partition.time_lag_ms),
+                time_lag,
+            )
+        };
         columns.extend([
-            match self.time_lag {
-                true => Column::new("TIME-LAG", time_lag),
-                false => Column::if_any(
-                    "TIME-LAG",
-                    |row: &PartitionRow<'a>| words::is_long(row.one.time_lag_ms),
-                    time_lag,
-                ),
-            },
-            Column::asked(self.commit_times, "COMMITTED-AT", |row| words::time(row.one.committed_at_ms)),
-            Column::asked(self.commit_times, "EXPIRES-AT", |row| words::time(row.one.expires_at_ms)),
+            time_lag_column,
+            Column::asked(self.commit_times, "COMMITTED-AT", |row| {
+                words::time(row.partition.committed_at_ms)
+            }),
+            Column::asked(self.commit_times, "EXPIRES-AT", |row| words::time(row.partition.expires_at_ms)),
         ]);
         columns
     }
@@ -194,39 +217,41 @@ impl Describe {
 /// A partition, with the group that it belongs to.
 struct PartitionRow<'a> {
     group: &'a Group,
-    one: &'a Partition,
+    partition: &'a Partition,
 }
 
 impl<'a> PartitionRow<'a> {
     const COLUMNS: &'a [Column<Self>] = &[
         Column::new("GROUP", |row| Cell::name(&row.group.identity.group)),
-        Column::new("TOPIC", |row| row.one.topic.as_str().into()),
-        Column::new("PARTITION", |row| row.one.partition.to_string().into()),
-        Column::new("COMMITTED", |row| Cell::or_dash(row.one.offset)),
-        Column::new("LOG-END", |row| Cell::or_dash(row.one.log_end)),
-        Column::new("LAG", |row| words::lag(row.one.lag)),
-        Column::if_any("WAITING", Self::is_unbegun, |row| Cell::or_dash(row.one.waiting)),
-        Column::new("STATUS", |row| words::status(row.one)),
+        Column::new("TOPIC", |row| row.partition.topic.as_str().into()),
+        Column::new("PARTITION", |row| row.partition.partition.to_string().into()),
+        Column::new("COMMITTED", |row| Cell::or_dash(row.partition.offset)),
+        Column::new("LOG-END", |row| Cell::or_dash(row.partition.log_end)),
+        Column::new("LAG", |row| words::lag(row.partition.lag)),
+        Column::if_any("WAITING", Self::has_records_but_no_offset, |row| {
+            Cell::or_dash(row.partition.waiting)
+        }),
+        Column::new("STATUS", |row| words::status(row.partition)),
         Column::new("MEMBER", Self::member),
-        Column::wide("LOG-START", |row| Cell::or_dash(row.one.log_start)),
-        Column::wide("STABLE-END", |row| Cell::or_dash(row.one.log_stable_end)),
-        Column::wide("STABLE-LAG", |row| words::lag(row.one.stable_lag)),
-        Column::wide("LEADER-EPOCH", |row| Cell::or_dash(row.one.leader_epoch)),
-        Column::wide("HOST", |row| Cell::or_dash(row.one.member.as_ref().map(|member| &member.host))),
+        Column::wide("LOG-START", |row| Cell::or_dash(row.partition.log_start)),
+        Column::wide("STABLE-END", |row| Cell::or_dash(row.partition.log_stable_end)),
+        Column::wide("STABLE-LAG", |row| words::lag(row.partition.stable_lag)),
+        Column::wide("LEADER-EPOCH", |row| Cell::or_dash(row.partition.leader_epoch)),
+        Column::wide("HOST", |row| Cell::or_dash(row.partition.member.as_ref().map(|member| &member.host))),
         Column::wide("CLIENT-ID", |row| {
-            Cell::or_dash(row.one.member.as_ref().map(|member| &member.client_id))
+            Cell::or_dash(row.partition.member.as_ref().map(|member| &member.client_id))
         }),
         Column::wide("STATE", |row| words::state(row.group.identity.state.as_deref())),
-        Column::wide("METADATA", |row| row.one.metadata.clone().unwrap_or_default().into()),
+        Column::wide("METADATA", |row| row.partition.metadata.clone().unwrap_or_default().into()),
         Column::wide("METADATA-DECODED", |row| {
-            row.one.metadata_decoded.as_ref().map(metadata_view::words).unwrap_or_default().into()
+            row.partition.metadata_decoded.as_ref().map(metadata_view::summary).unwrap_or_default().into()
         }),
-        Column::wide("SHARE-START", |row| Cell::or_dash(row.one.share_start_offset.0.flatten())),
+        Column::wide("SHARE-START", |row| Cell::or_dash(row.partition.share_start_offset.0.flatten())),
     ];
 
-    /// Who reads the partition. In a share group many members may.
+    /// The member that reads the partition. In a share group several members may read it, and the cell counts them.
     fn member(&self) -> Cell {
-        match (&self.one.member, self.one.readers) {
+        match (&self.partition.member, self.partition.readers) {
             (Some(member), _) => member.member_id.as_str().into(),
             (None, 0) => Cell::or_dash(None::<&str>),
             (None, readers) => counted(readers, "member").into(),
@@ -234,8 +259,8 @@ impl<'a> PartitionRow<'a> {
     }
 
     /// Whether the log has records and there is no committed offset.
-    fn is_unbegun(&self) -> bool {
-        self.one.lag.is_none() && self.one.waiting.is_some_and(|count| count > 0)
+    fn has_records_but_no_offset(&self) -> bool {
+        self.partition.lag.is_none() && self.partition.waiting.is_some_and(|count| count > 0)
     }
 }
 
@@ -256,7 +281,7 @@ fn topic_columns<'a>(with_time_lag: bool) -> Vec<Column<TopicRow<'a>>> {
         Column::new("GROUP", |row: &TopicRow| Cell::name(&row.group.identity.group)),
         Column::new("TOPIC", |row| row.topic.topic.as_str().into()),
     ];
-    columns.extend(sums(with_time_lag));
+    columns.extend(sum_columns(with_time_lag));
     columns
 }
 
@@ -271,6 +296,6 @@ fn group_columns(with_time_lag: bool) -> Vec<Column<Group>> {
         Column::new("GROUP", |row: &Group| Cell::name(&row.identity.group)),
         Column::new("STATE", |row| words::state(row.identity.state.as_deref())),
     ];
-    columns.extend(sums(with_time_lag));
+    columns.extend(sum_columns(with_time_lag));
     columns
 }

@@ -57,12 +57,15 @@ pub(super) fn run(command: &GroupForecast) -> Result<(), Failure> {
     let session = command.cluster.session_with(&command.recorded, &command.store)?;
     let found = forecast::of_group(&session, &command.group, command.target.as_deref(), &command.topics)?;
     command.report.show(&found.document, COLUMNS, &found.document.partitions, IfEmpty::Reported)?;
-    if command.report.is_for_any_words() {
-        output::print(
-            &found.summary.iter().fold("\n".to_owned(), |text, line| text + &visible(line) + "\n"),
-        )?;
+    if command.report.is_default_table() {
+        let mut summary = "\n".to_owned();
+        for line in &found.summary {
+            summary += &visible(line);
+            summary.push('\n');
+        }
+        output::print(&summary)?;
     }
-    Failure::of_all(found.errors)
+    Failure::report_all(found.errors)
 }
 
 const COLUMNS: &[Column<Partition>] = &[
@@ -72,17 +75,22 @@ const COLUMNS: &[Column<Partition>] = &[
     Column::new("FROM", |row| row.origin.into()),
     Column::new("RECORDS", |row| Cell::or_dash(row.records)),
     Column::new("BYTES", |row| Cell::or_dash(row.bytes)),
-    Column::if_any("DELETED", |row| row.deleted > Some(0), |row| Cell::or_dash(row.deleted)),
+    Column::if_any(
+        "DELETED",
+        |row| row.deleted.is_some_and(|count| count > 0),
+        |row| Cell::or_dash(row.deleted),
+    ),
     Column::new("LOSS-IF-STOPPED", |row| loss(row.loss_if_stopped, Tone::Plain)),
     Column::new("LOSS-AT-PACE", |row| loss(row.loss_at_pace, Tone::Bad)),
     Column::wide("PRODUCED/S", |row| Cell::or_dash(row.produced_per_second.map(|rate| format!("{rate:.1}")))),
 ];
 
+/// Says when retention may delete an unread record. `tone` is the colour of a loss that lies in the future.
 fn loss(when: Option<When>, tone: Tone) -> Cell {
-    match when.map(|when| when.after_ms) {
-        None => "-".into(),
-        Some(None) => "never".into(),
-        Some(Some(0)) => Cell::toned("any time now", Tone::Bad),
-        Some(Some(ms)) => Cell::toned(format!("in {}", words::duration(ms)), tone),
+    let Some(when) = when else { return "-".into() };
+    match when.after_ms {
+        None => "never".into(),
+        Some(0) => Cell::toned("any time now", Tone::Bad),
+        Some(ms) => Cell::toned(format!("in {}", words::duration(ms)), tone),
     }
 }

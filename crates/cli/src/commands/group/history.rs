@@ -69,19 +69,21 @@ pub(super) fn run(flags: &History) -> Result<(), Failure> {
     let session = flags.cluster.session_with(&flags.recorded, &flags.store)?;
     let (session, group) = match Pipeline::of(&session, flags.group.as_slice())? {
         Some(pipeline) if !pipeline.addresses.iter().all(is_kafka) => {
-            return readers::history::run(&pipeline, (flags.since, flags.limit), &flags.report);
+            return readers::history::run(&pipeline, flags.since, flags.limit, &flags.report);
         }
         Some(pipeline) => {
-            (pipeline.kafka_session(&pipeline.addresses[0]), pipeline.addresses[0].path.first().cloned())
+            // A kafka:// address names a cluster and, in its path, a group.
+            let address = &pipeline.addresses[0];
+            (pipeline.kafka_session(address), address.path.first().cloned())
         }
         None => (session, flags.group.clone()),
     };
     let query =
         Query { group, since: flags.since, limit: flags.limit, is_for_people: flags.report.is_for_people() };
-    of_groups(&session, &query, &flags.report)
+    show_group_history(&session, &query, &flags.report)
 }
 
-fn of_groups(session: &Session, query: &Query, report: &ReportFlags) -> Result<(), Failure> {
+fn show_group_history(session: &Session, query: &Query, report: &ReportFlags) -> Result<(), Failure> {
     report.check_columns(&columns(query))?;
     let (document, recent) = history::history(session, query)?;
     let mut rows = rows(&document);
@@ -89,7 +91,8 @@ fn of_groups(session: &Session, query: &Query, report: &ReportFlags) -> Result<(
         // Each partition of `__consumer_offsets` may have gaps of its own, which would hide the events.
         rows.retain(|row| row.event().is_some());
         if let Some(last) = document.gaps.last() {
-            let (gaps, until) = (counted(document.gaps.len(), "gap"), write_time(Timestamp(last.until_ms)));
+            let gaps = counted(document.gaps.len(), "gap");
+            let until = write_time(Timestamp(last.until_ms));
             say(&format!(
                 "events of some groups may be missing in {gaps} until {until}; name a group to see its own"
             ));
@@ -111,6 +114,7 @@ enum Row<'a> {
     Acknowledgement(&'a Acknowledgement),
 }
 
+/// Merges the gaps, progress, events and acknowledgements into one list, oldest first.
 fn rows(document: &GroupHistory) -> Vec<Row<'_>> {
     let gaps = document.gaps.iter().map(Row::Gap);
     let mut rows: Vec<Row<'_>> = gaps
@@ -128,7 +132,7 @@ impl<'a> Row<'a> {
             Self::Gap(gap) => gap.until_ms,
             Self::Progress(progress) => progress.time_ms,
             Self::Event(event) => event.time_ms,
-            Self::Acknowledgement(one) => one.time_ms,
+            Self::Acknowledgement(acknowledgement) => acknowledgement.time_ms,
         }
     }
 
@@ -139,7 +143,7 @@ impl<'a> Row<'a> {
     fn group(self) -> Cell {
         let group = match self {
             Self::Gap(gap) => gap.group.as_deref(),
-            Self::Acknowledgement(one) => Some(one.group.as_str()),
+            Self::Acknowledgement(acknowledgement) => Some(acknowledgement.group.as_str()),
 
             Self::Progress(_) => None,
             Self::Event(event) => Some(event.group.as_str()),
@@ -159,7 +163,7 @@ impl<'a> Row<'a> {
 
     fn details(self) -> Cell {
         match self {
-            Self::Acknowledgement(one) => one.reason.as_str().into(),
+            Self::Acknowledgement(acknowledgement) => acknowledgement.reason.as_str().into(),
             Self::Gap(gap) => gap.message.as_str().into(),
             Self::Progress(progress) => {
                 let lag = progress.lag.map(|lag| format!("; lag {lag}")).unwrap_or_default();
@@ -171,7 +175,7 @@ impl<'a> Row<'a> {
 
     fn who(self) -> Option<&'a str> {
         match self {
-            Self::Acknowledgement(one) => Some(&one.user),
+            Self::Acknowledgement(acknowledgement) => Some(&acknowledgement.user),
             _ => Some(&self.event()?.actor.as_ref()?.message),
         }
     }

@@ -7,15 +7,15 @@ use milepost_client::Cluster;
 use milepost_client::groups::GroupListing;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::{Reason, RecordTimes, TopicFilter, Totals, few};
-use milepost_ops::clock;
 use milepost_ops::inspect::describe::TIME_LAG_IS_CUT;
 use milepost_ops::select::{Lanes, Selection, refuse};
 use milepost_ops::silent::Silent;
+use milepost_ops::{Session, clock};
 use milepost_positions::Effort;
 
 use super::readers::show::{self, Rows, Shown};
 use super::select::{FilterFlags, Unused};
-use super::sums::{Summed, sums};
+use super::sums::{Summed, sum_columns};
 use super::words;
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::group_list::{Group, GroupList};
@@ -87,19 +87,21 @@ enum Sort {
     Lag,
 }
 
+/// A group in the list.
 struct Line {
     listing: GroupListing,
+    /// The sums over the group's partitions, or `None` if the user has not asked for the lag.
     totals: Option<Result<Totals, Reason>>,
 }
 
 impl Line {
-    /// Its lag, and then the waiting records, to sort by.
+    /// The key for `--sort lag`: first the lag, then the number of waiting records.
     fn lag(&self) -> Option<(Option<i64>, Option<i64>)> {
         let totals = self.totals.as_ref()?.as_ref().ok()?;
         Some((totals.lag, totals.waiting))
     }
 
-    /// Whether it has lag, or its lag is not known.
+    /// Whether the group has lag, or its lag is not known.
     fn is_behind(&self) -> bool {
         match &self.totals {
             Some(Ok(totals)) => totals.is_behind(),
@@ -123,56 +125,71 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
             only_with_lag: list.only_with_lag,
         };
         let rows = if list.sort == Sort::Lag { Rows::ReadersByLag } else { Rows::Readers };
-        return show::run(&pipeline, shown, (Effort::Routine, rows), &list.report);
+        return show::run(&pipeline, shown, Effort::Routine, rows, &list.report);
     }
     if !list.addresses.is_empty() {
         let words = "group list takes only addresses such as nats://HOST, and none beside Kafka's --bootstrap; to select groups, use --match";
         return Err(Failure::Usage(words.to_owned()));
     }
+    list_groups(list, &session, &selection)
+}
+
+/// Lists the groups of a Kafka cluster.
+fn list_groups(list: &List, session: &Session, selection: &Selection) -> Result<(), Failure> {
     let with_lag = list.lag || list.time_lag || list.only_with_lag || list.sort == Sort::Lag;
     let columns = columns(with_lag, list.time_lag);
     list.report.check_columns(&columns)?;
+
     let mut cluster = session.connect()?;
-    let mut listed = selection.list(&session, &mut cluster)?;
+    let mut listed = selection.list(session, &mut cluster)?;
     let mut errors: Vec<Reason> = listed.refused.iter().map(Reason::from).collect();
-    keep_readers(&mut cluster, &mut listed.groups, &list.topics, &mut errors)?;
+    keep_groups_that_read(&mut cluster, &mut listed.groups, &list.topics, &mut errors)?;
+
     let mut times = RecordTimes::new(list.time_lag);
     let mut totals = if with_lag {
-        totals(&mut cluster, &listed.groups, &list.topics, &mut times, &mut errors)?
+        read_totals(&mut cluster, &listed.groups, &list.topics, &mut times, &mut errors)?
     } else {
         BTreeMap::new()
     };
     if times.is_cut() && list.report.is_for_people() {
         say(TIME_LAG_IS_CUT);
     }
+
     let mut lines: Vec<Line> = listed
         .groups
         .into_values()
         .map(|listing| Line { totals: totals.remove(&listing.group), listing })
         .collect();
-    let if_empty = match lines.is_empty() {
-        true if !list.topics.is_empty() => "no selected group reads these topics",
-        true => selection.why_empty(),
-        false => "no group has lag",
+    let why_empty = if !lines.is_empty() {
+        // Only --only-with-lag can still empty the table.
+        "no group has lag"
+    } else if list.topics.is_empty() {
+        selection.why_empty()
+    } else {
+        "no selected group reads these topics"
     };
     if list.only_with_lag {
         lines.retain(Line::is_behind);
     }
     match list.sort {
+        // The lines come from a map, so they are in the order of their names already.
         Sort::Group => {}
         Sort::State => lines.sort_by(|left, right| left.listing.state.cmp(&right.listing.state)),
         Sort::Type => lines.sort_by(|left, right| left.listing.kind.cmp(&right.listing.kind)),
         Sort::Lag => lines.sort_by_key(|line| std::cmp::Reverse(line.lag())),
     }
+
     let groups = lines.into_iter().map(|line| Group::new(line.listing, line.totals.as_ref())).collect();
     let document = GroupList(Groups::new(groups, &errors));
-    let if_empty = if errors.is_empty() { IfEmpty::Say(if_empty) } else { IfEmpty::Reported };
+    let if_empty = if errors.is_empty() { IfEmpty::Say(why_empty) } else { IfEmpty::Reported };
     list.report.show(&document, &columns, &document.0.groups, if_empty)?;
-    Failure::of_all(errors)
+    Failure::report_all(errors)
 }
 
-/// Keeps the groups that read one of these topics, if there are any. A group that cannot be read is an error, because it may be one.
-fn keep_readers(
+/// Removes the groups that read none of `topics`. Without topics, all groups stay.
+///
+/// A group whose topics cannot be read is removed too. That adds an error, because the group may read one of the topics.
+fn keep_groups_that_read(
     cluster: &mut Cluster,
     groups: &mut BTreeMap<String, GroupListing>,
     topics: &[String],
@@ -181,26 +198,33 @@ fn keep_readers(
     if topics.is_empty() {
         return Ok(());
     }
+
     // A mistyped or hidden topic must not look like one that nobody reads.
     let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
     let metadata = cluster.metadata(Some(&topics))?;
-    topics.iter().try_for_each(|topic| metadata.existing_topic(topic).map(drop))?;
+    for topic in &topics {
+        metadata.existing_topic(topic)?;
+    }
+
     let names: Vec<String> = groups.keys().cloned().collect();
     let progress = Progress::new("groups", names.len());
-    let mut unknown = Vec::new();
+    let mut unreadable = Vec::new();
     for part in names.chunks(GROUPS_AT_ONCE) {
         let part: Vec<&str> = part.iter().map(String::as_str).collect();
         for group in collect::groups(cluster, &part, Detail::Members)? {
-            if !group.topics().iter().any(|topic| topics.contains(topic)) {
-                groups.remove(&group.group);
-                let reason = group.unknown.or(group.description.and_then(Result::err));
-                unknown.extend(reason.map(|reason| (group.group, reason)));
+            if group.topics().iter().any(|topic| topics.contains(topic)) {
+                continue;
+            }
+            groups.remove(&group.group);
+            if let Some(reason) = group.unknown.or(group.description.and_then(Result::err)) {
+                unreadable.push((group.group, reason));
             }
         }
         progress.advance(part.len());
     }
-    if let Some((_, reason)) = unknown.first() {
-        let names = few(unknown.iter().map(|(group, _)| group.as_str()));
+
+    if let Some((_, reason)) = unreadable.first() {
+        let names = few(unreadable.iter().map(|(group, _)| group.as_str()));
         let message = format!("cannot tell the topics of {names}: {}", reason.message);
         errors.push(Reason { message, ..reason.clone() });
     }
@@ -209,7 +233,7 @@ fn keep_readers(
 
 /// Reads the groups some hundred at a time and keeps only their sums. It reads members too, because their assigned partitions count
 /// before they commit anything.
-fn totals(
+fn read_totals(
     cluster: &mut Cluster,
     groups: &BTreeMap<String, GroupListing>,
     topics: &[String],
@@ -222,8 +246,10 @@ fn totals(
     let mut silent = Silent::default();
     for part in names.chunks(GROUPS_AT_ONCE) {
         let mut groups = collect::groups(cluster, part, Detail::Members)?;
-        for group in groups.iter_mut().filter(|_| !topics.is_empty()) {
-            group.partitions.retain(|one| topics.iter().any(|topic| *topic == *one.partition.topic));
+        if !topics.is_empty() {
+            for group in &mut groups {
+                group.partitions.retain(|facts| topics.iter().any(|topic| *topic == *facts.partition.topic));
+            }
         }
         times.add_to(cluster, &mut groups, clock::now())?;
         for group in groups {
@@ -246,12 +272,12 @@ fn columns(with_lag: bool, with_time_lag: bool) -> Vec<Column<Group>> {
         Column::new("TYPE", |row| Cell::or_dash(row.identity.kind.as_ref())),
         Column::new("STATE", |row| words::state(row.identity.state.as_deref())),
         Column::wide("PROTOCOL", |row| {
-            Cell::or_dash(Some(&row.protocol_type).filter(|protocol| !protocol.is_empty()))
+            if row.protocol_type.is_empty() { "-".into() } else { row.protocol_type.as_str().into() }
         }),
         Column::wide("COORDINATOR", |row| row.coordinator.as_str().into()),
     ];
     if with_lag {
-        columns.extend(sums(with_time_lag));
+        columns.extend(sum_columns(with_time_lag));
     }
     columns
 }

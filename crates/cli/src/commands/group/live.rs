@@ -40,11 +40,14 @@ enum BeginAt {
 
 impl InterruptionFlags {
     pub(super) fn live(&self, change: &ChangeFlags) -> Live {
-        let missing_members = match self.wait_for_members {
-            Some(limit) => MissingMembers::WaitFor(limit),
-            None if self.assume_dead => MissingMembers::AreDead,
-            None if change.yes => MissingMembers::Warn,
-            None => MissingMembers::WaitFor(MEMBERS_TIMEOUT),
+        let missing_members = if let Some(limit) = self.wait_for_members {
+            MissingMembers::WaitFor(limit)
+        } else if self.assume_dead {
+            MissingMembers::AreDead
+        } else if change.yes {
+            MissingMembers::Warn
+        } else {
+            MissingMembers::WaitFor(MEMBERS_TIMEOUT)
         };
         let begin = self.begin_at.map(|place| match place {
             BeginAt::Earliest => Begin::Earliest,
@@ -77,17 +80,7 @@ impl LiveFlags {
         topics: &[TopicFilter],
         moves: &MoveFlags,
     ) -> Result<(), Failure> {
-        self.run_in(&self.change.session()?, request, topics, moves)
-    }
-
-    pub(super) fn run_in(
-        &self,
-        session: &Session,
-        request: Request,
-        topics: &[TopicFilter],
-        moves: &MoveFlags,
-    ) -> Result<(), Failure> {
-        self.run_with(session, request, moves.options(topics))
+        self.run_with(&self.change.session()?, request, moves.options(topics))
     }
 
     pub(super) fn run_with(
@@ -104,7 +97,7 @@ impl LiveFlags {
         self.change.run_with(session, request, options)
     }
 
-    /// One of the given flags that mean nothing without `--live`.
+    /// Returns the first flag that the user has given and that means nothing without `--live`.
     fn flag_of_live_moves(&self) -> Option<&'static str> {
         let flags = [
             ("--watch", self.watch.is_some()),

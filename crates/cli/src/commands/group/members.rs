@@ -51,10 +51,12 @@ pub(super) fn run(members: &Members) -> Result<(), Failure> {
     members.report.check_columns(MemberRow::COLUMNS)?;
     let selection = members.selection.get();
     let (document, errors) = milepost_ops::inspect::members(&members.cluster.session()?, &selection)?;
-    let if_empty = match document.0.groups.is_empty() {
-        _ if !errors.is_empty() => IfEmpty::Reported,
-        true => IfEmpty::Say(selection.why_empty()),
-        false => IfEmpty::Say("no members"),
+    let if_empty = if !errors.is_empty() {
+        IfEmpty::Reported
+    } else if document.0.groups.is_empty() {
+        IfEmpty::Say(selection.why_empty())
+    } else {
+        IfEmpty::Say("no members")
     };
 
     let rows = document
@@ -63,41 +65,49 @@ pub(super) fn run(members: &Members) -> Result<(), Failure> {
         .iter()
         .flat_map(|group| group.members.iter().map(move |member| MemberRow { group, member }));
     members.report.show(&document, MemberRow::COLUMNS, rows, if_empty)?;
-    Failure::of_all(errors)
+    Failure::report_all(errors)
 }
 
-/// What a member does besides reading partitions: `active 0:0,1 1:0; standby 1:1` of Kafka Streams, `files:connector,0 sink:1` of
-/// Kafka Connect.
+/// Describes what a member does besides reading partitions: `active 0:0,1 1:0; standby 1:1` in Kafka Streams, and
+/// `files:connector,0 sink:1` in Kafka Connect.
 fn work(member: &Member) -> Option<String> {
-    let streams = member.streams.0.as_ref().map(|streams| tasks(&streams.tasks));
-    streams.or_else(|| {
-        let connectors = member.connect.0.as_ref()?.assigned.iter().map(connector);
-        Some(connectors.collect::<Vec<_>>().join(" "))
-    })
+    if let Some(streams) = &member.streams.0 {
+        return Some(streams_tasks(&streams.tasks));
+    }
+    let connect = member.connect.0.as_ref()?;
+    let connectors: Vec<String> = connect.assigned.iter().map(connector_tasks).collect();
+    Some(connectors.join(" "))
 }
 
-fn tasks(tasks: &Tasks) -> String {
-    let kinds = [("active", &tasks.active), ("standby", &tasks.standby), ("warmup", &tasks.warmup)];
-    let some = kinds.into_iter().filter(|(_, tasks)| !tasks.is_empty());
-    let words = some.map(|(kind, tasks)| {
-        let of =
-            tasks.iter().map(|(subtopology, partitions)| format!(" {subtopology}:{}", numbers(partitions)));
-        format!("{kind}{}", of.collect::<String>())
-    });
-    words.collect::<Vec<_>>().join("; ")
+fn streams_tasks(tasks: &Tasks) -> String {
+    let mut parts = Vec::new();
+    for (role, tasks) in [("active", &tasks.active), ("standby", &tasks.standby), ("warmup", &tasks.warmup)] {
+        if tasks.is_empty() {
+            continue;
+        }
+        let mut part = role.to_owned();
+        for (subtopology, partitions) in tasks {
+            part += &format!(" {subtopology}:{}", numbers(partitions));
+        }
+        parts.push(part);
+    }
+    parts.join("; ")
 }
 
-fn connector(one: &Connector) -> String {
-    let connector = one.runs_connector.then(|| "connector".to_owned());
-    let parts: Vec<String> = connector.into_iter().chain(one.tasks.iter().map(ToString::to_string)).collect();
-    format!("{}:{}", one.connector, parts.join(","))
+fn connector_tasks(assigned: &Connector) -> String {
+    let mut parts = Vec::new();
+    if assigned.runs_connector {
+        parts.push("connector".to_owned());
+    }
+    parts.extend(assigned.tasks.iter().map(ToString::to_string));
+    format!("{}:{}", assigned.connector, parts.join(","))
 }
 
 fn numbers(numbers: &[i32]) -> String {
     numbers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// `orders:0,1;payments:0`, as Kafka's own tool writes it.
+/// Writes partitions as Kafka's own tool does: `orders:0,1;payments:0`.
 fn partitions(partitions: &Partitions) -> String {
     let topics = partitions.iter().map(|(topic, partitions)| format!("{topic}:{}", numbers(partitions)));
     topics.collect::<Vec<_>>().join(";")

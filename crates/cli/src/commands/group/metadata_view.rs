@@ -5,8 +5,8 @@ use milepost_model::Timestamp;
 
 use crate::documents::group_describe::Decoded;
 
-/// What it means.
-pub(super) fn words(decoded: &Decoded) -> String {
+/// Summarizes decoded metadata for the column METADATA-DECODED.
+pub(super) fn summary(decoded: &Decoded) -> String {
     match decoded {
         Decoded::ParallelConsumer { done, map_end, remaining, beyond_log_end, .. } => {
             let done = format!("parallel consumer: {done} processed after the offset");

@@ -131,7 +131,7 @@ pub(crate) fn run(group: &mut Group) -> Result<(), Failure> {
         Group::Undelete(undelete) => undelete::run(undelete),
         Group::Retention(retention) => retention::run(retention),
         Group::Protect(protect) => protect::run(protect),
-        Group::Config(command) => config::of_group(command),
+        Group::Config(command) => config::run_for_group(command),
         Group::Snapshot(verb) => snapshot::run(verb),
         Group::Export(export) => transfer::run_export(export),
         Group::Import(import) => transfer::run_import(import),

@@ -65,16 +65,22 @@ pub(super) fn run(flags: &Operations) -> Result<(), Failure> {
     if let Some(name) = &flags.group {
         log.keep(name)?;
     }
-    let subjects = log.operations.iter_mut().flat_map(|operation| &mut operation.subjects);
-    subjects.flat_map(|subject| &mut subject.lanes).for_each(|lane| lane.skips_to = None);
+
+    // `skips_to` belongs only in the files of the log, and is no field of the output.
+    for subject in log.operations.iter_mut().flat_map(|operation| &mut operation.subjects) {
+        for lane in &mut subject.lanes {
+            lane.skips_to = None;
+        }
+    }
+
     let document = group_operations::Operations { version: VERSION, operations: log.operations };
     let if_empty = if log.unreadable.is_empty() { IfEmpty::Say("no operations") } else { IfEmpty::Reported };
     let clusters: BTreeSet<&String> = document.operations.iter().filter_map(cluster_id).collect();
     let cluster = Column::asked(clusters.len() > 1, "CLUSTER", |row| Cell::or_dash(cluster_id(row)));
     flags.report.show(&document, &[COLUMNS, &[cluster]].concat(), &document.operations, if_empty)?;
-    Failure::of_all(log.unreadable)
+    Failure::report_all(log.unreadable)
 }
 
 fn cluster_id(operation: &Operation) -> Option<&String> {
-    operation.subjects.iter().find_map(|one| one.cluster_id.as_ref())
+    operation.subjects.iter().find_map(|subject| subject.cluster_id.as_ref())
 }

@@ -47,9 +47,10 @@ impl<'a> PartitionRow<'a> {
     ];
 
     pub(super) fn all(document: &'a OffsetChange) -> impl Iterator<Item = Self> {
-        let of_group =
-            |group: &'a Group| group.partitions.iter().map(move |partition| Self { group, partition });
-        document.groups.iter().flat_map(of_group)
+        document
+            .groups
+            .iter()
+            .flat_map(|group| group.partitions.iter().map(move |partition| Self { group, partition }))
     }
 }
 
@@ -57,9 +58,10 @@ fn time(ms: Option<i64>) -> Cell {
     Cell::or_dash(ms.map(|ms| write_time(Timestamp(ms))))
 }
 
-fn change(partition: &Partition, is_bound: bool) -> Cell {
+/// The cell of the column CHANGE, such as `skips 50`. With `is_upper_bound`, the cell says `skips up to 50`.
+fn change(partition: &Partition, is_upper_bound: bool) -> Cell {
     let records = partition.way.and_then(|way| way.records).unwrap_or_default();
-    let records = format!("{}{records}", up_to(records, is_bound));
+    let records = format!("{}{records}", up_to(records, is_upper_bound));
     let is_clamped = partition.way.is_some_and(|way| way.clamped_from.is_some());
     let clamped = if is_clamped { " (clamped)" } else { "" };
     match partition.change {
@@ -72,6 +74,7 @@ fn change(partition: &Partition, is_bound: bool) -> Cell {
     }
 }
 
-pub(super) const fn up_to(count: i64, is_bound: bool) -> &'static str {
-    if is_bound && count > 0 { "up to " } else { "" }
+/// The words before a number of records that is only an upper bound, as the numbers of a share group are.
+pub(super) const fn up_to(count: i64, is_upper_bound: bool) -> &'static str {
+    if is_upper_bound && count > 0 { "up to " } else { "" }
 }

@@ -18,7 +18,7 @@ use crate::table::{Cell, Column};
 
 /// How much of a key or value a table shows.
 const SHOWN_CHARS: usize = 60;
-/// The same for decoded JSON, in which names take much of the room.
+/// How much of decoded JSON a table shows. The names of its fields take much of the room.
 const SHOWN_JSON_CHARS: usize = 400;
 
 const HELP: &str = "\
@@ -66,8 +66,10 @@ pub(crate) struct Peek {
 
 pub(super) fn run(peek: &Peek) -> Result<(), Failure> {
     let session = peek.registry.apply(peek.cluster.session()?);
-    let [before, after] =
-        [peek.before, peek.after].map(|count| u32::try_from(count).expect("the flags have a range"));
+    let before = u32::try_from(peek.before).expect("the flags have a range");
+    let after = u32::try_from(peek.after).expect("the flags have a range");
+
+    // For a Kafka group, `peek_reader` returns no document.
     let lanes = Lanes { names: &[], topics: &peek.topics };
     if let Some(document) = peek_reader::peek(&session, &peek.group, lanes, Window { before, after })? {
         return peek.report.show(
@@ -77,6 +79,7 @@ pub(super) fn run(peek: &Peek) -> Result<(), Failure> {
             IfEmpty::Say("no records at this position"),
         );
     }
+
     peek.report.check_columns(RecordRow::COLUMNS)?;
     let query = Query {
         group: &peek.group,
@@ -85,15 +88,15 @@ pub(super) fn run(peek: &Peek) -> Result<(), Failure> {
         after: peek.after,
         is_for_people: peek.report.is_for_people(),
     };
-    let (document, wrong) = peek::peek(&session, &query)?;
+    let (document, errors) = peek::peek(&session, &query)?;
     let rows = document
         .partitions
         .iter()
         .flat_map(|partition| partition.records.iter().map(move |record| RecordRow { partition, record }));
     let if_empty =
-        if wrong.is_empty() { IfEmpty::Say("no records at these offsets") } else { IfEmpty::Reported };
+        if errors.is_empty() { IfEmpty::Say("no records at these offsets") } else { IfEmpty::Reported };
     peek.report.show(&document, RecordRow::COLUMNS, rows, if_empty)?;
-    Failure::of_all(wrong)
+    Failure::report_all(errors)
 }
 
 /// The columns for the records of other systems.
@@ -129,20 +132,20 @@ impl<'a> RecordRow<'a> {
         Column::if_any("HEADERS", Self::needs_headers, |row| {
             let headers: Vec<String> =
                 row.record.headers.iter().map(|header| header.line(SHOWN_CHARS)).collect();
-            Cell::or_dash((!headers.is_empty()).then(|| headers.join(", ")))
+            Cell::list_or_dash(&headers)
         }),
     ];
 
-    /// Headers often say what binary data is.
+    /// Whether the record has headers and a binary key or value. Headers often say what the binary data is.
     fn needs_headers(&self) -> bool {
         let mut contents = self.record.key_content().into_iter().chain(self.record.value_content());
         !self.record.headers.is_empty() && contents.any(|content| content.text().is_none())
     }
 }
 
-/// As much of a key or value as fits into a table, on one line; a dash for null.
+/// Shows as much of a key or value as fits into a table, on one line. Null is a dash.
 fn short(content: Option<Content<'_>>) -> Cell {
-    Cell::or_dash(
-        content.map(|content| content.line(content.json().map_or(SHOWN_CHARS, |_| SHOWN_JSON_CHARS))),
-    )
+    let Some(content) = content else { return "-".into() };
+    let chars_max = if content.json().is_some() { SHOWN_JSON_CHARS } else { SHOWN_CHARS };
+    content.line(chars_max).into()
 }

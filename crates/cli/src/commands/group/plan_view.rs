@@ -30,7 +30,7 @@ offsets as a snapshot.
 To take the change back, run `milepost group undo GROUP`. If the cluster has no history, use the line that the command prints after \
 `undo:`, which restores the snapshot.";
 
-/// The same with the columns of the plan.
+/// Like [`HELP`], but it also explains the columns of the plan.
 pub(super) const LONG_HELP: &str = "\
 The command shows its plan first. CHANGE says what happens to a partition:
   replays N    the group reads N records again
@@ -56,15 +56,13 @@ const STEPS: &[Column<Step>] = &[
     Column::new("TO", |row| row.to.message.as_str().into()),
     Column::new("EFFECT", |row| {
         let amount = row.amount.as_ref().map_or_else(String::new, |amount| format!(" {}", amount.message));
-        Cell::toned(
-            format!("{}{amount}", row.effect.name()),
-            if row.effect == Effect::Skips { Tone::Warning } else { Tone::Plain },
-        )
+        let tone = if row.effect == Effect::Skips { Tone::Warning } else { Tone::Plain };
+        Cell::toned(format!("{}{amount}", row.effect.name()), tone)
     }),
     Column::if_any(
         "DELETES",
         |row| row.deletes.is_some(),
-        |row| Cell::or_dash(row.deletes.as_ref().map(|one| &one.message)),
+        |row| Cell::or_dash(row.deletes.as_ref().map(|deletes| &deletes.message)),
     ),
     Column::if_any(
         "RESULT",
@@ -80,7 +78,7 @@ const STEPS: &[Column<Step>] = &[
     ),
 ];
 
-/// The table of the plan, and the sentences below it.
+/// Renders a plan that moves readers by address: its table, and the sentences below it.
 fn moves(document: &Moves, is_short: bool, surface: Surface) -> String {
     let mut steps: Vec<&Step> = document.steps().collect();
     let mut hidden_count = 0;
@@ -88,17 +86,21 @@ fn moves(document: &Moves, is_short: bool, surface: Surface) -> String {
         steps.retain(|step| step.effect != Effect::Nothing);
     }
     if is_short && steps.len() > ROWS_MAX {
+        // The steps that skip records come first, so that they are the last to be hidden.
         steps.sort_by_key(|step| step.effect != Effect::Skips);
         hidden_count = steps.split_off(ROWS_MAX).len();
     }
 
     let mut text = report::table(STEPS, steps, surface) + &short_plan::hidden_rows(hidden_count);
-    for one in &document.readers {
-        if !one.records.is_empty() {
-            text += &report::table(super::peek::MESSAGES, &one.records, surface);
+    for reader in &document.readers {
+        if !reader.records.is_empty() {
+            text += &report::table(super::peek::MESSAGES, &reader.records, surface);
         }
-        let subject = if document.readers.len() > 1 { format!("{}: ", one.address) } else { String::new() };
-        text.extend(one.sentences().iter().map(|sentence| format!("{subject}{}\n", visible(sentence))));
+        let subject =
+            if document.readers.len() > 1 { format!("{}: ", reader.address) } else { String::new() };
+        for sentence in reader.sentences() {
+            text += &format!("{subject}{}\n", visible(&sentence));
+        }
     }
     text
 }
@@ -113,7 +115,8 @@ const DELETIONS: &[Column<group_delete::Group>] = &[
         Some(Deletion::Refused) => Cell::toned(refusal(row), Tone::Bad),
     }),
 ];
-/// Why the command did not try to delete a group, in a table. Standard error has the details.
+
+/// Says in a few words why the command did not try to delete a group. Standard error has the details.
 fn refusal(group: &group_delete::Group) -> &'static str {
     match group.problem.as_ref().and_then(|problem| problem.code) {
         Some("GROUP_ID_NOT_FOUND") => "does not exist",
@@ -159,7 +162,7 @@ pub(super) const PROTECTIONS: &[Column<Protection>] = &[
 ];
 
 fn if_protected(row: &Protection, text: String) -> Cell {
-    Cell::or_dash((!row.topics.is_empty()).then_some(text))
+    if row.topics.is_empty() { "-".into() } else { text.into() }
 }
 
 pub(super) fn check_columns(report: &ReportFlags, document: &Document) -> Result<(), Failure> {
@@ -190,17 +193,29 @@ fn show(report: &ReportFlags, document: &PlanDocument, if_empty: IfEmpty<'_>) ->
 
 /// The line that names the clusters of a plan.
 pub(super) fn clusters(clusters: &[ClusterName]) -> String {
-    let name = |cluster: &ClusterName| {
-        let profile = cluster.profile.iter().map(|profile| format!(", profile {profile}"));
-        let id = cluster.id.iter().map(|id| format!(", id {id}"));
-        [cluster.address.clone()].into_iter().chain(profile).chain(id).collect::<String>()
-    };
-    format!("cluster: {}", clusters.iter().map(name).collect::<Vec<_>>().join("; "))
+    let names: Vec<String> = clusters.iter().map(cluster_name).collect();
+    format!("cluster: {}", names.join("; "))
 }
 
-/// Whether the user has left the form of the plan to the command. A script that asks for columns gets every row.
+fn cluster_name(cluster: &ClusterName) -> String {
+    let mut name = cluster.address.clone();
+    if let Some(profile) = &cluster.profile {
+        name += &format!(", profile {profile}");
+    }
+    if let Some(id) = &cluster.id {
+        name += &format!(", id {id}");
+    }
+    name
+}
+
+/// Whether the text of a plan has its short form, which hides and sums rows.
 fn is_short(report: &ReportFlags) -> bool {
-    !report.is_for_people() || (report.is_for_any_words() && report.headings() == Headings::Shown)
+    // Beside a document such as JSON, the text serves only the question of confirmation.
+    if !report.is_for_people() {
+        return true;
+    }
+    // A script that chooses columns or omits the headings gets every row.
+    report.is_default_table() && report.headings() == Headings::Shown
 }
 
 /// Prints a plan as the result of the command.
@@ -215,20 +230,22 @@ pub(super) fn show_plan(
     }
     let is_noop = prepared.subjects().is_empty();
     match &document.change {
-        Document::Offsets(_) if is_short(report) && is_noop => Ok(()),
-        Document::Offsets(plan) if !is_short(report) && !is_noop => {
+        Document::Offsets(_) if is_noop => {
+            // The short form has only the rows that change, so it is empty.
+            if is_short(report) { Ok(()) } else { show(report, document, if_empty) }
+        }
+        Document::Offsets(plan) if !is_short(report) => {
             show(report, document, if_empty)?;
             output::print(&(short_plan::totals(plan) + &forecasts(prepared)?))
         }
-        Document::Offsets(_) if is_noop => show(report, document, if_empty),
         change @ (Document::Offsets(_) | Document::Moves(_)) => {
-            output::print(&text(report, prepared, change, Surface::of_stdout())?)
+            output::print(&text(report, prepared, change, Surface::for_stdout())?)
         }
         _ => show(report, document, if_empty),
     }
 }
 
-/// A plan for the person who confirms it.
+/// Renders a plan for the person who confirms it.
 pub(super) fn text(
     report: &ReportFlags,
     prepared: &mut Prepared,
@@ -251,48 +268,67 @@ pub(super) fn text(
             report::table(MEMBERS, &plan.members[..shown_count], surface)
                 + &short_plan::hidden_rows(plan.members.len() - shown_count)
         }
-        // The question says it all.
+        // For these changes, the question of confirmation contains the whole plan.
         Document::Keepers(_) | Document::Retention(_) | Document::Protection(_) => String::new(),
     };
-    Ok(if prepared.refusals().is_empty() { text + &forecasts(prepared)? } else { text })
+    if !prepared.refusals().is_empty() {
+        return Ok(text);
+    }
+    Ok(text + &forecasts(prepared)?)
 }
 
+/// Renders a line for each forecast of the plan. The lines name their groups only if there are several.
 fn forecasts(prepared: &mut Prepared) -> Result<String, Failure> {
-    let all = prepared.forecasts()?;
-    let lines = all.iter().map(|one| {
-        let group = one.group.as_deref().filter(|_| all.len() > 1);
-        let whose = group.map(|group| format!(" for {}", shown_name(group))).unwrap_or_default();
-        format!("{}\n", visible(&format!("forecast{whose}: {}", one.message)))
-    });
-    Ok(lines.collect())
+    let forecasts = prepared.forecasts()?;
+    let mut text = String::new();
+    for forecast in &forecasts {
+        let for_group = match &forecast.group {
+            Some(group) if forecasts.len() > 1 => format!(" for {}", shown_name(group)),
+            _ => String::new(),
+        };
+        text += &visible(&format!("forecast{for_group}: {}", forecast.message));
+        text.push('\n');
+    }
+    Ok(text)
 }
 
+/// Prints the result of a change that was applied.
 pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<(), Failure> {
+    let is_done = outcome.state == State::Done;
     match &outcome.document.change {
-        Document::Offsets(change) if report.is_for_people() && is_short(report) => {
-            change::result_line(change).map_or(Ok(()), |line| output::print(&format!("{}\n", visible(&line))))
-        }
-        Document::Offsets(change) if report.is_for_people() => output::print(&results(change)),
-        Document::Moves(moves) if report.is_for_people() && outcome.state == State::Done => {
-            if let Some(record) = moves.readers.iter().find_map(|one| one.records.first()) {
-                return output::print(&format!("skipped {} in {}\n", record.offset, visible(&record.lane)));
+        Document::Offsets(change) if report.is_for_people() => {
+            if !is_short(report) {
+                return output::print(&results(change));
             }
-            let lanes = counted(moves.steps().filter(|step| step.result.is_some()).count(), "lane");
-            let is_open = moves.readers.iter().any(|one| one.may_be_overwritten);
-            output::print(&format!(
-                "moved {lanes}{}\n",
-                if is_open { ", but a consumer may overwrite that" } else { "" }
-            ))
+            let Some(line) = change::result_line(change) else { return Ok(()) };
+            output::print(&format!("{}\n", visible(&line)))
         }
-        Document::Members(change) if report.is_for_people() => match change.pause_ms {
-            _ if outcome.state != State::Done => Ok(()),
-            Some(ms) => output::print(&format!("the pause has ended after {}\n", words::duration(ms))),
-            None => output::print(&format!("removed {}\n", counted(change.members.len(), "member"))),
-        },
-        // It has no field for a failure.
-        Document::Retention(_) | Document::Protection(_) if outcome.state != State::Done => Ok(()),
+        Document::Moves(moves) if report.is_for_people() && is_done => output::print(&moves_result(moves)),
+        Document::Members(change) if report.is_for_people() => {
+            if !is_done {
+                return Ok(());
+            }
+            match change.pause_ms {
+                Some(ms) => output::print(&format!("the pause has ended after {}\n", words::duration(ms))),
+                None => output::print(&format!("removed {}\n", counted(change.members.len(), "member"))),
+            }
+        }
+        // These documents have no field for a failure, so they would look like a success.
+        Document::Retention(_) | Document::Protection(_) if !is_done => Ok(()),
         _ => show(report, &outcome.document, IfEmpty::Reported),
     }
+}
+
+/// The line that reports a successful move by address.
+fn moves_result(moves: &Moves) -> String {
+    if let Some(record) = moves.readers.iter().find_map(|reader| reader.records.first()) {
+        return format!("skipped {} in {}\n", record.offset, visible(&record.lane));
+    }
+
+    let lanes = counted(moves.steps().filter(|step| step.result.is_some()).count(), "lane");
+    let may_be_overwritten = moves.readers.iter().any(|reader| reader.may_be_overwritten);
+    let caveat = if may_be_overwritten { ", but a consumer may overwrite that" } else { "" };
+    format!("moved {lanes}{caveat}\n")
 }
 
 /// The result for each partition, one per line.
@@ -300,16 +336,22 @@ fn results(change: &OffsetChange) -> String {
     let mut text = String::new();
     for group in &change.groups {
         let mut partitions: Vec<&Partition> = group.partitions.iter().collect();
-        partitions.sort_by_key(|one| (&one.topic, one.partition));
-        for one in partitions {
-            let Some(mut result) = change::partition_result(group, one) else { continue };
-            if one.result == Some(Written::Ok) {
-                let offset =
-                    one.offsets.new_offset.map_or_else(|| "deleted".to_owned(), |offset| offset.to_string());
+        partitions.sort_by_key(|partition| (&partition.topic, partition.partition));
+        for partition in partitions {
+            let Some(mut result) = change::partition_result(group, partition) else { continue };
+            if partition.result == Some(Written::Ok) {
+                let offset = partition
+                    .offsets
+                    .new_offset
+                    .map_or_else(|| "deleted".to_owned(), |offset| offset.to_string());
                 result = format!("{offset}, {result}");
             }
-            text +=
-                &visible(&format!("{} {}:{}: {result}", shown_name(&group.group), one.topic, one.partition));
+            text += &visible(&format!(
+                "{} {}:{}: {result}",
+                shown_name(&group.group),
+                partition.topic,
+                partition.partition
+            ));
             text.push('\n');
         }
     }

@@ -41,18 +41,26 @@ pub(crate) struct Protect {
     change: ChangeFlags,
 }
 
+/// Parses a size such as `500MB` or `2GiB` into bytes. The case of the unit does not matter.
 fn parse_size(text: &str) -> Result<i64, &'static str> {
-    let (number, unit) = text.split_at(text.find(|one: char| !one.is_ascii_digit()).unwrap_or(text.len()));
-    let power = |units: [&str; 5], base: i64| {
-        (0..)
-            .zip(units)
-            .find(|(_, name)| name.eq_ignore_ascii_case(unit.trim()))
-            .map(|(power, _)| base.pow(power))
+    const EXPECTED: &str = "expected a whole number of bytes, or one with a unit, such as 500MB or 2GiB";
+
+    let digit_count = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
+    let (number, unit) = text.split_at(digit_count);
+    let number: i64 = number.parse().map_err(|_| EXPECTED)?;
+    let bytes_per_unit: i64 = match unit.trim().to_ascii_lowercase().as_str() {
+        "" | "b" => 1,
+        "kb" => 1_000,
+        "mb" => 1_000_000,
+        "gb" => 1_000_000_000,
+        "tb" => 1_000_000_000_000,
+        "kib" => 1 << 10,
+        "mib" => 1 << 20,
+        "gib" => 1 << 30,
+        "tib" => 1 << 40,
+        _ => return Err(EXPECTED),
     };
-    let factor = power(["", "kB", "MB", "GB", "TB"], 1000).or(power(["B", "KiB", "MiB", "GiB", "TiB"], 1024));
-    factor
-        .and_then(|factor| factor.checked_mul(number.parse().ok()?))
-        .ok_or("expected a whole number of bytes, or one with a unit, such as 500MB or 2GiB")
+    number.checked_mul(bytes_per_unit).ok_or(EXPECTED)
 }
 
 pub(super) fn run(command: &Protect) -> Result<(), Failure> {

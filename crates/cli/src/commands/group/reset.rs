@@ -47,8 +47,8 @@ fn short_help(example: &str) -> String {
     format!("{SHORT_TARGETS}\n\n{example}")
 }
 
-fn help(example: &str, of_plan: &str) -> String {
-    format!("{example}\n\n{TARGETS}\n\n{DETAILS}\n\n{of_plan}")
+fn help(example: &str, plan_help: &str) -> String {
+    format!("{example}\n\n{TARGETS}\n\n{DETAILS}\n\n{plan_help}")
 }
 
 /// The flags of `group reset`.
@@ -118,13 +118,13 @@ pub(crate) struct Create {
 pub(super) fn run(reset: &Reset) -> Result<(), Failure> {
     let (target, names) = reset.words.split_last().ok_or_else(|| Failure::Usage("no target".to_owned()))?;
     let selection = reset.chosen.with_names(names);
-    // A single word is probably the group.
+    // A single word that is no target is probably the group, and the user has forgotten the target.
     if names.is_empty()
         && !selection.has_filters()
         && !is_address(target)
         && let Err(TargetError::Unreadable(group)) = Target::parse(target, clock::now())
     {
-        return Err(reset.lacks_target(&group));
+        return Err(reset.missing_target_error(&group));
     }
     let request = Request::Reset(ops::Reset {
         selection,
@@ -143,8 +143,8 @@ pub(super) fn run_create(create: &Create) -> Result<(), Failure> {
 }
 
 impl Reset {
-    /// The error for a group without a target, with the command that has one.
-    fn lacks_target(&self, group: &str) -> Failure {
+    /// The error for a command line that names a group but no target. It suggests the command with a target.
+    fn missing_target_error(&self, group: &str) -> Failure {
         let scope = if self.topics.is_empty() && !self.all_topics { " --all-topics" } else { "" };
         let message =
             format!("no target for the group {}: add where it continues, for example", shown_name(group));

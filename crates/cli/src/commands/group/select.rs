@@ -6,24 +6,26 @@ use milepost_ops::select::{Filter, Selection};
 use milepost_records::connect_protocol::PROTOCOL_TYPE;
 use regex::Regex;
 
-/// Above the flags that select groups, in the help.
+/// The heading of the flags that select groups, in the help.
 const HEADING: &str = "Filter options";
 
 /// Which groups are selected.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct FilterFlags {
     /// Only groups whose name matches this regular expression
-    #[arg(long = "match", short = 'm', value_name = "REGEX", value_parser = pattern, help_heading = HEADING, hide_short_help = true)]
+    #[arg(long = "match", short = 'm', value_name = "REGEX", value_parser = parse_pattern, help_heading = HEADING, hide_short_help = true)]
     pattern: Option<Regex>,
     /// Only groups in these states, such as Stable or Empty
     ///
     /// The states are Stable, Empty, Dead, PreparingRebalance, CompletingRebalance, Assigning, Reconciling and NotReady.
-    #[arg(long, value_name = "STATE,STATE", value_delimiter = ',', value_parser = |name: &str| known(name, &STATES), help_heading = HEADING, hide_short_help = true)]
+    #[arg(long, value_name = "STATE,STATE", value_delimiter = ',', value_parser = |name: &str| parse_known_name(name, &STATES))]
+    #[arg(help_heading = HEADING, hide_short_help = true)]
     state: Vec<String>,
     /// Only groups of these types: classic, consumer, share, streams
     ///
     /// `connect` selects the groups of Kafka Connect workers, which are classic groups.
-    #[arg(long = "type", value_name = "TYPE,TYPE", value_delimiter = ',', value_parser = |name: &str| known(name, &KINDS), help_heading = HEADING, hide_short_help = true)]
+    #[arg(long = "type", value_name = "TYPE,TYPE", value_delimiter = ',', value_parser = |name: &str| parse_known_name(name, &KINDS))]
+    #[arg(help_heading = HEADING, hide_short_help = true)]
     kind: Vec<String>,
     /// Only groups without members
     #[arg(long, help_heading = HEADING, hide_short_help = true)]
@@ -54,14 +56,14 @@ impl FilterFlags {
     }
 }
 
-/// One of these names, in any case. A mistyped name must not select nothing, which would look like a good answer.
-fn known(given: &str, names: &[&'static str]) -> Result<String, String> {
+/// Accepts one of `names`, in upper or lower case. A mistyped name must not select nothing, which would look like a good answer.
+fn parse_known_name(given: &str, names: &[&'static str]) -> Result<String, String> {
     let found = names.iter().find(|name| name.eq_ignore_ascii_case(given.trim()));
     found.map(|name| (*name).to_owned()).ok_or_else(|| format!("expected {}", names.join(", ")))
 }
 
-/// An empty expression matches every name. An unset variable of a shell must not select all groups.
-fn pattern(given: &str) -> Result<Regex, String> {
+/// Refuses an empty expression: it matches every name, and an unset variable of a shell must not select all groups.
+fn parse_pattern(given: &str) -> Result<Regex, String> {
     if given.is_empty() {
         return Err("an empty expression matches every group; use --all for all groups".to_owned());
     }

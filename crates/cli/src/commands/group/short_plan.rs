@@ -24,8 +24,9 @@ struct TopicRow<'a> {
     partitions: usize,
     replays: Sum,
     skips: Sum,
-    /// The partitions that get their first offset, and those that lose theirs.
+    /// The number of partitions that get their first offset.
     first: usize,
+    /// The number of partitions whose offset is deleted.
     deleted: usize,
 }
 
@@ -78,7 +79,7 @@ pub(super) fn table(plan: &OffsetChange, surface: Surface) -> String {
     let rows: Vec<PartitionRow<'_>> =
         PartitionRow::all(plan).filter(|row| row.partition.is_planned).collect();
     if rows.len() <= ROWS_MAX {
-        // The totals have the times.
+        // The lines of `totals` show the times, so the table can do without them.
         let columns: Vec<_> = PartitionRow::COLUMNS
             .iter()
             .copied()
@@ -111,10 +112,10 @@ pub(super) fn hidden_rows(count: usize) -> String {
     format!("… and {}; --format wide shows all\n", counted(count, "more row"))
 }
 
-/// The totals in one line, and the times of those records in another.
+/// Renders the totals of a plan in one line, and the time range of the replayed and skipped records in another.
 pub(super) fn totals(plan: &OffsetChange) -> String {
-    let is_bound = plan.groups.iter().any(|group| group.is_share_group);
-    let records = |count: i64| format!("{}{}", up_to(count, is_bound), counted(count, "record"));
+    let is_upper_bound = plan.groups.iter().any(|group| group.is_share_group);
+    let records = |count: i64| format!("{}{}", up_to(count, is_upper_bound), counted(count, "record"));
     let replayed = plan.groups.iter().map(|group| group.replayed).fold(0, i64::saturating_add);
     let skipped = plan.groups.iter().map(|group| group.skipped).fold(0, i64::saturating_add);
     let mut text = format!("total: replays {}, skips {}", records(replayed), records(skipped));
@@ -131,7 +132,7 @@ pub(super) fn totals(plan: &OffsetChange) -> String {
     let ways = || PartitionRow::all(plan).filter_map(|row| row.partition.way);
     let first_ms = ways().filter_map(|way| way.from_time_ms).min();
     let last_ms = ways().filter_map(|way| way.to_time_ms).max();
-    if let Some((first_ms, last_ms)) = first_ms.zip(last_ms) {
+    if let (Some(first_ms), Some(last_ms)) = (first_ms, last_ms) {
         text += &format!(
             "\nthese records are from {} to {}",
             write_time(Timestamp(first_ms)),

@@ -153,18 +153,21 @@ fn run_create(create: &Create) -> Result<(), Failure> {
         created: clock::now(),
         cluster_id: None,
     };
-    let (session, selection) = (create.cluster.session()?, create.selection.get());
+
+    let session = create.cluster.session()?;
+    let selection = create.selection.get();
     let snapshot = match selection.pipeline(&session)? {
         Some(pipeline) => snapshots::of_readers(&pipeline, &selection.filter, header)?,
         None => snapshots::of_groups(&session, &selection, header)?,
     };
-    let count = match snapshot.readers.len() {
-        0 => {
-            format!("{} ({})", counted(snapshot.groups().len(), "group"), counted(snapshot.rows.len(), "row"))
-        }
-        readers => counted(readers, "reader"),
+
+    let contents = if snapshot.readers.is_empty() {
+        format!("{} ({})", counted(snapshot.groups().len(), "group"), counted(snapshot.rows.len(), "row"))
+    } else {
+        counted(snapshot.readers.len(), "reader")
     };
-    output::print(&format!("saved {count} to {}\n", store.save(&snapshot)?.display()))
+    let path = store.save(&snapshot)?;
+    output::print(&format!("saved {contents} to {}\n", path.display()))
 }
 
 const LISTED: &[Column<Listed>] = &[
@@ -176,17 +179,18 @@ const LISTED: &[Column<Listed>] = &[
 ];
 
 fn run_list(list: &List) -> Result<(), Failure> {
-    let (mut snapshots, mut wrong) = (Vec::new(), Vec::new());
+    let mut snapshots = Vec::new();
+    let mut errors = Vec::new();
     for (name, found) in list.store.store()?.list()? {
         match found {
             Ok((header, rows)) => snapshots.push(Listed::new(name, header, rows)),
-            Err(error) => wrong.push(Reason::other(error.to_string())),
+            Err(error) => errors.push(Reason::other(error.to_string())),
         }
     }
     let document = SnapshotList::new(snapshots);
-    let if_empty = if wrong.is_empty() { IfEmpty::Say("no snapshots") } else { IfEmpty::Reported };
+    let if_empty = if errors.is_empty() { IfEmpty::Say("no snapshots") } else { IfEmpty::Reported };
     list.report.show(&document, LISTED, &document.snapshots, if_empty)?;
-    Failure::of_all(wrong)
+    Failure::report_all(errors)
 }
 
 const ROWS: &[Column<Row>] = &[
@@ -256,20 +260,28 @@ fn run_diff(diff: &Diff) -> Result<(), Failure> {
         snapshots::Diff::Readers(document, problems) => {
             let if_empty = if problems.is_empty() { SAME } else { IfEmpty::Reported };
             diff.report.show(&document, LANE_DIFFERENCES, &document.differences, if_empty)?;
-            Failure::of_all(problems)
+            Failure::report_all(problems)
         }
     }
 }
 
-/// The difference between the offsets, or what else differs.
-fn moved(one: &Difference) -> Option<String> {
-    let (old, new) = one.offsets.old_offset.zip(one.offsets.new_offset)?;
+/// The cell of the column MOVED: the distance between the offsets or, if they are equal, what else differs.
+fn moved(difference: &Difference) -> Option<String> {
+    let offsets = &difference.offsets;
+    let old = offsets.old_offset?;
+    let new = offsets.new_offset?;
     if old != new {
         return Some(format!("{:+}", new - old));
     }
-    let epoch = (one.offsets.old_leader_epoch != one.offsets.new_leader_epoch).then_some("epoch");
-    let metadata = (one.offsets.old_metadata != one.offsets.new_metadata).then_some("metadata");
-    Some(epoch.into_iter().chain(metadata).collect::<Vec<_>>().join(", "))
+
+    let mut changed = Vec::new();
+    if offsets.old_leader_epoch != offsets.new_leader_epoch {
+        changed.push("epoch");
+    }
+    if offsets.old_metadata != offsets.new_metadata {
+        changed.push("metadata");
+    }
+    Some(changed.join(", "))
 }
 
 fn run_restore(restore: &Restore) -> Result<(), Failure> {

@@ -48,10 +48,10 @@ pub(super) fn run(state: &State) -> Result<(), Failure> {
     let if_empty = if errors.is_empty() { IfEmpty::Say(selection.why_empty()) } else { IfEmpty::Reported };
     let document = GroupState(Groups::new(groups, &errors));
     state.report.show(&document, COLUMNS, &document.0.groups, if_empty)?;
-    Failure::of_all(errors)
+    Failure::report_all(errors)
 }
 
-/// `0: orders -> words; 1: words`: the topics that each reads, and those that it writes for others.
+/// Lists the topics that each subtopology reads, and the topics that it writes for other subtopologies: `0: orders -> words; 1: words`.
 fn subtopologies(topology: &Topology) -> String {
     let Some(parts) = &topology.subtopologies else { return "not initialized".to_owned() };
     let part = |part: &Subtopology| {

@@ -6,19 +6,26 @@ use crate::table::{Cell, Column};
 
 /// A row with sums.
 pub(super) trait Summed {
-    /// `None` if they are not known.
+    /// The sums of the row, or `None` if they are not known.
     fn totals(&self) -> Option<&Totals>;
 }
 
-/// Its columns. `with_time_lag`: the user has asked for the lag in time.
-pub(super) fn sums<Row: Summed>(with_time_lag: bool) -> [Column<Row>; 8] {
-    fn time_lag_ms<Row: Summed>(row: &Row) -> Option<i64> {
-        row.totals()?.time_lag_ms
-    }
+fn time_lag_ms<Row: Summed>(row: &Row) -> Option<i64> {
+    row.totals()?.time_lag_ms
+}
+
+fn count<Row: Summed>(row: &Row, field: fn(&Totals) -> usize) -> Cell {
+    Cell::or_dash(row.totals().map(field))
+}
+
+/// The columns for the sums. TIME-LAG appears if the user has asked for it (`with_time_lag`), or if a row has a long one.
+pub(super) fn sum_columns<Row: Summed>(with_time_lag: bool) -> [Column<Row>; 8] {
     let time_lag = |row: &Row| words::time_lag(time_lag_ms(row));
-    fn count<Row: Summed>(row: &Row, count: fn(&Totals) -> usize) -> Cell {
-        Cell::or_dash(row.totals().map(count))
-    }
+    let time_lag_column = if with_time_lag {
+        Column::new("TIME-LAG", time_lag)
+    } else {
+        Column::if_any("TIME-LAG", |row| words::is_long(time_lag_ms(row)), time_lag)
+    };
     [
         Column::new("PARTITIONS", |row| count(row, |totals| totals.partitions)),
         Column::new("LAG", |row| words::lag(row.totals().and_then(|totals| totals.lag))),
@@ -29,9 +36,6 @@ pub(super) fn sums<Row: Summed>(with_time_lag: bool) -> [Column<Row>; 8] {
             row.totals().map_or_else(|| "all".into(), |totals| totals.unknown.to_string().into())
         }),
         Column::new("WAITING", |row| Cell::or_dash(row.totals().and_then(|totals| totals.waiting))),
-        match with_time_lag {
-            true => Column::new("TIME-LAG", time_lag),
-            false => Column::if_any("TIME-LAG", |row| words::is_long(time_lag_ms(row)), time_lag),
-        },
+        time_lag_column,
     ]
 }

@@ -75,7 +75,7 @@ pub(crate) struct Import {
     /// Write the offsets of group OLD for NEW; repeatable
     ///
     /// An asterisk in both names stands for any text: '*=new-*' adds the prefix "new-" to every group.
-    #[arg(long = "map-group", value_name = "OLD=NEW", value_parser = copy::groups)]
+    #[arg(long = "map-group", value_name = "OLD=NEW", value_parser = copy::parse_group_mapping)]
     groups: Vec<(String, String)>,
     /// Only this topic, or partitions of it: orders:0,1
     ///
@@ -101,12 +101,12 @@ pub(super) fn run_export(export: &Export) -> Result<(), Failure> {
     if export.fingerprints {
         snapshots::add_fingerprints(&session, &mut snapshot)?;
     }
-    let groups = snapshot.groups().len();
-    if export.form == FileFormat::Rpk && groups != 1 {
+    if export.form == FileFormat::Rpk && snapshot.groups().len() != 1 {
         return Err(Failure::Usage("the rpk format does not name groups; export a single group".to_owned()));
     }
-    let mut output =
-        Output::new(if export.form == FileFormat::Jsonl { Notation::Json } else { Notation::Text });
+
+    let notation = if export.form == FileFormat::Jsonl { Notation::Json } else { Notation::Text };
+    let mut output = Output::new(notation);
     output.write(|mut out| match export.form {
         FileFormat::Jsonl => snapshot::write(out, &snapshot),
         // As in Kafka's tool, rows omit the group only if the user named a single one. The number of groups does not
@@ -122,7 +122,7 @@ pub(super) fn run_export(export: &Export) -> Result<(), Failure> {
     output.flush()
 }
 
-/// Kafka's tool needs the exact names, so the file cannot mark them as text.
+/// Warns of names that a spreadsheet would take for formulas. The file cannot escape them, because Kafka's tool needs the exact names.
 fn warn_of_formulas(rows: &[OffsetRow]) {
     let names = rows.iter().flat_map(|row| row.group.as_deref().into_iter().chain([&*row.partition.topic]));
     let formulas: BTreeSet<&str> = names.filter(|name| formula::is_formula(name)).collect();
@@ -141,6 +141,7 @@ enum Naming {
     Nothing,
 }
 
+/// Returns a row for each partition of the snapshot that has a committed offset.
 fn rows(snapshot: &Snapshot, naming: Naming) -> Vec<OffsetRow> {
     let row = |row: &snapshot::Row| {
         let place = row.place.as_ref()?;

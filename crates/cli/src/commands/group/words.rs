@@ -41,9 +41,9 @@ pub(super) fn is_long(time_lag_ms: Option<i64>) -> bool {
 }
 
 /// The status of a partition, and why it is not known.
-pub(super) fn status(one: &Partition) -> Cell {
-    let cell = standing(one.standing, one.problem.as_ref().map(|problem| problem.error.as_str()));
-    match one.share_start_offset.0.flatten() {
+pub(super) fn status(partition: &Partition) -> Cell {
+    let cell = standing(partition.standing, partition.problem.as_ref().map(|problem| problem.error.as_str()));
+    match partition.share_start_offset.0.flatten() {
         Some(start) => Cell { text: format!("{}, share start {start}", cell.text), ..cell },
         None => cell,
     }

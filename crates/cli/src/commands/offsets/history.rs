@@ -74,7 +74,7 @@ pub(super) fn run(flags: &OffsetsHistory) -> Result<(), Failure> {
     let (group, paths) = flags.subject()?;
     let mut is_unfinished = false;
     let history = if paths.is_empty() {
-        of_cluster(&flags.cluster.session()?, group, only)?
+        read_from_cluster(&flags.cluster.session()?, group, only)?
     } else {
         let mut reading = Reading { history: History::of(group) };
         if log::read_files(&paths, only, &mut reading)? == Newest::MayBeMissing {
@@ -83,9 +83,12 @@ pub(super) fn run(flags: &OffsetsHistory) -> Result<(), Failure> {
         }
         reading.history
     };
+
+    // `read_files` has warned of files that lack their end. And without any commits, "the history is complete" would be
+    // misleading, because the name of the group may be wrong.
     let is_nothing = history.events().next().is_none();
-    // Without any commits, a complete history would be misleading: the name may be wrong.
-    if !(is_unfinished || is_nothing && history.reach() == Reach::Everything) {
+    let is_complete_but_empty = is_nothing && history.reach() == Reach::Everything;
+    if !is_unfinished && !is_complete_but_empty {
         say(&format!("{}: {}", shown_name(group), reach_in_words(history.reach(), flags.at)));
     }
     if history.pending() > 0 {
@@ -100,8 +103,8 @@ pub(super) fn run(flags: &OffsetsHistory) -> Result<(), Failure> {
         say(&format!("{}: no commits found", shown_name(group)));
     } else if document.events.is_empty() {
         let by_then = if flags.at.is_some() { " up to this time" } else { "" };
-        let of_these = if flags.topics.is_empty() { "" } else { " for these topics" };
-        say(&format!("{}: no commits found{of_these}{by_then}", shown_name(group)));
+        let for_topics = if flags.topics.is_empty() { "" } else { " for these topics" };
+        say(&format!("{}: no commits found{for_topics}{by_then}", shown_name(group)));
     }
     if paths.is_empty() && flags.report.is_for_people() {
         let command = quote::command("group history", [group], &flags.cluster.words());
@@ -129,7 +132,11 @@ impl OffsetsHistory {
 }
 
 /// The history of a group, from a cluster's log.
-fn of_cluster(session: &Session, group: &str, only: Option<PartitionIndex>) -> Result<History, Failure> {
+fn read_from_cluster(
+    session: &Session,
+    group: &str,
+    only: Option<PartitionIndex>,
+) -> Result<History, Failure> {
     let mut reading = Reading { history: History::of(group) };
     read_cluster(session, only, Start::Earliest, Until::End, &mut reading)?;
     Ok(reading.history)
@@ -182,12 +189,12 @@ fn reach_in_words(reach: Reach, at: Option<Timestamp>) -> String {
 
 /// The requested part of a history.
 fn document(flags: &OffsetsHistory, group: &str, history: &History) -> documents::OffsetsHistory {
-    let is_meant = |event: &&Event| {
+    let is_selected = |event: &&Event| {
         flags.topics.is_empty() || flags.topics.iter().any(|topic| **topic == *event.partition.topic)
     };
     let events: Vec<&Event> = match flags.at {
-        None => history.events().filter(is_meant).collect(),
-        Some(at) => history.at(at).into_values().filter(is_meant).collect(),
+        None => history.events().filter(is_selected).collect(),
+        Some(at) => history.at(at).into_values().filter(is_selected).collect(),
     };
     documents::OffsetsHistory::new(group, flags.at, history, events)
 }

@@ -25,7 +25,7 @@ pub(super) fn read_files(
     only: Option<PartitionIndex>,
     sink: &mut dyn Sink<Error = Failure>,
 ) -> Result<Newest, Failure> {
-    let doubts: BTreeSet<String> = paths.iter().filter_map(|path| doubt(path, paths)).collect();
+    let doubts: BTreeSet<String> = paths.iter().filter_map(|path| why_incomplete(path, paths)).collect();
     for doubt in &doubts {
         say(&format!("the newest records may be missing: {doubt}"));
     }
@@ -47,36 +47,59 @@ pub(super) fn read_files(
     Ok(if doubts.is_empty() { Newest::Included } else { Newest::MayBeMissing })
 }
 
-/// Why one of these paths may lack the newest records of its log.
-fn doubt(path: &Path, all: &[PathBuf]) -> Option<String> {
-    // Reading reports a path that does not exist.
+/// Says why `path` may lack the newest records of its log. `all` has all paths that the command reads.
+fn why_incomplete(path: &Path, all: &[PathBuf]) -> Option<String> {
+    // A path that does not exist is reported later, when it is read.
     let path = path.canonicalize().ok()?;
-    let above_partitions = path.ancestors().find(|one| one.is_dir() && partition_of(one).is_none());
-    if let Some(folder) = above_partitions.filter(|folder| storage::is_data_folder(folder)) {
-        let shown = folder.display();
-        match tempfile::tempfile().map(|scratch| storage::unwritten(folder, scratch)) {
-            Ok(Ok(Unwritten::Nothing)) => {}
-            Ok(Ok(Unwritten::InUse)) => {
-                return Some(format!(
-                    "{shown} is in use, and its journal was not read; ask the server, or stop the program"
-                ));
-            }
-            Ok(Ok(Unwritten::InJournal)) => {
-                return Some(format!(
-                    "the journal of {shown} has newer writes, and was not read; ask a server that uses the folder"
-                ));
-            }
-            Ok(Err(error)) => return Some(format!("cannot look into the journal of {shown}: {error}")),
-            Err(error) => {
-                return Some(format!("cannot create a temporary file to look into the journal: {error}"));
-            }
-        }
+    unread_journal(&path).or_else(|| unread_later_segment(&path, all))
+}
+
+/// Warns if `path` lies in a milepost data folder whose journal may have writes that are not in the segment files yet.
+fn unread_journal(path: &Path) -> Option<String> {
+    let folder = path.ancestors().find(|ancestor| ancestor.is_dir() && partition_of(ancestor).is_none())?;
+    if !storage::is_data_folder(folder) {
+        return None;
     }
-    let is_segment = |file: &PathBuf| file.extension().is_some_and(|extension| extension == "log");
-    let folder = path.parent().filter(|folder| path.is_file() && partition_of(folder).is_some())?;
-    let last = fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path()).filter(is_segment).max()?;
-    let is_read = all.iter().filter_map(|one| one.canonicalize().ok()).any(|one| last.starts_with(one));
-    (!is_read).then(|| format!("the log goes on in {}", last.display()))
+    let scratch = match tempfile::tempfile() {
+        Ok(scratch) => scratch,
+        Err(error) => {
+            return Some(format!("cannot create a temporary file to look into the journal: {error}"));
+        }
+    };
+
+    let shown = folder.display();
+    match storage::unwritten(folder, scratch) {
+        Ok(Unwritten::Nothing) => None,
+        Ok(Unwritten::InUse) => Some(format!(
+            "{shown} is in use, and its journal was not read; ask the server, or stop the program"
+        )),
+        Ok(Unwritten::InJournal) => Some(format!(
+            "the journal of {shown} has newer writes, and was not read; ask a server that uses the folder"
+        )),
+        Err(error) => Some(format!("cannot look into the journal of {shown}: {error}")),
+    }
+}
+
+/// Warns if `path` is a single file of a partition, and none of the paths in `all` covers the last segment of that partition.
+fn unread_later_segment(path: &Path, all: &[PathBuf]) -> Option<String> {
+    let folder = path.parent()?;
+    if !path.is_file() || partition_of(folder).is_none() {
+        return None;
+    }
+
+    // Segments are named by their first offset, padded with zeros, so the greatest name is that of the last segment.
+    let files = fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path());
+    let last_segment = files.filter(|file| is_segment(file)).max()?;
+    let is_read =
+        all.iter().filter_map(|read| read.canonicalize().ok()).any(|read| last_segment.starts_with(read));
+    if is_read {
+        return None;
+    }
+    Some(format!("the log goes on in {}", last_segment.display()))
+}
+
+fn is_segment(file: &Path) -> bool {
+    file.extension().is_some_and(|extension| extension == "log")
 }
 
 fn read_batches(
@@ -85,16 +108,14 @@ fn read_batches(
     sink: &mut dyn Sink<Error = Failure>,
 ) -> Result<(), Failure> {
     loop {
-        let damage = match batches.next_batch() {
-            Ok(Some((batch, _))) => {
-                sink.batch(log, Offset::ZERO, &batch)?;
-                continue;
-            }
+        match batches.next_batch() {
+            Ok(Some((batch, _))) => sink.batch(log, Offset::ZERO, &batch)?,
             Ok(None) => break,
-            Err(error) => error.to_string(),
-        };
-        sink.damaged(log, &damage)?;
-        batches.pass_over();
+            Err(error) => {
+                sink.damaged(log, &error.to_string())?;
+                batches.pass_over();
+            }
+        }
     }
     match batches.torn() {
         None => Ok(()),
@@ -105,27 +126,34 @@ fn read_batches(
     }
 }
 
-/// The partition folders of a path: itself, or those in it.
+/// Returns the partition folders inside `path`. If there are none, `path` itself must be the folder of a partition.
 fn folders(path: &Path) -> Result<Vec<(Option<PartitionIndex>, PathBuf)>, Failure> {
     let unread = |error: std::io::Error| Failure::Failed(format!("cannot read {}: {error}", path.display()));
     let mut inside = Vec::new();
-    let mut segments = 0;
+    let mut has_segments = false;
     for entry in fs::read_dir(path).map_err(unread)? {
         let entry = entry.map_err(unread)?.path();
-        segments += usize::from(entry.extension().is_some_and(|extension| extension == "log"));
-        if let Some(log) = partition_of(&entry).filter(|_| entry.is_dir()) {
+        if is_segment(&entry) {
+            has_segments = true;
+        }
+        if let Some(log) = partition_of(&entry)
+            && entry.is_dir()
+        {
             inside.push((Some(log), entry));
         }
     }
-    inside.sort();
-    match (inside.is_empty(), segments) {
-        (false, _) => Ok(inside),
-        (true, 0) => Err(Failure::Failed(format!(
-            "{} contains neither segment files nor partition folders of {TOPIC}",
-            path.display()
-        ))),
-        (true, _) => Ok(vec![(partition_of(path), path.to_owned())]),
+
+    if !inside.is_empty() {
+        inside.sort();
+        return Ok(inside);
     }
+    if has_segments {
+        return Ok(vec![(partition_of(path), path.to_owned())]);
+    }
+    Err(Failure::Failed(format!(
+        "{} contains neither segment files nor partition folders of {TOPIC}",
+        path.display()
+    )))
 }
 
 /// The partition of a folder, by its name.

@@ -40,7 +40,7 @@ pub(super) fn parse(line: &[u8], rules: &LineRules, now: Timestamp) -> Result<In
         LineFormat::Text => text(line, rules.key_separator.as_deref())?,
         LineFormat::Json => object(line)?,
     };
-    if input.record.timestamp == UNSAID {
+    if input.record.timestamp == NO_TIMESTAMP {
         input.record.timestamp = now;
     }
     let added =
@@ -50,7 +50,7 @@ pub(super) fn parse(line: &[u8], rules: &LineRules, now: Timestamp) -> Result<In
 }
 
 /// Stands for a missing timestamp; no record has it.
-const UNSAID: Timestamp = Timestamp(i64::MIN);
+const NO_TIMESTAMP: Timestamp = Timestamp(i64::MIN);
 
 fn text(line: &[u8], separator: Option<&str>) -> Result<Input, String> {
     let (key, value) = match separator {
@@ -61,7 +61,7 @@ fn text(line: &[u8], separator: Option<&str>) -> Result<Input, String> {
             (Some(line[..at].to_vec()), line[at + separator.len()..].to_vec())
         }
     };
-    let record = OutgoingRecord { timestamp: UNSAID, key, value: Some(value), headers: Vec::new() };
+    let record = OutgoingRecord { timestamp: NO_TIMESTAMP, key, value: Some(value), headers: Vec::new() };
     Ok(Input { partition: None, record })
 }
 
@@ -69,7 +69,7 @@ fn object(line: &[u8]) -> Result<Input, String> {
     let value: Value = serde_json::from_slice(line).map_err(|error| format!("invalid JSON: {error}"))?;
     let Value::Object(mut object) = value else { return Err("expected a JSON object".to_owned()) };
     let record = OutgoingRecord {
-        timestamp: integer(&mut object, "timestamp")?.map_or(UNSAID, Timestamp),
+        timestamp: integer(&mut object, "timestamp")?.map_or(NO_TIMESTAMP, Timestamp),
         key: take_bytes(&mut object, "key")?,
         value: take_bytes(&mut object, "value")?,
         headers: headers(&mut object)?,

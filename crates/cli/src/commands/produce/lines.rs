@@ -34,7 +34,7 @@ pub(super) struct Lines {
 
 impl Lines {
     /// Starts reading standard input.
-    pub(super) fn of_stdin() -> Self {
+    pub(super) fn from_stdin() -> Self {
         let (sender, chunks) = sync_channel(CHUNKS);
         std::thread::spawn(move || read(BufReader::with_capacity(CHUNK_BYTES, io::stdin()), &sender));
         Self { chunks, chunk: Vec::new().into_iter(), number: 0 }
@@ -60,16 +60,23 @@ impl Lines {
 /// Reads to the end, or until the receiver is dropped.
 fn read(mut input: BufReader<impl Read>, chunks: &SyncSender<Chunk>) {
     loop {
-        let chunk = read_chunk(&mut input);
-        let is_last = chunk.as_ref().map_or(true, Vec::is_empty);
-        let is_end = chunk.as_ref().is_ok_and(Vec::is_empty);
-        if is_end || chunks.send(chunk).is_err() || is_last {
-            return;
+        match read_chunk(&mut input) {
+            Ok(lines) if lines.is_empty() => return,
+            Ok(lines) => {
+                if chunks.send(Ok(lines)).is_err() {
+                    return;
+                }
+            }
+            Err(why) => {
+                // The thread ends here, whether or not the receiver still exists.
+                let _ = chunks.send(Err(why));
+                return;
+            }
         }
     }
 }
 
-/// At least one line, and those after it that are already in the buffer; none at the end.
+/// Waits for one line, and adds the lines after it that are in the buffer already. The chunk is empty at the end of the input.
 fn read_chunk(input: &mut BufReader<impl Read>) -> Chunk {
     let mut lines = Vec::new();
     let mut bytes = 0;

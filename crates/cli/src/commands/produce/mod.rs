@@ -103,17 +103,17 @@ pub(crate) fn run(produce: &Produce) -> Result<(), Failure> {
         headers: produce.headers.clone(),
         format: produce.format,
     };
-    let outcome = write_all(&mut cluster, &mut producer, &rules);
-    let outcome = match outcome {
-        // Write what was read before the signal.
-        Err(Failure::Stopped) => {
-            cluster.finish_within(FINISH);
-            producer.flush(&mut cluster).map_err(Failure::from).and(Err(Failure::Stopped))
+    let mut outcome = write_all(&mut cluster, &mut producer, &rules);
+    if matches!(outcome, Err(Failure::Stopped)) {
+        // The lines that were read before the signal are still written.
+        cluster.finish_within(FINISH);
+        if let Err(error) = producer.flush(&mut cluster) {
+            outcome = Err(error.into());
         }
-        other => other,
-    };
+    }
     report(&producer, produce.format)?;
-    outcome.and_then(|()| verdict(&producer))?;
+    outcome?;
+    check_refusals(&producer)?;
 
     let acknowledged = producer.delivery().acknowledged;
     match produce.expect {
@@ -126,7 +126,7 @@ pub(crate) fn run(produce: &Produce) -> Result<(), Failure> {
 }
 
 fn write_all(cluster: &mut Cluster, producer: &mut Producer, rules: &LineRules) -> Result<(), Failure> {
-    let mut lines = Lines::of_stdin();
+    let mut lines = Lines::from_stdin();
     let mut unsent = false;
     loop {
         if cluster.options().stop.is_set() {
@@ -135,8 +135,8 @@ fn write_all(cluster: &mut Cluster, producer: &mut Producer, rules: &LineRules) 
         let wait = if unsent { LINGER } else { Duration::from_millis(100) };
         match lines.next(wait) {
             Next::Line { number, bytes } => {
-                if let Err(failure) = take(cluster, producer, rules, number, &bytes) {
-                    // Write the lines before it, and report their outcome.
+                if let Err(failure) = send_line(cluster, producer, rules, number, &bytes) {
+                    // The lines before the bad one are still written, so that the report has their outcome.
                     if matches!(failure, Failure::Failed(_)) {
                         producer.flush(cluster)?;
                     }
@@ -158,7 +158,7 @@ fn write_all(cluster: &mut Cluster, producer: &mut Producer, rules: &LineRules) 
     }
 }
 
-fn take(
+fn send_line(
     cluster: &mut Cluster,
     producer: &mut Producer,
     rules: &LineRules,
@@ -168,17 +168,19 @@ fn take(
     if rules.format == LineFormat::Json && bytes.trim_ascii().is_empty() {
         return Ok(());
     }
-    let of_line = |why: String| Failure::Failed(format!("line {number}: {why}"));
-    let input = line::parse(bytes, rules, clock::now()).map_err(of_line)?;
+    let at_line = |why: String| Failure::Failed(format!("line {number}: {why}"));
+    let input = line::parse(bytes, rules, clock::now()).map_err(at_line)?;
     producer.send_to(cluster, input.partition, input.record).map_err(|error| match Failure::from(error) {
-        Failure::Failed(why) => of_line(why),
+        Failure::Failed(why) => at_line(why),
         other => other,
     })
 }
 
 fn report(producer: &Producer, format: LineFormat) -> Result<(), Failure> {
     let delivery = producer.delivery();
-    let (acknowledged, failed, unknown) = (delivery.acknowledged, delivery.failed, producer.waiting());
+    let acknowledged = delivery.acknowledged;
+    let failed = delivery.failed;
+    let unknown = producer.waiting();
     match format {
         LineFormat::Text => {
             let mut text = format!("acknowledged {acknowledged}");
@@ -194,7 +196,7 @@ fn report(producer: &Producer, format: LineFormat) -> Result<(), Failure> {
     }
 }
 
-fn verdict(producer: &Producer) -> Result<(), Failure> {
+fn check_refusals(producer: &Producer) -> Result<(), Failure> {
     let delivery = producer.delivery();
     match &delivery.first_failure {
         None => Ok(()),

@@ -13,7 +13,7 @@ use milepost_store_backends::{Environment, open_store};
 
 use super::{Failure, Serve};
 
-/// Above the flags for clusters, in the help.
+/// The heading of the flags for clusters, in the help.
 const HEADING: &str = "Cluster options";
 /// The longest name of a server or a rack: that of a host.
 const NAME_BYTES_MAX: usize = 253;
@@ -60,8 +60,10 @@ fn name(text: &str) -> Result<String, String> {
     Err(format!("use 1 to {NAME_BYTES_MAX} letters, digits, dots, hyphens and underscores"))
 }
 
-/// Joins the cluster. Returns what opens the storage, which waits until this server takes the journal over, and the address of the store
-/// without secrets. `None`: the server was stopped before the store answered.
+/// Joins the cluster, or returns `None` if the server is stopped before the store answers.
+///
+/// The result has the function that opens the storage, and the address of the store without secrets. That function waits until
+/// this server takes the journal over.
 pub(super) fn join(
     serve: &Serve,
     store: &str,
@@ -71,14 +73,16 @@ pub(super) fn join(
     let remote = open_store(store, &Environment::of_this_process())
         .map_err(|error| Failure::Configuration(format!("--store: {error}")))?;
     let place = remote.connect().place();
+
+    // The server asks for a certain id only if the user has set `node.id`.
     let (id, source) = settings.values.get(broker_setting("node.id"));
-    let broker_id = (source > Source::Default).then(|| id.trim().parse().ok()).flatten();
+    let broker_id = if source > Source::Default { id.trim().parse().ok() } else { None };
     let advertised = bound.listeners().iter().filter_map(|listener| {
         let Endpoint { host, port } = listener.advertised.clone()?;
         Some(Address { listener: listener.name.clone(), host, port })
     });
     let addresses: Vec<Address> = advertised.collect();
-    let first = bound.listeners().first().map(|listener| listener.address.host.clone());
+    let first_host = bound.listeners().first().map(|listener| listener.address.host.clone());
     let protection = settings.protection();
     settings.set_in_cluster(if remote.keeps_buffers() {
         StoreMemory::ObjectsAndConnections
@@ -101,8 +105,12 @@ pub(super) fn join(
         format_level_max: serve.cluster.max_format_level,
         lacking: Checks { authorizer: !protection.authorizer, logins: !protection.logins },
         failover_time: Duration::from_millis(serve.cluster.failover_ms),
-        link_host: first.clone().unwrap_or_default(),
-        advertised_host: addresses.first().map(|address| address.host.clone()).or(first).unwrap_or_default(),
+        link_host: first_host.clone().unwrap_or_default(),
+        advertised_host: addresses
+            .first()
+            .map(|address| address.host.clone())
+            .or(first_host)
+            .unwrap_or_default(),
         addresses,
         cache_folder: serve.data_dir.clone(),
         volumes,

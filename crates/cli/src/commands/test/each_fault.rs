@@ -87,7 +87,7 @@ fn kind(name: &str) -> Result<Kind, serde_json::Error> {
     serde_json::from_value(name.into())
 }
 
-/// A signal to the process group also reaches what the command has started.
+/// Prepares a command that runs in a process group of its own, so that a signal to the group also reaches what the command has started.
 fn in_own_group(program: &Path, command: &[OsString]) -> Command {
     let mut command = as_child(program, command);
     command.process_group(0);
@@ -108,17 +108,23 @@ pub(super) fn run(test: &Test, program: &Path) -> Result<ExitCode, Failure> {
         let words = std::env::args_os().map(|word| quote::quoted(&word.to_string_lossy()));
         words.collect::<Vec<_>>().join(" ")
     };
-    let (allow, forbid) = (flags.allow.clone(), flags.forbid.clone());
+    let question = Question {
+        group: flags.group.clone(),
+        wait_ms: 0,
+        allow: flags.allow.clone(),
+        forbid: flags.forbid.clone(),
+    };
     let mut sweep = Sweep::new()
         .options(test.options())
-        .question(Question { group: flags.group.clone(), wait_ms: 0, allow, forbid })
+        .question(question)
         .scenarios(flags.scenario.iter().copied())
         .also(flags.also.iter().copied())
         .jobs(flags.jobs.map_or(1, Into::into))
         .repeat_with(&flags.repeat_with.clone().unwrap_or_else(typed))
         .stop_at(Arc::clone(&stop));
     if let Some(line) = &flags.consumer {
-        let (program, shell) = (program.to_owned(), ["sh", "-c", line].map(OsString::from));
+        let program = program.to_owned();
+        let shell = ["sh", "-c", line].map(OsString::from);
         sweep = sweep.consumer(move || in_own_group(&program, &shell));
     }
     let result = if test.until_eof {
@@ -132,22 +138,29 @@ pub(super) fn run(test: &Test, program: &Path) -> Result<ExitCode, Failure> {
     print(&result?, test)
 }
 
+/// Lets the test of a package do one run: prints the ready line of `server`, and reads the test's answer from standard input.
 fn run_in_package(server: &Server, stop: &AtomicBool) -> Result<(), Box<dyn std::error::Error>> {
     let mut line = String::new();
-    if announce(server, None).is_err() || !io::stdin().read_line(&mut line).is_ok_and(|count| count > 0) {
+    let has_answered =
+        announce(server, None).is_ok() && io::stdin().read_line(&mut line).is_ok_and(|count| count > 0);
+    if !has_answered {
         stop.store(true, Ordering::Relaxed);
         return Err("the process of the test has ended".into());
     }
-    serde_json::from_str::<Option<String>>(&line)?.map_or(Ok(()), |failure| Err(failure.into()))
+
+    match serde_json::from_str::<Option<String>>(&line)? {
+        None => Ok(()),
+        Some(failure) => Err(failure.into()),
+    }
 }
 
 fn print(report: &Report, test: &Test) -> Result<ExitCode, Failure> {
-    match test.sweep.format {
-        _ if test.until_eof => output::print_line(report),
-        Some(Format::Json) => output::print_json(report),
-        Some(Format::Text) | None => {
-            output::print(&format!("{}\n", crate::visible::visible_lines(&report.text)))
-        }
-    }?;
+    if test.until_eof {
+        output::print_line(report)?;
+    } else if test.sweep.format == Some(Format::Json) {
+        output::print_json(report)?;
+    } else {
+        output::print(&format!("{}\n", crate::visible::visible_lines(&report.text)))?;
+    }
     Ok(if report.passed { exit_code::SUCCESS } else { exit_code::verdict_failed() })
 }

@@ -92,10 +92,14 @@ pub(crate) fn run(test: &Test) -> ExitCode {
     if !test.each_fault {
         super::serve::log_warnings();
     }
-    let result = match std::env::var(SWEEP_SERVER_VARIABLE) {
-        _ if test.each_fault => own_program().and_then(|program| each_fault::run(test, &program)),
-        Ok(addresses) if test.until_eof => pass_on(test, &addresses),
-        _ => run_with_server(test),
+    let result = if test.each_fault {
+        own_program().and_then(|program| each_fault::run(test, &program))
+    } else if test.until_eof
+        && let Ok(addresses) = std::env::var(SWEEP_SERVER_VARIABLE)
+    {
+        announce_server_of_sweep(test, &addresses)
+    } else {
+        run_with_server(test)
     };
     result.unwrap_or_else(|error| failure::exit(Err(error)))
 }
@@ -104,8 +108,10 @@ fn own_program() -> Result<PathBuf, Failure> {
     std::env::current_exe().map_err(|error| Failure::Failed(format!("cannot find this program: {error}")))
 }
 
-/// A test that starts its server through a package gets that of the sweep in which it runs.
-fn pass_on(test: &Test, addresses: &str) -> Result<ExitCode, Failure> {
+/// Prints the addresses of the sweep's server instead of starting a server, and waits for the end of the input.
+///
+/// So a test that starts its server through a package gets the server of the sweep in which it runs.
+fn announce_server_of_sweep(test: &Test, addresses: &str) -> Result<ExitCode, Failure> {
     for setting in &test.settings {
         failure::say(&format!(
             "this test uses the server of the sweep; give --set {setting} to the sweep too"
@@ -127,7 +133,7 @@ impl From<milepost_testing::Error> for Failure {
 }
 
 fn run_with_server(test: &Test) -> Result<ExitCode, Failure> {
-    // The command may still need the server after a signal.
+    // The signals are caught, because the command may still need the server after one.
     let signals = Signals::new([SIGINT, SIGTERM, SIGHUP])
         .map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")))?;
     let folder = test.keep.then(|| tempfile::Builder::new().prefix("milepost-test-").tempdir()).transpose();
@@ -141,17 +147,19 @@ fn run_with_server(test: &Test) -> Result<ExitCode, Failure> {
         failure::say(&format!("the folder is {}", folder.keep().display()));
     }
     let snapshots = test.page.is_wanted().then(tempfile::tempdir).transpose().map_err(no_folder)?;
-    let page = snapshots
-        .as_ref()
-        .map(|folder| test.page.start(&server.bootstrap_servers(), folder.path()))
-        .transpose()?
-        .flatten();
+    let page = match &snapshots {
+        Some(folder) => test.page.start(&server.bootstrap_servers(), folder.path())?,
+        None => None,
+    };
+
     let code = if test.command.is_empty() {
         announce(&server, page.as_ref())?;
         serve(test, signals);
         exit_code::SUCCESS
     } else {
-        page.iter().for_each(|page| failure::say(&format!("the page is at {}", page.url)));
+        if let Some(page) = &page {
+            failure::say(&format!("the page is at {}", page.url));
+        }
         let child = as_child(&own_program()?, &test.command).envs(server.variables()).spawn();
         let child = child.map_err(|error| Failure::Failed(format!("cannot start a process: {error}")))?;
         code_of(wait(child, signals)?)
@@ -175,7 +183,7 @@ fn announce(server: &Server, page: Option<&UiProcess>) -> Result<(), Failure> {
     ))
 }
 
-/// Waits for the end.
+/// Waits for a signal or, with `--until-eof`, for the end of standard input.
 fn serve(test: &Test, mut signals: Signals) {
     if test.until_eof {
         let handle = signals.handle();
@@ -188,19 +196,22 @@ fn serve(test: &Test, mut signals: Signals) {
     signals.forever().next();
 }
 
-/// Only a process itself can ask to end with its parent, so the child begins as this program.
+/// Prepares a child process that runs `command` and ends with this process.
+///
+/// Only a process itself can ask to end with its parent. So the child begins as this program, and calls `become_command`.
 fn as_child(program: &Path, command: &[OsString]) -> Command {
     let mut child = Command::new(program);
     child.args(["test", "--child-of", &std::process::id().to_string(), "--"]).args(command);
     child
 }
 
-/// Returns only if the command cannot run. On Linux, it gets SIGTERM if the parent is killed.
+/// Replaces this process with the command, and returns only if that fails. On Linux, the command gets SIGTERM if the parent is killed.
 fn become_command(parent: i32, command: &[OsString]) -> ExitCode {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::TERM)) {
         failure::say(&format!("the command will go on if milepost is killed: {error}"));
     }
+    // The parent may have ended before that request was made.
     if Pid::as_raw(rustix::process::getppid()) != parent {
         return exit_code::stopped();
     }
@@ -212,7 +223,8 @@ fn become_command(parent: i32, command: &[OsString]) -> ExitCode {
 
 /// Waits for the end of the command, and passes signals on. Ctrl-C reaches it without help, because it is in the same process group.
 fn wait(mut child: Child, mut signals: Signals) -> Result<ExitStatus, Failure> {
-    let (handle, id) = (signals.handle(), Pid::from_child(&child));
+    let handle = signals.handle();
+    let id = Pid::from_child(&child);
     let status = thread::scope(|scope| {
         scope.spawn(move || {
             for signal in signals.forever() {

@@ -73,9 +73,9 @@ fn warn(cluster: &mut Cluster, topic: &str, plan: &PartitionsPlan) {
     if !groups.is_empty() {
         let mut names: Vec<String> =
             groups.iter().take(GROUPS_SHOWN).map(|name| shown_name(name).to_string()).collect();
-        names.extend(
-            (groups.len() > GROUPS_SHOWN).then(|| format!("and {} more", groups.len() - GROUPS_SHOWN)),
-        );
+        if groups.len() > GROUPS_SHOWN {
+            names.push(format!("and {} more", groups.len() - GROUPS_SHOWN));
+        }
         say(&format!(
             "with auto.offset.reset=latest, these groups skip what is written to a new partition before they notice it: {}",
             names.join(", ")
@@ -94,7 +94,8 @@ fn warn(cluster: &mut Cluster, topic: &str, plan: &PartitionsPlan) {
 
 fn report(alter: &Alter, plan: &PartitionsPlan, stage: Stage) -> Result<(), Failure> {
     let name = &alter.name;
-    let (old, new) = (plan.old, counted(plan.new, "partition"));
+    let old = plan.old;
+    let new = counted(plan.new, "partition");
     match (alter.format, stage) {
         (Format::Json, _) => output::print_json(&TopicAlter {
             name: name.clone(),

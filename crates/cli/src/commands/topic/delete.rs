@@ -46,13 +46,13 @@ pub(super) fn run(delete: &Delete) -> Result<(), Failure> {
     let mut deleted = Vec::new();
     let mut refused = Vec::new();
     for name in &delete.names {
-        // An error does not keep the other topics from being deleted.
+        // A refusal does not keep the other topics from being deleted, but a lost connection or a signal does.
         match topics::delete(&mut cluster, name) {
             Ok(()) => deleted.push(name.clone()),
             Err(error) => {
-                let ends_it = error.is_connection() || matches!(error, ClientError::Stopped);
+                let is_fatal = error.is_connection() || matches!(error, ClientError::Stopped);
                 refused.push(error);
-                if ends_it {
+                if is_fatal {
                     break;
                 }
             }
@@ -62,7 +62,7 @@ pub(super) fn run(delete: &Delete) -> Result<(), Failure> {
         Format::Text => print("deleted", &deleted)?,
         Format::Json => output::print_json(&TopicDelete { deleted })?,
     }
-    Failure::of_all(refused)
+    Failure::report_all(refused)
 }
 
 /// Refuses the command if a topic does not exist, because its name is probably mistyped.
@@ -72,7 +72,9 @@ fn check_existence(cluster: &mut Cluster, names: &[String]) -> Result<(), Failur
     if missing.is_empty() {
         return Ok(());
     }
-    missing.iter().for_each(|error| say(&error.to_string()));
+    for error in &missing {
+        say(&error.to_string());
+    }
     Err(Failure::Failed("nothing was deleted".to_owned()))
 }
 

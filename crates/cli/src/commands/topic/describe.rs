@@ -47,7 +47,7 @@ impl<'a> PartitionRow<'a> {
         Column::wide("CONFIGS", |row| settings(row.topic).collect::<Vec<_>>().join(",").into()),
     ];
 
-    fn of(topic: &'a Topic) -> impl Iterator<Item = Self> {
+    fn all(topic: &'a Topic) -> impl Iterator<Item = Self> {
         topic.partitions.iter().map(move |partition| Self { topic, partition })
     }
 }
@@ -61,14 +61,14 @@ pub(super) fn run(describe: &Describe) -> Result<(), Failure> {
     let names: Vec<&str> = describe.names.iter().map(String::as_str).collect();
     let topics::Described { topics, refused } = topics::describe(&mut cluster, &names)?;
     let document = TopicDescribe(topics.iter().map(Topic::from).collect());
-    if describe.report.is_for_any_words() {
+    if describe.report.is_default_table() {
         let texts = document.0.iter().map(|topic| text(topic, describe.report.headings()));
         output::print(&texts.collect::<Vec<_>>().join("\n"))?;
     } else {
-        let rows = document.0.iter().flat_map(PartitionRow::of);
+        let rows = document.0.iter().flat_map(PartitionRow::all);
         describe.report.show(&document, PartitionRow::COLUMNS, rows, IfEmpty::Reported)?;
     }
-    Failure::of_all(refused)
+    Failure::report_all(refused)
 }
 
 fn settings(topic: &Topic) -> impl Iterator<Item = String> {
@@ -83,9 +83,10 @@ fn text(topic: &Topic, headings: Headings) -> String {
     for setting in settings(topic) {
         text.push_str(&format!("  {}\n", visible(&setting)));
     }
-    let rows: Vec<PartitionRow<'_>> = PartitionRow::of(topic).collect();
-    let columns = PartitionRow::COLUMNS.iter().filter(|one| one.name != TOPIC && one.is_shown(&rows));
+    let rows: Vec<PartitionRow<'_>> = PartitionRow::all(topic).collect();
+    let columns =
+        PartitionRow::COLUMNS.iter().filter(|column| column.name != TOPIC && column.is_shown(&rows));
     let columns: Vec<_> = columns.collect();
-    text.push_str(&table::render_rows(2, &columns, headings, &rows, Surface::of_stdout()));
+    text.push_str(&table::render_rows(2, &columns, headings, &rows, Surface::for_stdout()));
     text
 }

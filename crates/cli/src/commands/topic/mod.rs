@@ -43,7 +43,7 @@ pub(crate) fn run(topic: &Topic) -> Result<(), Failure> {
         Topic::Create(create) => create::run(create),
         Topic::List(list) => list::run(list),
         Topic::Describe(describe) => describe::run(describe),
-        Topic::Config(command) => config::of_topic(command),
+        Topic::Config(command) => config::run_for_topic(command),
         Topic::Alter(alter) => alter::run(alter),
         Topic::Delete(delete) => delete::run(delete),
     }

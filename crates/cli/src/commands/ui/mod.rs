@@ -132,12 +132,17 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     // A signal ends the page, but must not cut a change short.
     let stop = std::mem::take(&mut session.stop);
     session.kept_groups.clone_from(&ui.keep_offsets);
-    let (address, log) = (ui.address()?, Log(Arc::clone(&session.reporter)));
+    let address = ui.address()?;
+    let log = Log(Arc::clone(&session.reporter));
     let mut setup = Setup::of(&session, &ui.addresses)?;
+
     let webhooks = ui.notify.as_deref().map(|path| Webhooks::read(path, setup.places())).transpose()?;
-    if let Some(webhooks) = webhooks.as_ref().filter(|_| ui.notify_test) {
+    if ui.notify_test
+        && let Some(webhooks) = &webhooks
+    {
         return send_tests(webhooks, &ui.url(address));
     }
+
     let has_own_work = ui.metrics.is_some() || ui.record || webhooks.is_some() || !ui.keep_offsets.is_empty();
     // With --login alone, the login of the profile is never used.
     if has_own_work || !ui.people.uses_own_logins() {
@@ -150,9 +155,13 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
         setup.watch();
     }
     let recorded = if ui.record { setup.record()? } else { Vec::new() };
-    let (setup, certificate) = (Arc::new(setup), ui.certificate()?);
+
+    let setup = Arc::new(setup);
+    let certificate = ui.certificate()?;
     let source = setup.source();
-    let (access, roles) = (ui.people.access(&setup, &source, &log)?, ui.people.roles(&setup, &log)?);
+    let access = ui.people.access(&setup, &source, &log)?;
+    let roles = ui.people.roles(&setup, &log)?;
+
     let unserved = |error: io::Error| {
         let flag = if ui.of_server { "--ui" } else { "--listen" };
         Failure::Failed(format!(
@@ -182,6 +191,7 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
         proxy: ui.behind_proxy.clone(),
         visible: visible::visible_lines,
     };
+
     let recorders = recorded.into_iter().map(|(what, freshness)| ui.start_recorder(what, freshness, &stop));
     let recorders: Vec<Recorder> = recorders.collect::<Result<_, _>>()?;
     let page = Page::serve(socket, options).map_err(unserved)?;
@@ -190,12 +200,17 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     if ui.of_server {
         stop_at_end_of_input(stop.clone());
     }
+
     while clock::pause_until(Instant::now() + SLEEP, &stop) {}
+
     drop(page);
     for renewer in renewers {
         renewer.join().map_err(|_| Failure::Failed("the renewal of offsets has failed".to_owned()))?;
     }
-    recorders.into_iter().try_for_each(Recorder::finish)
+    for recorder in recorders {
+        recorder.finish()?;
+    }
+    Ok(())
 }
 
 fn start_renewers(setup: &Setup, stop: &Stop) -> Result<Vec<JoinHandle<()>>, Failure> {
@@ -226,7 +241,7 @@ fn send_tests(webhooks: &Webhooks, page: &str) -> Result<(), Failure> {
              that they do not show",
         );
     }
-    Failure::of_all(failed.into_iter().map(milepost_ops::Error::Failed).collect())
+    Failure::report_all(failed.into_iter().map(milepost_ops::Error::Failed).collect())
 }
 
 impl Ui {
@@ -234,7 +249,7 @@ impl Ui {
         if self.tls_cert.is_some() { "https" } else { "http" }
     }
 
-    /// The address of the list, as far as the flags tell it.
+    /// The URL of the page's list of groups, as far as the flags tell it.
     fn url(&self, address: SocketAddr) -> String {
         self.behind_proxy.as_ref().map_or_else(|| format!("{}://{address}/", self.scheme()), Proxy::url)
     }
@@ -242,7 +257,8 @@ impl Ui {
     fn certificate(&self) -> Result<Option<CertifiedKey>, Failure> {
         let Some(chain) = self.tls_cert.as_deref() else { return Ok(None) };
         let key = self.tls_key.as_deref().unwrap_or(chain);
-        let (chain_bytes, key_bytes) = (read(chain)?, read(key)?);
+        let chain_bytes = read(chain)?;
+        let key_bytes = read(key)?;
         let wrong = |path: &Path, error: milepost_keys::KeyError| {
             Failure::Usage(format!("{}: {error}", path.display()))
         };
@@ -253,10 +269,10 @@ impl Ui {
             .map_err(|error| wrong(key, error))
     }
 
-    /// A signal ends a recorder, unlike the other sessions of the page.
+    /// Starts a recorder. It gets `stop`, so that a signal ends it; the other sessions of the page ignore signals.
     fn start_recorder(&self, what: Recorded, freshness: Freshness, stop: &Stop) -> Result<Recorder, Failure> {
         match what {
-            Recorded::Cluster(name, session) => Recorder::of_cluster(
+            Recorded::Cluster(name, session) => Recorder::start_for_cluster(
                 &name,
                 Session { stop: stop.clone(), ..*session },
                 self.recording.clone(),
@@ -264,14 +280,16 @@ impl Ui {
             ),
             Recorded::Others(mut pipeline) => {
                 pipeline.session.stop = stop.clone();
-                Recorder::of_others(*pipeline, &self.recording, freshness)
+                Recorder::start_for_other_systems(*pipeline, &self.recording, freshness)
             }
         }
     }
 
-    /// The address to listen on, if the page is safe there.
+    /// Returns the address to listen on. An address that other machines can reach needs TLS and a login, or a proxy.
     fn address(&self) -> Result<SocketAddr, Failure> {
-        let (text, prefix) = (&self.listen, if self.of_server { "--ui-" } else { "--" });
+        let text = &self.listen;
+        // The flags of a server for its page have a prefix, which the messages must use.
+        let prefix = if self.of_server { "--ui-" } else { "--" };
         let whole = if text.contains(':') { text.clone() } else { format!("127.0.0.1:{text}") };
         let address = whole.to_socket_addrs().ok().and_then(|mut all| all.next());
         let address = address.ok_or_else(|| {

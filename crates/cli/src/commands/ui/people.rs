@@ -71,23 +71,23 @@ impl PeopleFlags {
         source: &Arc<dyn Source>,
         log: &Log,
     ) -> Result<Access, Failure> {
-        Ok(match (&self.user_header, &self.users) {
-            (Some(user), _) => {
-                let secret = self.proxy_secret.as_deref().map(read).transpose()?;
-                let secret = secret.map(|bytes| {
-                    String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').trim().to_owned()
-                });
-                Access::SignOn(SignOn::new(
-                    user,
-                    self.groups_header.as_deref(),
-                    self.trusted_proxy.clone(),
-                    secret,
-                )?)
-            }
-            (_, Some(path)) => Access::of_file(path, Arc::clone(source), log)?,
-            _ if self.uses_own_logins() => Access::of_cluster(setup, self.login.clone())?,
-            _ => Access::Open,
-        })
+        if let Some(user_header) = &self.user_header {
+            let secret = self.proxy_secret.as_deref().map(read).transpose()?;
+            // Editors add a byte order mark and a line break.
+            let secret = secret.map(|bytes| {
+                String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').trim().to_owned()
+            });
+            let sign_on =
+                SignOn::new(user_header, self.groups_header.as_deref(), self.trusted_proxy.clone(), secret)?;
+            return Ok(Access::SignOn(sign_on));
+        }
+        if let Some(path) = &self.users {
+            return Ok(Access::of_file(path, Arc::clone(source), log)?);
+        }
+        if self.uses_own_logins() {
+            return Ok(Access::of_cluster(setup, self.login.clone())?);
+        }
+        Ok(Access::Open)
     }
 
     pub(super) fn roles(&self, setup: &Setup, log: &Log) -> Result<Option<Roles>, Failure> {

@@ -68,42 +68,63 @@ impl PageFlags {
         &self,
         listeners: &[Listener],
     ) -> Result<Option<UiProcess>, Failure> {
-        // A listener without a login may be meant for trusted programs only, so people never get it beside one that has logins.
-        let rank = |one: &&Listener| {
-            (one.security.login.is_none(), mechanisms(one).is_empty(), one.security.tls.is_some())
-        };
-        let Some(listener) = listeners.iter().min_by_key(rank).filter(|_| self.ui.is_some()) else {
+        if !self.is_wanted() {
             return Ok(None);
+        }
+
+        // A listener without a login may be meant for trusted programs only, so people never get it beside one that has logins.
+        // After that, the page prefers a listener that takes passwords, and then one without TLS.
+        let rank = |listener: &&Listener| {
+            (
+                listener.security.login.is_none(),
+                mechanisms(listener).is_empty(),
+                listener.security.tls.is_some(),
+            )
         };
-        let (name, mechanisms) = (&listener.name, mechanisms(listener));
-        let refusal = if listener.security.login.is_some() && mechanisms.is_empty() {
-            Some(format!(
-                "the listener {name} takes no passwords, so nobody could log in to the page; enable SCRAM or PLAIN"
-            ))
-        } else if listener.security.login.is_some() && self.ui_users.is_some() {
-            Some(format!("people log in to the page as users of the listener {name}; leave out --ui-users"))
-        } else if listener.security.tls.is_some() && self.ui_client_config.is_none() {
-            Some(format!(
-                "the page connects to the listener {name}, which has TLS; use --ui-client-config with a file that sets \
-                 security.protocol and ssl.ca.location"
-            ))
-        } else {
-            None
+        let Some(listener) = listeners.iter().min_by_key(rank) else { return Ok(None) };
+        let mechanisms = mechanisms(listener);
+        self.check_listener(listener, &mechanisms)?;
+
+        // With TLS, the page connects to the advertised address, as any other client does.
+        let mut address = match &listener.advertised {
+            Some(advertised) if listener.security.tls.is_some() => advertised.clone(),
+            _ => listener.address.clone(),
         };
-        refusal.map_or(Ok(()), |why| Err(Failure::Usage(why)))?;
-        let mut address = listener
-            .advertised
-            .clone()
-            .filter(|_| listener.security.tls.is_some())
-            .unwrap_or(listener.address.clone());
         if address.is_unspecified() {
             "127.0.0.1".clone_into(&mut address.host);
         }
-        let login = (!mechanisms.is_empty()).then(|| format!("--login={}", mechanisms.join(",")).into());
-        self.start_with(&address.to_string(), login.into_iter().collect())
+
+        let mut arguments = Vec::new();
+        if !mechanisms.is_empty() {
+            arguments.push(format!("--login={}", mechanisms.join(",")).into());
+        }
+        self.start_with(&address.to_string(), arguments)
     }
 
-    /// The same for a temporary server without security, whose snapshots belong into a temporary folder.
+    /// Refuses a listener that the page cannot use with these flags.
+    fn check_listener(&self, listener: &Listener, mechanisms: &[&str]) -> Result<(), Failure> {
+        let name = &listener.name;
+        let has_login = listener.security.login.is_some();
+        if has_login && mechanisms.is_empty() {
+            return Err(Failure::Usage(format!(
+                "the listener {name} takes no passwords, so nobody could log in to the page; enable SCRAM or PLAIN"
+            )));
+        }
+        if has_login && self.ui_users.is_some() {
+            return Err(Failure::Usage(format!(
+                "people log in to the page as users of the listener {name}; leave out --ui-users"
+            )));
+        }
+        if listener.security.tls.is_some() && self.ui_client_config.is_none() {
+            return Err(Failure::Usage(format!(
+                "the page connects to the listener {name}, which has TLS; use --ui-client-config with a file that sets \
+                 security.protocol and ssl.ca.location"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Starts the page for a temporary server without security, if the flags ask for one. `snapshots` is a temporary folder.
     pub(in crate::commands) fn start(
         &self,
         bootstrap: &str,
@@ -123,8 +144,12 @@ impl PageFlags {
         command
             .args(["ui", "--of-server", &format!("--listen={listen}"), "--bootstrap", bootstrap])
             .args(more);
-        command.args(self.ui_allow_changes.then_some("--allow-changes"));
-        command.args(self.ui_behind_proxy.iter().map(|proxy| format!("--behind-proxy={proxy}")));
+        if self.ui_allow_changes {
+            command.arg("--allow-changes");
+        }
+        if let Some(proxy) = &self.ui_behind_proxy {
+            command.arg(format!("--behind-proxy={proxy}"));
+        }
         let files = [
             ("--tls-cert", &self.ui_tls_cert),
             ("--tls-key", &self.ui_tls_key),
@@ -132,22 +157,23 @@ impl PageFlags {
             ("--client-config", &self.ui_client_config),
         ];
         for (flag, path) in files {
-            path.iter().for_each(|path| _ = command.arg(flag).arg(path));
+            if let Some(path) = path {
+                command.arg(flag).arg(path);
+            }
         }
         // The server has its own history. In a process group of its own, the page does not get the server's Ctrl-C.
         command.env_remove(milepost_ops::environment::RECORDED_VARIABLE).process_group(0);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(failed)?;
+
         let mut ready = String::new();
-        child
-            .stdout
-            .take()
-            .map(|stdout| BufReader::new(stdout).read_line(&mut ready))
-            .transpose()
-            .map_err(failed)?;
+        if let Some(stdout) = child.stdout.take() {
+            BufReader::new(stdout).read_line(&mut ready).map_err(failed)?;
+        }
         if let Some(url) = ready.trim().strip_prefix("milepost ready ui=") {
             return UiProcess::watching(child, url).map(Some).map_err(failed);
         }
-        // The child has said why.
+
+        // The child has failed, and has printed the reason on standard error itself.
         let code = child.wait().map_err(failed)?.code().and_then(|code| u8::try_from(code).ok());
         let why = "the page did not start".to_owned();
         Err(if code.map(Into::into) == Some(exit_code::bad_configuration()) {
@@ -158,15 +184,17 @@ impl PageFlags {
     }
 }
 
+/// The SASL mechanisms of a listener with which a person can log in to the page.
 fn mechanisms(listener: &Listener) -> Vec<&'static str> {
     let offers = || listener.security.login.iter().flat_map(|login| &login.policy.offers);
     MECHANISMS.into_iter().filter(|name| offers().any(|offer| offer.mechanism.name() == *name)).collect()
 }
 
 impl UiProcess {
-    /// Logs it if the page ends before its server.
+    /// Starts a thread that waits for the child, and logs an error if the page ends before its server.
     fn watching(mut child: Child, url: &str) -> io::Result<Self> {
-        let (input, is_ending) = (child.stdin.take(), Arc::new(AtomicBool::new(false)));
+        let input = child.stdin.take();
+        let is_ending = Arc::new(AtomicBool::new(false));
         let is_expected = Arc::clone(&is_ending);
         let waiter = thread::Builder::new().name("page".to_owned()).spawn(move || {
             let end = child.wait().map_or_else(|error| error.to_string(), |status| status.to_string());
@@ -177,7 +205,7 @@ impl UiProcess {
         Ok(Self { input, is_ending, waiter: Some(waiter), url: url.to_owned() })
     }
 
-    /// Its part of the line that says that a server is ready.
+    /// The page's part of the line that says that a server is ready. It is empty without a page.
     pub(in crate::commands) fn words(page: Option<&Self>) -> String {
         page.map(|page| format!(" ui={}", page.url)).unwrap_or_default()
     }

@@ -125,8 +125,10 @@ fn create(command: &NewPassword) -> Result<(), Failure> {
         )));
     }
     let undo = quote::command("user delete", [user], &command.alteration.cluster.words());
-    let words = (format!("Create the user {user}?"), format!("created the user {user}"));
-    command.set(&mut cluster, &HASHES.map(|hash| (hash, DEFAULT_ITERATIONS)).into(), words, Some(undo))
+    let question = format!("Create the user {user}?");
+    let done = format!("created the user {user}");
+    let all_mechanisms = HASHES.map(|hash| (hash, DEFAULT_ITERATIONS)).into();
+    command.set(&mut cluster, &all_mechanisms, question, done, Some(undo))
 }
 
 fn alter(command: &NewPassword) -> Result<(), Failure> {
@@ -141,25 +143,27 @@ fn alter(command: &NewPassword) -> Result<(), Failure> {
         ));
     }
     let question = format!("Set a new password for {user}? The old one cannot be restored.");
-    command.set(&mut cluster, &old, (question, format!("set a new password for {user}")), None)
+    command.set(&mut cluster, &old, question, format!("set a new password for {user}"), None)
 }
 
 impl NewPassword {
-    /// Sets the password for the mechanism of the flag, or else for the usual ones.
+    /// Sets the password for the mechanism of `--mechanism`, or else for all mechanisms in `usual`.
     fn set(
         &self,
         cluster: &mut Cluster,
         usual: &Mechanisms,
-        (question, done): (String, String),
+        question: String,
+        done: String,
         undo: Option<String>,
     ) -> Result<(), Failure> {
         let hashes = self.mechanism.map_or_else(|| usual.keys().copied().collect(), |hash| vec![hash]);
         let iterations = |hash| self.iterations.or(usual.get(&hash).copied()).unwrap_or(DEFAULT_ITERATIONS);
         let new: Mechanisms = hashes.into_iter().map(|hash| (hash, iterations(hash))).collect();
         // A dry run asks for no password.
-        let password = match self.alteration.dry_run {
-            true => None,
-            false => Some(password::read(self.password_file.as_deref(), &cluster.options().stop)?),
+        let password = if self.alteration.dry_run {
+            None
+        } else {
+            Some(password::read(self.password_file.as_deref(), &cluster.options().stop)?)
         };
         let rows = rows(&self.user, &new);
         self.alteration.apply(
@@ -167,9 +171,10 @@ impl NewPassword {
             Alteration { columns: COLUMNS, rows, if_empty: "", question, done, undo },
             |cluster| {
                 let password = password.expect("only a dry run has none, and it writes nothing");
-                new.iter().try_for_each(|(hash, count)| {
-                    users::set_password(cluster, &self.user, (*hash, *count), &password)
-                })
+                for (hash, iterations) in &new {
+                    users::set_password(cluster, &self.user, (*hash, *iterations), &password)?;
+                }
+                Ok(())
             },
             |cluster| {
                 let now = users::list(cluster)?.remove(&self.user).unwrap_or_default();
@@ -181,12 +186,12 @@ impl NewPassword {
 
 fn delete(command: &Delete) -> Result<(), Failure> {
     let user = command.user.as_str();
-    let (mut cluster, mut doomed) = look_up(&command.alteration, user)?;
-    if doomed.is_empty() {
+    let (mut cluster, mut to_delete) = look_up(&command.alteration, user)?;
+    if to_delete.is_empty() {
         return Err(missing(user));
     }
-    doomed.retain(|hash, _| command.mechanism.is_none_or(|only| only == *hash));
-    let is_in_use = |login: &Login| matches!(login, Login::Scram(hash, own) if own.name == user && doomed.contains_key(hash));
+    to_delete.retain(|hash, _| command.mechanism.is_none_or(|only| only == *hash));
+    let is_in_use = |login: &Login| matches!(login, Login::Scram(hash, own) if own.name == user && to_delete.contains_key(hash));
     if cluster.options().security.login.as_ref().is_some_and(is_in_use) {
         return Err(Failure::Failed(format!(
             "you are logged in as {user}, and would lock yourself out; log in as another user"
@@ -198,7 +203,7 @@ fn delete(command: &Delete) -> Result<(), Failure> {
     };
     let alteration = Alteration {
         columns: COLUMNS,
-        rows: rows(user, &doomed),
+        rows: rows(user, &to_delete),
         if_empty: "the user has no password for this mechanism",
         question: format!("Delete {what}? The password cannot be restored."),
         done: format!("deleted {what}"),
@@ -207,10 +212,15 @@ fn delete(command: &Delete) -> Result<(), Failure> {
     command.alteration.apply(
         &mut cluster,
         alteration,
-        |cluster| doomed.keys().try_for_each(|hash| users::delete_password(cluster, user, *hash)),
+        |cluster| {
+            for hash in to_delete.keys() {
+                users::delete_password(cluster, user, *hash)?;
+            }
+            Ok(())
+        },
         |cluster| {
             let now = users::list(cluster)?.remove(user).unwrap_or_default();
-            Ok(doomed.keys().all(|hash| !now.contains_key(hash)))
+            Ok(to_delete.keys().all(|hash| !now.contains_key(hash)))
         },
     )
 }

@@ -51,6 +51,7 @@ fn typed_twice(stop: &Stop) -> Result<Vec<u8>, Failure> {
         write!(io::stderr(), "{prompt}: ").map_err(|error| unreadable(&error))?;
         line(stop, |input, bytes| input.read_until(b'\n', bytes))
     };
+    // The terminal gets its echo back before an error of the questions is returned.
     let typed = ask("New password").and_then(|first| Ok((first, ask("Repeat it")?)));
     tcsetattr(&stdin, OptionalActions::Now, &before).map_err(|error| unreadable(&error.into()))?;
     match typed? {

@@ -22,8 +22,8 @@ const COLUMNS: &[Column<Event>] = &[
 
 pub(in crate::commands::group) fn run(
     pipeline: &Pipeline,
-
-    (since, limit): (Option<Timestamp>, usize),
+    since: Option<Timestamp>,
+    limit: usize,
     report: &ReportFlags,
 ) -> Result<(), Failure> {
     report.check_columns(COLUMNS)?;

@@ -1,4 +1,5 @@
-//! The commands of `group` for addresses. Each command's own file has the flags, and comes here if its line names an address.
+//! The commands of `group` for readers with addresses. Each command's own file has the flags, and calls this module if the user names
+//! an address.
 
 pub(super) mod history;
 pub(super) mod show;

@@ -1,4 +1,4 @@
-//! `group list` and `group describe`.
+//! `group list` and `group describe` for readers with addresses.
 
 use milepost_ops::pipeline::{Pipeline, Poll, Poller};
 use milepost_ops::select::{Filter, Lanes};
@@ -20,20 +20,24 @@ pub(in crate::commands::group) struct Shown<'a> {
 }
 
 impl Shown<'_> {
-    /// Removes the others from a poll.
+    /// Removes the readers and lanes that are not shown from a poll.
     pub(in crate::commands::group) fn select(self, poll: &mut Poll) {
-        let is_behind = |lane: &Lane| {
-            lane.has_lag() || (lane.lag.is_empty() && lane.position != milepost_positions::Position::Finished)
-        };
-        for readers in poll.listings.iter_mut().map(|listing| &mut listing.readers) {
-            readers.iter_mut().for_each(|reader| reader.lanes.retain(|lane| self.lanes.takes(&lane.name)));
-            readers.retain(|reader| {
+        for listing in &mut poll.listings {
+            for reader in &mut listing.readers {
+                reader.lanes.retain(|lane| self.lanes.takes(&lane.name));
+            }
+            listing.readers.retain(|reader| {
                 self.filter.takes_reader(reader)
                     && (self.lanes.is_all() || !reader.lanes.is_empty())
-                    && (!self.only_with_lag || reader.lanes.iter().any(is_behind))
+                    && (!self.only_with_lag || reader.lanes.iter().any(may_be_behind))
             });
         }
     }
+}
+
+/// Whether a lane has lag, or its lag is not known. A finished lane has no lag, even without a measure.
+fn may_be_behind(lane: &Lane) -> bool {
+    lane.has_lag() || (lane.lag.is_empty() && lane.position != milepost_positions::Position::Finished)
 }
 
 /// A reader with the name of its system.
@@ -100,7 +104,7 @@ pub(in crate::commands::group) fn position(reader: &Reader) -> Cell {
 
 pub(in crate::commands::group) fn lag(measures: &[Measure]) -> Cell {
     let words: Vec<String> = measures.iter().map(ToString::to_string).collect();
-    Cell::or_dash((!words.is_empty()).then(|| words.join(", ")))
+    Cell::list_or_dash(&words)
 }
 
 fn holes(lane: &Lane) -> Option<String> {
@@ -118,7 +122,7 @@ fn holes(lane: &Lane) -> Option<String> {
 fn margins(lane: &Lane) -> Cell {
     let words: Vec<String> =
         lane.margins.iter().map(|margin| format!("{} ({})", margin.left, margin.setting)).collect();
-    Cell::or_dash((!words.is_empty()).then(|| words.join(", ")))
+    Cell::list_or_dash(&words)
 }
 
 fn status(lane: &Lane) -> Cell {
@@ -140,12 +144,14 @@ pub(in crate::commands::group) fn worst_status(reader: &Reader) -> Cell {
     worst(reader.lanes.iter().map(status), reader)
 }
 
-/// The worst among the statuses of lanes and that of their reader.
-fn worst(lanes: impl IntoIterator<Item = Cell>, reader: &Reader) -> Cell {
+/// Returns the worst among the statuses of lanes and the status of their reader.
+fn worst(lane_statuses: impl IntoIterator<Item = Cell>, reader: &Reader) -> Cell {
     let trouble = System::of(&reader.address).ok().and_then(|system| (system.trouble)(reader));
-    let own = trouble.map(|words| Cell::toned(words, Tone::Warning));
+    let reader_status = trouble.map(|words| Cell::toned(words, Tone::Warning));
+
+    // A bad status outranks a warning, a warning outranks any other text, and any text outranks a dash.
     let rank = |cell: &Cell| (cell.tone == Tone::Bad, cell.tone == Tone::Warning, cell.text != "-");
-    lanes.into_iter().chain(own).max_by_key(rank).unwrap_or_else(|| "-".into())
+    lane_statuses.into_iter().chain(reader_status).max_by_key(rank).unwrap_or_else(|| "-".into())
 }
 
 /// What a table has a row for.
@@ -157,18 +163,21 @@ pub(in crate::commands::group) enum Rows {
     Lanes,
 }
 
+/// Polls the readers of the pipeline once, and prints them.
 pub(in crate::commands::group) fn run(
     pipeline: &Pipeline,
     shown: Shown<'_>,
-    (effort, rows): (Effort, Rows),
+    effort: Effort,
+    rows: Rows,
     report: &ReportFlags,
 ) -> Result<(), Failure> {
     match rows {
         Rows::Lanes => report.check_columns(&lane_columns())?,
         Rows::Readers | Rows::ReadersByLag => report.check_columns(&reader_columns())?,
     }
+
     let mut poll = Poller::new(pipeline)?.poll(effort)?;
-    let is_none = poll.readers().next().is_none();
+    let found_readers = poll.readers().next().is_some();
     shown.select(&mut poll);
     let mut readers: Vec<ReaderRow<'_>> = poll.readers().collect();
     if rows == Rows::ReadersByLag {
@@ -176,37 +185,41 @@ pub(in crate::commands::group) fn run(
             std::cmp::Reverse(reader.lag().first().map(|lag| (lag.unit, lag.amount)))
         });
     }
+
     let errors = poll.errors();
-    let if_empty = match (errors.is_empty(), is_none) {
-        (false, _) => IfEmpty::Reported,
-        (true, true) => IfEmpty::Say("no readers"),
-        (true, false) => IfEmpty::Say("no reader matches the filters"),
+    let if_empty = if !errors.is_empty() {
+        IfEmpty::Reported
+    } else if found_readers {
+        IfEmpty::Say("no reader matches the filters")
+    } else {
+        IfEmpty::Say("no readers")
     };
+
     let described = readers.iter().map(|(system, reader)| documents::Reader::new(system, reader));
     if report.format == ReportFormat::Json {
+        // JSON is written reader by reader, so that the document is never in memory as a whole.
         let document = Readers::new(&poll, Vec::new());
-        let mut long = LongDocument::new(Layout::Indented, "readers", &document)?;
-        described.into_iter().try_for_each(|reader| long.push(&reader))?;
-        long.end(&document)?;
+        let mut output = LongDocument::new(Layout::Indented, "readers", &document)?;
+        for reader in described {
+            output.push(&reader)?;
+        }
+        output.end(&document)?;
     } else {
-        let document = Readers::new(
-            &poll,
-            if report.format == ReportFormat::Yaml { described.collect() } else { Vec::new() },
-        );
-        let lanes =
-            readers.iter().flat_map(|(_, reader)| reader.lanes.iter().map(move |lane| (*reader, lane)));
+        // Among the other formats, only YAML prints the document. Tables and CSV print the rows.
+        let described = if report.format == ReportFormat::Yaml { described.collect() } else { Vec::new() };
+        let document = Readers::new(&poll, described);
         if rows == Rows::Lanes {
-            report.show(&document, &lane_columns(), lanes, if_empty_lanes(&readers, if_empty))?;
+            let lanes =
+                readers.iter().flat_map(|(_, reader)| reader.lanes.iter().map(move |lane| (*reader, lane)));
+            let if_empty =
+                if readers.is_empty() { if_empty } else { IfEmpty::Say("the readers have no positions") };
+            report.show(&document, &lane_columns(), lanes, if_empty)?;
         } else {
             report.show(&document, &reader_columns(), &readers, if_empty)?;
         }
     }
-    pipeline
-        .session
-        .note_few(&poll.unseen().iter().map(|problem| format!("not read: {problem}")).collect::<Vec<_>>());
-    Failure::of_all(errors)
-}
 
-fn if_empty_lanes<'a>(readers: &[ReaderRow<'_>], otherwise: IfEmpty<'a>) -> IfEmpty<'a> {
-    if readers.is_empty() { otherwise } else { IfEmpty::Say("the readers have no positions") }
+    let notes: Vec<String> = poll.unseen().iter().map(|problem| format!("not read: {problem}")).collect();
+    pipeline.session.note_few(&notes);
+    Failure::report_all(errors)
 }

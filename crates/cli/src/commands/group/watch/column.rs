@@ -41,8 +41,9 @@ pub(super) enum Side {
 pub(super) struct Spec {
     pub(super) heading: &'static str,
     pub(super) side: Side,
-    /// Its least and greatest width. With a least width the table does not shift with every digit.
+    /// The least width of the column, which keeps the table from shifting with every digit.
     pub(super) least: usize,
+    /// The greatest width of the column.
     pub(super) most: usize,
     /// Columns of lower rank get space first; columns of higher rank are dropped first.
     pub(super) rank: u8,
@@ -98,7 +99,7 @@ pub(super) trait Column: Copy + PartialEq + 'static {
     fn first_order(self) -> Order;
 }
 
-/// Sorts rows. Equal rows stay in the order of their names.
+/// Sorts rows. The sort is stable, so equal rows stay in the order of their names, in which callers pass them.
 pub(super) fn sort<C: Column>(rows: &mut [C::Row<'_>], column: C, order: Order) {
     rows.sort_by(|left, right| column.compare(*left, *right, order));
 }

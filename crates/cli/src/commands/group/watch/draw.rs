@@ -27,7 +27,7 @@ const MARK: &str = "  ";
 /// Draws the screen.
 pub(super) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette) {
     let area = frame.area();
-    let regions = Regions::of(area.width, area.height, state.open.is_some());
+    let regions = Regions::new(area.width, area.height, state.open.is_some());
     if regions.is_too_small() {
         frame.render_widget(Paragraph::new("the terminal is too small"), area);
         return;
@@ -36,6 +36,8 @@ pub(super) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette) {
         frame.render_widget(Paragraph::new(help::PAGE), area);
         return;
     }
+
+    // Each call of `region` takes the next lines of the screen, from the top down.
     let mut top = area.y;
     let mut region = |height: u16| {
         let rect = Rect { y: top, height, ..area };
@@ -56,8 +58,8 @@ pub(super) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette) {
         (Some(_), Some((_, group))) => {
             frame.render_widget(trend(group, trend_area.width), trend_area);
             let row = |partition: &_| {
-                let (partition, one) = group.partitions.get_key_value(partition)?;
-                Some(PartitionRow { partition, one, member: group.member_of(one) })
+                let (partition, watched) = group.partitions.get_key_value(partition)?;
+                Some(PartitionRow { partition, watched, member: group.member_of(watched) })
             };
             let empty = if group.partitions.is_empty() {
                 "no committed offsets and no assigned partitions"
@@ -87,7 +89,7 @@ fn title(state: &State, palette: Palette) -> Paragraph<'static> {
         Some((name, group)) => Line::from(group_title(name, group, palette)),
         None => {
             let all = state.watched.groups().len();
-            let count = if is_before_the_first_look(state) {
+            let count = if is_loading(state) {
                 "loading …".to_owned()
             } else if state.groups.len() == all {
                 counted(all, "group")
@@ -105,27 +107,30 @@ fn title(state: &State, palette: Palette) -> Paragraph<'static> {
     Paragraph::new(line)
 }
 
+/// The title of an open group: its name, and each of its figures that is known.
 fn group_title(name: &str, group: &WatchedGroup, palette: Palette) -> Vec<Span<'static>> {
     let shown = &group.figures;
-    let known = [
+    let kind = group.kind.as_ref().map(|kind| kind.name().to_owned()).unwrap_or_default();
+    let members = group.members.as_ref().map(|members| counted(members.len(), "member")).unwrap_or_default();
+    let lag = figures::group_lag(shown.lag);
+    let time_lag = match shown.totals.time_lag_ms() {
+        Some(ms) if ms > 0 => format!("{} behind", words::duration(ms)),
+        _ => String::new(),
+    };
+    let cells = [
         words::state(group.state.as_deref()),
-        group.kind.as_ref().map(|kind| kind.name().to_owned()).unwrap_or_default().into(),
-        group.members.as_ref().map(|members| counted(members.len(), "member")).unwrap_or_default().into(),
-        Cell { text: format!("lag {}", figures::group_lag(shown.lag).text), ..figures::group_lag(shown.lag) },
-        shown
-            .totals
-            .time_lag_ms()
-            .filter(|ms| *ms > 0)
-            .map(|ms| format!("{} behind", words::duration(ms)))
-            .unwrap_or_default()
-            .into(),
+        kind.into(),
+        members.into(),
+        Cell { text: format!("lag {}", lag.text), ..lag },
+        time_lag.into(),
         figures::group_status(group),
         format!("consumed {}/s", figures::rate(shown.consumption).text).into(),
         format!("produced {}/s", figures::rate(shown.production).text).into(),
         figures::catch_up(shown.catch_up),
     ];
+
     let mut spans = vec![Span::styled(shown_name(name).into_owned(), style(Tone::Heading, palette))];
-    for cell in known.into_iter().filter(|cell| !cell.text.is_empty() && cell.text != "-") {
+    for cell in cells.into_iter().filter(|cell| !cell.text.is_empty() && cell.text != "-") {
         spans.push(Span::raw("  "));
         spans.push(Span::styled(cell.text, style(cell.tone, palette)));
     }
@@ -139,12 +144,12 @@ fn trend(group: &WatchedGroup, width: u16) -> Paragraph<'static> {
     Paragraph::new(format!("{words}{}", sparkline(group.lags.iter().copied(), room)))
 }
 
-fn is_before_the_first_look(state: &State) -> bool {
+fn is_loading(state: &State) -> bool {
     !state.refreshes.have_shown() && state.watched.groups().is_empty()
 }
 
 fn empty_overview(state: &State) -> &'static str {
-    if is_before_the_first_look(state) {
+    if is_loading(state) {
         ""
     } else if state.watched.groups().is_empty() {
         "no groups"
@@ -155,7 +160,7 @@ fn empty_overview(state: &State) -> &'static str {
     }
 }
 
-/// Draws the visible rows, and formats no others.
+/// Draws the rows that are on the screen. `row` looks a row up by its key, and `empty` is the text for a table without rows.
 fn table<'a, K: Clone + PartialEq, C: Column>(
     frame: &mut Frame<'_>,
     area: Rect,
@@ -164,12 +169,14 @@ fn table<'a, K: Clone + PartialEq, C: Column>(
     row: impl Fn(&'a K) -> Option<C::Row<'a>>,
     empty: &'static str,
 ) {
-    let rows: Vec<(Vec<Cell>, bool)> = listing
-        .visible()
-        .filter_map(|(name, is_selected)| Some((row(name)?, is_selected)))
-        .map(|(row, is_selected)| (C::ALL.iter().map(|column| column.cell(row)).collect(), is_selected))
-        .collect();
-    let (cells, selected): (Vec<Vec<Cell>>, Vec<bool>) = rows.into_iter().unzip();
+    let mut cells: Vec<Vec<Cell>> = Vec::new();
+    let mut selected: Vec<bool> = Vec::new();
+    for (key, is_selected) in listing.visible() {
+        let Some(row) = row(key) else { continue };
+        cells.push(C::ALL.iter().map(|column| column.cell(row)).collect());
+        selected.push(is_selected);
+    }
+
     let fitted: Vec<Fitted<C>> =
         fit(&cells, listing.column, usize::from(area.width).saturating_sub(MARK.len()));
     let mut lines = vec![heading(listing, &fitted, palette)];
@@ -184,12 +191,12 @@ fn table<'a, K: Clone + PartialEq, C: Column>(
 
 fn heading<K, C: Column>(listing: &Listing<K, C>, fitted: &[Fitted<C>], palette: Palette) -> Line<'static> {
     let mut text = MARK.to_owned();
-    for (index, one) in fitted.iter().enumerate() {
-        let mut heading = one.column.spec().heading.to_owned();
-        if one.column == listing.column {
+    for (index, shown) in fitted.iter().enumerate() {
+        let mut heading = shown.column.spec().heading.to_owned();
+        if shown.column == listing.column {
             heading.push(listing.order.arrow());
         }
-        pad(&mut text, index, &heading, one);
+        pad(&mut text, index, &heading, shown);
     }
     Line::styled(text, style(Tone::Heading, palette))
 }
@@ -201,10 +208,10 @@ fn line<C: Column>(
     palette: Palette,
 ) -> Line<'static> {
     let mut spans = vec![Span::raw(if is_selected { SELECTED_MARK } else { MARK })];
-    for (index, one) in fitted.iter().enumerate() {
-        let cell = &cells[one.place];
+    for (index, shown) in fitted.iter().enumerate() {
+        let cell = &cells[shown.place];
         let mut text = String::new();
-        pad(&mut text, index, &cell.text, one);
+        pad(&mut text, index, &cell.text, shown);
         spans.push(Span::styled(text, style(cell.tone, palette)));
     }
     let line = Line::from(spans);

@@ -12,14 +12,13 @@ use crate::table::Cell;
 
 /// Records per second, with a decimal if they are few.
 pub(super) fn rate(rate: Option<f64>) -> Cell {
-    Cell::or_dash(rate.map(|rate| {
-        if rate > 0.0 && rate < 9.95 {
-            // Show that the rate is not 0.
-            format!("{:.1}", rate.max(0.1))
-        } else {
-            format!("{rate:.0}")
-        }
-    }))
+    let Some(rate) = rate else { return "-".into() };
+    if rate > 0.0 && rate < 9.95 {
+        // A very small rate appears as 0.1, so that it differs from no progress at all.
+        format!("{:.1}", rate.max(0.1)).into()
+    } else {
+        format!("{rate:.0}").into()
+    }
 }
 
 /// The catch-up time.
@@ -50,44 +49,45 @@ pub(super) fn group_lag(lag: Option<i64>) -> Cell {
     words::lag(lag)
 }
 
-/// How many partitions of a group have a committed offset that is not in the log, or none.
+/// The cell of the column STATUS: how many partitions of a group have each kind of problem, or `ok`.
 pub(super) fn group_status(group: &WatchedGroup) -> Cell {
     if let Some(reason) = &group.unknown {
         return words::standing(documents::PositionStatus::Unknown, Some(&reason.message));
     }
     let totals = &group.figures.totals;
     if totals.partitions == 0 {
-        let is_there = group.state.as_deref() != Some("Dead");
-        return if is_there {
-            "no committed offsets".into()
-        } else {
-            Cell::toned("group does not exist", Tone::Bad)
-        };
+        // Kafka reports a group that it does not know as `Dead`.
+        if group.state.as_deref() == Some("Dead") {
+            return Cell::toned("group does not exist", Tone::Bad);
+        }
+        return "no committed offsets".into();
     }
-    let counted = [
+
+    let never_committed_tone = if totals.unbegun > 0 { Tone::Warning } else { Tone::Plain };
+    let worst_first = [
         (totals.beyond_end, PositionStatus::BeyondEnd.words(), Tone::Bad),
         (totals.below_start, PositionStatus::BelowStart.words(), Tone::Bad),
         (group.figures.stuck, "stuck", Tone::Bad),
         (totals.unknown, PositionStatus::Unknown.words(), Tone::Warning),
-        (
-            totals.never,
-            PositionStatus::NeverCommitted.words(),
-            if totals.unbegun > 0 { Tone::Warning } else { Tone::Plain },
-        ),
+        (totals.never, PositionStatus::NeverCommitted.words(), never_committed_tone),
     ];
-    let counted: Vec<(usize, &str, Tone)> = counted.into_iter().filter(|(count, ..)| *count > 0).collect();
-    if let Some(loss) = group.near_loss_ms.filter(|_| totals.below_start == 0).map(loss) {
-        let others: String = counted.iter().map(|(count, words, _)| format!(", {count} {words}")).collect();
-        return Cell::toned(loss + &others, Tone::Bad);
+
+    let mut problems: Vec<Cell> = Vec::new();
+    // A group that is below the start of a log has lost records already, so the cell does not announce a loss.
+    if let Some(ms) = group.near_loss_ms
+        && totals.below_start == 0
+    {
+        problems.push(Cell::toned(loss(ms), Tone::Bad));
     }
-    match counted.first() {
-        None => Cell::toned("ok", Tone::Good),
-        Some((_, _, tone)) => {
-            let words: Vec<String> =
-                counted.iter().map(|(count, words, _)| format!("{count} {words}")).collect();
-            Cell::toned(words.join(", "), *tone)
+    for (count, words, tone) in worst_first {
+        if count > 0 {
+            problems.push(Cell::toned(format!("{count} {words}"), tone));
         }
     }
+
+    let Some(worst) = problems.first() else { return Cell::toned("ok", Tone::Good) };
+    let texts: Vec<&str> = problems.iter().map(|problem| problem.text.as_str()).collect();
+    Cell::toned(texts.join(", "), worst.tone)
 }
 
 /// When retention may delete unread records.

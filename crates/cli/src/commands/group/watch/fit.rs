@@ -15,7 +15,7 @@ const EXTRA_RANK: u8 = 7;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Fitted<C> {
     pub(super) column: C,
-    /// Its position among all columns.
+    /// The index of the column among all columns.
     pub(super) place: usize,
     pub(super) width: usize,
 }
@@ -25,54 +25,65 @@ pub(super) struct Fitted<C> {
 /// space in the order of their rank.
 pub(super) fn fit<C: Column>(rows: &[Vec<Cell>], sorted: C, width: usize) -> Vec<Fitted<C>> {
     let wanted: Vec<usize> =
-        C::ALL.iter().enumerate().map(|(place, column)| wanted(*column, place, sorted, rows)).collect();
+        C::ALL.iter().enumerate().map(|(place, column)| wanted_width(*column, place, sorted, rows)).collect();
     let mut fitted: Vec<Fitted<C>> = C::ALL
         .iter()
         .enumerate()
         .map(|(place, column)| Fitted { column: *column, place, width: wanted[place] })
         .collect();
-    while needed(&fitted) > width && drop_last(&mut fitted, EXTRA_RANK) {}
-    for one in fitted.iter_mut().filter(|one| one.column.spec().side == Side::Left) {
-        one.width = heading_width(one.column, sorted).max(one.column.spec().least);
+
+    // The extra columns go before any text is shortened.
+    drop_until_fits(&mut fitted, width, EXTRA_RANK);
+
+    // Then the text columns shrink, and further columns go if that is not enough. Only the first column has rank 0, so it stays.
+    for shown in &mut fitted {
+        if shown.column.spec().side == Side::Left {
+            shown.width = heading_width(shown.column, sorted).max(shown.column.spec().least);
+        }
     }
-    // No column but the first has rank 0.
-    while needed(&fitted) > width && drop_last(&mut fitted, 1) {}
-    let mut left = width.saturating_sub(needed(&fitted));
+    drop_until_fits(&mut fitted, width, 1);
+
+    // The text columns grow again into the space that is left.
+    let mut spare = width.saturating_sub(total_width(&fitted));
     let mut by_rank: Vec<&mut Fitted<C>> = fitted.iter_mut().collect();
-    by_rank.sort_by_key(|one| one.column.spec().rank);
-    for one in by_rank {
-        let more = wanted[one.place].saturating_sub(one.width).min(left);
-        one.width += more;
-        left -= more;
+    by_rank.sort_by_key(|shown| shown.column.spec().rank);
+    for shown in by_rank {
+        let growth = wanted[shown.place].saturating_sub(shown.width).min(spare);
+        shown.width += growth;
+        spare -= growth;
     }
+
     // On a very narrow screen even the first column is shortened.
     fitted[0].width = fitted[0].width.min(width);
     fitted
 }
 
-/// Drops the column of the highest rank, if it is at least this high. Returns false if there is none.
-fn drop_last<C: Column>(fitted: &mut Vec<Fitted<C>>, from_rank: u8) -> bool {
-    let rank = |index: &usize| fitted[*index].column.spec().rank;
-    let Some(last) = (0..fitted.len()).max_by_key(rank).filter(|last| rank(last) >= from_rank) else {
-        return false;
-    };
-    fitted.remove(last);
-    true
+/// Drops columns, the highest rank first, until the table fits into `width` or all remaining ranks are below `from_rank`.
+fn drop_until_fits<C: Column>(fitted: &mut Vec<Fitted<C>>, width: usize, from_rank: u8) {
+    while total_width(fitted) > width {
+        let ranks = fitted.iter().map(|shown| shown.column.spec().rank).enumerate();
+        let Some((index, rank)) = ranks.max_by_key(|(_, rank)| *rank) else { return };
+        if rank < from_rank {
+            return;
+        }
+        fitted.remove(index);
+    }
 }
 
-fn needed<C>(fitted: &[Fitted<C>]) -> usize {
-    fitted.iter().map(|one| one.width).sum::<usize>() + GAP * (fitted.len() - 1)
+fn total_width<C>(fitted: &[Fitted<C>]) -> usize {
+    fitted.iter().map(|shown| shown.width).sum::<usize>() + GAP * (fitted.len() - 1)
 }
 
-fn wanted<C: Column>(column: C, place: usize, sorted: C, rows: &[Vec<Cell>]) -> usize {
+fn wanted_width<C: Column>(column: C, place: usize, sorted: C, rows: &[Vec<Cell>]) -> usize {
     let spec = column.spec();
     let widest = rows.iter().map(|row| Span::raw(row[place].text.as_str()).width()).max().unwrap_or(0);
     widest.min(spec.most).max(spec.least).max(heading_width(column, sorted))
 }
 
-/// The column by which rows are sorted has an arrow.
+/// The width of a heading, including the arrow of the column by which rows are sorted.
 fn heading_width<C: Column>(column: C, sorted: C) -> usize {
-    column.spec().heading.len() + usize::from(column == sorted)
+    let text_width = column.spec().heading.len();
+    if column == sorted { text_width + 1 } else { text_width }
 }
 
 #[cfg(test)]
@@ -97,9 +108,9 @@ mod tests {
         for width in 0..250 {
             let fitted = fit(&[row()], GroupColumn::Lag, width);
             assert_eq!(fitted[0].column, GroupColumn::Group);
-            assert!(needed(&fitted) <= width, "{width}: {fitted:?}");
-            for one in fitted.iter().filter(|one| one.column.spec().side == Side::Right) {
-                assert!(one.width >= row()[one.place].text.len(), "{width}: {one:?}");
+            assert!(total_width(&fitted) <= width, "{width}: {fitted:?}");
+            for shown in fitted.iter().filter(|shown| shown.column.spec().side == Side::Right) {
+                assert!(shown.width >= row()[shown.place].text.len(), "{width}: {shown:?}");
             }
         }
     }
@@ -107,7 +118,7 @@ mod tests {
     #[test]
     fn the_most_important_columns_are_dropped_last() {
         let shown = |width| -> Vec<GroupColumn> {
-            fit(&[row()], GroupColumn::Lag, width).iter().map(|one| one.column).collect()
+            fit(&[row()], GroupColumn::Lag, width).iter().map(|shown| shown.column).collect()
         };
         assert_eq!(shown(10), [GroupColumn::Group]);
         assert_eq!(shown(40), [GroupColumn::Group, GroupColumn::Lag]);

@@ -14,7 +14,7 @@ use crate::palette::Tone;
 use crate::table::Cell;
 
 /// The number of refreshes whose lag a row shows.
-const TREND_LOOKS: usize = 20;
+const TREND_REFRESHES: usize = 20;
 
 /// A column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl Column for GroupColumn {
             Self::Produced => ("PRODUCED/S", Side::Right, 10, 14, 4),
             Self::State => ("STATE", Side::Left, 6, 19, 6),
             Self::Status => ("STATUS", Side::Left, 8, 40, 5),
-            Self::Trend => ("LAG OVER TIME", Side::Right, TREND_LOOKS, TREND_LOOKS, 8),
+            Self::Trend => ("LAG OVER TIME", Side::Right, TREND_REFRESHES, TREND_REFRESHES, 8),
             Self::Members => ("MEMBERS", Side::Right, 7, 7, 9),
             Self::Worst => ("WORST PARTITION", Side::Left, 15, 40, 10),
             Self::TimeLag => ("TIME-LAG", Side::Right, 8, 12, 7),
@@ -88,7 +88,7 @@ impl Column for GroupColumn {
             Self::Consumed => figures::rate(figures.consumption),
             Self::Produced => figures::rate(figures.production),
             Self::CatchUp => figures::catch_up(figures.catch_up),
-            Self::Trend => sparkline(group.lags.iter().copied(), TREND_LOOKS).into(),
+            Self::Trend => sparkline(group.lags.iter().copied(), TREND_REFRESHES).into(),
             Self::Worst => worst(group),
         }
     }
@@ -131,9 +131,11 @@ impl GroupColumn {
 
 fn worst(group: &WatchedGroup) -> Cell {
     let Some(partition) = &group.figures.worst else { return "-".into() };
-    let Some(one) = group.partitions.get(partition) else { return "-".into() };
-    match one.standing {
-        PositionStatus::BeyondEnd => Cell::toned(format!("{partition} {}", one.standing.words()), Tone::Bad),
-        _ => format!("{partition} {}", words::lag(lag_number(&one.lag)).text).into(),
+    let Some(watched) = group.partitions.get(partition) else { return "-".into() };
+    match watched.standing {
+        PositionStatus::BeyondEnd => {
+            Cell::toned(format!("{partition} {}", watched.standing.words()), Tone::Bad)
+        }
+        _ => format!("{partition} {}", words::lag(lag_number(&watched.lag)).text).into(),
     }
 }

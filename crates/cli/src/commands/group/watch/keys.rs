@@ -16,12 +16,12 @@ pub(super) enum Press {
     Backspace,
     /// Ctrl-C, which sends no signal while the terminal is in raw mode.
     Interrupt,
-    /// Ctrl-Z, for the same reason.
+    /// Ctrl-Z, which sends no signal in raw mode either.
     Suspend,
     Char(char),
 }
 
-/// The key of an event, if it is one of these.
+/// Returns the key of an event, or `None` if the screen has no use for it.
 pub(super) fn press(event: KeyEvent) -> Option<Press> {
     if event.kind == KeyEventKind::Release {
         return None;

@@ -29,7 +29,7 @@ pub(super) fn run(watch: &Watch, mut cluster: Cluster, scope: &Scope) -> Result<
         let next = Instant::now() + watch.interval;
         let mut statuses = BTreeMap::new();
         let polled = monitor.poll_groups(&mut cluster, scope, |part, _| {
-            statuses.extend(part.iter().map(|one| (one.name.clone(), Status::from(one))));
+            statuses.extend(part.iter().map(|status| (status.name.clone(), Status::from(status))));
         });
         let errors = match polled {
             Ok(ended) => {
@@ -46,7 +46,7 @@ pub(super) fn run(watch: &Watch, mut cluster: Cluster, scope: &Scope) -> Result<
         };
         done += 1;
         if watch.count.is_some_and(|count| done >= count) {
-            return Failure::of_all(errors);
+            return Failure::report_all(errors);
         }
         if !wait(next, &stop)? {
             return stopped(watch);
@@ -54,12 +54,12 @@ pub(super) fn run(watch: &Watch, mut cluster: Cluster, scope: &Scope) -> Result<
     }
 }
 
-/// A signal is the normal end, unless `--count` sets another.
+/// The result after a signal. A signal is the normal end of a watch, but with `--count` it has cut the watch short.
 pub(super) fn stopped(watch: &Watch) -> Result<(), Failure> {
     if watch.count.is_some() { Err(Failure::Stopped) } else { Ok(()) }
 }
 
-/// Waits for that moment. Returns false if a signal comes first.
+/// Sleeps until `until`. Returns false if a signal comes first, and fails if the reader closes the pipe.
 pub(super) fn wait(until: Instant, stop: &Stop) -> Result<bool, Failure> {
     loop {
         if stop.is_set() {

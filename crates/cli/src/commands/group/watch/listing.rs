@@ -51,7 +51,7 @@ impl<K: Clone + PartialEq, C: Column> Listing<K, C> {
         if let Some(held) = &self.held {
             match self.rows.iter().position(|row| row == held) {
                 Some(place) => self.place = place,
-                // The filter may hide it only for now.
+                // The row stays held, because the filter may hide it only for a while.
                 None => self.place = self.place.min(self.last()),
             }
         } else {
@@ -118,9 +118,11 @@ impl<K: Clone + PartialEq, C: Column> Listing<K, C> {
         self.rows.len().saturating_sub(1)
     }
 
+    /// Scrolls as little as is needed to show the selected row, and leaves no empty lines below the last row.
     fn scroll(&mut self) {
-        let lowest = self.rows.len().saturating_sub(self.page);
-        self.top = self.top.min(self.place).max((self.place + 1).saturating_sub(self.page)).min(lowest);
+        let top_with_selection_last = (self.place + 1).saturating_sub(self.page);
+        let top_of_last_page = self.rows.len().saturating_sub(self.page);
+        self.top = self.top.min(self.place).max(top_with_selection_last).min(top_of_last_page);
     }
 }
 

@@ -97,9 +97,11 @@ pub(crate) struct Watch {
 }
 
 pub(super) fn run(watch: &Watch) -> Result<(), Failure> {
-    let (session, selection) = (watch.cluster.session()?, watch.selection.get());
+    let session = watch.cluster.session()?;
+    let selection = watch.selection.get();
     let pipeline = selection.pipeline(&session)?;
-    // It takes too long for a view that is refreshed every few seconds.
+
+    // --unused-for reads __consumer_offsets, which takes too long for a view that is refreshed every few seconds.
     if selection.unused_for_ms.is_some() {
         return Err(Failure::Usage("group watch does not support --unused-for; use group list".to_owned()));
     }
@@ -116,6 +118,7 @@ pub(super) fn run(watch: &Watch) -> Result<(), Failure> {
             ));
         }
     }
+
     if let Some(pipeline) = pipeline {
         let shown = Shown {
             filter: &selection.filter,

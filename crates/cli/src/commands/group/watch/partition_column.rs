@@ -34,7 +34,7 @@ pub(super) enum PartitionColumn {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PartitionRow<'a> {
     pub(super) partition: &'a TopicPartition,
-    pub(super) one: &'a WatchedPartition,
+    pub(super) watched: &'a WatchedPartition,
     pub(super) member: Option<&'a WatchedMember>,
 }
 
@@ -75,24 +75,27 @@ impl Column for PartitionColumn {
     }
 
     fn cell(self, row: PartitionRow<'_>) -> Cell {
-        let one = row.one;
+        let watched = row.watched;
         match self {
             Self::Partition => row.partition.to_string().into(),
-            Self::Committed => Cell::or_dash(one.committed),
-            Self::End => Cell::or_dash(one.end),
-            Self::Lag => words::lag(lag_number(&one.lag)),
-            Self::TimeLag => words::time_lag(one.time_lag_ms),
+            Self::Committed => Cell::or_dash(watched.committed),
+            Self::End => Cell::or_dash(watched.end),
+            Self::Lag => words::lag(lag_number(&watched.lag)),
+            Self::TimeLag => words::time_lag(watched.time_lag_ms),
             Self::Status => {
-                let reason = if let Lag::Unknown(reason) = &one.lag { Some(&*reason.message) } else { None };
-                let cell = words::standing(one.standing.into(), reason);
-                match one.waiting.filter(|_| one.is_unbegun) {
-                    Some(count) => Cell::toned(format!("{}, {count} waiting", cell.text), Tone::Warning),
-                    None => cell,
+                let reason =
+                    if let Lag::Unknown(reason) = &watched.lag { Some(&*reason.message) } else { None };
+                let cell = words::standing(watched.standing.into(), reason);
+                match watched.waiting {
+                    Some(count) if watched.is_unbegun => {
+                        Cell::toned(format!("{}, {count} waiting", cell.text), Tone::Warning)
+                    }
+                    _ => cell,
                 }
             }
-            Self::Consumed => figures::rate(one.consumption()),
-            Self::Produced => figures::rate(one.production()),
-            Self::CatchUp => figures::catch_up(one.catch_up()),
+            Self::Consumed => figures::rate(watched.consumption()),
+            Self::Produced => figures::rate(watched.production()),
+            Self::CatchUp => figures::catch_up(watched.catch_up()),
             Self::Client => Cell::or_dash(row.member.map(|member| &member.client_id)),
             Self::Host => Cell::or_dash(row.member.map(|member| &member.host)),
             Self::Member => Cell::or_dash(row.member.map(|member| &member.member_id)),
@@ -113,22 +116,22 @@ impl Column for PartitionColumn {
 
 impl PartitionColumn {
     fn key<'a>(self, row: PartitionRow<'a>) -> Key<'a> {
-        let one = row.one;
+        let watched = row.watched;
         let text = |text: Option<&'a String>| text.map_or(Key::Unknown, |text| Key::Text(text));
         match self {
             Self::Partition => Key::Partition(row.partition),
-            Self::Committed => Key::number(one.committed.map(|offset| offset.0 as f64)),
-            Self::End => Key::number(one.end.map(|offset| offset.0 as f64)),
-            Self::Lag => match one.lag {
+            Self::Committed => Key::number(watched.committed.map(|offset| offset.0 as f64)),
+            Self::End => Key::number(watched.end.map(|offset| offset.0 as f64)),
+            Self::Lag => match watched.lag {
                 Lag::Behind(count) => Key::Number(count as f64),
                 Lag::BeyondEnd(count) => Key::Number(-(count as f64)),
                 Lag::Never | Lag::Unknown(_) => Key::Unknown,
             },
-            Self::TimeLag => Key::number(one.time_lag_ms.map(|ms| ms as f64)),
-            Self::Status => Key::Number(severity(one.standing)),
-            Self::Consumed => Key::number(one.consumption()),
-            Self::Produced => Key::number(one.production()),
-            Self::CatchUp => Key::number(figures::catch_up_seconds(one.catch_up())),
+            Self::TimeLag => Key::number(watched.time_lag_ms.map(|ms| ms as f64)),
+            Self::Status => Key::Number(severity(watched.standing)),
+            Self::Consumed => Key::number(watched.consumption()),
+            Self::Produced => Key::number(watched.production()),
+            Self::CatchUp => Key::number(figures::catch_up_seconds(watched.catch_up())),
             Self::Client => text(row.member.map(|member| &member.client_id)),
             Self::Host => text(row.member.map(|member| &member.host)),
             Self::Member => text(row.member.map(|member| &member.member_id)),

@@ -1,7 +1,7 @@
 //! The live view of readers with addresses: a table that a thread refreshes, or a JSON object for each refresh.
 
 use std::sync::Arc;
-use std::sync::mpsc::{self, TryRecvError};
+use std::sync::mpsc::{self, Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
 use crossterm::event::Event;
@@ -44,7 +44,8 @@ fn print_lines(
     mut poller: Poller,
     shown: Shown<'_>,
 ) -> Result<(), Failure> {
-    let (mut monitor, mut done) = (Monitor::default(), 0);
+    let mut monitor = Monitor::default();
+    let mut done = 0;
     loop {
         let next = Instant::now() + watch.interval;
         let mut poll = match poller.poll(Effort::Routine) {
@@ -53,17 +54,19 @@ fn print_lines(
         };
         shown.select(&mut poll);
         let poll = Arc::new(poll);
-        let readers = poll.readers().zip(monitor.observe_addresses(pipeline, &poll, &watch.topics)).map(
-            |((system, reader), status)| {
-                let mut reader = documents::Reader::new(system, reader);
-                reader.status.0 = Some((&status).into());
-                reader
-            },
-        );
-        output::print_line(&Readers::new(&poll, readers.collect()))?;
+
+        let statuses = monitor.observe_addresses(pipeline, &poll, &watch.topics);
+        let mut readers = Vec::new();
+        for ((system, reader), status) in poll.readers().zip(statuses) {
+            let mut reader = documents::Reader::new(system, reader);
+            reader.status.0 = Some((&status).into());
+            readers.push(reader);
+        }
+        output::print_line(&Readers::new(&poll, readers))?;
+
         done += 1;
         if watch.count.is_some_and(|count| done >= count) {
-            return Failure::of_all(poll.errors());
+            return Failure::report_all(poll.errors());
         }
         if !lines::wait(next, &pipeline.session.stop)? {
             return lines::stopped(watch);
@@ -71,53 +74,81 @@ fn print_lines(
     }
 }
 
-fn show_screen(
+/// The result of one refresh.
+struct Refresh {
+    poll: Arc<Poll>,
+    /// The status of each reader, in the order of `Poll::readers`.
+    statuses: Vec<ReaderStatus>,
+}
+
+/// Starts the thread that polls the readers at each interval. It ends when the receiver is dropped or a signal comes.
+fn start_refresher(
     watch: &Watch,
     pipeline: &Pipeline,
     mut poller: Poller,
     shown: Shown<'_>,
-) -> Result<(), Failure> {
-    let (sender, polls) = mpsc::sync_channel(1);
-    let (interval, stop) = (watch.interval, pipeline.session.stop.clone());
-    let (own, filter, topics, only_with_lag) =
-        (pipeline.clone(), shown.filter.clone(), watch.topics.clone(), shown.only_with_lag);
+) -> Result<Receiver<Result<Refresh, Error>>, Failure> {
+    let (sender, receiver) = mpsc::sync_channel(1);
+    let interval = watch.interval;
+    let pipeline = pipeline.clone();
+    let filter = shown.filter.clone();
+    let topics = watch.topics.clone();
+    let only_with_lag = shown.only_with_lag;
     let mut monitor = Monitor::default();
-    let refresh = move || loop {
+
+    let refresh_forever = move || loop {
         let next = Instant::now() + interval;
-        let observed = poller.poll(Effort::Routine).map(|mut poll| {
-            Shown { filter: &filter, lanes: Lanes { names: &[], topics: &topics }, only_with_lag }
-                .select(&mut poll);
+        let refresh = poller.poll(Effort::Routine).map(|mut poll| {
+            let shown =
+                Shown { filter: &filter, lanes: Lanes { names: &[], topics: &topics }, only_with_lag };
+            shown.select(&mut poll);
             let poll = Arc::new(poll);
-            (monitor.observe_addresses(&own, &poll, &topics), poll)
+            let statuses = monitor.observe_addresses(&pipeline, &poll, &topics);
+            Refresh { poll, statuses }
         });
-        if sender.send(observed).is_err() || !clock::pause_until(next, &stop) {
+        if sender.send(refresh).is_err() || !clock::pause_until(next, &pipeline.session.stop) {
             return;
         }
     };
     std::thread::Builder::new()
         .name("refresher".to_owned())
-        .spawn(refresh)
+        .spawn(refresh_forever)
         .map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
-    let (mut screen, mut view, mut first) = (Screen::open()?, View::default(), 0_usize);
+    Ok(receiver)
+}
+
+/// Shows the table and handles keys until the user quits or a signal comes.
+fn show_screen(watch: &Watch, pipeline: &Pipeline, poller: Poller, shown: Shown<'_>) -> Result<(), Failure> {
+    let refreshes = start_refresher(watch, pipeline, poller, shown)?;
+    let mut screen = Screen::open()?;
+    let mut view = View::default();
+    let mut first_row = 0_usize;
+
     while !pipeline.session.stop.is_set() {
-        match polls.try_recv() {
+        match refreshes.try_recv() {
             Ok(Err(Error::Stopped)) | Err(TryRecvError::Disconnected) => break,
-            Ok(observed) => observed.map(|(statuses, poll)| view.take(&poll, statuses))?,
+            Ok(Err(error)) => return Err(error.into()),
+            Ok(Ok(refresh)) => view.update(&refresh.poll, refresh.statuses),
             Err(TryRecvError::Empty) => {}
         }
-        let page = usize::from(screen.size()?.1).saturating_sub(2 + view.errors.len());
-        first = first.min(view.rows.len().saturating_sub(page));
-        screen.draw(|frame| frame.render_widget(Paragraph::new(view.lines(first, page)), frame.area()))?;
-        let key = if let Some(Event::Key(key)) = Screen::event(KEY_TIMEOUT)? { press(key) } else { None };
-        match key {
+
+        // The heading and the last line take two lines of the screen.
+        let (_, height) = screen.size()?;
+        let page = usize::from(height).saturating_sub(2 + view.errors.len());
+        first_row = first_row.min(view.rows.len().saturating_sub(page));
+        screen
+            .draw(|frame| frame.render_widget(Paragraph::new(view.lines(first_row, page)), frame.area()))?;
+
+        let Some(Event::Key(key)) = Screen::event(KEY_TIMEOUT)? else { continue };
+        match press(key) {
             Some(Press::Char('q') | Press::Interrupt | Press::Escape) => break,
             Some(Press::Suspend) => screen.suspend()?,
-            Some(Press::Up | Press::Char('k')) => first = first.saturating_sub(1),
-            Some(Press::Down | Press::Char('j')) => first += 1,
-            Some(Press::PageUp) => first = first.saturating_sub(page),
-            Some(Press::PageDown) => first += page,
-            Some(Press::Home) => first = 0,
-            Some(Press::End) => first = view.rows.len(),
+            Some(Press::Up | Press::Char('k')) => first_row = first_row.saturating_sub(1),
+            Some(Press::Down | Press::Char('j')) => first_row += 1,
+            Some(Press::PageUp) => first_row = first_row.saturating_sub(page),
+            Some(Press::PageDown) => first_row += page,
+            Some(Press::Home) => first_row = 0,
+            Some(Press::End) => first_row = view.rows.len(),
             _ => {}
         }
     }
@@ -134,7 +165,7 @@ struct View {
 }
 
 impl View {
-    fn take(&mut self, poll: &Poll, statuses: Vec<ReaderStatus>) {
+    fn update(&mut self, poll: &Poll, statuses: Vec<ReaderStatus>) {
         let rows: Vec<_> = poll.readers().map(|(_, reader)| reader).zip(statuses).collect();
         let columns: [Column<(&Reader, ReaderStatus)>; 7] = [
             Column::new("READER", |(reader, _)| reader.address.to_string().into()),
@@ -151,7 +182,8 @@ impl View {
         ];
         let table = report::table(&columns, &rows, Surface::PLAIN);
         let mut lines = table.lines().map(str::to_owned);
-        (self.heading, self.rows) = (lines.next().unwrap_or_default(), lines.collect());
+        self.heading = lines.next().unwrap_or_default();
+        self.rows = lines.collect();
         self.errors = poll
             .errors()
             .iter()
@@ -161,18 +193,22 @@ impl View {
         self.time = Some(write_time(poll.time));
     }
 
-    fn lines(&self, first: usize, page: usize) -> Vec<Line<'_>> {
+    /// The lines of the screen: the heading, `page` rows from `first_row` on, the errors, and a line with the time and the keys.
+    fn lines(&self, first_row: usize, page: usize) -> Vec<Line<'_>> {
         use ratatui::style::Stylize as _;
-        let rows = self.rows.iter().skip(first).map(String::as_str).chain(std::iter::repeat("")).take(page);
-        let state = self.time.as_ref().map_or("reading".to_owned(), |time| {
-            format!("{} at {time}", milepost_kafka_admin::counted(self.rows.len(), "reader"))
-        });
-        let below = rows.chain(self.errors.iter().map(String::as_str)).map(Line::from);
-        [Line::from(self.heading.as_str()).bold()]
-            .into_iter()
-            .chain(below)
-            .chain([Line::from(format!("{state}   ↑↓ scroll   q quit"))])
-            .collect()
+
+        let mut lines = vec![Line::from(self.heading.as_str()).bold()];
+        // Empty lines fill the page, so that the last line stays at the bottom.
+        let rows = self.rows.iter().skip(first_row).map(String::as_str).chain(std::iter::repeat(""));
+        lines.extend(rows.take(page).map(Line::from));
+        lines.extend(self.errors.iter().map(|error| Line::from(error.as_str())));
+
+        let state = match &self.time {
+            Some(time) => format!("{} at {time}", milepost_kafka_admin::counted(self.rows.len(), "reader")),
+            None => "reading".to_owned(),
+        };
+        lines.push(Line::from(format!("{state}   ↑↓ scroll   q quit")));
+        lines
     }
 }
 

@@ -18,11 +18,11 @@ const PARTS_WAITING_MAX: usize = 2;
 pub(super) enum Update {
     /// Some of the groups.
     Part(Vec<(String, WatchedGroup)>),
-    /// The end.
+    /// The refresh has ended, or failed.
     End(Result<Ended, Reason>),
 }
 
-/// The thread.
+/// The handle of the thread that reads the cluster.
 pub(super) struct Refresher {
     wanted: Sender<()>,
     updates: Receiver<Update>,
@@ -59,7 +59,8 @@ fn serve(mut cluster: Cluster, scope: &Scope, wants: &Receiver<()>, updates: &Sy
     let mut monitor = Monitor::default();
     while wants.recv().is_ok() {
         let ended = monitor.poll_groups(&mut cluster, scope, |statuses, watched| {
-            let groups = statuses.iter().map(|one| (one.name.clone(), watched.groups()[&one.name].clone()));
+            let groups =
+                statuses.iter().map(|status| (status.name.clone(), watched.groups()[&status.name].clone()));
             // The screen may be closed.
             let _ = updates.send(Update::Part(groups.collect()));
         });

@@ -12,7 +12,7 @@ use crate::table::Cell;
 /// How long an answer may take before the screen says that there is none.
 const SILENCE: Duration = Duration::from_secs(3);
 
-/// The refreshes. There is never more than one under way.
+/// The schedule and the results of refreshes. At most one is under way. All times count from the start of the watch.
 #[derive(Debug)]
 pub(super) struct Refreshes {
     interval: Duration,
@@ -20,16 +20,22 @@ pub(super) struct Refreshes {
     began: Option<Duration>,
     /// When the next refresh is due.
     next: Duration,
-    /// When the last successful refresh ended, and how long it took.
-    last: Option<(Duration, Duration)>,
+    last: Option<Success>,
     /// The error of the last refresh.
-    wrong: Option<Reason>,
+    error: Option<Reason>,
     pub(super) paused: bool,
+}
+
+/// The last refresh that has succeeded.
+#[derive(Clone, Copy, Debug)]
+struct Success {
+    ended_at: Duration,
+    took: Duration,
 }
 
 impl Refreshes {
     pub(super) fn every(interval: Duration) -> Self {
-        Self { interval, began: None, next: Duration::ZERO, last: None, wrong: None, paused: false }
+        Self { interval, began: None, next: Duration::ZERO, last: None, error: None, paused: false }
     }
 
     /// Whether a refresh has succeeded.
@@ -37,9 +43,12 @@ impl Refreshes {
         self.last.is_some()
     }
 
-    /// Begins a refresh if one is due.
-    pub(super) fn is_due(&mut self, now: Duration) -> bool {
-        !self.paused && now >= self.next && self.begin(now)
+    /// Begins a refresh if one is due, and returns whether it did.
+    pub(super) fn begin_if_due(&mut self, now: Duration) -> bool {
+        if self.paused || now < self.next {
+            return false;
+        }
+        self.begin(now)
     }
 
     /// Begins a refresh. Returns false if one is under way.
@@ -56,11 +65,11 @@ impl Refreshes {
         let began = self.began.take().unwrap_or(now);
         match ended {
             Ok(ended) => {
-                self.last = Some((now, now.saturating_sub(began)));
-                self.wrong = ended.errors.first().cloned();
+                self.last = Some(Success { ended_at: now, took: now.saturating_sub(began) });
+                self.error = ended.errors.first().cloned();
             }
             Err(reason) => {
-                self.wrong = Some(reason.clone());
+                self.error = Some(reason.clone());
                 self.next = now + self.interval;
             }
         }
@@ -69,10 +78,10 @@ impl Refreshes {
     /// The line that shows the age of the values, and errors.
     pub(super) fn status(&self, now: Duration) -> Cell {
         let age = match self.last {
-            Some((ended, _)) => format!("values are {} old", span(now.saturating_sub(ended))),
+            Some(last) => format!("values are {} old", span(now.saturating_sub(last.ended_at))),
             None => "no values yet".to_owned(),
         };
-        if let Some(reason) = &self.wrong {
+        if let Some(reason) = &self.error {
             return Cell::toned(format!("{age}: {reason}"), Tone::Bad);
         }
         let silence = self.began.map(|began| now.saturating_sub(began)).filter(|silence| *silence >= SILENCE);
@@ -83,7 +92,7 @@ impl Refreshes {
             return Cell::toned(format!("paused; {age}"), Tone::Warning);
         }
         match self.last {
-            Some((_, took)) => format!("refreshed in {}", span(took)).into(),
+            Some(last) => format!("refreshed in {}", span(last.took)).into(),
             None => "loading …".into(),
         }
     }

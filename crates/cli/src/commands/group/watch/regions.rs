@@ -17,13 +17,18 @@ pub(super) struct Regions {
 }
 
 impl Regions {
-    /// On a screen of this size, for the overview or an open group.
-    pub(super) fn of(width: u16, height: u16, is_open: bool) -> Self {
+    /// Divides a screen of this size. `is_open` says that the screen shows one group, and not the overview.
+    pub(super) fn new(width: u16, height: u16, is_open: bool) -> Self {
         if width < LEAST_WIDTH || height < LEAST_HEIGHT {
             return Self { title: 0, trend: 0, table: 0, status: 0, keys: 0 };
         }
-        let trend = u16::from(is_open && height >= TREND_FROM_HEIGHT);
-        Self { title: 1, trend, table: height - 3 - trend, status: 1, keys: 1 }
+
+        let mut regions = Self { title: 1, trend: 0, table: height - 3, status: 1, keys: 1 };
+        if is_open && height >= TREND_FROM_HEIGHT {
+            regions.trend = 1;
+            regions.table -= 1;
+        }
+        regions
     }
 
     /// How many rows of a table fit below its headings.

@@ -37,7 +37,7 @@ pub(super) fn run(watch: &Watch, cluster: Cluster, scope: Scope) -> Result<(), F
         is_suspended: false,
         is_over: false,
     };
-    let outcome = watching.turn(&mut screen);
+    let outcome = watching.run(&mut screen);
     // The thread may be in the middle of a refresh; do not wait for it.
     stop.set();
     outcome
@@ -55,10 +55,10 @@ struct Watching {
 }
 
 impl Watching {
-    fn turn(&mut self, screen: &mut Screen) -> Result<(), Failure> {
+    fn run(&mut self, screen: &mut Screen) -> Result<(), Failure> {
         let (width, height) = screen.size()?;
         self.on(Event::Resized { width, height });
-        let palette = Palette::of_stdout();
+        let palette = Palette::for_stdout();
         let mut drawn_at = Duration::ZERO;
         loop {
             while let Some(update) = self.refresher.update()? {
@@ -78,6 +78,8 @@ impl Watching {
                 screen.draw(|frame| draw(frame, &self.state, palette))?;
                 drawn_at = now;
             }
+
+            // The loop waits only for the first input, and then takes those that have arrived already.
             let mut within = WAIT;
             for _ in 0..INPUTS_AT_ONCE_MAX {
                 let Some(input) = Screen::event(within)? else { break };
@@ -100,7 +102,9 @@ impl Watching {
     }
 
     fn on(&mut self, event: Event) {
-        self.is_changed |= !matches!(event, Event::Tick);
+        if !matches!(event, Event::Tick) {
+            self.is_changed = true;
+        }
         match self.state.on(self.begin.elapsed(), event) {
             Some(Effect::Refresh) => self.refresher.ask(),
             Some(Effect::Suspend) => self.is_suspended = true,

@@ -25,21 +25,21 @@ pub(super) fn sparkline(
 mod tests {
     use super::*;
 
-    fn of(numbers: &[Option<i64>], width: usize) -> String {
+    fn bars(numbers: &[Option<i64>], width: usize) -> String {
         sparkline(numbers.iter().copied(), width)
     }
 
     #[test]
     fn zero_small_and_large_numbers_look_different() {
-        assert_eq!(of(&[Some(0), Some(1), Some(500), Some(1000)], 10), "▁▂▅█");
-        assert_eq!(of(&[Some(0), Some(0)], 10), "▁▁", "only zeros have no peak");
-        assert_eq!(of(&[Some(i64::MAX), Some(i64::MAX / 2)], 10), "█▅");
-        assert_eq!(of(&[Some(3), None, Some(3)], 10), "█ █");
-        assert_eq!(of(&[], 10), "");
+        assert_eq!(bars(&[Some(0), Some(1), Some(500), Some(1000)], 10), "▁▂▅█");
+        assert_eq!(bars(&[Some(0), Some(0)], 10), "▁▁", "only zeros have no peak");
+        assert_eq!(bars(&[Some(i64::MAX), Some(i64::MAX / 2)], 10), "█▅");
+        assert_eq!(bars(&[Some(3), None, Some(3)], 10), "█ █");
+        assert_eq!(bars(&[], 10), "");
     }
 
     #[test]
     fn the_last_numbers_are_shown_relative_to_their_maximum() {
-        assert_eq!(of(&[Some(1_000_000), Some(1), Some(2)], 2), "▅█");
+        assert_eq!(bars(&[Some(1_000_000), Some(1), Some(2)], 2), "▅█");
     }
 }

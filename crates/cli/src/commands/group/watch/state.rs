@@ -106,14 +106,14 @@ impl State {
                 None
             }
             Event::Update(Update::Part(groups)) => {
-                self.note(groups);
+                self.update_groups(groups);
                 None
             }
             Event::Update(Update::End(ended)) => {
                 self.end_poll(ended);
                 None
             }
-            Event::Tick => self.refreshes.is_due(now).then_some(Effect::Refresh),
+            Event::Tick => self.refreshes.begin_if_due(now).then_some(Effect::Refresh),
         }
     }
 
@@ -128,7 +128,11 @@ impl State {
         if self.open.is_some() { &self.partitions.filter } else { &self.groups.filter }
     }
 
-    fn note(&mut self, groups: Vec<(String, WatchedGroup)>) {
+    fn filter_mut(&mut self) -> &mut String {
+        if self.open.is_some() { &mut self.partitions.filter } else { &mut self.groups.filter }
+    }
+
+    fn update_groups(&mut self, groups: Vec<(String, WatchedGroup)>) {
         for (name, group) in groups {
             self.watched.put(name, group);
         }
@@ -171,14 +175,14 @@ impl State {
                     if self.lag_filter == LagFilter::All { LagFilter::Behind } else { LagFilter::All };
                 self.relist();
             }
-            press => self.go(press),
+            press => self.move_selection(press),
         }
         None
     }
 
     /// Edits the filter.
     fn edit(&mut self, press: Press) {
-        let filter = if self.open.is_some() { &mut self.partitions.filter } else { &mut self.groups.filter };
+        let filter = self.filter_mut();
         match press {
             Press::Enter => self.mode = Mode::Browse,
             Press::Escape => {
@@ -191,12 +195,12 @@ impl State {
                     filter.push(char);
                 }
             }
-            press => self.go(press),
+            press => self.move_selection(press),
         }
         self.relist();
     }
 
-    fn go(&mut self, press: Press) {
+    fn move_selection(&mut self, press: Press) {
         let step = match press {
             Press::Up | Press::Char('k') => Step::Up,
             Press::Down | Press::Char('j') => Step::Down,
@@ -215,7 +219,8 @@ impl State {
         {
             self.open = Some(name.clone());
             // Keep only the sorting of the group that was open before.
-            let (column, order) = (self.partitions.column, self.partitions.order);
+            let column = self.partitions.column;
+            let order = self.partitions.order;
             self.partitions = Listing::sorted_by(column);
             self.partitions.order = order;
             self.relist();
@@ -225,10 +230,10 @@ impl State {
     /// Clears the filter, else closes the group, else quits.
     fn back(&mut self) -> Option<Effect> {
         if !self.filter().is_empty() {
-            let listing =
-                if self.open.is_some() { &mut self.partitions.filter } else { &mut self.groups.filter };
-            listing.clear();
-        } else if self.open.take().is_none() {
+            self.filter_mut().clear();
+        } else if self.open.is_some() {
+            self.open = None;
+        } else {
             return Some(Effect::Quit);
         }
         self.relist();
@@ -248,7 +253,7 @@ impl State {
     /// Rebuilds the list on the screen.
     fn relist(&mut self) {
         let (width, height) = self.size;
-        let page = usize::from(Regions::of(width, height, self.open.is_some()).table_rows());
+        let page = usize::from(Regions::new(width, height, self.open.is_some()).table_rows());
         let filter = self.filter().to_lowercase();
         let is_found = |text: &str| filter.is_empty() || text.to_lowercase().contains(&filter);
         if self.open.is_some() {
@@ -275,10 +280,10 @@ impl State {
 
     fn partition_rows(&self, is_found: impl Fn(&str) -> bool) -> Vec<TopicPartition> {
         let Some((_, group)) = self.open_group() else { return Vec::new() };
-        let rows = group.partitions.iter().map(|(partition, one)| PartitionRow {
+        let rows = group.partitions.iter().map(|(partition, watched)| PartitionRow {
             partition,
-            one,
-            member: group.member_of(one),
+            watched,
+            member: group.member_of(watched),
         });
         let is_found = |row: &PartitionRow<'_>| {
             let member = row.member.map(|member| [&member.member_id, &member.client_id, &member.host]);

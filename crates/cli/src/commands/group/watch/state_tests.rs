@@ -146,7 +146,7 @@ fn a_group_is_opened_and_closed() {
     played.press(Press::Enter);
     assert_eq!(played.state.open.as_deref(), Some("billing"));
     let partitions = |played: &Played| -> Vec<String> {
-        played.state.partitions.visible().map(|(one, _)| one.to_string()).collect()
+        played.state.partitions.visible().map(|(partition, _)| partition.to_string()).collect()
     };
     assert_eq!(partitions(&played), ["orders:0", "orders:1"]);
     played.press(Press::Char('r'));

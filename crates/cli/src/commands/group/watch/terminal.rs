@@ -20,7 +20,7 @@ use signal_hook::consts::SIGTSTP;
 use crate::failure::Failure;
 
 /// Whether the screen is open. A panic in another thread closes it too; drawing would then overwrite the message.
-static IS_OURS: AtomicBool = AtomicBool::new(false);
+static IS_OPEN: AtomicBool = AtomicBool::new(false);
 
 type Drawn = Terminal<CrosstermBackend<BufWriter<Stdout>>>;
 
@@ -50,7 +50,7 @@ impl Screen {
     }
 
     pub(super) fn draw(&mut self, draw: impl FnOnce(&mut Frame<'_>)) -> Result<(), Failure> {
-        if !IS_OURS.load(Ordering::SeqCst) {
+        if !IS_OPEN.load(Ordering::SeqCst) {
             return Ok(());
         }
         self.terminal.draw(draw).map(drop).map_err(|error| Failure::output(&error))
@@ -60,7 +60,7 @@ impl Screen {
     pub(super) fn event(within: Duration) -> Result<Option<Event>, Failure> {
         let read = || if event::poll(within)? { event::read().map(Some) } else { Ok(None) };
         match read() {
-            // A signal; its flag is checked elsewhere.
+            // A signal has interrupted the wait. The caller checks the flag that the signal has set.
             Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(None),
             other => other.map_err(|error| Failure::Failed(format!("cannot read keys: {error}"))),
         }
@@ -74,7 +74,7 @@ impl Drop for Screen {
 }
 
 fn take_over() -> Result<Drawn, Failure> {
-    IS_OURS.store(true, Ordering::SeqCst);
+    IS_OPEN.store(true, Ordering::SeqCst);
     let begin = || {
         enable_raw_mode()?;
         execute!(io::stdout(), EnterAlternateScreen, Clear(ClearType::All))?;
@@ -92,7 +92,7 @@ fn failed(error: &io::Error) -> Failure {
 
 /// Restores the terminal, once. There is no place left to report an error.
 fn restore() {
-    if !IS_OURS.swap(false, Ordering::SeqCst) {
+    if !IS_OPEN.swap(false, Ordering::SeqCst) {
         return;
     }
     let mut stdout = io::stdout();

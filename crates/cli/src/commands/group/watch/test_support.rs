@@ -51,8 +51,10 @@ impl Played {
     }
 
     pub(super) fn part(&mut self, at: Duration, groups: Vec<GroupFacts>) {
-        let groups =
-            groups.into_iter().map(|one| (one.group.clone(), self.watched.note(at, one).clone())).collect();
+        let groups = groups
+            .into_iter()
+            .map(|facts| (facts.group.clone(), self.watched.note(at, facts).clone()))
+            .collect();
         self.on(Event::Update(Update::Part(groups)));
     }
 
@@ -94,8 +96,8 @@ pub(super) fn partition(index: i32, committed: Option<i64>, end: i64) -> Partiti
 pub(super) fn group(name: &str, state: &str, mut partitions: Vec<PartitionFacts>) -> GroupFacts {
     let mut members = Vec::new();
     if !["Empty", "Dead"].contains(&state) {
-        for one in &mut partitions {
-            one.member = Some(0);
+        for facts in &mut partitions {
+            facts.member = Some(0);
         }
         members.push(MemberDescription {
             member_id: format!("{name}-1f2e"),
@@ -104,7 +106,7 @@ pub(super) fn group(name: &str, state: &str, mut partitions: Vec<PartitionFacts>
             host: "/10.0.0.7".to_owned(),
             epoch: None,
             subscribed: None,
-            assigned: partitions.iter().map(|one| one.partition.clone()).collect(),
+            assigned: partitions.iter().map(|facts| facts.partition.clone()).collect(),
             target: None,
             work: None,
         });

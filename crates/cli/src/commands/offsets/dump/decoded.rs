@@ -18,7 +18,7 @@ const CONSUMER: &str = "consumer";
 pub(super) enum Embedded {
     /// As bytes.
     Bytes,
-    /// Decoded, if they are those of a consumer.
+    /// Decoded, if the group has the protocol type of consumers.
     Words,
 }
 
@@ -157,7 +157,7 @@ fn assigned(topic: &AssignedTopic<'_>) -> Field {
 }
 
 fn indexes(partitions: &[PartitionIndex]) -> Field {
-    Field::list(partitions, |one| one.0.into())
+    Field::list(partitions, |partition| partition.0.into())
 }
 
 fn consumer(value: &ConsumerGroupRecord<'_>, embedded: Embedded) -> Field {
@@ -167,9 +167,9 @@ fn consumer(value: &ConsumerGroupRecord<'_>, embedded: Embedded) -> Field {
         }
         ConsumerGroupRecord::PartitionMetadata(value) => {
             let topic = |topic: &milepost_records::offsets::consumer_group::TopicMetadata<'_>| {
-                let racks = Field::list(&topic.partition_metadata, |one| {
-                    let racks = Field::list(&one.racks, |rack| (*rack).into());
-                    Field::Object(vec![("partition", one.partition.0.into()), ("racks", racks)])
+                let racks = Field::list(&topic.partition_metadata, |partition| {
+                    let racks = Field::list(&partition.racks, |rack| (*rack).into());
+                    Field::Object(vec![("partition", partition.partition.0.into()), ("racks", racks)])
                 });
                 Field::Object(vec![
                     ("topicId", topic.topic_id.to_string().into()),
@@ -250,7 +250,7 @@ pub(super) fn described_key(record: &DescribedRecord<'_>) -> Field {
     Field::Object([("groupId", record.group.into())].into_iter().chain(member).collect())
 }
 
-/// The value. `None` for a deletion.
+/// The value of a record of a share or streams group. `None` for a deletion.
 pub(super) fn described_value(record: &DescribedRecord<'_>) -> Option<Field> {
     record.value.as_ref().map(|fields| described_fields(fields))
 }

@@ -52,15 +52,17 @@ pub(super) struct Filter {
 }
 
 impl<'a> What<'a> {
-    fn of(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> Self {
-        let record = match (Record::decode_from_any_broker(key, value), key) {
-            (Ok(Record::Unknown { record_type }), Some(key)) => match DescribedRecord::decode(key, value) {
+    fn decode(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> Self {
+        let mut record = Record::decode_from_any_broker(key, value);
+
+        // The records of share and streams groups have a decoder of their own.
+        if let (Ok(Record::Unknown { .. }), Some(key)) = (&record, key) {
+            match DescribedRecord::decode(key, value) {
                 Ok(Some(record)) => return Self::Described { record, key, value },
-                Ok(None) => Ok(Record::Unknown { record_type }),
-                Err(error) => Err(error),
-            },
-            (record, _) => record,
-        };
+                Ok(None) => {}
+                Err(error) => record = Err(error),
+            }
+        }
         Self::Record { record, key, value }
     }
 }
@@ -70,8 +72,8 @@ impl<'a> Entry<'a> {
         Self { log, offset, timestamp: None, producer: None, what: What::Damaged(reason.to_owned()) }
     }
 
-    /// Its group and topic, if they are known.
-    fn about(&self) -> Option<(&'a str, Option<&'a str>)> {
+    /// The group of the entry, if that is known, and its topic if the entry is a committed offset.
+    fn group_and_topic(&self) -> Option<(&'a str, Option<&'a str>)> {
         match &self.what {
             What::Record { record: Ok(record), .. } => match record {
                 Record::OffsetCommit { key, .. } => Some((key.group, Some(key.topic))),
@@ -85,7 +87,7 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Passes on the entries of a batch, in order.
+/// Calls `take` for each entry of a batch, in order. Data records before `from` are left out.
 pub(super) fn each(
     log: Option<PartitionIndex>,
     from: Offset,
@@ -93,7 +95,7 @@ pub(super) fn each(
     take: &mut dyn FnMut(&Entry<'_>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let base = batch.base_offset();
-    let producer = batch.producer().filter(|_| batch.is_transactional());
+    let producer = if batch.is_transactional() { batch.producer() } else { None };
     if batch.is_control() {
         let what = match batch.control_type() {
             Ok(Some(ControlType::Marker(marker))) => {
@@ -117,14 +119,10 @@ pub(super) fn each(
             Ok(record) => record,
             Err(error) => return take(&Entry::damaged(log, Some(base), &error.to_string())),
         };
-        let (key, value) = (record.key, record.value);
-        take(&Entry {
-            log,
-            offset: Some(record.offset),
-            timestamp: Some(record.timestamp).filter(|timestamp| timestamp.0 >= 0),
-            producer,
-            what: What::of(key, value),
-        })?;
+        // Kafka writes -1 for a record without a timestamp.
+        let timestamp = if record.timestamp.0 >= 0 { Some(record.timestamp) } else { None };
+        let what = What::decode(record.key, record.value);
+        take(&Entry { log, offset: Some(record.offset), timestamp, producer, what })?;
     }
     Ok(())
 }
@@ -132,16 +130,16 @@ pub(super) fn each(
 impl Filter {
     /// Whether to show an entry. Unreadable entries appear only without filters.
     pub(super) fn takes(&self, entry: &Entry<'_>) -> bool {
-        let is_open = self.groups.is_empty() && self.topics.is_empty() && self.only.is_none();
-        let Some((group, topic)) = entry.about() else { return is_open };
+        let has_no_filters = self.groups.is_empty() && self.topics.is_empty() && self.only.is_none();
+        let Some((group, topic)) = entry.group_and_topic() else { return has_no_filters };
         let is_kind = match self.only {
             None => true,
             Some(Only::Offsets) => topic.is_some(),
             Some(Only::Groups) => topic.is_none(),
         };
-        let is_group = self.groups.is_empty() || self.groups.iter().any(|one| one == group);
-        let is_topic =
-            self.topics.is_empty() || topic.is_some_and(|topic| self.topics.iter().any(|one| one == topic));
+        let is_group = self.groups.is_empty() || self.groups.iter().any(|wanted| wanted == group);
+        let is_topic = self.topics.is_empty()
+            || topic.is_some_and(|topic| self.topics.iter().any(|wanted| wanted == topic));
         is_kind && is_group && is_topic
     }
 }

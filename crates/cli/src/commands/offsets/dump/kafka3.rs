@@ -35,7 +35,8 @@ fn offset(value: &OffsetCommitValue<'_>) -> String {
 fn group(name: &str, value: &GroupMetadataValue<'_>) -> String {
     let protocol_type = option(value.protocol_type);
     let state = if value.members.is_empty() { "Empty" } else { "Stable" };
-    let members: Vec<String> = value.members.iter().map(|one| member(one, value.protocol)).collect();
+    let members: Vec<String> =
+        value.members.iter().map(|metadata| member(metadata, value.protocol)).collect();
     format!(
         "GroupMetadata(groupId={name}, generation={}, protocolType={protocol_type}, currentState={state}, members=Map({}))",
         value.generation.0,

@@ -38,7 +38,7 @@ impl Shape {
                 let What::Record { record: Ok(record), key, value } = &entry.what else { return Ok(()) };
                 let line = match self {
                     Self::Kafka3 => kafka3::line(record),
-                    _ => kafka::line(record, number(*key), number(*value)),
+                    _ => kafka::line(record, leading_number(*key), leading_number(*value)),
                 };
                 line.map_or(Ok(()), |line| writeln!(out, "{line}"))
             }
@@ -47,7 +47,7 @@ impl Shape {
 }
 
 /// The first number of a key or value, which is its type or version.
-fn number(bytes: Option<&[u8]>) -> i16 {
+fn leading_number(bytes: Option<&[u8]>) -> i16 {
     bytes.and_then(<[u8]>::first_chunk::<2>).map_or(-1, |number| i16::from_be_bytes(*number))
 }
 
@@ -62,7 +62,7 @@ fn text(entry: &Entry<'_>, out: &mut dyn Write) -> io::Result<()> {
         }
         What::Record { record: Ok(record), value, .. } => {
             let about = decoded::key(record).map_or_else(String::new, |key| key.words());
-            let value = decoded::value(record, number(*value), Embedded::Words);
+            let value = decoded::value(record, leading_number(*value), Embedded::Words);
             let value = value.map_or_else(|| "deleted".to_owned(), |value| value.words());
             format!("{}  {about}  ->  {value}", decoded::name(record))
         }
@@ -100,16 +100,17 @@ fn ended(end: TransactionEnd) -> &'static str {
 }
 
 fn object(entry: &Entry<'_>) -> documents::Entry {
-    let producer = entry.producer.map(|one| documents::Producer { id: one.id.0, epoch: one.epoch.0 });
+    let producer =
+        entry.producer.map(|producer| documents::Producer { id: producer.id.0, epoch: producer.epoch.0 });
     let producer = Optional(producer);
     let at = documents::Entry { producer, ..documents::Entry::at(entry.log, entry.offset, entry.timestamp) };
     match &entry.what {
         What::Record { record, key, value } => record_fields(record, *key, *value, at),
         What::Described { record, key, value } => documents::Entry {
-            kind: Optional(Some(Some(number(Some(key))))),
+            kind: Optional(Some(Some(leading_number(Some(key))))),
             name: Optional(Some(record.name)),
             key: Optional(Some(decoded::described_key(record))),
-            version: Optional(Some(value.map(|value| number(Some(value))))),
+            version: Optional(Some(value.map(|value| leading_number(Some(value))))),
             value: Optional(Some(decoded::described_value(record).unwrap_or(Field::Value(Value::Null)))),
             ..at
         },
@@ -129,7 +130,7 @@ fn record_fields(
     value: Option<&[u8]>,
     at: documents::Entry,
 ) -> documents::Entry {
-    let at = documents::Entry { kind: Optional(Some(key.map(|key| number(Some(key))))), ..at };
+    let at = documents::Entry { kind: Optional(Some(key.map(|key| leading_number(Some(key))))), ..at };
     let known = record.as_ref().ok().and_then(|record| Some((record, decoded::key(record)?)));
     let Some((record, about)) = known else {
         let reason = match record {
@@ -143,11 +144,11 @@ fn record_fields(
             ..at
         };
     };
-    let fields = decoded::value(record, number(value), Embedded::Words);
+    let fields = decoded::value(record, leading_number(value), Embedded::Words);
     documents::Entry {
         name: Optional(Some(decoded::name(record))),
         key: Optional(Some(about)),
-        version: Optional(Some(value.map(|value| number(Some(value))))),
+        version: Optional(Some(value.map(|value| leading_number(Some(value))))),
         value: Optional(Some(fields.unwrap_or(Field::Value(Value::Null)))),
         ..at
     }

@@ -87,9 +87,9 @@ struct Step {
 pub(super) fn set(set: &Set) -> Result<(), Failure> {
     let partition = PartitionIndex(set.partition);
     set.target.change(|store| {
-        let old = store.committed(&set.target.group, &set.topic, partition)?.as_ref().map(plain);
-        let metadata =
-            set.metadata.clone().or_else(|| Some(old.as_ref()?.metadata.clone())).unwrap_or_default();
+        let old = store.committed(&set.target.group, &set.topic, partition)?.as_ref().map(to_committed);
+        let old_metadata = old.as_ref().map(|old| old.metadata.clone());
+        let metadata = set.metadata.clone().or(old_metadata).unwrap_or_default();
         let new = Committed {
             offset: Offset(set.offset),
             leader_epoch: set.leader_epoch.map(LeaderEpoch),
@@ -104,26 +104,26 @@ pub(super) fn delete(delete: &Delete) -> Result<(), Failure> {
     delete.target.change(|store| {
         open::check_group(&store.groups()?, group)?;
         let mut all = store.committed_all(group)?;
-        all.retain(|one| {
-            delete.topic.as_ref().is_none_or(|topic| **topic == *one.topic)
-                && delete.partition.is_none_or(|partition| partition == one.partition.0)
+        all.retain(|stored| {
+            delete.topic.as_ref().is_none_or(|topic| **topic == *stored.topic)
+                && delete.partition.is_none_or(|partition| partition == stored.partition.0)
         });
         if all.is_empty() {
             return Err(Failure::Failed(format!(
                 "the group {group:?} has no such offset; `milepost offsets folder list` shows its offsets"
             )));
         }
-        let steps = all.iter().map(|one| Step {
-            topic: one.topic.to_string(),
-            partition: one.partition,
-            old: Some(plain(&one.committed)),
+        let steps = all.iter().map(|stored| Step {
+            topic: stored.topic.to_string(),
+            partition: stored.partition,
+            old: Some(to_committed(&stored.committed)),
             new: None,
         });
         Ok(steps.collect())
     })
 }
 
-fn plain(committed: &CommittedOffset) -> Committed {
+fn to_committed(committed: &CommittedOffset) -> Committed {
     let metadata = committed.metadata().to_owned();
     Committed { offset: committed.offset(), leader_epoch: committed.leader_epoch(), metadata }
 }
@@ -140,7 +140,7 @@ impl Target {
         let steps = plan(&store)?;
         let document = self.document(&steps);
         let say_plan = |words| {
-            say_above(words, report::table(COLUMNS, &document.partitions, Surface::of_stderr()).trim_end());
+            say_above(words, report::table(COLUMNS, &document.partitions, Surface::for_stderr()).trim_end());
         };
         if !self.yes {
             say_plan("the plan:");
@@ -158,17 +158,20 @@ impl Target {
         Ok(store.close()?)
     }
 
+    /// Takes the group over, writes each step, and reads it back.
     fn write(&self, store: &OffsetStore, steps: &[Step]) -> Result<(), Failure> {
         let generation = store.rebalance(&self.group)?;
         for Step { topic, partition, new, .. } in steps {
             if let Some(Committed { offset, leader_epoch, metadata }) = new {
-                let next = NextOffset::new(topic, *partition, *offset).with_metadata(metadata);
-                let next = leader_epoch.iter().copied().fold(next, NextOffset::with_leader_epoch);
+                let mut next = NextOffset::new(topic, *partition, *offset).with_metadata(metadata);
+                if let Some(epoch) = leader_epoch {
+                    next = next.with_leader_epoch(*epoch);
+                }
                 store.commit(&self.group, generation, [next])?;
             } else {
                 store.delete_offset(&self.group, generation, topic, *partition)?;
             }
-            if store.committed(&self.group, topic, *partition)?.as_ref().map(plain) != *new {
+            if store.committed(&self.group, topic, *partition)?.as_ref().map(to_committed) != *new {
                 return Err(Failure::Failed(format!(
                     "partition {partition} of {topic:?} has another offset than was written; run `milepost check` on the folder"
                 )));
@@ -187,6 +190,7 @@ impl Target {
         FolderChange::new(&self.group, self.dry_run, steps.iter().map(changed).collect())
     }
 
+    /// The command that takes a step back. `None` if a shell cannot pass one of its words.
     fn undo(&self, step: &Step) -> Option<String> {
         let dir = self.dir.to_str()?;
         let metadata = step.old.as_ref().map_or("", |old| commit_metadata::writable(&old.metadata));
@@ -200,7 +204,9 @@ impl Target {
         if metadata != step.new.as_ref().map_or("", |new| &new.metadata) {
             flags += &quote::flag("--metadata", metadata);
         }
-        flags.extend(old.leader_epoch.map(|epoch| format!(" --leader-epoch {}", epoch.0)));
+        if let Some(epoch) = old.leader_epoch {
+            flags += &format!(" --leader-epoch {}", epoch.0);
+        }
         Some(quote::command("offsets folder set", [dir, &self.group, &old.offset.to_string()], &flags))
     }
 }

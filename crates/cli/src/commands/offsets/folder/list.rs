@@ -39,14 +39,23 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
     list.report.check_columns(COLUMNS)?;
     let document = open::reading(&list.dir, |store| {
         let mut groups = store.groups()?;
-        list.groups.iter().try_for_each(|group| open::check_group(&groups, group))?;
+        for group in &list.groups {
+            open::check_group(&groups, group)?;
+        }
         groups.retain(|group| list.groups.is_empty() || list.groups.contains(group));
         Ok(FolderList::new(groups.into_iter().map(|group| read(store, group)).collect::<Result<_, _>>()?))
     })?;
-    let rows = document.groups.iter().flat_map(|one| {
-        let offsets = one.offsets.iter().cloned().map(Some).chain(one.offsets.is_empty().then_some(None));
-        offsets.map(|offset| Row { group: one.group.clone(), generation: one.generation, offset })
-    });
+
+    let mut rows = Vec::new();
+    for group in &document.groups {
+        let row = |offset| Row { group: group.group.clone(), generation: group.generation, offset };
+        if group.offsets.is_empty() {
+            rows.push(row(None));
+        }
+        for offset in &group.offsets {
+            rows.push(row(Some(offset.clone())));
+        }
+    }
     list.report.show(&document, COLUMNS, rows, IfEmpty::Say("the folder has no groups"))
 }
 
@@ -65,21 +74,23 @@ fn read(store: &OffsetStore, group: String) -> Result<FolderGroup, Failure> {
     Ok(FolderGroup { group, generation: generation.map(|generation| generation.0), offsets })
 }
 
-fn of_offset(row: &Row, cell: impl FnOnce(&FolderOffset) -> Cell) -> Cell {
+fn offset_cell(row: &Row, cell: impl FnOnce(&FolderOffset) -> Cell) -> Cell {
     row.offset.as_ref().map_or_else(|| "-".into(), cell)
 }
 
 const COLUMNS: &[Column<Row>] = &[
     Column::new("GROUP", |row| Cell::name(&row.group)),
     Column::new("GENERATION", |row| Cell::or_dash(row.generation)),
-    Column::new("TOPIC", |row| of_offset(row, |one| Cell::name(&one.topic))),
-    Column::new("PARTITION", |row| Cell::or_dash(row.offset.as_ref().map(|one| one.partition))),
-    Column::new("OFFSET", |row| Cell::or_dash(row.offset.as_ref().map(|one| one.offset))),
-    Column::new("COMMITTED", |row| of_offset(row, |one| write_time(Timestamp(one.time_ms)).into())),
-    Column::wide("LEADER-EPOCH", |row| Cell::or_dash(row.offset.as_ref().and_then(|one| one.leader_epoch))),
+    Column::new("TOPIC", |row| offset_cell(row, |offset| Cell::name(&offset.topic))),
+    Column::new("PARTITION", |row| Cell::or_dash(row.offset.as_ref().map(|offset| offset.partition))),
+    Column::new("OFFSET", |row| Cell::or_dash(row.offset.as_ref().map(|offset| offset.offset))),
+    Column::new("COMMITTED", |row| offset_cell(row, |offset| write_time(Timestamp(offset.time_ms)).into())),
+    Column::wide("LEADER-EPOCH", |row| {
+        Cell::or_dash(row.offset.as_ref().and_then(|offset| offset.leader_epoch))
+    }),
     Column::if_any(
         "METADATA",
-        |row| row.offset.as_ref().is_some_and(|one| !one.metadata.is_empty()),
-        |row| of_offset(row, |one| one.metadata.as_str().into()),
+        |row| row.offset.as_ref().is_some_and(|offset| !offset.metadata.is_empty()),
+        |row| offset_cell(row, |offset| offset.metadata.as_str().into()),
     ),
 ];

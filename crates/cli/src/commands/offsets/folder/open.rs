@@ -18,7 +18,7 @@ fn failed(path: &Path, error: &dyn Display) -> Failure {
     Failure::Failed(format!("cannot open {}: {error}", path.display()))
 }
 
-/// The library would make a data folder of any other path.
+/// Refuses a path that is no data folder yet, because the library would create one there.
 fn check_exists(path: &Path) -> Result<(), Failure> {
     if LocalEngine::exists(&RealFileSystem::new(path)).map_err(|error| failed(path, &error))? {
         return Ok(());
@@ -29,7 +29,7 @@ fn check_exists(path: &Path) -> Result<(), Failure> {
     )))
 }
 
-/// Lets `read` see what a start would find, and changes nothing.
+/// Calls `read` with the store as a program would find it at its start, and changes nothing in the folder.
 pub(super) fn reading<T>(
     path: &Path,
     read: impl FnOnce(&OffsetStore) -> Result<T, Failure>,
@@ -44,7 +44,8 @@ pub(super) fn reading<T>(
     read(&store.map_err(|error| failed(path, &error))?)
 }
 
-/// A backup has all that the program has acknowledged, while the files of the folder keep changing.
+/// Reads a temporary backup of a folder that a program uses. The folder's own files keep changing, and a backup has everything that
+/// the program has acknowledged.
 fn reading_a_copy<T>(
     path: &Path,
     read: impl FnOnce(&OffsetStore) -> Result<T, Failure>,
