@@ -15,10 +15,12 @@ const CRATES: &[&str] = &["node", "postgres", "store-network"];
 const CRATES_WITH_SHARED_PARENTS: &[&str] = &[
     "access",
     "cli",
+    "client",
     "config",
     "data-folder",
     "doctor",
     "groups",
+    "history",
     "http",
     "kafka-admin",
     "keys",
@@ -32,7 +34,9 @@ const CRATES_WITH_SHARED_PARENTS: &[&str] = &[
     "schemas",
     "server",
     "properties",
+    "systems",
     "transactions",
+    "ui",
 ];
 
 /// The names from the root of the crate to a module or an item.

@@ -197,7 +197,7 @@ fn background_warnings(background: &Background) -> String {
     for task in background.tasks.iter().filter(|task| task.is_stalled) {
         let cause = task.present_error().unwrap_or("it reports no error");
         let seconds = task.waiting_ms / 1_000;
-        warnings.push(format!("the task {} has made no progress for {seconds} s: {cause}", task.name));
+        warnings.push(format!("the task {} has made no progress for {seconds}s: {cause}", task.name));
     }
     if background.refuses_producers {
         warnings.push(format!(

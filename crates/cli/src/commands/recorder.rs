@@ -109,7 +109,7 @@ impl Recorder {
 
                 // The same failure is reported again only if the recorder has worked in between.
                 if !stop.is_set() && (was_current || why != last_reported) {
-                    say(&format!("{name} has failed, and tries again in {} s: {why}", pause.as_secs()));
+                    say(&format!("{name} has failed, and tries again in {}s: {why}", pause.as_secs()));
                     last_reported = why;
                 }
                 if !clock::pause_until(Instant::now() + pause, &stop) {

@@ -17,6 +17,7 @@ mod shard;
 mod sweep;
 mod time;
 mod until_durable;
+pub mod words;
 
 pub use age::{CLOCK_SETTLES_MS, ClockWatch, KnownTime, SUSPICION_MS, SteadyTime, Suspicion, WallClock};
 pub use budget::Budget;

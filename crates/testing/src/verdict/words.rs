@@ -1,14 +1,11 @@
 //! Puts findings and verdicts into words for people.
 
+use milepost_model::words::counted;
 use milepost_wire::ErrorCode;
 
 use super::account::Blamed;
 use super::members::JoinSettings;
 use super::{Finding, Kind, Mistake, Verdict};
-
-fn counted(count: u64, thing: &str) -> String {
-    format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
-}
 
 /// Lists the offsets of a finding, such as `offsets 3, 7-9`. The list ends with `...` if the finding has more than it names.
 fn offsets_text(finding: &Finding) -> String {

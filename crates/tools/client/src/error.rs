@@ -39,7 +39,7 @@ pub enum ClientError {
         source: Arc<io::Error>,
     },
     /// The answer did not arrive in time.
-    #[error("{address} did not answer within {} s", .after.as_secs_f32())]
+    #[error("{address} did not answer within {}s", .after.as_secs_f32())]
     TimedOut {
         /// The address of the broker.
         address: Address,

@@ -32,5 +32,5 @@ pub use rules::{
     EXPIRES_AT_STOP, LOST_OFFSETS, NEAR_EXPIRY, OVERWRITTEN_MOVE, PARTLY_COMMITTED, RULES, Rule, examine,
     examine_positions, is_about_position,
 };
-pub use time::{moment, span};
-pub use words::{counted, size};
+pub use time::moment;
+pub use words::size;

@@ -13,17 +13,6 @@ pub fn moment(time: Timestamp) -> String {
     jiff::Timestamp::from_second(whole).map_or_else(|_| time.0.to_string(), |moment| moment.to_string())
 }
 
-/// A duration, in the largest unit of which it has more than one.
-#[must_use]
-pub fn span(ms: i64) -> String {
-    match ms {
-        _ if ms >= 2 * DAY_MS => format!("{} days", ms / DAY_MS),
-        _ if ms >= 2 * HOUR_MS => format!("{} hours", ms / HOUR_MS),
-        _ if ms >= 2 * MINUTE_MS => format!("{} minutes", ms / MINUTE_MS),
-        _ => format!("{} s", ms / 1000),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -32,9 +21,5 @@ mod tests {
     fn times_are_written_in_words() {
         assert_eq!(moment(Timestamp(1_700_000_000_999)), "2023-11-14T22:13:20Z");
         assert_eq!(moment(Timestamp(i64::MAX)), i64::MAX.to_string());
-        assert_eq!(
-            [span(1999), span(HOUR_MS), span(DAY_MS), span(7 * DAY_MS)],
-            ["1 s", "60 minutes", "24 hours", "7 days"]
-        );
     }
 }

@@ -1,14 +1,6 @@
-//! Counts in messages.
+//! Sizes in messages.
 
-use std::fmt::Display;
-
-/// A number with its noun: `1 member`, `2 members`.
-#[must_use]
-pub fn counted(count: impl Display, noun: &str) -> String {
-    let count = count.to_string();
-    let ending = if count == "1" { "" } else { "s" };
-    format!("{count} {noun}{ending}")
-}
+use milepost_model::words::counted;
 
 /// A number of bytes: `1.5 GB`.
 #[must_use]
@@ -17,18 +9,5 @@ pub fn size(bytes: i64) -> String {
     match units.into_iter().find(|(_, unit)| bytes as f64 >= *unit) {
         Some((name, unit)) => format!("{:.1} {name}", bytes as f64 / unit),
         None => counted(bytes, "byte"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_one_has_the_singular() {
-        assert_eq!(
-            [0, 1, 2, 11].map(|count| counted(count, "member")),
-            ["0 members", "1 member", "2 members", "11 members"]
-        );
     }
 }

@@ -160,21 +160,6 @@ pub fn write_time(time: Timestamp) -> String {
     Moment::from_millisecond(time.0).map_or_else(|_| time.0.to_string(), |moment| format!("{moment:.3}"))
 }
 
-/// A span of time in its two largest units: `3d4h`, `5m12s`, `840ms`.
-#[must_use]
-pub fn write_duration(ms: i64) -> String {
-    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
-    let Some(first) = units.iter().position(|(_, length)| ms >= *length) else { return "0".to_owned() };
-    let (name, length) = units[first];
-    let rest = match units.get(first + 1) {
-        Some((name, below)) if *name != "ms" && ms % length >= *below => {
-            format!("{}{name}", ms % length / below)
-        }
-        _ => String::new(),
-    };
-    format!("{}{name}{rest}", ms / length)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-pub use milepost_doctor::counted;
+pub use milepost_model::words::counted;
 
 /// How an empty name is shown.
 pub const EMPTY_NAME: &str = "''";

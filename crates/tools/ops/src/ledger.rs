@@ -162,7 +162,7 @@ impl History {
             && self.unseen.iter().all(|(_, reason)| reason.code().is_none())
         {
             self.miss(format!(
-                "{left} of {readable} partitions of {TOPIC} were not read within {} s; allow more time with --history",
+                "{left} of {readable} partitions of {TOPIC} were not read within {}s; allow more time with --history",
                 time.as_secs_f64()
             ));
         }

@@ -1,5 +1,7 @@
 //! Amounts in the units of each system.
 
+use milepost_model::words::format_ms;
+
 use std::fmt;
 
 /// A unit. Amounts in different units are never added or converted.
@@ -109,24 +111,24 @@ impl fmt::Display for Measure {
             Quality::AtLeast => "at least ",
             Quality::About => "about ",
         })?;
-        let scaled = |f: &mut fmt::Formatter<'_>, steps: &[(u64, &str)], smallest: &str| match steps
-            .iter()
-            .find(|(size, _)| self.amount >= *size)
-        {
-            Some((size, name)) => write!(f, "{:.1} {name}", self.amount as f64 / *size as f64),
-            None => write!(f, "{} {smallest}", self.amount),
-        };
         match (self.unit, self.amount) {
-            (Unit::Milliseconds, 0) => f.write_str("0 s"),
-            (Unit::Milliseconds, _) => {
-                scaled(f, &[(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")], "ms")
-            }
+            (Unit::Milliseconds, ms) => f.write_str(&format_ms(i64::try_from(ms).unwrap_or(i64::MAX))),
             (Unit::Entries, 1) => f.write_str("1 entry"),
             (unit, 1) => write!(f, "1 {}", unit.name().trim_end_matches('s')),
-            (Unit::Bytes, _) => scaled(f, &[(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")], "bytes"),
+            (Unit::Bytes, bytes) => write_bytes(f, bytes),
             (unit, amount) => write!(f, "{amount} {}", unit.name()),
         }
     }
+}
+
+/// Writes a size in the largest unit that it reaches.
+fn write_bytes(f: &mut fmt::Formatter<'_>, bytes: u64) -> fmt::Result {
+    for (unit_bytes, name) in [(1_u64 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")] {
+        if bytes >= unit_bytes {
+            return write!(f, "{:.1} {name}", bytes as f64 / unit_bytes as f64);
+        }
+    }
+    write!(f, "{bytes} bytes")
 }
 
 #[cfg(test)]
@@ -138,7 +140,7 @@ mod tests {
         assert_eq!(Measure::exact(1, Unit::Entries).to_string(), "1 entry");
         assert_eq!(Measure::at_most(12, Unit::Messages).to_string(), "up to 12 messages");
         assert_eq!(Measure::exact(3 << 19, Unit::Bytes).to_string(), "1.5 MiB");
-        assert_eq!(Measure::at_least(90_000, Unit::Milliseconds).to_string(), "at least 1.5 min");
+        assert_eq!(Measure::at_least(90_000, Unit::Milliseconds).to_string(), "at least 1m30s");
     }
 
     #[test]

@@ -54,7 +54,7 @@ pub(super) fn tell(folder: &Path, stop: &Stop) -> Result<(), Failure> {
     step(
         6,
         &format!(
-            "Two new members join. The group waits until the sessions of the old ones time out ({} s).",
+            "Two new members join. The group waits until the sessions of the old ones time out ({}s).",
             SESSION.as_secs()
         ),
     )?;

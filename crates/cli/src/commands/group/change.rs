@@ -4,14 +4,15 @@ use std::io::IsTerminal;
 
 use clap::Args;
 use milepost_kafka_admin::{TopicFilter, few, shown_name};
+use milepost_model::words::format_ms;
 use milepost_ops::change::{
     self, Approval, Document, Notice, Options, Outcome, PlanDocument, Prepared, Request,
 };
 use milepost_ops::log::Origin;
 use milepost_ops::{Code, Error, Session};
 
+use super::plan_view;
 use super::readers::MoveFlags;
-use super::{plan_view, words};
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, SAFETY_HEADING as HEADING, StoreFlags};
 use crate::failure::{Failure, say, say_above, say_all};
 use crate::report::{IfEmpty, ReportFlags};
@@ -258,7 +259,7 @@ fn ask_for_confirmation(session: &Session, prepared: &Prepared, document: &Docum
         }
         (Document::Retention(_), _) => format!("Shorten the retention of {names}?"),
         (Document::Members(plan), _) => match plan.pause_ms {
-            Some(ms) => format!("Pause {names} for {}?", words::duration(ms)),
+            Some(ms) => format!("Pause {names} for {}?", format_ms(ms)),
             None => format!("Remove these members from {names}?"),
         },
         (Document::Protection(_), _) => format!("Change the protection of {names}?"),

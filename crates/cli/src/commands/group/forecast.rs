@@ -2,9 +2,9 @@
 
 use clap::Args;
 use milepost_kafka_admin::TopicFilter;
+use milepost_model::words::format_ms;
 use milepost_ops::forecast;
 
-use super::words;
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags};
 use crate::documents::group_forecast::{Partition, When};
 use crate::failure::Failure;
@@ -91,6 +91,6 @@ fn loss(when: Option<When>, tone: Tone) -> Cell {
     match when.after_ms {
         None => "never".into(),
         Some(0) => Cell::toned("any time now", Tone::Bad),
-        Some(ms) => Cell::toned(format!("in {}", words::duration(ms)), tone),
+        Some(ms) => Cell::toned(format!("in {}", format_ms(ms)), tone),
     }
 }

@@ -2,6 +2,7 @@
 
 use milepost_doctor::size;
 use milepost_kafka_admin::{counted, shown_name};
+use milepost_model::words::format_ms;
 use milepost_ops::change::{self, Document, Outcome, PlanDocument, Prepared};
 use milepost_ops::documents::group_protect::Protection;
 use milepost_ops::documents::member_change::Member;
@@ -10,7 +11,6 @@ use milepost_ops::log::State;
 
 use super::partition_row::PartitionRow;
 use super::short_plan::{self, ROWS_MAX};
-use super::words;
 use crate::documents::group_delete::{self, Deletion};
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::offset_change::{OffsetChange, OffsetExpiry, Partition, Written};
@@ -151,7 +151,7 @@ fn expiry(expiry: OffsetExpiry) -> String {
 }
 
 fn retention(minutes: i32) -> Cell {
-    if minutes < 0 { "never".into() } else { words::duration(i64::from(minutes) * 60_000).into() }
+    if minutes < 0 { "never".into() } else { format_ms(i64::from(minutes) * 60_000).into() }
 }
 
 pub(super) const PROTECTIONS: &[Column<Protection>] = &[
@@ -309,7 +309,7 @@ pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<()
                 return Ok(());
             }
             match change.pause_ms {
-                Some(ms) => output::print(&format!("the pause has ended after {}\n", words::duration(ms))),
+                Some(ms) => output::print(&format!("the pause has ended after {}\n", format_ms(ms))),
                 None => output::print(&format!("removed {}\n", counted(change.members.len(), "member"))),
             }
         }

@@ -2,13 +2,12 @@
 
 use milepost_kafka_admin::target::write_time;
 use milepost_model::Timestamp;
+use milepost_model::words::format_ms;
 
 use crate::documents::PositionStatus;
 use crate::documents::group_describe::Partition;
 use crate::palette::Tone;
 use crate::table::Cell;
-
-pub(super) use milepost_kafka_admin::time::write_duration as duration;
 
 /// A state, coloured by what it means.
 pub(super) fn state(state: Option<&str>) -> Cell {
@@ -32,7 +31,11 @@ pub(super) fn lag(lag: Option<i64>) -> Cell {
 
 /// A lag in time; a dash where it is not known.
 pub(super) fn time_lag(ms: Option<i64>) -> Cell {
-    Cell::or_dash(ms.map(duration))
+    match ms {
+        // Scripts read this cell from CSV, in which no lag is a plain 0.
+        Some(..=0) => "0".into(),
+        _ => Cell::or_dash(ms.map(format_ms)),
+    }
 }
 
 /// Whether a table shows a lag in time without being asked. A shorter one is normal between two commits.
@@ -72,24 +75,4 @@ pub(super) fn standing(standing: PositionStatus, problem: Option<&str>) -> Cell 
 /// A time in milliseconds since 1970, or a dash for none.
 pub(super) fn time(time: Option<i64>) -> Cell {
     Cell::or_dash(time.map(|time| write_time(Timestamp(time))))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn durations_are_short() {
-        let known = [
-            (0, "0"),
-            (840, "840ms"),
-            (1500, "1s"),
-            (312_000, "5m12s"),
-            (60_000, "1m"),
-            (273_600_000, "3d4h"),
-        ];
-        for (ms, words) in known {
-            assert_eq!(duration(ms), words);
-        }
-    }
 }

@@ -1,10 +1,11 @@
 //! The committed offset is after the end of the log.
 
+use milepost_model::words::counted;
+
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
 use crate::finding::{Command, Fix, Severity};
 use crate::info::RuleInfo;
-use crate::words::counted;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {

@@ -1,11 +1,13 @@
 //! Offsets were committed with an explicit retention time.
 
+use milepost_model::words::format_ms;
+
 use super::{Hit, Rule};
 use crate::expiry::{KAFKAS_DEFAULT_MS, retention_ms};
 use crate::facts::{CommitFacts, Facts, Retention};
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::time::{moment, span};
+use crate::time::moment;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -36,7 +38,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
         let expires = first.expires?;
         let after = match expires.0 - first.last.0 {
             ..=0 => "immediately".to_owned(),
-            ms => format!("{} after its commit", span(ms)),
+            ms => format!("{} after its commit", format_ms(ms)),
         };
         let message = format!(
             "the offsets of {} of {} partitions have an explicit expiry time, the first {} ({after})",

@@ -1,10 +1,12 @@
 //! The hold of a protected group may soon give records up.
 
+use milepost_model::words::counted;
+
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts};
 use crate::finding::{Command, Fix, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::words::{counted, size};
+use crate::words::size;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {

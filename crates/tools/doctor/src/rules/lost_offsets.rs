@@ -1,11 +1,12 @@
 //! A group has lost offsets while records wait. Until a consumer starts, an undo costs nothing.
 
+use milepost_model::words::counted;
+
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Command, Extent, Severity};
 use crate::info::{Need, RuleInfo};
 use crate::removed::RemovedFacts;
-use crate::words::counted;
 
 /// The id of the rule.
 pub const LOST_OFFSETS: &str = "lost-offsets";

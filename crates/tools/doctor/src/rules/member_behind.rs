@@ -1,10 +1,11 @@
 //! A member did not reach the epoch of its group between two collections of facts.
 
+use milepost_model::words::format_ms;
+
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::time::span;
 
 /// By default members send a heartbeat every five seconds, and learn of a new epoch from the response.
 const INTERVAL_MIN_MS: i64 = 5_000;
@@ -42,7 +43,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
         };
         let message = format!(
             "member {first}{more} stayed at member epoch {its_epoch} for {}, but the group epoch is {epoch}",
-            span(earlier.ms)
+            format_ms(earlier.ms)
         );
         Some((message, Fix::milepost("group members", &[&group.group])))
     })

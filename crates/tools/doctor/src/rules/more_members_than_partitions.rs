@@ -1,10 +1,11 @@
 //! A group has more members than partitions to read.
 
+use milepost_model::words::counted;
+
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts};
 use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
-use crate::words::counted;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {

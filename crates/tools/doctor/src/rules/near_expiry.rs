@@ -1,14 +1,14 @@
 //! Committed offsets are about to expire.
 
 use milepost_model::Timestamp;
+use milepost_model::words::{counted, format_ms};
 
 use super::{Hit, Rule};
 use crate::expiry::{expires, is_near};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::time::{DAY_MS, moment, span};
-use crate::words::counted;
+use crate::time::{DAY_MS, moment};
 
 /// The id of the rule.
 pub const NEAR_EXPIRY: &str = "near-expiry";
@@ -50,7 +50,7 @@ fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
         near.len(),
         group.partitions.iter().filter(|partition| partition.position != Position::Never).count(),
         moment(first_end),
-        span((first_end.0 - now.0).max(0))
+        format_ms((first_end.0 - now.0).max(0))
     );
     let waiting: i64 = near.iter().filter_map(|(partition, _)| partition.waiting()).sum();
     if waiting > 0 {

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use milepost_model::words::format_ms;
+
 use super::{Hit, Rule};
 use crate::expiry::retention_ms;
 use crate::facts::{Facts, GroupFacts, Retention, TopicFacts};
 use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
-use crate::time::{HOUR_MS, MINUTE_MS};
-use crate::words::counted;
+use crate::time::{DAY_MS, HOUR_MS, MINUTE_MS};
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -47,13 +48,11 @@ fn is_repartition_topic(topic: &str, group: &str) -> bool {
     topic.strip_prefix(group).is_some_and(|rest| rest.starts_with('-') && rest.ends_with("-repartition"))
 }
 
-/// A retention time. Rounding to hours or days could make two different ones look equal.
-fn duration(ms: i64) -> String {
-    match (ms % HOUR_MS, ms % MINUTE_MS) {
-        (0, _) => counted(ms / HOUR_MS, "hour"),
-        (_, 0) => counted(ms / MINUTE_MS, "minute"),
-        _ => format!("{ms} ms"),
-    }
+/// A retention time without rounding, which could make two different ones look equal.
+fn exact_duration(ms: i64) -> String {
+    let is_whole_hours = ms % HOUR_MS == 0;
+    let is_whole_minutes_of_a_day = ms % MINUTE_MS == 0 && ms < DAY_MS;
+    if is_whole_hours || is_whole_minutes_of_a_day { format_ms(ms) } else { format!("{ms}ms") }
 }
 
 fn check(facts: &Facts) -> Vec<Hit> {
@@ -81,7 +80,7 @@ fn hit(name: &str, topic: &TopicFacts, group: &GroupFacts, offsets_ms: i64) -> O
     }
 
     let keeps = if records_ms < i64::MAX {
-        format!("for {}", duration(records_ms))
+        format!("for {}", exact_duration(records_ms))
     } else if topic.has_size_limit {
         "of any age up to retention.bytes".to_owned()
     } else {
@@ -94,7 +93,7 @@ fn hit(name: &str, topic: &TopicFacts, group: &GroupFacts, offsets_ms: i64) -> O
     };
     let message = format!(
         "{name} keeps records {keeps}, but committed offsets of {whose} expire after {}",
-        duration(offsets_ms)
+        exact_duration(offsets_ms)
     );
     Some(Hit::topic(name, message, Fix::ByHand(fix.to_owned())))
 }

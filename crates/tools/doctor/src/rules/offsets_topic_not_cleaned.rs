@@ -1,10 +1,11 @@
 //! `__consumer_offsets` is far larger than its committed offsets require.
 
+use milepost_model::words::counted;
+
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::words::counted;
 
 /// The segments that a working cleaner leaves: the active one, as much again before a pass starts, and a reserve.
 const SEGMENTS_MAX: u64 = 4;

@@ -1,10 +1,12 @@
 //! A member has not committed an offset for a long time, although records wait.
 
+use milepost_model::words::format_ms;
+
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::time::{HOUR_MS, span};
+use crate::time::HOUR_MS;
 
 /// The minimum time without a commit.
 const LONG_MS: i64 = HOUR_MS;
@@ -33,7 +35,7 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts, now_ms: i64) -> Option<(S
     if !partition.has_reader || ago_ms < LONG_MS {
         return None;
     }
-    let message = format!("{} was last committed {} ago (lag {lag})", partition.name(), span(ago_ms));
+    let message = format!("{} was last committed {} ago (lag {lag})", partition.name(), format_ms(ago_ms));
     let fix = format!(
         "make sure that the members of {} process records and commit (enable.auto.commit, or a commit after each poll)",
         group.group

@@ -1,10 +1,12 @@
 //! Offsets are committed for a group that has no members.
 
+use milepost_model::words::format_ms;
+
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupKind};
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::time::{MINUTE_MS, span};
+use crate::time::MINUTE_MS;
 
 /// The maximum time since the last commit.
 const RECENT_MS: i64 = 10 * MINUTE_MS;
@@ -38,7 +40,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
             return None;
         }
         let message =
-            format!("the group has no members, but offsets were committed for it {} ago", span(ago_ms));
+            format!("the group has no members, but offsets were committed for it {} ago", format_ms(ago_ms));
         let fix = format!(
             "stop the program that reads for {} before you change its offsets, and change the positions that it stores itself too",
             group.group

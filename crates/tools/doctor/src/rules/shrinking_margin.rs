@@ -1,11 +1,12 @@
 //! The log start approaches the committed offset of a group.
 
+use milepost_model::words::{counted, format_ms};
+
 use super::{Hit, Rule};
 use crate::facts::{Facts, PartitionFacts};
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::time::{HOUR_MS, span};
-use crate::words::counted;
+use crate::time::HOUR_MS;
 
 /// The maximum time until the log start reaches the offset.
 const SOON_MS: i64 = HOUR_MS;
@@ -52,8 +53,8 @@ fn check(facts: &Facts) -> Vec<Hit> {
             "retention came {} closer to the committed offset of {} within {}; at this rate it gets there in {}",
             counted(lost, "record"),
             partition.name(),
-            span(earlier.ms),
-            span(left_ms)
+            format_ms(earlier.ms),
+            format_ms(left_ms)
         );
         let fix = Fix::topic_setting(&partition.topic, "retention.ms=-1");
         Some((message, fix))

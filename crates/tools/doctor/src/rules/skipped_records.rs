@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_model::words::counted;
 use milepost_model::{Offset, PartitionIndex};
 
 use super::{Hit, Rule};
@@ -9,7 +10,6 @@ use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, SkipFacts};
 use crate::finding::{Command, Extent, Fix, Severity};
 use crate::info::{Need, RuleInfo};
 use crate::time::moment;
-use crate::words::counted;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {

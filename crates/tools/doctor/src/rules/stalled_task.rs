@@ -1,10 +1,11 @@
 //! A background task of a milepost server makes no progress.
 
+use milepost_model::words::format_ms;
+
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::time::span;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -31,7 +32,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
 
     let stalled = facts.cluster.server.stalled_tasks.iter().map(|task| {
         let cause = task.error.as_deref().unwrap_or("it reports no error");
-        format!("the task {} has made no progress for {}: {cause}", task.name, span(task.waiting_ms))
+        format!("the task {} has made no progress for {}: {cause}", task.name, format_ms(task.waiting_ms))
     });
     // Findings with the same rule and subject count as one, so one message names all tasks.
     let message = stalled.collect::<Vec<_>>().join("; ");

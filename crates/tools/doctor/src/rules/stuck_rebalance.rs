@@ -1,10 +1,11 @@
 //! A group was rebalancing in both collections of facts.
 
+use milepost_model::words::format_ms;
+
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::time::span;
 
 /// The states in which members wait for each other, with Kafka's names.
 const REBALANCING: [&str; 4] = ["PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"];
@@ -34,7 +35,8 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if !REBALANCING.contains(&then) || !REBALANCING.contains(&now) {
             return None;
         }
-        let message = format!("the group was in state {then}, and {} later in state {now}", span(earlier.ms));
+        let message =
+            format!("the group was in state {then}, and {} later in state {now}", format_ms(earlier.ms));
         Some((message, Fix::milepost("group members", &[&group.group])))
     })
 }

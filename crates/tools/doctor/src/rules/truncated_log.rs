@@ -1,10 +1,11 @@
 //! The log was truncated below a committed offset, and has grown beyond it again.
 
+use milepost_model::words::counted;
+
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Command, Severity};
 use crate::info::RuleInfo;
-use crate::words::counted;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {

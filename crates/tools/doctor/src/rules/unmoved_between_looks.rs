@@ -1,10 +1,11 @@
 //! A member's committed offset did not move between two collections of facts, although records wait.
 
+use milepost_model::words::format_ms;
+
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Command, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::time::span;
 
 /// By default consumers commit every five seconds. Twice that time must show progress.
 const INTERVAL_MIN_MS: i64 = 10_000;
@@ -38,8 +39,11 @@ fn check(facts: &Facts) -> Vec<Hit> {
             return None;
         }
 
-        let message =
-            format!("{} stayed at offset {offset} for {} (lag {lag})", partition.name(), span(earlier.ms));
+        let message = format!(
+            "{} stayed at offset {offset} for {} (lag {lag})",
+            partition.name(),
+            format_ms(earlier.ms)
+        );
         Some((message, Command::new("group peek", &[&group.group]).of_topic(partition.name()).into()))
     })
 }

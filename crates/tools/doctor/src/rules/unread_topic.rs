@@ -1,10 +1,11 @@
 //! A group with members has committed offsets for a topic that no member reads.
 
+use milepost_model::words::format_ms;
+
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
 use crate::finding::{Command, Fix, Severity};
 use crate::info::RuleInfo;
-use crate::time::span;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -31,7 +32,7 @@ fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<
     }
     let growth = facts.earlier.as_ref().and_then(|earlier| {
         let more = lag - earlier.partition(&group.group, partition)?.lag()?;
-        Some(format!(", {more} more than {} ago", span(earlier.ms)))
+        Some(format!(", {more} more than {} ago", format_ms(earlier.ms)))
     });
     let message = format!(
         "no member reads {}, which has a lag of {lag}{}",

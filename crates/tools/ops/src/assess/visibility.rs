@@ -3,8 +3,9 @@
 use milepost_doctor::visibility::{
     CHECK_FAILED, CHECK_REFUSED, LOSS_UNKNOWN, POLL_FAILED, POLL_INCOMPLETE, RECORDER_BEHIND, RENEWAL_FAILED,
 };
-use milepost_doctor::{Finding, RuleInfo, Subject, counted};
+use milepost_doctor::{Finding, RuleInfo, Subject};
 use milepost_kafka_admin::shown_name;
+use milepost_model::words::counted;
 use milepost_positions::{Address, Problem};
 
 use crate::monitor::{Lag, Lane, ReaderStatus, Why};

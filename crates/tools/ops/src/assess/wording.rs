@@ -1,7 +1,8 @@
 //! The texts and the commands of the findings that `verdict` decides on.
 
-use milepost_doctor::{Command, Finding, Fix, RuleInfo, Severity, Subject, counted, moment, over_time, span};
+use milepost_doctor::{Command, Finding, Fix, RuleInfo, Severity, Subject, moment, over_time};
 use milepost_model::Timestamp;
+use milepost_model::words::{counted, format_ms};
 use milepost_positions::rules::shared::BELOW_LOG_START;
 
 use super::SECOND_MS;
@@ -62,7 +63,7 @@ pub(super) fn stuck(
     is_prompt: bool,
 ) -> Finding {
     let mut message =
-        format!("{} has stood at {} for {}", lane.name(), position_in_words(lane), span(wait.waited_ms));
+        format!("{} has stood at {} for {}", lane.name(), position_in_words(lane), format_ms(wait.waited_ms));
     if is_failing {
         // One more attempt was under way when the record came.
         message += &format!(", through at least {} attempts", wait.failures.retries() + 1);
@@ -114,7 +115,7 @@ pub(super) fn stopped(
     let mut message = format!(
         "nothing has read {} for {}, while records wait at {}",
         lane.name(),
-        span(wait.unattended_ms),
+        format_ms(wait.unattended_ms),
         position_in_words(lane)
     );
     if always_runs {
@@ -142,7 +143,7 @@ pub(super) fn near_loss(
     let left_ms = if margin.left <= 0 { Some(0) } else { nearest.left_ms() };
     let when = match left_ms {
         Some(..SECOND_MS) => "any time now".to_owned(),
-        Some(left_ms) => format!("in {}", span(left_ms)),
+        Some(left_ms) => format!("in {}", format_ms(left_ms)),
         None => "soon".to_owned(),
     };
     let used_percent = (100.0 - margin.left.max(0) as f64 * 100.0 / margin.limit.max(1) as f64).round();
@@ -180,8 +181,8 @@ pub(super) fn behind_limit(
     let message = format!(
         "{} is {} behind, and its limit is {}{}",
         lane.name(),
-        span(time_lag_ms),
-        span(limit_ms),
+        format_ms(time_lag_ms),
+        format_ms(limit_ms),
         lag_clause(observation, lane)
     );
     lane_finding(&over_time::BEHIND_LIMIT, observation, lane, message, since_ms)

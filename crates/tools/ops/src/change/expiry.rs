@@ -11,13 +11,14 @@ use std::collections::BTreeSet;
 use milepost_client::groups::{self, GroupDescription, Retention};
 use milepost_client::offsets::Moment;
 use milepost_client::{ClientError, Cluster};
-use milepost_doctor::{CommitFacts, GroupKind, KAFKAS_DEFAULT_MS, NEAR_PART, moment, span};
+use milepost_doctor::{CommitFacts, GroupKind, KAFKAS_DEFAULT_MS, NEAR_PART, moment};
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::offsets_topic::OffsetsTopic;
 use milepost_kafka_admin::plan::{Deletion, Expiry, OffsetPlan, Presence};
 use milepost_kafka_admin::{Reason, checkup, shown_name};
 use milepost_model::Timestamp;
+use milepost_model::words::format_ms;
 
 use super::stopped::{LOG_TIMEOUT, StoppedGroups};
 use crate::{Code, Error, Remark, Remedy, Session, clock, ledger, quote};
@@ -251,7 +252,7 @@ impl Clocks<'_> {
             };
             session.note(&format!(
                 "{group}: the commit keeps the offsets for {}{cost}",
-                span(expiry.lifetime_ms)
+                format_ms(expiry.lifetime_ms)
             ));
         }
         if let Some(expiry) = plan.expiry
@@ -260,7 +261,7 @@ impl Clocks<'_> {
             let relation = if plan.retention_ms.is_some() { "at most " } else { "" };
             let message = format!(
                 "{group}: the cluster does not tell its retention of offsets, so milepost assumes {relation}{}",
-                span(expiry.lifetime_ms)
+                format_ms(expiry.lifetime_ms)
             );
             session.warn(Remark::manual(
                 Code::ExpiryUnknown,
@@ -295,7 +296,7 @@ impl Clocks<'_> {
             Some(expiry) if self.is_near(expiry) => format!(
                 "{group}: the new offsets expire at {}, in {}",
                 moment(expiry),
-                span((expiry.0 - self.now.0).max(0))
+                format_ms((expiry.0 - self.now.0).max(0))
             ),
             // The plan ends a retention time, which may have been all that kept the offsets.
             None if plan.is_renewal() && self.counts_from_stop => {

@@ -9,8 +9,9 @@ use milepost_client::{Cluster, Metadata, Options};
 use milepost_kafka_admin::snapshot::Header;
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{Reason, gather, shown_name};
+use milepost_model::words::format_duration;
 
-use super::live::{Pause, RunningGroup, SavedEnds, in_words, missing_members};
+use super::live::{Pause, RunningGroup, SavedEnds, missing_members};
 use super::request::Live;
 use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::clock;
@@ -75,7 +76,7 @@ impl MembersChange {
         if duration.is_zero() || duration > STAY_MAX {
             return Err(Error::Usage(format!(
                 "cannot pause for {}; use more than 0 s, and at most a day",
-                in_words(duration)
+                format_duration(duration)
             )));
         }
         Self::new(session, name, Some(duration))
@@ -214,7 +215,7 @@ impl PauseMonitor<'_> {
             None => self.say_paused(duration),
             Some(missing) => self.status(&format!(
                 "milepost keeps the partitions for {}, but {missing} has not come back, and may still be working",
-                in_words(duration)
+                format_duration(duration)
             )),
         }
 
@@ -273,7 +274,7 @@ impl PauseMonitor<'_> {
     fn say_paused(&self, duration: Duration) {
         self.status(&format!(
             "paused for {}; the members still finish the records that they have polled; Ctrl-C ends the pause",
-            in_words(duration)
+            format_duration(duration)
         ));
     }
 

@@ -23,7 +23,7 @@ pub(super) fn warn(session: &Session, stopped: &StoppedGroups) -> BTreeMap<Strin
     for (name, group) in descriptions.iter().filter(|(_, group)| can_be_judged(group)) {
         if let Some(last) = ledger.outside_commit(name, now) {
             let message = format!(
-                "{}: a consumer without membership seems to be committing, last {} s ago; its next commit overwrites this change",
+                "{}: a consumer without membership seems to be committing, last {}s ago; its next commit overwrites this change",
                 shown_name(name),
                 now.0.saturating_sub(last.0).max(0) / 1000
             );

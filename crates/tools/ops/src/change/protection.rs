@@ -3,11 +3,12 @@
 use milepost_client::groups::{self, HOLD_BYTES, Held, Hold, PROTECTED_TOPICS};
 use milepost_client::settings::{self, Kind, Mode};
 use milepost_client::{ClientError, Cluster, TopicPartition};
-use milepost_doctor::{counted, size};
+use milepost_doctor::size;
 use milepost_kafka_admin::shown_name;
 use milepost_kafka_admin::snapshot::Header;
 use milepost_kafka_admin::snapshot::Scope;
 use milepost_kafka_admin::{GroupFacts, Reason, collect, gather};
+use milepost_model::words::counted;
 
 use super::request::Protect;
 use super::retention;

@@ -40,7 +40,7 @@ pub(super) fn run_in_shell(command: &str, timeout: Duration) -> Result<String, S
                 // These calls fail if the command has ended by itself at this moment, which does no harm.
                 let _ = child.kill();
                 let _ = child.wait();
-                return Err(format!("it did not end within {} s", timeout.as_secs()));
+                return Err(format!("it did not end within {}s", timeout.as_secs()));
             }
         }
     };

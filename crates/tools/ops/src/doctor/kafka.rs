@@ -65,7 +65,7 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
         let first_look = Instant::now();
         if let Some(between) = query.between {
             let left = between.saturating_sub(begun.elapsed());
-            session.note(&format!("first check done; checking again in {} s", left.as_secs_f32().ceil()));
+            session.note(&format!("first check done; checking again in {}s", left.as_secs_f32().ceil()));
             watch.follow_until(&mut cluster, begun + between)?;
 
             let elapsed_ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);

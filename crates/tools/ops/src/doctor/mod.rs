@@ -12,8 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_doctor::{Finding, Severity, span, visibility};
+use milepost_doctor::{Finding, Severity, visibility};
 use milepost_kafka_admin::{Reason, counted, few, shown_name};
+use milepost_model::words::format_ms;
 use milepost_positions::Address;
 
 use crate::assess::{Assessment, Past, SECOND_LOOK_MS};
@@ -224,7 +225,7 @@ impl Examination {
             "cannot tell yet whether {} is stuck: {} has stood still for {} while records wait; --for {} watches it until it counts as stuck",
             shown_name(&first.reader),
             first.lane,
-            span(first.stood_ms),
+            format_ms(first.stood_ms),
             first.left_ms / 1000 + 10
         );
         if !others.is_empty() {

@@ -217,7 +217,7 @@ fn watch(
 
     if let Some(between) = query.between {
         let left = between.saturating_sub(begun.elapsed());
-        session.note(&format!("first check done; checking again in {} s", left.as_secs_f32().ceil()));
+        session.note(&format!("first check done; checking again in {}s", left.as_secs_f32().ceil()));
     }
     let mut last = Arc::clone(&first);
     let mut last_look = begun;

@@ -1,8 +1,9 @@
 //! The output of `milepost group protect`.
 
 use milepost_client::groups;
-use milepost_doctor::{counted, size};
+use milepost_doctor::size;
 use milepost_kafka_admin::{few, shown_name};
+use milepost_model::words::counted;
 use serde::Serialize;
 
 use super::VERSION;

@@ -3,7 +3,8 @@
 use milepost_doctor::size;
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::forecast::{Basis, Forecast, Origin, Pace, Start, When};
-use milepost_kafka_admin::time::{write_duration as duration, write_time};
+use milepost_kafka_admin::time::write_time;
+use milepost_model::words::format_ms;
 
 use crate::quote;
 
@@ -114,7 +115,7 @@ fn pace_in_words(pace: &Pace) -> String {
     match pace.basis {
         Basis::Backlog => format!(
             "{rate} records/s, measured for {} with a backlog, until {until}",
-            duration(pace.measured_ms)
+            format_ms(pace.measured_ms)
         ),
         Basis::Peak => {
             format!("at least {rate} records/s, its fastest at {until}; the history shows no backlog")
@@ -135,7 +136,7 @@ fn catch_up_in_words(forecast: &Forecast) -> String {
 fn time_at_pace(pace: &Pace, ms: i64) -> String {
     // A group that has never had a backlog may be able to read faster than its recorded peak.
     let precision = if pace.basis == Basis::Peak { "at most" } else { "about" };
-    format!("{precision} {}", duration(ms.max(1000)))
+    format!("{precision} {}", format_ms(ms.max(1000)))
 }
 
 /// Returns a rate with two decimals if it is small, so that a slow reader never shows as 0.

@@ -299,7 +299,7 @@ impl Loading<'_> {
         };
         if !has_reached_end {
             let seconds = time_limit.unwrap_or_default().as_secs_f64();
-            self.note(format!("{TOPIC} was not read to its end within {seconds} s"));
+            self.note(format!("{TOPIC} was not read to its end within {seconds}s"));
             return Ok(());
         }
 

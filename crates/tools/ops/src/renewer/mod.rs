@@ -16,12 +16,13 @@ use std::time::{Duration, Instant};
 
 use milepost_client::groups::{self, Commits, ListFilter, Pending};
 use milepost_client::{Cluster, Stop, TopicPartition};
-use milepost_doctor::{retention_ms, span};
+use milepost_doctor::retention_ms;
 use milepost_kafka_admin::checkup::Checkup;
 use milepost_kafka_admin::collect::GROUPS_AT_ONCE;
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::{counted, gather, shown_name};
+use milepost_model::words::format_ms;
 use milepost_model::{Offset, Timestamp};
 
 use crate::change::{self, Approval, Options, Request};
@@ -371,7 +372,7 @@ impl Renewer {
                 let request = Request::Renew { group: name.to_owned(), lifetime_ms, needs_retention_time };
                 // A renewal needs no snapshot: it moves nothing, and its operation has the offsets.
                 let options = Options { no_snapshot: true, ..Options::default() };
-                let done = format!("renewed its offsets for {}", span(lifetime_ms));
+                let done = format!("renewed its offsets for {}", format_ms(lifetime_ms));
                 self.write(&mut connected.cluster, name, request, options, &done)?;
                 clock::now().plus_ms(lifetime_ms / 2)
             }

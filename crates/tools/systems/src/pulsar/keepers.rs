@@ -28,7 +28,7 @@ pub(super) fn add_keeper_and_undo_limits(plan: &mut Plan, topic: &Topic) {
     };
     if let Some(seconds) = policies.message_ttl_seconds {
         plan.limit_undo(format!(
-            "it does not bring back entries that are older than messageTTL ({seconds} s)"
+            "it does not bring back entries that are older than messageTTL ({seconds}s)"
         ));
     }
     for (quota, limit) in policies.quotas() {

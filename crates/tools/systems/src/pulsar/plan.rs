@@ -86,7 +86,7 @@ pub(super) fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic
         && let Some(seconds) = policies.message_ttl_seconds
     {
         plan.notes.push(format!(
-            "messageTTL soon skips all entries that are older than {seconds} s, also after this move"
+            "messageTTL soon skips all entries that are older than {seconds}s, also after this move"
         ));
     }
 

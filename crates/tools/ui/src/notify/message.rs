@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_doctor::NEAR_EXPIRY;
+use milepost_model::words::counted;
 use milepost_ops::quote::is_hidden;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -96,7 +97,7 @@ impl Message<'_> {
         for clause in clauses.iter().take(RULES_MAX) {
             let readers = match reader_counts[clause] {
                 0 => String::new(),
-                count => format!(" for {}", words::counted(count, "reader")),
+                count => format!(" for {}", counted(count, "reader")),
             };
             parts.push(format!("{} {}{readers} in {}", clause.rule, clause.verb, clause.cluster));
         }

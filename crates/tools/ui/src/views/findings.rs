@@ -1,6 +1,7 @@
 //! Findings with their fixes, and the views that acknowledge them.
 
 use maud::{Markup, html};
+use milepost_model::words::format_ms;
 use milepost_ops::change::REASON_CHARS_MAX;
 
 use super::{Frame, Motion, change_heading, command, words};
@@ -96,7 +97,7 @@ fn title(frame: &Frame<'_>, finding: &Finding) -> Markup {
     html! {
         h3 {
             (severity_chip(finding)) (words::rule(finding.rule))
-            @if let Some(since_ms) = finding.since_ms { span.soft { "for " (words::span(frame.now_ms - since_ms)) } }
+            @if let Some(since_ms) = finding.since_ms { span.soft { "for " (format_ms(frame.now_ms - since_ms)) } }
         }
     }
 }

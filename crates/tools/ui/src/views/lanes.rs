@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
+use milepost_model::words::counted;
 
 use super::detail::Detail;
 use super::{Frame, band, pager, words};
@@ -156,10 +157,10 @@ impl Tables<'_> {
         let (unfolded, folded) = shown.split_at(shown.len().min(TOPICS_OPEN));
         html! {
             section.card #topics {
-                header { h2 { "Topics" } span.soft { (words::counted(topics.len(), "topic")) ", the worst first" } }
+                header { h2 { "Topics" } span.soft { (counted(topics.len(), "topic")) ", the worst first" } }
                 (self.topics_table(unfolded))
                 @if !folded.is_empty() {
-                    details.more { summary { (words::counted(folded.len(), "more topic")) } (self.topics_table(folded)) }
+                    details.more { summary { (counted(folded.len(), "more topic")) } (self.topics_table(folded)) }
                 }
                 @if topics.len() > TOPICS_MAX { p.empty { code { "milepost group describe" } " shows all of them." } }
             }
@@ -298,7 +299,7 @@ impl Tables<'_> {
                                 (words::name(&member.client))
                                 @if let Some(host) = &member.host { " " span.soft { (host) } }
                             }
-                            Some(several) => (words::counted(several.len(), "member")),
+                            Some(several) => (counted(several.len(), "member")),
                             None => span.never { "none" },
                         }
                     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use milepost_model::words::{counted, format_ms};
 
 use super::{Frame, band, chart, findings, pager, place_label, words};
 use crate::board::Board;
@@ -110,7 +111,7 @@ fn place_with_age(frame: &Frame<'_>, board: &Board, query: &Query, has_many_plac
         } @else { (place_label(&board.place)) }
         @match (&board.poll.value, &board.poll.problem) {
             (Some(_), None) => (frame.age(board.poll.time_ms, board.poll.period)),
-            (Some(_), Some(_)) => span.age.stale { "values are " (words::span(frame.now_ms - board.poll.time_ms)) " old" },
+            (Some(_), Some(_)) => span.age.stale { "values are " (format_ms(frame.now_ms - board.poll.time_ms)) " old" },
             (None, Some(_)) => span.age.stale { "no answer" },
             (None, None) => span.age.stale { "reading…" },
         }
@@ -242,7 +243,7 @@ fn finding_cell(line: &Line<'_>, now_ms: i64) -> Markup {
         let has_recent_partial_answer = line.row.unknown.is_some() && age_ms <= 10_000;
         return html! {
             span.unknown title=[&line.row.unknown] {
-                @if has_recent_partial_answer { "not all known" } @else { "no answer for " (words::span(age_ms)) }
+                @if has_recent_partial_answer { "not all known" } @else { "no answer for " (format_ms(age_ms)) }
             }
         };
     }
@@ -278,9 +279,9 @@ fn general_findings(frame: &Frame<'_>, board: &Board) -> Markup {
     html! {
         details.checks open[general.iter().any(Finding::needs_action)] {
             summary {
-                @if is_checked { "doctor checked " (name) " " (words::span(frame.now_ms - board.checks.time_ms)) " ago" }
+                @if is_checked { "doctor checked " (name) " " (format_ms(frame.now_ms - board.checks.time_ms)) " ago" }
                 @else { "doctor has not checked " (name) }
-                @if !general.is_empty() { ": " (words::counted(general.len(), "general finding")) }
+                @if !general.is_empty() { ": " (counted(general.len(), "general finding")) }
                 @if !unseen.is_empty() { ", with gaps" }
             }
             @if !general.is_empty() {

@@ -16,6 +16,7 @@ pub(crate) mod words;
 use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, html};
+use milepost_model::words::{counted, format_ms};
 
 use crate::board::Board;
 use crate::model::{Key, Place};
@@ -126,7 +127,7 @@ impl Frame<'_> {
         let usual_age = (period * 2).min(self.interval * 2 + LIVE_MAX);
         let is_stale = u128::try_from(age_ms).is_ok_and(|age_ms| age_ms > usual_age.as_millis() + 5000);
         html! {
-            @if is_stale { span.age.stale { "values are " (words::span(age_ms)) " old" } }
+            @if is_stale { span.age.stale { "values are " (format_ms(age_ms)) " old" } }
             @else { span.age { "live" } }
         }
     }
@@ -215,7 +216,7 @@ fn pager(page: usize, per_page: usize, count: usize, thing: &str, link: impl Fn(
                 span { (rows_before + 1) "–" (last_row) " of " (words::number(count as u64)) }
                 @if page > 1 { a.button href=(link(page - 1)) { "Previous" } }
                 @if last_row < count { a.button href=(link(page + 1)) { "Next" } }
-            } @else { span { (words::counted(count, thing)) } }
+            } @else { span { (counted(count, thing)) } }
         }
     }
 }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use milepost_model::words::format_ms;
 
 use super::findings::{mark_details, severity_chip, silence_link};
 use super::{Frame, breadcrumbs, words};
@@ -148,7 +149,7 @@ fn finding_item(
             div {
                 strong { (words::rule(first.rule)) } " · " (link_to_subject)
                 @if has_many_places && subject.reader.is_some() { " " span.tag { (cluster) } }
-                @if let Some(since_ms) = first.since_ms { span.soft { " · for " (words::span(frame.now_ms - since_ms)) } }
+                @if let Some(since_ms) = first.since_ms { span.soft { " · for " (format_ms(frame.now_ms - since_ms)) } }
                 p { (first.message) @if same_rule.len() > 1 { " (and " (same_rule.len() - 1) " more like this)" } }
                 @if let Some(by) = &first.acknowledged { (mark_details(by)) }
             }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use milepost_model::words::{counted, format_ms};
 
 use super::detail::{Detail, stuck_lane};
 use super::records::records;
@@ -182,7 +183,7 @@ fn history_card(
                 ol.events { @for event in story.events.iter().rev().take(ROWS_MAX) { (event_item(event, movable_reader)) } }
                 p.notes #notes {
                     @for note in story.notes.iter().take(ROWS_MAX) { (words::with_code(&words::sentence(note))) ". " }
-                    "History and findings are " (words::span(frame.now_ms - detail.story.time_ms)) " old."
+                    "History and findings are " (format_ms(frame.now_ms - detail.story.time_ms)) " old."
                 }
             }
         }
@@ -276,7 +277,7 @@ fn members_card(row: &ReaderStatus) -> Markup {
 
     html! {
         section.card #members {
-            header { h2 { "Members" } @if members.len() > 1 { span.soft { (words::counted(members.len(), "member")) } } }
+            header { h2 { "Members" } @if members.len() > 1 { span.soft { (counted(members.len(), "member")) } } }
             @if row.members.is_none() { p.empty { "The system does not tell who reads." } }
             @else if members.is_empty() { p.empty { "Nobody reads now." } }
             @else { ul.members { @for (member, lag) in members.iter().take(ROWS_MAX) { (member_item(member, *lag)) } } }
@@ -289,7 +290,7 @@ fn member_item(member: &Member, lag: Option<Lag>) -> Markup {
         li {
             div { strong { (words::name(&member.client)) } @if let Some(host) = &member.host { " " span.soft { (host) } } }
             @if let Some(lag) = lag { span.number { "lag " (words::lag(lag)) } }
-            @if member.lanes.len() > MEMBER_LANES_MAX { span.soft { (words::counted(member.lanes.len(), "partition")) } }
+            @if member.lanes.len() > MEMBER_LANES_MAX { span.soft { (counted(member.lanes.len(), "partition")) } }
             @else { code { (member.lanes.join(" ")) } }
         }
     }

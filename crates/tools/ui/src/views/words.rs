@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use maud::{Markup, html};
+use milepost_model::words::format_ms;
 
 use crate::listing::{Health, Line};
 use crate::model::{Bound, CatchUp, Lag, Severity, When, Why};
@@ -24,34 +25,10 @@ pub(crate) fn number(number: u64) -> String {
     text
 }
 
-pub(crate) fn counted(count: usize, thing: &str) -> String {
-    format!("{} {thing}{}", number(count as u64), if count == 1 { "" } else { "s" })
-}
-
-/// In the two largest units: `3 h 20 min`.
-pub(crate) fn span(ms: i64) -> String {
-    let seconds = ms.max(0) / 1000;
-    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
-    let two = |large: i64, unit: &str, small: i64, part: &str| {
-        if large >= 10 || small == 0 {
-            format!("{large} {unit}")
-        } else {
-            format!("{large} {unit} {small} {part}")
-        }
-    };
-    match seconds {
-        0 if ms > 0 => "< 1 s".to_owned(),
-        0..60 => format!("{seconds} s"),
-        60..3600 => two(minutes, "min", seconds % 60, "s"),
-        3600..86_400 => two(hours, "h", minutes % 60, "min"),
-        _ => two(days, "d", hours % 24, "h"),
-    }
-}
-
 /// Prints an amount in its unit. Only times and sizes get the name of a unit, see [`unit_to_add`].
 pub(crate) fn amount(amount: u64, unit: &str) -> String {
     match unit {
-        "milliseconds" => span(i64::try_from(amount).unwrap_or(i64::MAX)),
+        "milliseconds" => format_ms(i64::try_from(amount).unwrap_or(i64::MAX)),
         "bytes" => size(amount),
         _ => number(amount),
     }
@@ -152,7 +129,7 @@ pub(super) fn lag(lag: Lag) -> Markup {
 /// Shows the lag in time. Without a valid position there is no such lag, which is not the same as an unknown one.
 pub(super) fn time_lag(line: &Line<'_>) -> Markup {
     match (line.row.time_lag_ms.get(), line.row.lag) {
-        (Some(ms), _) => html! { (span(ms)) },
+        (Some(ms), _) => html! { (format_ms(ms)) },
         (None, Lag::NeverCommitted | Lag::BeyondEnd) => dash(),
         (None, _) => unknown(),
     }
@@ -200,7 +177,7 @@ pub(super) fn catch_up(line: &Line<'_>) -> Markup {
             CatchUp::Unknown(why) => (unknown_because(why)),
             CatchUp::Even => span.soft { "caught up" },
             CatchUp::KeepsUp => span.soft { "keeps up" },
-            CatchUp::After(ms) => { "in " (span(ms)) }
+            CatchUp::After(ms) => { "in " (format_ms(ms)) }
             CatchUp::Never if line.row.is_behind || line.needs_action() => "never",
             // Between two commits, most healthy readers are not catching up.
             CatchUp::Never => (dash()),
@@ -220,14 +197,14 @@ pub(super) fn when(when: When, now_ms: i64, never: &str) -> Markup {
 }
 
 fn time_left(left_ms: i64) -> Markup {
-    html! { @if left_ms < 1000 { "any time now" } @else { "in " (span(left_ms)) } }
+    html! { @if left_ms < 1000 { "any time now" } @else { "in " (format_ms(left_ms)) } }
 }
 
 /// Shows the time until a loss, as an upper bound if the loss `may_be_sooner`. It is highlighted only if the reader `needs_action`.
 pub(super) fn deadline(left_ms: i64, may_be_sooner: bool, needs_action: bool) -> Markup {
     html! {
         span.warn[needs_action] {
-            @if may_be_sooner && left_ms >= 1000 { "within " (span(left_ms)) } @else { (time_left(left_ms)) }
+            @if may_be_sooner && left_ms >= 1000 { "within " (format_ms(left_ms)) } @else { (time_left(left_ms)) }
         }
     }
 }

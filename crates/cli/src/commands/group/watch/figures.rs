@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use milepost_kafka_admin::PositionStatus;
 use milepost_kafka_admin::watch::{CatchUp, WatchedGroup};
+use milepost_model::words::format_ms;
 
 use crate::commands::group::words;
 use crate::documents;
@@ -27,9 +28,7 @@ pub(super) fn catch_up(catch_up: Option<CatchUp>) -> Cell {
         None => "-".into(),
         Some(CatchUp::Even) => Cell::toned("caught up", Tone::Good),
         Some(CatchUp::KeepsUp) => Cell::toned("keeps up", Tone::Good),
-        Some(CatchUp::After(span)) => {
-            Cell::toned(words::duration(milliseconds(span).max(1000)), Tone::Warning)
-        }
+        Some(CatchUp::After(span)) => Cell::toned(format_ms(milliseconds(span).max(1000)), Tone::Warning),
         Some(CatchUp::Never) => Cell::toned("never at this rate", Tone::Bad),
     }
 }
@@ -92,7 +91,7 @@ pub(super) fn group_status(group: &WatchedGroup) -> Cell {
 
 /// When retention may delete unread records.
 pub(super) fn loss(ms: i64) -> String {
-    if ms < 1000 { "loss any time".to_owned() } else { format!("loss in {}", words::duration(ms)) }
+    if ms < 1000 { "loss any time".to_owned() } else { format!("loss in {}", format_ms(ms)) }
 }
 
 fn milliseconds(span: Duration) -> i64 {

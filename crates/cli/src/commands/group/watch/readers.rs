@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use crossterm::event::Event;
 use milepost_kafka_admin::time::write_time;
+use milepost_model::words::format_ms;
 use milepost_ops::monitor::{CatchUp, Monitor, ReaderStatus};
 use milepost_ops::pipeline::{Pipeline, Poll, Poller};
 use milepost_ops::select::Lanes;
@@ -19,7 +20,6 @@ use super::terminal::Screen;
 use super::{Watch, figures, lines};
 use crate::cluster_flags::Format;
 use crate::commands::group::readers::show::{self, Shown};
-use crate::commands::group::words;
 use crate::documents::positions::{self as documents, Readers};
 use crate::failure::Failure;
 use crate::table::{Cell, Column, Surface};
@@ -217,7 +217,7 @@ fn catch_up(catch_up: CatchUp) -> String {
         CatchUp::Unknown(_) => "-".to_owned(),
         CatchUp::Even => "caught up".to_owned(),
         CatchUp::KeepsUp => "keeps up".to_owned(),
-        CatchUp::After(ms) => words::duration(ms.max(1000)),
+        CatchUp::After(ms) => format_ms(ms.max(1000)),
         CatchUp::Never => "never at this rate".to_owned(),
     }
 }

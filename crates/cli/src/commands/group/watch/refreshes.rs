@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use milepost_kafka_admin::Reason;
+use milepost_model::words::format_duration;
 use milepost_ops::monitor::Ended;
 
-use crate::commands::group::words;
 use crate::palette::Tone;
 use crate::table::Cell;
 
@@ -78,7 +78,7 @@ impl Refreshes {
     /// The line that shows the age of the values, and errors.
     pub(super) fn status(&self, now: Duration) -> Cell {
         let age = match self.last {
-            Some(last) => format!("values are {} old", span(now.saturating_sub(last.ended_at))),
+            Some(last) => format!("values are {} old", format_duration(now.saturating_sub(last.ended_at))),
             None => "no values yet".to_owned(),
         };
         if let Some(reason) = &self.error {
@@ -86,23 +86,19 @@ impl Refreshes {
         }
         let silence = self.began.map(|began| now.saturating_sub(began)).filter(|silence| *silence >= SILENCE);
         if let Some(silence) = silence {
-            return Cell::toned(format!("{age}: no answer for {}", span(silence)), Tone::Warning);
+            return Cell::toned(format!("{age}: no answer for {}", format_duration(silence)), Tone::Warning);
         }
         if self.paused {
             return Cell::toned(format!("paused; {age}"), Tone::Warning);
         }
         match self.last {
-            Some(last) => format!("refreshed in {}", span(last.took)).into(),
+            Some(last) => format!("refreshed in {}", format_duration(last.took)).into(),
             None => "loading …".into(),
         }
     }
 
     /// The interval, for the title.
     pub(super) fn words(&self) -> String {
-        if self.paused { "paused".to_owned() } else { format!("every {}", span(self.interval)) }
+        if self.paused { "paused".to_owned() } else { format!("every {}", format_duration(self.interval)) }
     }
-}
-
-fn span(span: Duration) -> String {
-    words::duration(i64::try_from(span.as_millis()).unwrap_or(i64::MAX))
 }

@@ -23,7 +23,7 @@ const LATE_MS: u64 = 60_000;
 /// Returns the warning that tells the user why the recorder polls, and what polling cannot see.
 pub(super) fn warning(refusal: &str, interval: Duration) -> String {
     format!(
-        "{refusal}; so the recorder polls every {} s. It sees only the groups and topics that this user may describe, misses \
+        "{refusal}; so the recorder polls every {}s. It sees only the groups and topics that this user may describe, misses \
          what is taken back between two polls, and knows the position before an event only from the last poll. Allow Read on \
          the topic {TOPIC} for an exact history",
         interval.as_secs_f64()

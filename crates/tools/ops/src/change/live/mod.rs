@@ -44,8 +44,8 @@ use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::execute::Outcome;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::{LeftOut, OffsetPlan, live};
-use milepost_kafka_admin::time::write_duration;
 use milepost_kafka_admin::{Reason, gather, shown_name};
+use milepost_model::words::format_duration;
 
 use super::request::Live;
 use crate::log::Operation;
@@ -275,7 +275,7 @@ impl LiveMoves {
         let quiet_limit = self.live.watch.unwrap_or(QUIET_WATCH);
         self.session.status(&format!(
             "the consumers may read again; watching for a commit, for up to {}",
-            in_words(commit_limit)
+            format_duration(commit_limit)
         ));
 
         let begun = Instant::now();
@@ -371,8 +371,4 @@ pub(super) fn committed(
         }
     }
     Ok(offsets)
-}
-
-pub(super) fn in_words(duration: Duration) -> String {
-    write_duration(i64::try_from(duration.as_millis()).unwrap_or(i64::MAX))
 }

@@ -8,9 +8,10 @@ use milepost_client::guest::{Committer, Guest, Purpose};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
 use milepost_kafka_admin::{PartitionFacts, Position, counted, gather, shown_name};
 use milepost_model::Offset;
+use milepost_model::words::format_duration;
 
 use super::running::RunningGroup;
-use super::{POLL_INTERVAL, committed, in_words};
+use super::{POLL_INTERVAL, committed};
 use crate::change::request::MissingMembers;
 use crate::change::unread::with_others;
 use crate::{Code, Error, Remark, Remedy, Session};
@@ -85,13 +86,13 @@ impl Pause {
                 if self.begun.elapsed() < limit {
                     self.session.status(&format!(
                         "{group}: waiting up to {} for {missing}, which may still be working",
-                        in_words(limit)
+                        format_duration(limit)
                     ));
                 }
                 let Some(missing) = self.wait_for_members(cluster, running, limit)? else { return Ok(None) };
                 let message = format!(
                     "{group}: no offset was moved, because {missing} did not come back within {}; until it does, another member may work beside it",
-                    in_words(limit)
+                    format_duration(limit)
                 );
                 Err(Error::Refused(Remark::new(Code::MemberMissing, message, Remedy::AssumeDead)))
             }

@@ -20,9 +20,9 @@ use milepost_kafka_admin::Target;
 use milepost_kafka_admin::formats::OffsetFile;
 use milepost_kafka_admin::plan::Unchanged;
 use milepost_kafka_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
+use milepost_model::words::format_duration;
 
 use super::collector::Collector;
-use super::live::in_words;
 use super::members::MembersChange;
 use super::protection::ProtectionChange;
 use super::replay::Replay;
@@ -47,7 +47,7 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
     {
         return Err(Error::Usage(format!(
             "cannot wait {} for members; use at most an hour",
-            in_words(limit)
+            format_duration(limit)
         )));
     }
     warn_of_mistakes(session, &request);

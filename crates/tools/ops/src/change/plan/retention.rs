@@ -2,10 +2,11 @@
 
 use milepost_client::groups::{GroupRetention, Retention};
 use milepost_client::{Cluster, history};
-use milepost_doctor::{KAFKAS_DEFAULT_MS, span};
+use milepost_doctor::KAFKAS_DEFAULT_MS;
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::{EpochSource, Expiry, Move, OffsetPlan, Presence, Span, Unchanged};
 use milepost_kafka_admin::{Position, Reason, gather, shown_name};
+use milepost_model::words::format_ms;
 
 use crate::change::groups::GroupChange;
 use crate::change::retention::RetentionChange;
@@ -43,7 +44,7 @@ pub(super) fn plan(
         if clusters_retention.is_none() {
             session.note(&format!(
                 "the cluster does not tell its retention of offsets, so milepost assumes {}",
-                span(KAFKAS_DEFAULT_MS)
+                format_ms(KAFKAS_DEFAULT_MS)
             ));
         }
         return show(&session, cluster, group, default, options);
@@ -54,8 +55,8 @@ pub(super) fn plan(
         let whose = if clusters_retention.is_some() { "the cluster's" } else { "Kafka's default" };
         return Err(Error::Usage(format!(
             "{} is less than {whose} retention of offsets, {}, so a quiet partition could lose its offset at the next stop; use at least that",
-            span(to_ms(own)),
-            span(to_ms(default))
+            format_ms(to_ms(own)),
+            format_ms(to_ms(default))
         )));
     }
 

@@ -11,12 +11,13 @@ use milepost_kafka_admin::plan::watch::Verdict;
 use milepost_kafka_admin::recorded::{partition, words};
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::Offset;
+use milepost_model::words::format_duration;
 
 use super::route::Route;
 use super::{plan_move, unwatched};
 use crate::change::collector::Collector;
 use crate::change::groups::GroupChange;
-use crate::change::live::{POLL_INTERVAL, committed, in_words};
+use crate::change::live::{POLL_INTERVAL, committed};
 use crate::change::prepared::{Approval, Prepared};
 use crate::change::request::Options;
 use crate::change::steps::Steps;
@@ -217,7 +218,7 @@ impl<'a> ReplayDriver<'a> {
             self.session.status(&format!(
                 "{}: no progress for {}; {partition} is still at {}; if the consumer fails there, press Ctrl-C, and run the undo",
                 shown_name(&self.rewind.group),
-                in_words(self.report_after),
+                format_duration(self.report_after),
                 route.current
             ));
         }
