@@ -34,10 +34,10 @@ pub(super) struct Nearest {
     pub(super) left_share: f64,
 }
 
-/// A lane whose margin is small.
+/// A lane whose margin is small. Its *entry* is the look with which later looks are compared, to tell whether the reader is gaining.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Danger {
-    /// The look at which the margin became small, or last stopped to shrink.
+    /// The time of the entry: the look at which the margin became small, or last stopped shrinking.
     entered_ms: i64,
     /// The share of the limit that was left at `entered_ms`.
     entry_share: f64,
@@ -189,7 +189,7 @@ impl Danger {
         }
     }
 
-    /// Whether the margin has grown since the entry, or the lag shrinks fast enough.
+    /// Whether the margin has grown since `entered_ms`, or the lag shrinks fast enough.
     fn is_gaining(&self, nearest: &Nearest, lag: Option<u64>, now_ms: i64) -> bool {
         // A reader that has gained may stop for a deployment, so it may fall back a little from its best share.
         let fallen_back_share = self.turning_share - least_real_change(self.turning_share);
@@ -202,7 +202,8 @@ impl Danger {
         lag <= entry_lag / 2
     }
 
-    /// Whether the lag will be gone within half of the time that is left, at its pace since the entry.
+    /// Whether the lag will be gone with time to spare, if it keeps shrinking as it has since `entered_ms`: that must take less than
+    /// half of the time until retention reaches the lane.
     /// The records of a backfill may all have one age, so only the lag shows the progress of their reader.
     fn drains_in_time(&self, nearest: &Nearest, lag: Option<u64>, now_ms: i64) -> bool {
         let (Some(left_ms), Some(lag), Some(entry_lag)) = (nearest.left_ms(), lag, self.entry_lag) else {

@@ -8,7 +8,8 @@
 //!    It takes the earliest time that the lookups allow, so a loss is announced too early rather than too late.
 //! 3. **The pace.** The formula of `group forecast` gets the present rates. The next record grows older while the group reads more slowly
 //!    than its backlog was written, and the backlog grows larger while the group reads more slowly than the log grows. The limit that
-//!    is reached first gives the time. A group without members has the pace 0, and one that keeps up with its log counts as safe.
+//!    is reached first gives the time. A group without members has the pace 0, unless its commits keep moving.
+//!    A group that keeps up with its log counts as safe.
 //! 4. **A hold.** If a hold protects the group, the server keeps unread records beyond their retention. The loss is then at the
 //!    later of two times: that of step 3, and the time at which the hold is full.
 //!

@@ -173,7 +173,8 @@ pub(crate) fn note_damage(session: &Session, address: &Address, past: &Past) {
     }
 }
 
-/// Opens the recorded history of an address, and reads its events since a time. It reports damage in a note.
+/// Opens the recorded history of an address, and reads its events since a time. A [`Note`] is one such event.
+/// It tells the user if the history is damaged.
 fn read_recorded(
     session: &Session,
     address: &Address,
@@ -182,6 +183,7 @@ fn read_recorded(
     let Some(mut past) = open(session, address)? else { return Ok((None, Vec::new())) };
     let mut notes = past.events(since)?;
     note_damage(session, address, &past);
+    // The history is read in whole chunks, and the first of them may begin before `since`.
     notes.retain(|note| since.is_none_or(|since| note.time_ms >= since.0));
     Ok((Some(past), notes))
 }
@@ -252,7 +254,8 @@ pub(crate) fn losses(session: &Session, address: &Address) -> Result<Losses, Err
     let moves = OwnMove::read_all(session, since, |moved| moved.is_within(address))?;
     let open_notes = unhandled_notes(&notes, &moves);
 
-    // A reader that was replaced gets a notice. If the same poll has recorded a loss through that, a warning takes the notice's place.
+    // A reader that was created again, or whose data was replaced, gets a notice. If that has cost records, the recorder has also
+    // written a loss with the same reader and time. That loss becomes a warning, which takes the notice's place.
     let reader_and_time = |note: &Note| (note.address.key(), note.time_ms);
     let mut replacement_notices = BTreeMap::new();
     for note in &open_notes {
@@ -266,7 +269,7 @@ pub(crate) fn losses(session: &Session, address: &Address) -> Result<Losses, Err
         let What::Loss(loss) = &note.what else { continue };
         let mut severity = RECORDED_LOSS.severity;
         if loss.rule == READER_REPLACED.id {
-            // Without a notice, the replacement is handled, and its loss ends with it.
+            // The notice is missing if a move of ours has caused or followed the replacement, and that ends the loss too.
             if replacement_notices.remove(&reader_and_time(note)).is_none() {
                 continue;
             }
