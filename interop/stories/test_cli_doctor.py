@@ -58,7 +58,7 @@ def test_a_commit_with_an_expiry_of_its_own(cli, server, topic):
             assert set(commit_for(connection, group, topic, retention_ms).values()) == {wire.NO_ERROR}
     said = found(cli, wish, none)
     assert ("explicit-expiry", none) not in said
-    assert "60 minutes after its commit" in said[("explicit-expiry", wish)], said
+    assert "1h after its commit" in said[("explicit-expiry", wish)], said
     assert ("explicit-expiry", wish) not in found(cli, wish, "--history", "0"), "only the log tells"
 
 
@@ -79,7 +79,7 @@ def test_what_goes_on_between_two_looks(cli, server, topic):
         ran = looks.rest()
     said = {(one["rule"], one["group"]): one["says"] for one in json.loads(ran.out)["findings"]}
     # The doctor reports the time that it measured, which is longer on a busy machine.
-    stuck = re.match(r"the group was in state CompletingRebalance, and (\d+) s later", said[("stuck-rebalance", waiting)])
+    stuck = re.match(r"the group was in state CompletingRebalance, and (\d+)s later", said[("stuck-rebalance", waiting)])
     assert stuck and int(stuck[1]) >= LOOK_SECONDS, ran
     assert ("stuck-rebalance", well) not in said
     assert "retention came 3 records closer" in said[("shrinking-margin", losing)], ran

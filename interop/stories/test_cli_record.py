@@ -91,7 +91,7 @@ def polls_until_it_may_follow(cli: Cli, shell: Shell, as_alice: str, place: str)
     reset(shell, 2)
     assert change(recorder) == ("reset", 4, 2, False)
     ended = recorder.stop()
-    assert ended.ok() == "" and "so the recorder polls every 0.2 s" in ended.err, ended
+    assert ended.ok() == "" and "so the recorder polls every 0.2s" in ended.err, ended
     reset(shell, 1)
     recorder = record(cli, place)
     first = change(recorder)

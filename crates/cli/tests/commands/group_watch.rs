@@ -54,7 +54,7 @@ fn invalid_flags_are_refused_before_the_cluster_is_asked() {
         (["group", "watch", "--bootstrap", "127.0.0.1:1"].as_slice(), "is not a terminal"),
         (&["group", "watch", "--count", "2"], "--count needs --format json"),
         (&["group", "watch", "g", "--match", "g", "--format", "json"], "not both"),
-        (&["group", "watch", "--interval", "0.01"], "the shortest interval is 0.1 s"),
+        (&["group", "watch", "--interval", "0.01"], "the shortest interval is 0.1s"),
     ];
     for (arguments, reason) in known {
         let ran = crate::commands::support::run_alone(arguments, folder.path());

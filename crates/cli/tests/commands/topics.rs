@@ -169,7 +169,7 @@ fn invalid_flags_and_unreachable_clusters_have_their_own_exit_codes() {
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let cases: [(&[&str], i32, &str); 8] = [
         (&["topic", "list", "--bootstrap", &closed], 4, "; start a server with `milepost serve`, or"),
-        (&["topic", "list", "--bootstrap", &silent, "--timeout", "0.2"], 4, "did not answer within 0.2 s"),
+        (&["topic", "list", "--bootstrap", &silent, "--timeout", "0.2"], 4, "did not answer within 0.2s"),
         (
             &["topic", "list", "--bootstrap", "host:port"],
             2,

@@ -65,7 +65,7 @@ function showAge(reason) {
   const notice = document.getElementById("offline");
   if (!notice) return;
   notice.hidden = !reason;
-  notice.textContent = reason && `${reason} This view is ${Math.round((Date.now() - shownAt) / 1000)} s old.`;
+  notice.textContent = reason && `${reason} This view is ${Math.round((Date.now() - shownAt) / 1000)}s old.`;
   root.classList.toggle("offline", Boolean(reason));
 }
 

@@ -75,7 +75,7 @@ mod tests {
         };
         assert_eq!(
             with(&[("a", 3), ("b", 3)], &[("a", 3), ("b", 3)], 5_000),
-            ["member a and 1 more stayed at member epoch 3 for 5 s, but the group epoch is 5"]
+            ["member a and 1 more stayed at member epoch 3 for 5s, but the group epoch is 5"]
         );
         // This member makes progress, although slowly.
         assert!(with(&[("a", 3)], &[("a", 4)], 5_000).is_empty());

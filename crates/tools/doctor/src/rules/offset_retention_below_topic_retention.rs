@@ -112,8 +112,8 @@ mod tests {
                 (topic.retention_ms, topic.cleanup_policy) = (Some(retention_ms), Some(policy.to_owned()));
             })
         };
-        let tail = ", but committed offsets of an empty group expire after 168 hours";
-        assert_eq!(with(8 * 24 * HOUR_MS, "delete"), [format!("t keeps records for 192 hours{tail}")]);
+        let tail = ", but committed offsets of an empty group expire after 7d";
+        assert_eq!(with(8 * 24 * HOUR_MS, "delete"), [format!("t keeps records for 8d{tail}")]);
         assert_eq!(with(-1, "compact,delete"), [format!("t keeps records forever{tail}")]);
         assert!(with(7 * 24 * HOUR_MS, "delete").is_empty());
         assert!(with(-1, "compact").is_empty());
@@ -144,8 +144,8 @@ mod tests {
             })
         };
         assert!(with(Retention::Forever).is_empty() && with(Retention::OwnMs(200 * HOUR_MS)).is_empty());
-        let found = "t keeps records for 200 hours, but committed offsets of g expire after 3 hours";
+        let found = "t keeps records for 8d8h, but committed offsets of g expire after 3h";
         assert_eq!(with(Retention::OwnMs(3 * HOUR_MS)), [found]);
-        assert!(with(Retention::OwnMs(60_000))[0].ends_with("expire after 1 minute"));
+        assert!(with(Retention::OwnMs(60_000))[0].ends_with("expire after 1m"));
     }
 }

@@ -59,7 +59,7 @@ mod tests {
                 partition.commits.as_mut().unwrap().last = Timestamp(NOW.0 - ago_ms);
             })
         };
-        assert_eq!(with(true, 7_200_000), ["t:0 was last committed 2 hours ago (lag 5)"]);
+        assert_eq!(with(true, 7_200_000), ["t:0 was last committed 2h ago (lag 5)"]);
         assert!(with(true, 3_599_999).is_empty());
         assert!(with(false, 7_200_000).is_empty());
     }

@@ -69,7 +69,7 @@ mod tests {
         };
         assert_eq!(
             with(3, 12_000, GroupKind::OffsetsOnly),
-            ["the group has no members, but offsets were committed for it 12 s ago"]
+            ["the group has no members, but offsets were committed for it 12s ago"]
         );
         assert!(with(2, 12_000, GroupKind::OffsetsOnly).is_empty());
         assert!(with(3, 3_600_000, GroupKind::OffsetsOnly).is_empty());

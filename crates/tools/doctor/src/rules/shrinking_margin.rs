@@ -91,7 +91,7 @@ mod tests {
         assert_eq!(
             with(0, 10, 50),
             [
-                "retention came 10 records closer to the committed offset of t:0 within 30 s; at this rate it gets there in 2 minutes"
+                "retention came 10 records closer to the committed offset of t:0 within 30s; at this rate it gets there in 2m"
             ]
         );
         assert!(with(0, 0, 50).is_empty());

@@ -65,7 +65,7 @@ mod tests {
         assert_eq!(
             findings(&RULE, |facts| facts.cluster.server.stalled_tasks = stalled),
             [
-                "the task checkpoint has made no progress for 10 minutes: access denied; the task erasure has made no progress for 10 minutes: it reports no error"
+                "the task checkpoint has made no progress for 10m: access denied; the task erasure has made no progress for 10m: it reports no error"
             ]
         );
     }

@@ -59,7 +59,7 @@ mod tests {
         };
         assert_eq!(
             with("PreparingRebalance", "CompletingRebalance", 5_000),
-            ["the group was in state PreparingRebalance, and 5 s later in state CompletingRebalance"]
+            ["the group was in state PreparingRebalance, and 5s later in state CompletingRebalance"]
         );
         assert!(with("PreparingRebalance", "PreparingRebalance", 4_999).is_empty());
         assert!(with("PreparingRebalance", "Stable", 5_000).is_empty());

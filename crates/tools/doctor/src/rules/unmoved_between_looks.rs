@@ -64,7 +64,7 @@ mod tests {
                 facts.groups[0].partitions = vec![partition(0, now)];
             })
         };
-        assert_eq!(with(5, 5, 10_000), ["t:0 stayed at offset 5 for 10 s (lag 5)"]);
+        assert_eq!(with(5, 5, 10_000), ["t:0 stayed at offset 5 for 10s (lag 5)"]);
         assert!(with(5, 6, 10_000).is_empty());
         assert!(with(10, 10, 10_000).is_empty());
         // The waiting record may be the marker of a transaction.

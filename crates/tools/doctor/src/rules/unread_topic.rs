@@ -69,7 +69,7 @@ mod tests {
             groups[0].partitions[0].position = partition(0, 8).position;
             facts.earlier = Some(Earlier::new(30_000, groups));
         });
-        assert_eq!(twice, ["no member reads t, which has a lag of 5, 3 more than 30 s ago"]);
+        assert_eq!(twice, ["no member reads t, which has a lag of 5, 3 more than 30s ago"]);
         assert!(with(10, 1).is_empty());
         assert!(with(5, 0).is_empty());
         assert!(findings(&RULE, |facts| facts.groups[0].subscribed = None).is_empty());

@@ -75,7 +75,7 @@ impl MembersChange {
     pub(super) fn plan_pause(session: &Session, name: &str, duration: Duration) -> Result<Self, Error> {
         if duration.is_zero() || duration > STAY_MAX {
             return Err(Error::Usage(format!(
-                "cannot pause for {}; use more than 0 s, and at most a day",
+                "cannot pause for {}; use more than 0s, and at most a day",
                 format_duration(duration)
             )));
         }

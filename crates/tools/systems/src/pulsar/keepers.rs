@@ -43,7 +43,7 @@ pub(super) fn add_keeper_and_undo_limits(plan: &mut Plan, topic: &Topic) {
         && let Some(minutes) = policies.subscription_expiration_minutes
     {
         plan.limit_undo(format!(
-            "subscriptionExpirationTime ends the keeper, and with it the undo, after {minutes} min"
+            "subscriptionExpirationTime ends the keeper, and with it the undo, after {minutes}m"
         ));
     }
 }

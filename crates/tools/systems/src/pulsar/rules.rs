@@ -297,7 +297,7 @@ fn check_unknown_idle_time(reader: &Reader) -> Option<Alarm> {
     }
 
     let message = format!(
-        "it is idle since an unknown time, and subscriptionExpirationTime deletes it after {minutes} min"
+        "it is idle since an unknown time, and subscriptionExpirationTime deletes it after {minutes}m"
     );
     Some(Alarm::by_hand(Severity::Notice, message, "start the consumer, or raise subscriptionExpirationTime"))
 }

@@ -428,9 +428,9 @@ fn a_plan_names_the_limits_of_its_keeper() {
     for (plan, lost) in [
         (
             with("/o/subscriptionExpirationTime", &[], json!(1)),
-            "ends the keeper, and with it the undo, after 1 min",
+            "ends the keeper, and with it the undo, after 1m",
         ),
-        (with("/o/messageTTL", &[], json!(60)), "older than messageTTL (60 s)"),
+        (with("/o/messageTTL", &[], json!(60)), "older than messageTTL (60s)"),
         (with(quotas, size, quota("consumer_backlog_eviction")), "beyond 500 bytes"),
         (with("/o/retention", &[], json!(403)), "policies are unknown"),
         (

@@ -142,7 +142,7 @@ fn is_screen() -> bool {
 fn parse_interval(text: &str) -> Result<Duration, String> {
     let interval = parse_seconds(text)?;
     if interval < INTERVAL_MIN {
-        return Err(format!("the shortest interval is {} s", INTERVAL_MIN.as_secs_f32()));
+        return Err(format!("the shortest interval is {}s", INTERVAL_MIN.as_secs_f32()));
     }
     Ok(interval)
 }

@@ -113,7 +113,7 @@ fn a_time_without_records_is_crossed_once_over_several_looks() {
     fake.change(0, |shard| shard.quiet_reads = 3);
     let mut kcl = open(&fake, APP);
     let mut lag = || look(&mut kcl).readers[0].lanes[0].lag[0].to_string();
-    assert_eq!([lag(), lag(), lag()], ["up to 2.0 h", "0 s", "0 s"]);
+    assert_eq!([lag(), lag(), lag()], ["up to 2h", "0s", "0s"]);
     assert_eq!((fake.count("GetShardIterator"), fake.count("GetRecords")), (1, 5));
 }
 
