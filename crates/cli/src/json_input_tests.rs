@@ -17,7 +17,7 @@ fn the_fields_of_a_document_can_represent_all_bytes() {
         let (text, base64) = text_or_base64(expected);
         assert_eq!((!text.is_absent(), !base64.is_absent()), (is_text, is_base64));
         let whole = |content: Content<'_>| content.whole().into_owned();
-        assert_eq!(Content::of_fields(&text, &base64).map(whole), expected.map(Content::new).map(whole));
+        assert_eq!(Content::from_fields(&text, &base64).map(whole), expected.map(Content::new).map(whole));
         // Input has the same fields.
         let fields = [("key", text.0.map(Value::from)), ("key_base64", base64.0.map(Value::from))];
         let fields = fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));

@@ -35,8 +35,7 @@ impl ConnectionLimits {
 
     /// How many connections one address can have; `None` for no limit.
     #[must_use]
-    #[deprecated(note = "RENAME max_for_address")]
-    pub fn of(&self, address: IpAddr) -> Option<usize> {
+    pub fn max_for_address(&self, address: IpAddr) -> Option<usize> {
         const NO_LIMIT: usize = i32::MAX as usize;
         let max = self.overrides.get(&address).copied().unwrap_or(self.max_per_address);
         Some(max).filter(|max| *max < NO_LIMIT)
@@ -94,10 +93,10 @@ mod tests {
     fn an_address_can_have_a_limit_of_its_own() {
         let overrides = overrides("10.0.0.5:100, [::1]:2,::2:3").unwrap();
         let limits = ConnectionLimits { max: 9, max_per_address: 7, overrides, created_per_second: None };
-        let of = |text: &str| limits.of(text.parse().unwrap());
+        let of = |text: &str| limits.max_for_address(text.parse().unwrap());
         assert_eq!(["10.0.0.5", "::1", "::2", "10.0.0.6"].map(of), [Some(100), Some(2), Some(3), Some(7)]);
         let unlimited = ConnectionLimits { max_per_address: i32::MAX as usize, ..limits.clone() };
-        assert_eq!(unlimited.of("10.0.0.6".parse().unwrap()), None);
+        assert_eq!(unlimited.max_for_address("10.0.0.6".parse().unwrap()), None);
         for text in ["10.0.0.5", "example.com:5", "10.0.0.5:many"] {
             assert!(super::overrides(text).is_err(), "{text}");
         }

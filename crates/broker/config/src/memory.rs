@@ -112,8 +112,7 @@ impl MemoryLimits {
     }
 
     /// The names and limits of all parts but the state, its history and a store.
-    #[deprecated(note = "RENAME buffer_limits")]
-    pub fn of_buffers(&self) -> [(&'static str, usize); 5] {
+    pub fn buffer_limits(&self) -> [(&'static str, usize); 5] {
         [
             ("requests", self.requests_bytes),
             ("cleaner", self.cleaner_bytes),
@@ -124,7 +123,7 @@ impl MemoryLimits {
     }
 
     fn buffers_bytes(&self) -> usize {
-        self.of_buffers().iter().fold(0, |sum, (_, bytes)| sum.saturating_add(*bytes))
+        self.buffer_limits().iter().fold(0, |sum, (_, bytes)| sum.saturating_add(*bytes))
     }
 
     /// Checks that the parts fit into a ceiling that was set. One that follows from the machine refuses no configuration.
@@ -204,8 +203,8 @@ mod tests {
         let limits = limits(None, &[]).unwrap();
         let rows = LIMITS.lines().skip_while(|line| *line != "| part | limit | default |").skip(2);
         let rows: Vec<_> = rows.take_while(|line| line.starts_with('|')).collect();
-        assert_eq!(rows.len(), limits.of_buffers().len());
-        for (row, (_, bytes)) in rows.iter().zip(limits.of_buffers()) {
+        assert_eq!(rows.len(), limits.buffer_limits().len());
+        for (row, (_, bytes)) in rows.iter().zip(limits.buffer_limits()) {
             assert!(row.ends_with(&format!("| {} MiB |", bytes / MIB)), "{row:?} should have {bytes} bytes");
         }
         let sum = limits.buffers_bytes() / MIB;

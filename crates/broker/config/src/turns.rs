@@ -40,8 +40,7 @@ impl TurnSizes {
 
     /// Turns of so many groups, lookups or small batches. There is at least one.
     #[must_use]
-    #[deprecated(note = "RENAME with_item_count")]
-    pub fn of_items(count: usize) -> Self {
+    pub fn with_item_count(count: usize) -> Self {
         let count = count.max(1);
         Self {
             listed_groups: count,

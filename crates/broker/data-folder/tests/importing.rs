@@ -388,7 +388,7 @@ fn an_import_goes_on_where_it_was_interrupted() {
         &|| clock.now(),
         &mut SystemRandom,
         &mut |progress| {
-            if progress.partitions == progress.of && !std::mem::replace(&mut is_checked, true) {
+            if progress.partitions == progress.total && !std::mem::replace(&mut is_checked, true) {
                 fs::write(&path, &broken).unwrap();
             }
         },

@@ -43,7 +43,7 @@ pub fn export(
             Ok(Some(state)) => {
                 let files = state.files.len() + 1;
                 let bytes = export.to.finish(&state)? + state.files.values().sum::<u64>();
-                return Ok(Copied { files, of: files, bytes });
+                return Ok(Copied { files, total_files: files, bytes });
             }
             Ok(None) => {}
             // No later moment needs an object that the owner has deleted. So one that is missed twice is lost.
@@ -99,8 +99,11 @@ impl Export<'_> {
             objects.clone().flatten().map(|piece| (&piece.file, piece)).collect();
         let total_files = manifest.files().all().len() + 1;
         let bytes = self.written.iter().map(|piece| piece.length).sum();
-        let mut progress =
-            Copied { files: manifest.files().all().len() - last_of_file.len(), of: total_files, bytes };
+        let mut progress = Copied {
+            files: manifest.files().all().len() - last_of_file.len(),
+            total_files: total_files,
+            bytes,
+        };
         let mut result = Ok(());
         for pieces in objects {
             let key = keys::part(pieces[0].object);

@@ -79,7 +79,7 @@ pub(crate) fn begin_volume(
         object: ObjectRef { volume, count: COUNTS_FROM + attempt as u64 % COUNTS_FROM },
         bytes: Vec::new(),
         bytes_max: settings.part_bytes,
-        progress: Copied { of: from.files.len(), ..Copied::default() },
+        progress: Copied { total_files: from.files.len(), ..Copied::default() },
         tell,
     };
     let mut manifest = Manifest::default();

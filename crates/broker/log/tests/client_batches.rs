@@ -103,7 +103,7 @@ fn a_summary_replaces_a_check_unless_the_topic_wants_another_codec() {
     let id = create(&mut set, 1, PartitionConfig::default());
     let batch = compressed(START_MS, &[b"one"]);
     let (view, _) = BatchView::parse(&batch).unwrap();
-    let summary = RecordsSummary::of_short(&view, &mut 1_000_000).unwrap();
+    let summary = RecordsSummary::within_budget(&view, &mut 1_000_000).unwrap();
     let check = |set: &LogSet| {
         set.log(id).unwrap().batch_rules(Timestamp(START_MS)).check_summarized(&view, &summary)
     };

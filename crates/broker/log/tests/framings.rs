@@ -67,7 +67,7 @@ fn only_the_usual_framing_takes_the_short_ways() {
     let short_ways = |codec, payload: &[u8]| {
         let bytes = with_payload(codec, payload);
         let (batch, _) = BatchView::parse(&bytes).unwrap();
-        let summary = RecordsSummary::of_short(&batch, &mut 1_000_000);
+        let summary = RecordsSummary::within_budget(&batch, &mut 1_000_000);
         (summary.is_some(), rules.check_if_short(&batch, &mut 1_000_000).map(|check| check.held_bytes()))
     };
     for (codec, payload) in odd_framings() {
@@ -94,7 +94,7 @@ fn a_zstd_window_above_128_mib_is_refused() {
             matches!(refused, Err(AppendError::Invalid(InvalidBatch::Undecodable { .. }))),
             "{refused:?}"
         );
-        assert_eq!(RecordsSummary::of_short(&BatchView::parse(&batch).unwrap().0, &mut 1_000_000), None);
+        assert_eq!(RecordsSummary::within_budget(&BatchView::parse(&batch).unwrap().0, &mut 1_000_000), None);
     }
     // The decoder of builds without libzstd has a lower limit of its own.
     let accepted = append(&mut set, id, &with_window(mib_128 - (1 << 3)));

@@ -16,7 +16,7 @@ use milepost_wire::ApiKey;
 
 use super::request::{ConnectionId, RequestKey};
 use crate::access::Principal;
-use crate::audit::witness::Audit;
+use crate::audit::writer::Audit;
 use crate::connections::table::Connections;
 use crate::quotas::Quotas;
 
@@ -62,7 +62,7 @@ impl Users for Stored<'_> {
         let example = example.and_then(|other| {
             Some(Example { iterations: Iterations::new(other.iterations).ok()?, salt: &other.salt })
         });
-        Credential::of_nobody(hash, &secret, user, example.unwrap_or_default())
+        Credential::decoy(hash, &secret, user, example.unwrap_or_default())
     }
 }
 

@@ -52,14 +52,16 @@ fn open(shared: &Rc<Shared>, entrance: &Rc<Entrance>, stream: TcpStream, peer: S
     let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
     let mut admitted = match admission::admit(shared, entrance, peer) {
         Ok(admitted) => admitted,
-        Err(why) => return shared.log(Notice::of_peer(peer, "closing a new connection", &why).warning()),
+        Err(why) => {
+            return shared.log(Notice::about_connection(peer, "closing a new connection", &why).warning());
+        }
     };
     // Only the owner knows the present quotas.
     let is_forwarded = shared.cluster.is_some() && !shared.node.borrow().is_owner();
     let charge = || shared.node.borrow_mut().charge_connection(shared.clock.now(), peer.ip());
     let delay_ms = if is_forwarded { 0 } else { charge() };
     if delay_ms > 0 {
-        shared.log(Notice::of_peer(
+        shared.log(Notice::about_connection(
             peer,
             "closing a new connection",
             "its connection_creation_rate is exceeded",
@@ -94,7 +96,7 @@ fn open(shared: &Rc<Shared>, entrance: &Rc<Entrance>, stream: TcpStream, peer: S
                 if matches!(failure, Failure::Certificate(_)) {
                     note(Err(why));
                 }
-                shared.log(Notice::of_peer(peer, "closing the connection", why));
+                shared.log(Notice::about_connection(peer, "closing the connection", why));
             }
         }
     });
@@ -111,7 +113,8 @@ fn begin(
         Ok(stream) => stream,
         Err(error) => {
             return shared.log(
-                Notice::of_peer(admitted.peer, "closing a new connection", &error.to_string()).warning(),
+                Notice::about_connection(admitted.peer, "closing a new connection", &error.to_string())
+                    .warning(),
             );
         }
     };

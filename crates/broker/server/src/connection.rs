@@ -262,7 +262,7 @@ pub(super) fn register(
 /// Passes requests to the node until the connection ends. If this is cancelled, the stream can still give back all bytes that the node has not admitted.
 pub(super) async fn serve(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream, peer: SocketAddr) {
     if let Err(reason) = read(shared, sender, stream).await {
-        shared.log(Notice::of_peer(peer, "closing the connection", &reason));
+        shared.log(Notice::about_connection(peer, "closing the connection", &reason));
         // Requests before the invalid one need a step.
         shared.work.notify_one();
     }

@@ -136,7 +136,9 @@ pub(super) async fn receive(shared: Rc<Shared>, clustered: Rc<Clustered>, entran
     while let Some((client, channel)) = arrived.recv().await {
         let peer = client.address;
         if let Err(why) = begin(client, channel) {
-            shared.log(milepost_node::Notice::of_peer(peer, "closing a new connection", &why).warning());
+            shared.log(
+                milepost_node::Notice::about_connection(peer, "closing a new connection", &why).warning(),
+            );
         }
     }
 }

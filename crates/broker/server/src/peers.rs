@@ -95,7 +95,7 @@ impl Peers {
         if open_count >= limits.max {
             return Err(format!("max.connections ({}) reached", limits.max));
         }
-        let Some(max) = limits.of(address) else {
+        let Some(max) = limits.max_for_address(address) else {
             return Ok(Place { peers: Rc::clone(self), address: None });
         };
         let mut open = self.open.borrow_mut();

@@ -181,7 +181,7 @@ fn stamp(path: &Path) -> Stamp {
 fn configure(settings: &TlsSettings) -> Result<(ServerConfig, Validity), String> {
     let builder = builder(settings)?;
     let identity = identity(settings)?;
-    let validity = identity.cert.first().and_then(|own| Validity::of(own));
+    let validity = identity.cert.first().and_then(|own| Validity::from_certificate(own));
     let validity = validity.ok_or("cannot read when the certificate expires; create it again")?;
     let identity = Arc::new(SingleCertAndKey::from(identity));
     let Some(trusted) = trusted(settings) else {

@@ -15,7 +15,7 @@ const OBJECT_BYTES: usize = 4096;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let address = std::env::args().nth(1).ok_or("name the address of a store")?;
-    let store = open_store(&address, &Environment::of_this_process())?;
+    let store = open_store(&address, &Environment::from_process())?;
     let run = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
     check(&mut || store.connect(), u64::try_from(run)?)?;
     let mut user = store.connect();

@@ -60,8 +60,7 @@ pub struct Environment {
 impl Environment {
     /// The variables of this process, and the usual limit.
     #[must_use]
-    #[deprecated(note = "RENAME from_process")]
-    pub fn of_this_process() -> Self {
+    pub fn from_process() -> Self {
         let text =
             |(name, value): (OsString, OsString)| name.into_string().ok().zip(value.into_string().ok());
         Self {

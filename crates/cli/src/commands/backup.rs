@@ -40,11 +40,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let now = SystemClock::default().now();
     let mut show = |progress: Copied| {
         // The last file needs no progress line, because the result follows at once.
-        if progress.files < progress.of {
+        if progress.files < progress.total_files {
             meter.show(Reading {
                 verb: "copied",
                 done: progress.files,
-                total: progress.of,
+                total: progress.total_files,
                 things: "files",
                 bytes: progress.bytes,
             });
@@ -75,7 +75,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
 
 /// The store that `--store` names.
 pub(super) fn store(address: &str) -> Result<RemoteStore, Failure> {
-    open_store(address, &Environment::of_this_process())
+    open_store(address, &Environment::from_process())
         .map_err(|error| Failure::Usage(format!("--store: {error}")))
 }
 

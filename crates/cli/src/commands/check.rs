@@ -78,11 +78,11 @@ fn check_folder(folder: &Path) -> Result<Checked, Failure> {
     let mut meter = Meter::default();
     let checked = check(folder, scratch()?, SystemClock::default().now(), &mut |progress| {
         // The last partition needs no progress line, because the conclusion follows at once.
-        if progress.partitions < progress.of {
+        if progress.partitions < progress.total {
             meter.show(Reading {
                 verb: "checked",
                 done: progress.partitions,
-                total: progress.of,
+                total: progress.total,
                 things: "partitions",
                 bytes: progress.bytes,
             });

@@ -157,7 +157,7 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
             poll: poll.transpose()?,
             took: begun.elapsed(),
             time: clock::now(),
-            blind: connected.map(|connected| connected.exporter.blind()).unwrap_or_default(),
+            blind: connected.map(|connected| connected.exporter.blindness_causes()).unwrap_or_default(),
             is_recorder_current,
         };
         record::report(&session, &mut reported, polled.reasons());
@@ -240,7 +240,7 @@ struct KafkaCluster {
 
 impl KafkaCluster {
     fn open(exporter: &Exporter, session: &Session) -> Result<Self, Failure> {
-        let mut cluster = session.connect_for_steps_of(TIMEOUT)?;
+        let mut cluster = session.connect_with_default_timeout(TIMEOUT)?;
         let mut session = session.clone();
         let mut recorder = None;
         if exporter.record {
@@ -254,7 +254,7 @@ impl KafkaCluster {
             // An exporter with filters has a memory of its own. It must not replace that of a process that sees all groups.
             owner += &format!(" {:?}", selection.filter);
         }
-        let memory = Memory::keep(&session, Owner::Cluster(&owner), session.lag_limits()?);
+        let memory = Memory::load_and_keep_saving(&session, Owner::Cluster(&owner), session.lag_limits()?);
         let checks =
             Checks::new(Checked::Cluster(Box::new(session.clone())), selection, exporter.expiry_interval);
         let exporter = export::Exporter::new(session, exporter.series_max, exporter.expiry_interval);
@@ -274,7 +274,7 @@ struct OtherSystems {
 impl OtherSystems {
     fn open(exporter: &Exporter, pipeline: &Pipeline) -> Result<Self, Failure> {
         let addresses: Vec<String> = pipeline.addresses.iter().map(ToString::to_string).collect();
-        let memory = Memory::keep(
+        let memory = Memory::load_and_keep_saving(
             &pipeline.session,
             Owner::Addresses(&addresses.join(" ")),
             pipeline.session.lag_limits()?,
@@ -342,7 +342,7 @@ fn finding_series(
     if let Some(kafka) = kafka {
         obstacles.check_failure = kafka.checks.failure.as_deref();
         obstacles.check_refusal = kafka.checks.refusal.as_deref();
-        series.add_of_cluster(kafka.monitor.findings().chain(&kafka.checks.found));
+        series.add_cluster_findings(kafka.monitor.findings().chain(&kafka.checks.found));
     }
     if let Some(others) = others {
         obstacles.check_failure = obstacles.check_failure.or(others.checks.failure.as_deref());
@@ -359,8 +359,8 @@ fn finding_series(
     }
 
     if let (Some(others), Some(poll)) = (others, &polled.poll) {
-        series.add_of_addresses(others.monitor.findings().chain(&others.checks.found));
-        series.add_of_addresses(&visibility::of_addresses(poll));
+        series.add_address_findings(others.monitor.findings().chain(&others.checks.found));
+        series.add_address_findings(&visibility::address_findings(poll));
     }
     series
 }

@@ -153,7 +153,7 @@ pub(super) fn show_upload(meter: &mut Meter, copied: Copied) {
     meter.show(Reading {
         verb: "uploaded",
         done: copied.files,
-        total: copied.of,
+        total: copied.total_files,
         things: "files",
         bytes: copied.bytes,
     });
@@ -167,7 +167,7 @@ pub(super) fn show_progress(meter: &mut Meter, progress: Progress) {
     meter.show(Reading {
         verb,
         done: progress.partitions,
-        total: progress.of,
+        total: progress.total,
         things: "partitions",
         bytes: progress.bytes,
     });

@@ -262,7 +262,7 @@ pub(crate) fn run(record: &Record) -> Result<(), Failure> {
 
 /// Resolves the operands of a command that takes addresses, but no groups. `None` means the Kafka cluster of the session.
 pub(super) fn addresses(session: &Session, names: &[String]) -> Result<Option<Pipeline>, Failure> {
-    match Pipeline::of(session, names)? {
+    match Pipeline::resolve(session, names)? {
         None if !names.is_empty() => Err(Failure::Usage(
             "this command takes only addresses such as nats://HOST; beside them, name a Kafka cluster as kafka://HOST, not with --bootstrap".to_owned(),
         )),

@@ -125,7 +125,7 @@ pub(crate) enum CatchingUp {
 impl GroupWatch {
     /// A refresh, whose groups the caller writes one by one.
     pub(crate) fn new(time_ms: i64, errors: &[Reason]) -> Self {
-        Self { version: VERSION, time_ms, groups: Vec::new(), errors: Problem::of_all(errors) }
+        Self { version: VERSION, time_ms, groups: Vec::new(), errors: Problem::from_reasons(errors) }
     }
 }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use milepost_client::{Cluster, Options, groups};
 use milepost_history::{GapReason, History, NoContext, Query, Reader, Recorder, Settings, Tier};
 use milepost_kafka_admin::history::kept::{DEFAULT_TOPIC, Limits, Location};
-use milepost_kafka_admin::history::load::{self, Sequel, Wanted};
+use milepost_kafka_admin::history::load::{self, OffsetsLogTail, Wanted};
 use milepost_model::{Budget, ClockWatch, Instant, Now};
 use serde_json::Value;
 
@@ -216,8 +216,9 @@ fn the_offsets_log_adds_only_what_a_kept_history_lacks() {
                     .is_some()
             );
         }
-        let mut sequel = Sequel::open(&mut cluster, logs.as_deref_mut(), &wanted, ago(0), 1).unwrap();
-        assert!(sequel.read(&mut cluster, &mut reader, None, &|_| {}).unwrap());
+        let mut log_tail =
+            OffsetsLogTail::open(&mut cluster, logs.as_deref_mut(), &wanted, ago(0), 1).unwrap();
+        assert!(log_tail.read(&mut cluster, &mut reader, None, &|_| {}).unwrap());
         let history = reader.finish();
         assert_eq!(changes(&history), [("g".into(), None, Some(5)), ("g".into(), Some(5), Some(1))]);
         (history.gaps.len(), history.events[1].is_exact)
@@ -312,7 +313,7 @@ fn a_topic_loses_the_fine_samples_of_the_day_before() {
             writer.append(recorder.take_chunks()).unwrap();
         }
     }
-    let notes = writer.thin(ClockWatch::of_new_data(now(0)).look(now(0)).settled()).unwrap();
+    let notes = writer.thin(ClockWatch::for_new_data(now(0)).look(now(0)).settled()).unwrap();
     assert!(notes.is_empty(), "{notes:?}");
     let count = |tier| {
         let mut chunks = 0;

@@ -82,7 +82,7 @@ impl AclOperation {
     pub(crate) const fn denied(self) -> Operations {
         match self {
             Self::All => Operations::ALL,
-            Self::One(operation) => Operations::of(operation),
+            Self::One(operation) => Operations::single(operation),
         }
     }
 
@@ -90,9 +90,9 @@ impl AclOperation {
     pub(crate) const fn allowed(self) -> Operations {
         let implied = match self {
             Self::One(Operation::Read | Operation::Write | Operation::Delete | Operation::Alter) => {
-                Operations::of(Operation::Describe)
+                Operations::single(Operation::Describe)
             }
-            Self::One(Operation::AlterConfigs) => Operations::of(Operation::DescribeConfigs),
+            Self::One(Operation::AlterConfigs) => Operations::single(Operation::DescribeConfigs),
             Self::All | Self::One(_) => Operations::NONE,
         };
         self.denied().and(implied)
@@ -121,15 +121,14 @@ impl Operations {
 
     /// One operation.
     #[must_use]
-    #[deprecated(note = "RENAME single")]
-    pub const fn of(operation: Operation) -> Self {
+    pub const fn single(operation: Operation) -> Self {
         Self(1 << operation as u16)
     }
 
     /// Whether the operation is in the set.
     #[must_use]
     pub const fn contains(self, operation: Operation) -> bool {
-        self.0 & Self::of(operation).0 != 0
+        self.0 & Self::single(operation).0 != 0
     }
 
     /// The operations of both sets.
@@ -165,6 +164,6 @@ impl Operations {
 
 impl FromIterator<Operation> for Operations {
     fn from_iter<I: IntoIterator<Item = Operation>>(operations: I) -> Self {
-        operations.into_iter().fold(Self::NONE, |all, operation| all.and(Self::of(operation)))
+        operations.into_iter().fold(Self::NONE, |all, operation| all.and(Self::single(operation)))
     }
 }

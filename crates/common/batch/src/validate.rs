@@ -273,8 +273,7 @@ impl RecordsSummary {
     /// Reads the records if that takes no longer than `budget_ns`, from which the time is subtracted. Both are estimates. `None`: it
     /// would take longer, the records are invalid, or their framing is odd.
     #[must_use]
-    #[deprecated(note = "RENAME within_budget")]
-    pub fn of_short(batch: &BatchView<'_>, budget_ns: &mut usize) -> Option<Self> {
+    pub fn within_budget(batch: &BatchView<'_>, budget_ns: &mut usize) -> Option<Self> {
         let cost = batch.opening_cost();
         let bytes_max = cost.bytes_within(*budget_ns).filter(|max| batch.usual_records_bytes() <= *max)?;
         let mut rest_bytes = bytes_max;

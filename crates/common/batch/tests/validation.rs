@@ -387,7 +387,7 @@ fn offset_deltas_of_a_client_must_be_consecutive() {
 }
 
 fn summary(bytes: &[u8], budget_ns: &mut usize) -> Option<RecordsSummary> {
-    RecordsSummary::of_short(&BatchView::parse(bytes).unwrap().0, budget_ns)
+    RecordsSummary::within_budget(&BatchView::parse(bytes).unwrap().0, budget_ns)
 }
 
 #[test]

@@ -74,8 +74,7 @@ pub struct Validity {
 impl Validity {
     /// `None` if the bytes are not a certificate.
     #[must_use]
-    #[deprecated(note = "RENAME from_certificate")]
-    pub fn of(certificate: &[u8]) -> Option<Self> {
+    pub fn from_certificate(certificate: &[u8]) -> Option<Self> {
         let [start, end] = exactly(field(certificate, Field::Validity)?)?.map(|bytes| {
             let short = UtcTime::from_der(bytes).map(|time| time.to_date_time());
             short.or_else(|_| GeneralizedTime::from_der(bytes).map(|time| time.to_date_time())).ok()

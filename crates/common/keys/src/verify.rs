@@ -34,7 +34,7 @@ fn converted_after(error: &Error, certificate: &CertificateDer<'_>) -> Option<Co
         Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }) => true,
         _ => false,
     };
-    if is_known { Converted::of(certificate) } else { None }
+    if is_known { Converted::from_certificate(certificate) } else { None }
 }
 
 /// Checks the converted certificate after an error with a known reason. Signatures are checked over the original bytes.

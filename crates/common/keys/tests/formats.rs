@@ -206,14 +206,16 @@ fn a_converted_client_certificate_passes_all_other_checks() {
 #[test]
 fn the_time_left_is_negative_after_the_expiry() {
     let remaining = |name| {
-        Validity::of(&certificate(name)).expect("a date").remaining_seconds(std::time::SystemTime::now())
+        Validity::from_certificate(&certificate(name))
+            .expect("a date")
+            .remaining_seconds(std::time::SystemTime::now())
     };
     assert!(remaining("expired.pem") < 0 && remaining("version-1.pem") > 50 * 365 * 86400);
 }
 
 #[test]
 fn a_certificate_is_invalid_before_its_start_and_after_its_end() {
-    let validity = Validity::of(&certificate("not-yet-valid.pem")).expect("two dates");
+    let validity = Validity::from_certificate(&certificate("not-yet-valid.pem")).expect("two dates");
     let at = |seconds| {
         let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
         validity.invalid_at(time).map(|why| why.to_string())

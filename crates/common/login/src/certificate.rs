@@ -41,8 +41,7 @@ pub struct Converted {
 
 impl Converted {
     /// Converts a certificate. `None` if that is not necessary, or if the certificate cannot be parsed.
-    #[deprecated(note = "RENAME from_certificate")]
-    pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
+    pub fn from_certificate(certificate: &CertificateDer<'_>) -> Option<Self> {
         let [signed, algorithm, signature] = parts(certificate)?.try_into().ok()?;
         let converted = version_3(signed)?;
         if converted == signed {

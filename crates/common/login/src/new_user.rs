@@ -48,13 +48,13 @@ impl NewUser {
         let credential = match (fields.password, fields.salted_password) {
             (Some(password), None) if !password.is_empty() => {
                 let salt = fields.salt.unwrap_or_else(|| new_salt(random));
-                Credential::of_password(hash, &password, salt, fields.iterations)
+                Credential::from_password(hash, &password, salt, fields.iterations)
             }
             (None, Some(salted_password)) => {
                 let salt = fields
                     .salt
                     .ok_or("saltedpassword needs the salt with which it was made: add salt=BASE64")?;
-                Credential::of_salted_password(hash, &salted_password, salt, fields.iterations)
+                Credential::from_salted_password(hash, &salted_password, salt, fields.iterations)
             }
             _ => return Err("expected one of password=PASSWORD and saltedpassword=BASE64".to_owned()),
         };
@@ -107,7 +107,7 @@ mod tests {
         let user = parse("SCRAM-SHA-256=[name=alice,password=\"a, b\"]").unwrap();
         assert_eq!((user.name.as_str(), user.hash), ("alice", Hash::Sha256));
         let salt = new_salt([7; SALT_BYTES]);
-        let expected = Credential::of_password(Hash::Sha256, "a, b", salt.clone(), Iterations::default());
+        let expected = Credential::from_password(Hash::Sha256, "a, b", salt.clone(), Iterations::default());
         assert_eq!(user.credential, expected);
 
         let iterations = Iterations::new(8192).unwrap();
@@ -119,7 +119,7 @@ mod tests {
         );
         assert_eq!(
             parse(&text).unwrap().credential,
-            Credential::of_password(Hash::Sha512, "x", salt, iterations)
+            Credential::from_password(Hash::Sha512, "x", salt, iterations)
         );
     }
 

@@ -111,16 +111,14 @@ impl ClockWatch {
     /// For the data of an earlier process, perhaps on another machine. `newest` is the last timestamp that a server has written. It
     /// counts as the known time unless [`ClockWatch::resume`] gets a stored one.
     #[must_use]
-    #[deprecated(note = "RENAME for_existing_data")]
-    pub fn of_old_data(now: Now, newest: Option<Timestamp>) -> Self {
+    pub fn for_existing_data(now: Now, newest: Option<Timestamp>) -> Self {
         let known = newest.map(|newest| (now.monotonic, KnownTime::at(newest)));
         Self { compared: now, steady_since: Some(now.monotonic), known }
     }
 
     /// For data that this process creates.
     #[must_use]
-    #[deprecated(note = "RENAME for_new_data")]
-    pub const fn of_new_data(now: Now) -> Self {
+    pub const fn for_new_data(now: Now) -> Self {
         Self { compared: now, steady_since: None, known: None }
     }
 
@@ -247,7 +245,7 @@ mod tests {
 
     #[test]
     fn a_clock_that_was_changed_is_not_trusted_until_it_is_steady() {
-        let mut watch = ClockWatch::of_new_data(START);
+        let mut watch = ClockWatch::for_new_data(START);
         assert!(watch.look(later(1, 0)).settled().is_some());
         // Without a change, the time between two comparisons does not matter.
         assert!(watch.look(later(2_000_000, 0)).settled().is_some());
@@ -264,7 +262,7 @@ mod tests {
 
     #[test]
     fn after_a_start_the_clock_must_be_steady_before_old_data_is_deleted() {
-        let mut watch = ClockWatch::of_old_data(START, Some(START.wall));
+        let mut watch = ClockWatch::for_existing_data(START, Some(START.wall));
         assert_eq!(watch.look(later(CLOCK_SETTLES_MS - 1, 0)).settled(), None);
         assert!(watch.look(later(CLOCK_SETTLES_MS, 0)).settled().is_some());
     }
@@ -273,7 +271,7 @@ mod tests {
     fn a_clock_far_ahead_of_the_newest_record_is_accepted_after_a_day_or_when_it_is_corrected() {
         const HOUR_MS: i64 = 3_600_000;
         let newest = START.wall.plus_ms(-8 * DAY_MS);
-        let mut watch = ClockWatch::of_old_data(START, Some(newest));
+        let mut watch = ClockWatch::for_existing_data(START, Some(newest));
         watch.look(START);
         let mut corrected = watch;
         for hour in 1..24 {
@@ -294,7 +292,7 @@ mod tests {
     fn a_clock_that_comes_at_the_end_of_a_suspicion_gets_a_day_of_its_own() {
         let suspicion = Some(Suspicion { ahead_ms: 2 * DAY_MS, running_ms: SUSPICION_MS - 1 });
         let certain = START.wall.plus_ms(-30 * DAY_MS);
-        let mut watch = ClockWatch::of_old_data(START, None);
+        let mut watch = ClockWatch::for_existing_data(START, None);
         watch.resume(Some(KnownTime { certain, suspicion }));
         watch.look(START);
         let time = watch.look(later(CLOCK_SETTLES_MS, 0)).settled().expect("it is steady");
@@ -305,7 +303,7 @@ mod tests {
 
     #[test]
     fn a_slow_correction_is_not_a_jump() {
-        let mut watch = ClockWatch::of_new_data(START);
+        let mut watch = ClockWatch::for_new_data(START);
         // The clock is corrected by an hour at 8 %, the maximum rate of chrony.
         for second in 0..3600 {
             assert!(watch.look(later(second * 1000, second.cast_signed() * 80)).settled().is_some());

@@ -55,15 +55,13 @@ impl<'a> Budget<'a> {
     /// `waited_us`: how long the work that the last step left has waited for requests and the disk. It gets as much time, within bounds,
     /// so that it also advances on a busy server.
     #[must_use]
-    #[deprecated(note = "RENAME for_step")]
-    pub fn of_step(clock: &'a dyn Fn() -> Instant, waited_us: u64) -> Self {
+    pub fn for_step(clock: &'a dyn Fn() -> Instant, waited_us: u64) -> Self {
         Self::with_time_limit(clock, waited_us.clamp(STEP_US_MIN, STEP_US_MAX))
     }
 
     /// Like [`Budget::for_step`], but with a quarter of the time, for a step in which no response depends on the work.
     #[must_use]
-    #[deprecated(note = "RENAME for_background")]
-    pub fn of_background(clock: &'a dyn Fn() -> Instant, waited_us: u64) -> Self {
+    pub fn for_background(clock: &'a dyn Fn() -> Instant, waited_us: u64) -> Self {
         Self::with_time_limit(clock, (waited_us / BACKGROUND_PARTS).clamp(BACKGROUND_US_MIN, STEP_US_MAX))
     }
 
@@ -153,9 +151,9 @@ mod tests {
         let now = Cell::new(Instant(0).plus_ms(1_000));
         let clock = || now.get();
         let of_steps = [(0, 300), (2_000, 2_000), (50_000, 4_000)]
-            .map(|(waited_us, limit_us)| (Budget::of_step(&clock, waited_us), limit_us));
+            .map(|(waited_us, limit_us)| (Budget::for_step(&clock, waited_us), limit_us));
         let of_background = [(0, 100), (2_000, 500), (50_000, 4_000)]
-            .map(|(waited_us, limit_us)| (Budget::of_background(&clock, waited_us), limit_us));
+            .map(|(waited_us, limit_us)| (Budget::for_background(&clock, waited_us), limit_us));
         for (mut budget, limit_us) in of_steps.into_iter().chain(of_background) {
             // Whatever the step did before does not count.
             let taken = [50_000, limit_us - 1, 1].map(|us| {
@@ -170,7 +168,7 @@ mod tests {
     fn work_gets_its_entries_also_if_the_time_has_ended_unnoticed() {
         let now = Cell::new(Instant(0));
         let clock = || now.get();
-        let mut budget = Budget::of_step(&clock, 0);
+        let mut budget = Budget::for_step(&clock, 0);
         assert!(budget.take());
         now.set(Instant(1_000));
         budget.begin_next_work();

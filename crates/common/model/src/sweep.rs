@@ -120,7 +120,7 @@ mod tests {
     const INTERVAL_MS: u64 = 100;
 
     fn steady() -> Option<SteadyTime> {
-        ClockWatch::of_new_data(Now::default()).look(Now::default()).settled()
+        ClockWatch::for_new_data(Now::default()).look(Now::default()).settled()
     }
 
     /// Lets a sweep look at up to `entries` of `keys`.

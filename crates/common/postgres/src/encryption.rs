@@ -55,13 +55,13 @@ fn verification(
 ) -> Result<Verification, OpenError> {
     let none = Authorities::none();
     let authorities = match (root, usual, mode) {
-        (Some(root), ..) if root == "system" => Authorities::of_system(),
+        (Some(root), ..) if root == "system" => Authorities::from_system(),
         (Some(root), ..) => none.and_file("sslrootcert", root.as_ref())?,
-        (None, Some(usual), None) => Authorities::of_system().and_file("sslrootcert", &usual)?,
+        (None, Some(usual), None) => Authorities::from_system().and_file("sslrootcert", &usual)?,
         (None, Some(usual), Some(_)) => none.and_file("sslrootcert", &usual)?,
         // Anybody can get a certificate of a public authority, so only the name proves something.
         (None, None, None | Some("verify-ca" | "verify-full")) => {
-            return Ok(Verification::Full(Authorities::of_system()));
+            return Ok(Verification::Full(Authorities::from_system()));
         }
         (None, None, Some(_)) => return Ok(Verification::Nothing),
     };

@@ -21,8 +21,7 @@ impl Authorities {
     }
 
     /// The certificate authorities that the operating system trusts.
-    #[deprecated(note = "RENAME from_system")]
-    pub fn of_system() -> Self {
+    pub fn from_system() -> Self {
         let mut trusted = RootCertStore::empty();
         trusted.add_parsable_certificates(milepost_keys::system_authorities());
         Self(trusted)

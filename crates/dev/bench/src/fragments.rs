@@ -71,7 +71,7 @@ fn fragment(flags: &Fragments) -> Result<usize, Box<dyn Error>> {
 }
 
 fn take_over(address: &str, settings: VolumeSettings) -> Result<Engine, Box<dyn Error>> {
-    let store = open_store(address, &Environment::of_this_process())?;
+    let store = open_store(address, &Environment::from_process())?;
     let attempt = SystemTime::now().duration_since(UNIX_EPOCH)?.as_nanos();
     let contender = Contender { node: "bench".to_owned(), about: Vec::new().into(), attempt };
     let cache = MemoryEngine::open(&MemoryDisk::new())?.segments;

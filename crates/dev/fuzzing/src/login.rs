@@ -30,7 +30,7 @@ struct Nobody;
 
 impl Users for Nobody {
     fn credential(&self, hash: Hash, user: &str) -> Credential {
-        Credential::of_nobody(hash, &Secret::new("secret"), user, Example::default())
+        Credential::decoy(hash, &Secret::new("secret"), user, Example::default())
     }
 }
 
@@ -43,7 +43,7 @@ fn parse(input: &[u8]) {
         3 => _ = std::str::from_utf8(content).map(jaas::sections),
         4 => check_token(content),
         5 => _ = KeySet::parse(content),
-        _ => _ = Converted::of(&content.into()),
+        _ => _ = Converted::from_certificate(&content.into()),
     }
 }
 

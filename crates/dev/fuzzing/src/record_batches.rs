@@ -45,7 +45,7 @@ fn parse_batch(batch: &BatchView<'_>) {
         now: TIME,
     };
     let valid = validate_client_batch_within(batch, &rules, &mut { BUDGET_BYTES });
-    let summary = RecordsSummary::of_short(batch, &mut { SUMMARY_BUDGET_NS });
+    let summary = RecordsSummary::within_budget(batch, &mut { SUMMARY_BUDGET_NS });
     if let Some(accepted) = summary.and_then(|summary| summary.validate(batch, &rules, BUDGET_BYTES)) {
         assert_eq!(valid, Ok(accepted), "a summary accepts only what the whole check accepts");
     }

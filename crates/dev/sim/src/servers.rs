@@ -65,7 +65,7 @@ impl Servers {
 /// Turns of one to three items. In half of the runs the node opens no batch itself, so small ones become jobs too.
 fn turn_sizes(seed: u64) -> TurnSizes {
     let mut dice = Rng::new(seed, "turns");
-    let sizes = TurnSizes::of_items(1 + dice.index(3));
+    let sizes = TurnSizes::with_item_count(1 + dice.index(3));
     TurnSizes { inline_batches_ns: dice.pick(&[0, sizes.inline_batches_ns]), ..sizes }
 }
 

@@ -11,8 +11,7 @@ pub enum Elsewhere {
 impl Elsewhere {
     /// Returns a sentence that says that the committed offsets are a copy, and where the real position is.
     #[must_use]
-    #[deprecated(note = "RENAME description")]
-    pub fn says(&self) -> String {
+    pub fn description(&self) -> String {
         let place = match self {
             Self::Table(table) => format!("the table {table} of the consumers' database"),
         };

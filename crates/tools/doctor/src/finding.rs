@@ -82,8 +82,7 @@ impl Command {
 
     /// Limits the command to this topic or partition.
     #[must_use]
-    #[deprecated(note = "RENAME with_topic")]
-    pub fn of_topic(self, topic: impl Into<String>) -> Self {
+    pub fn with_topic(self, topic: impl Into<String>) -> Self {
         self.with(TOPIC, topic)
     }
 }

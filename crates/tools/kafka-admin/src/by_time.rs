@@ -38,8 +38,7 @@ impl Landmark {
 
     /// Returns the landmark of a committed offset in a snapshot.
     #[must_use]
-    #[deprecated(note = "RENAME from_snapshot")]
-    pub fn of_place(place: &Place, offset: Offset) -> Self {
+    pub fn from_snapshot(place: &Place, offset: Offset) -> Self {
         if let Some(time) = place.record_time {
             Self::Next(time)
         } else if let Some(time) = place.previous_record_time {

@@ -113,7 +113,7 @@ impl Checkup {
     /// Notes that facts about `what` are missing.
     pub fn miss(&mut self, what: &str, reason: Reason) {
         // This error concerns all groups of a coordinator, so they are reported together, like the groups of an unreachable broker.
-        if reason.is_of_absent_coordinator()
+        if reason.is_coordinator_unavailable()
             && let Some(code) = reason.code()
         {
             let message = format!("their coordinator is not ready [{code}]");
@@ -299,7 +299,7 @@ impl Checkup {
                 continue;
             };
             self.facts.groups[index].retention = match answer {
-                Ok(found) => retention(found.and_then(groups::GroupRetention::of_group)),
+                Ok(found) => retention(found.and_then(groups::GroupRetention::overriding_default)),
                 Err(error) => {
                     self.miss(&name, Reason::from(error));
                     doctor::Retention::Unknown

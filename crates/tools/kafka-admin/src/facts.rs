@@ -171,8 +171,7 @@ pub(crate) struct Counted<'a> {
 impl Totals {
     /// Sums over these partitions.
     #[must_use]
-    #[deprecated(note = "RENAME from_partitions")]
-    pub fn of<'a>(partitions: impl IntoIterator<Item = &'a PartitionFacts>) -> Self {
+    pub fn from_partitions<'a>(partitions: impl IntoIterator<Item = &'a PartitionFacts>) -> Self {
         let mut totals = Self::default();
         for facts in partitions {
             totals.count(&Counted {
@@ -252,7 +251,7 @@ impl GroupFacts {
     /// Sums over all its partitions.
     #[must_use]
     pub fn totals(&self) -> Totals {
-        Totals::of(&self.partitions)
+        Totals::from_partitions(&self.partitions)
     }
 
     /// Whether the group is known to be a share group.

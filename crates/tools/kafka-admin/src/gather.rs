@@ -108,7 +108,7 @@ pub fn reset(
 ) -> Result<reset::Facts, ClientError> {
     Ok(reset::Facts {
         group: group.group.clone(),
-        presence: Presence::of(group.description.as_ref()),
+        presence: Presence::from_description(group.description.as_ref()),
         committed: committed(group),
         left_out: unknown(group, &scope),
         logs: collect::logs(cluster, scope.iter().cloned())?,
@@ -290,7 +290,7 @@ pub fn copy(
         copied.insert(to, Copied { committed: source.committed.clone(), by_time: None });
     }
 
-    let mut left_out = same_topic::made_again(cluster, &topic_ids)?;
+    let mut left_out = same_topic::find_recreated(cluster, &topic_ids)?;
     left_out.extend(unknown(group, copied.keys()));
     let logs = collect::logs(cluster, copied.keys().cloned())?;
 
@@ -314,7 +314,7 @@ pub fn copy(
 
     Ok(copy::Facts {
         group: group.group.clone(),
-        presence: Presence::of(group.description.as_ref()),
+        presence: Presence::from_description(group.description.as_ref()),
         committed: committed(group),
         left_out,
         copied,
@@ -343,11 +343,11 @@ pub fn restore(
         committed.contains_key(partition) || snapshot.get(partition).is_some_and(Option::is_some)
     });
 
-    let mut left_out = same_topic::made_again(cluster, &ids_to_check)?;
+    let mut left_out = same_topic::find_recreated(cluster, &ids_to_check)?;
     left_out.extend(unknown(group, snapshot.keys()));
     Ok(restore::Facts {
         group: group.group.clone(),
-        presence: Presence::of(group.description.as_ref()),
+        presence: Presence::from_description(group.description.as_ref()),
         committed,
         left_out,
         logs: collect::logs(cluster, snapshot.keys().cloned())?,

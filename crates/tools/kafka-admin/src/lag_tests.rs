@@ -69,10 +69,14 @@ fn the_waiting_time_of_a_record_is_returned_only_if_it_is_known() {
     let (mut facts, even) =
         (partition(committed(4), Ok((0, 10, 10))), partition(committed(10), Ok((0, 10, 10))));
     assert_eq!((facts.time_lag_ms(), even.time_lag_ms()), (None, Some(0)));
-    assert_eq!(crate::Totals::of([&facts, &even]).time_lag_ms(), None, "the unknown one may be the oldest");
+    assert_eq!(
+        crate::Totals::from_partitions([&facts, &even]).time_lag_ms(),
+        None,
+        "the unknown one may be the oldest"
+    );
     facts.next_record = Some(crate::NextRecord { timestamp: Some(Timestamp(400)), age_ms: 600 });
     assert_eq!(
-        (facts.time_lag_ms(), crate::Totals::of([&facts, &even]).time_lag_ms()),
+        (facts.time_lag_ms(), crate::Totals::from_partitions([&facts, &even]).time_lag_ms()),
         (Some(600), Some(600))
     );
     assert_eq!(partition(committed(12), Ok((0, 10, 10))).time_lag_ms(), None);
@@ -99,24 +103,27 @@ fn totals_count_unknown_partitions() {
         untimed: 2,
         ..Totals::default()
     };
-    assert_eq!(Totals::of(&all), expected);
+    assert_eq!(Totals::from_partitions(&all), expected);
     // If every lag is unknown, the total is not 0.
-    let sums = Totals::of(&all[2..]);
+    let sums = Totals::from_partitions(&all[2..]);
     assert_eq!((sums.lag, sums.stable_lag), (None, None));
-    assert_eq!(Totals::of(&[]).lag, None);
-    assert_eq!(Totals::of(&[partition(committed(10), Ok((0, 10, 10)))]).lag, Some(0));
-    assert_eq!(Totals::of(&[partition(committed(1), Ok((4, 10, 10)))]).below_start, 1);
+    assert_eq!(Totals::from_partitions(&[]).lag, None);
+    assert_eq!(Totals::from_partitions(&[partition(committed(10), Ok((0, 10, 10)))]).lag, Some(0));
+    assert_eq!(Totals::from_partitions(&[partition(committed(1), Ok((4, 10, 10)))]).below_start, 1);
 }
 
 #[test]
 fn waiting_records_without_a_committed_offset_are_not_lag() {
     let never = |log| partition(Position::Never, log);
-    let with_records = Totals::of(&[never(Ok((3, 10, 10)))]);
+    let with_records = Totals::from_partitions(&[never(Ok((3, 10, 10)))]);
     assert_eq!((with_records.unbegun, with_records.lag, with_records.waiting), (1, None, Some(7)));
     assert!(with_records.is_behind());
-    let empty = Totals::of(&[never(Ok((10, 10, 10)))]);
+    let empty = Totals::from_partitions(&[never(Ok((10, 10, 10)))]);
     assert!(!empty.is_behind() && empty.waiting == Some(0), "there is nothing to read");
-    assert_eq!(Totals::of(&[never(Err(gone())), partition(committed(12), Ok((0, 10, 10)))]).waiting, None);
+    assert_eq!(
+        Totals::from_partitions(&[never(Err(gone())), partition(committed(12), Ok((0, 10, 10)))]).waiting,
+        None
+    );
 }
 
 #[test]

@@ -44,8 +44,7 @@ impl Reason {
 
     /// Adds the name of the missing fact to the error of a connection. Other errors already name what they are about.
     #[must_use]
-    #[deprecated(note = "RENAME with_subject")]
-    pub fn of(self, what: &str) -> Self {
+    pub fn with_subject(self, what: &str) -> Self {
         match self.cause {
             Cause::Unreachable => Self { message: format!("{what}: {}", self.message), cause: self.cause },
             Cause::Refused(_) | Cause::Other => self,
@@ -70,8 +69,7 @@ impl Reason {
 
     /// Whether the coordinator of a group is loading or moving, so that it answers for none of its groups.
     #[must_use]
-    #[deprecated(note = "RENAME is_coordinator_unavailable")]
-    pub fn is_of_absent_coordinator(&self) -> bool {
+    pub fn is_coordinator_unavailable(&self) -> bool {
         matches!(
             self.code(),
             Some("COORDINATOR_LOAD_IN_PROGRESS" | "COORDINATOR_NOT_AVAILABLE" | "NOT_COORDINATOR")

@@ -25,8 +25,7 @@ pub fn check(partition: &TopicPartition, then: Option<TopicId>, now: Option<Topi
 ///
 /// # Errors
 /// If the cluster does not answer.
-#[deprecated(note = "RENAME find_recreated")]
-pub fn made_again(
+pub fn find_recreated(
     cluster: &mut Cluster,
     earlier_ids: &BTreeMap<TopicPartition, TopicId>,
 ) -> Result<BTreeMap<TopicPartition, Reason>, ClientError> {

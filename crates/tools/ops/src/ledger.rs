@@ -10,7 +10,7 @@ use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::checkup::{self, Checkup};
 use milepost_kafka_admin::history::offsets_log::TOPIC;
 use milepost_kafka_admin::ledger::Ledger;
-use milepost_kafka_admin::recorded::witness::Witness;
+use milepost_kafka_admin::recorded::event_finder::EventFinder;
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use crate::Session;
@@ -23,8 +23,7 @@ const PARTITIONS_AT_ONCE: usize = 8;
 
 /// The result of reading partitions of `__consumer_offsets`.
 #[derive(Default)]
-#[deprecated(note = "RENAME LedgerRead")]
-pub(crate) struct History {
+pub(crate) struct LedgerRead {
     pub(crate) ledger: Ledger,
     /// The partitions that were read to the end.
     pub(crate) whole: BTreeSet<PartitionIndex>,
@@ -41,20 +40,20 @@ pub(crate) fn read(
     cluster: &mut Cluster,
     partitions: &BTreeSet<PartitionIndex>,
     time: Option<Duration>,
-) -> Result<History, ClientError> {
+) -> Result<LedgerRead, ClientError> {
     read_with(session, cluster, partitions, time, Ledger::default(), None)
 }
 
-/// As [`read`], into this ledger. If there is a `witness`, it gets each batch too.
+/// As [`read`], into this ledger. If there is a `event_finder`, it gets each batch too.
 pub(crate) fn read_with(
     session: &Session,
     cluster: &mut Cluster,
     partitions: &BTreeSet<PartitionIndex>,
     time: Option<Duration>,
     ledger: Ledger,
-    witness: Option<&mut Witness>,
-) -> Result<History, ClientError> {
-    let mut history = History::default();
+    event_finder: Option<&mut EventFinder>,
+) -> Result<LedgerRead, ClientError> {
+    let mut history = LedgerRead::default();
     let until = time.map_or(Until::End, |time| Until::EndOr(Deadline::after(time)));
 
     let mut starts = BTreeMap::new();
@@ -74,7 +73,7 @@ pub(crate) fn read_with(
     let progress = session
         .reporter
         .progress("reading __consumer_offsets", usize::try_from(offset_count).unwrap_or_default());
-    let mut reading = LedgerSink { ledger, witness, progress: Some(progress), ..LedgerSink::default() };
+    let mut reading = LedgerSink { ledger, event_finder, progress: Some(progress), ..LedgerSink::default() };
 
     let readable: Vec<TopicPartition> = ends.keys().cloned().collect();
     for chunk in readable.chunks(PARTITIONS_AT_ONCE) {
@@ -152,7 +151,7 @@ pub(crate) fn read_from(
     Ok((reading.ledger, Some(Reason::other(format!("{TOPIC} {why}")))))
 }
 
-impl History {
+impl LedgerRead {
     /// Takes the ledger from a finished read, and notes what it lacks. `readable` is the number of partitions that were to be read.
     fn sum_up(&mut self, reading: LedgerSink<'_>, readable: usize, time: Option<Duration>) {
         // After a refusal, the partitions that are left were not tried, so more time would not help.
@@ -187,7 +186,7 @@ impl History {
 #[derive(Default)]
 struct LedgerSink<'a> {
     ledger: Ledger,
-    witness: Option<&'a mut Witness>,
+    event_finder: Option<&'a mut EventFinder>,
     progress: Option<Progress>,
     /// The last unreadable batch of each partition.
     damaged: BTreeMap<PartitionIndex, String>,
@@ -206,8 +205,8 @@ impl Sink for LedgerSink<'_> {
         if let Some(progress) = &self.progress {
             progress(usize::try_from(batch.last_offset_delta()).unwrap_or_default() + 1);
         }
-        if let Some(witness) = &mut self.witness {
-            witness.take(log, batch);
+        if let Some(event_finder) = &mut self.event_finder {
+            event_finder.take(log, batch);
         }
         match self.ledger.take(log, batch) {
             Ok(()) => Ok(()),
@@ -240,7 +239,7 @@ pub(crate) fn with_ledger(
     cluster: &mut Cluster,
     groups: &[String],
     ledger: Ledger,
-) -> Result<(Checkup, History), ClientError> {
+) -> Result<(Checkup, LedgerRead), ClientError> {
     let mut checkup = checkup::gather(cluster, groups)?;
     let history = read_with(session, cluster, &checkup.homes(), None, ledger, None)?;
     checkup.note(&history.ledger, &history.whole);

@@ -98,7 +98,7 @@ impl Session {
             environment,
             stop: Stop::default(),
             reporter,
-            adapters: Arc::new(|address, context| (System::of(address)?.open)(address, context)),
+            adapters: Arc::new(|address, context| (System::for_address(address)?.open)(address, context)),
         }
     }
 
@@ -152,12 +152,11 @@ impl Session {
 
     /// Connects to the Kafka cluster.
     pub fn connect(&self) -> Result<Cluster, Error> {
-        self.connect_for_steps_of(Options::default().timeout)
+        self.connect_with_default_timeout(Options::default().timeout)
     }
 
     /// Connects like [`Session::connect`]. `timeout` limits each step, unless the session has a timeout of its own.
-    #[deprecated(note = "RENAME connect_with_default_timeout")]
-    pub fn connect_for_steps_of(&self, timeout: Duration) -> Result<Cluster, Error> {
+    pub fn connect_with_default_timeout(&self, timeout: Duration) -> Result<Cluster, Error> {
         self.try_to_connect(timeout)?.map_err(explain_failed_connection)
     }
 

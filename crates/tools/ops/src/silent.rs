@@ -7,7 +7,7 @@ use milepost_kafka_admin::{Cause, GroupFacts, Reason, counted, shown_name};
 
 /// Collects the brokers that did not answer, so that each gives one error, however many groups and partitions it hides.
 #[derive(Debug, Default)]
-pub struct Silent {
+pub struct SilentBrokers {
     by_message: BTreeMap<String, Hidden>,
 }
 
@@ -18,7 +18,7 @@ struct Hidden {
     others: usize,
 }
 
-impl Silent {
+impl SilentBrokers {
     /// Notes the partitions of a group whose log ends are not known. It notes nothing if the group as a whole is not known.
     pub fn note(&mut self, group: &GroupFacts) {
         if group.unknown.is_some() {
@@ -31,7 +31,7 @@ impl Silent {
         }
     }
 
-    /// Notes the partitions like [`Silent::note`], and also the group itself if its offsets or its description are not known.
+    /// Notes the partitions like [`SilentBrokers::note`], and also the group itself if its offsets or its description are not known.
     pub fn note_whole(&mut self, group: &GroupFacts) {
         self.note(group);
         if let Some(reason) = group_error(group) {
@@ -101,7 +101,7 @@ impl Outages {
     pub fn note_groups(&mut self, cluster: &mut Cluster, groups: &[GroupFacts]) {
         let without_coordinator: Vec<&str> = groups
             .iter()
-            .filter(|group| group_error(group).is_some_and(Reason::is_of_absent_coordinator))
+            .filter(|group| group_error(group).is_some_and(Reason::is_coordinator_unavailable))
             .map(|group| group.group.as_str())
             .collect();
         // If this request fails too, the finding only lacks the address of the coordinator.
@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn a_broker_that_does_not_answer_is_reported_once() {
         let dead = Reason { message: "b:1 did not answer".to_owned(), cause: Cause::Unreachable };
-        let mut silent = Silent::default();
+        let mut silent = SilentBrokers::default();
         silent.note_whole(&group("g", 2, &dead));
         silent.note_whole(&GroupFacts { unknown: Some(dead.clone()), ..group("h", 0, &dead) });
         silent.note_whole(&group("refused", 1, &Reason::other("no")));

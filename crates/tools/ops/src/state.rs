@@ -38,8 +38,7 @@ pub struct Files {
 
 impl Files {
     /// Returns the files with this extension in the folder of a session.
-    #[deprecated(note = "RENAME in_session")]
-    pub fn of(session: &Session, extension: &'static str) -> Result<Self, Error> {
+    pub fn in_session(session: &Session, extension: &'static str) -> Result<Self, Error> {
         Ok(Self::at(session.store()?.folder().join("page"), extension))
     }
 

@@ -130,8 +130,7 @@ impl Address {
 
     /// Returns the hosts as `HOST:PORT`. A host without a port gets the default.
     #[must_use]
-    #[deprecated(note = "RENAME hosts_with_ports")]
-    pub fn hosts_with(&self, default_port: u16) -> Vec<String> {
+    pub fn hosts_with_ports(&self, default_port: u16) -> Vec<String> {
         let with_port = |host: &str| match split_port(host) {
             (_, Some(_)) => host.to_owned(),
             (name, None) => format!("{name}:{default_port}"),
@@ -264,7 +263,7 @@ mod tests {
         }
         let address = Address::parse("NATS://a,[::1],c:1/x%2Fy/").unwrap();
         assert_eq!((address.scheme.as_str(), address.name()), ("nats", "x/y"));
-        assert_eq!(address.hosts_with(7), ["a:7", "[::1]:7", "c:1"]);
+        assert_eq!(address.hosts_with_ports(7), ["a:7", "[::1]:7", "c:1"]);
     }
 
     #[test]

@@ -14,8 +14,7 @@ pub fn name(now: Timestamp, index: usize) -> String {
 
 /// Returns when the keeper at this address was made, or `None` if the address does not name a keeper.
 #[must_use]
-#[deprecated(note = "RENAME creation_time")]
-pub fn made(address: &Address) -> Option<Timestamp> {
+pub fn creation_time(address: &Address) -> Option<Timestamp> {
     let (time, index) = address.name().strip_prefix(PREFIX)?.split_once('_')?;
     if index.parse::<usize>().is_err() {
         return None;

@@ -85,8 +85,7 @@ impl Measure {
     /// Combines the amounts of two lanes: times give the longer time, and other units the sum.
     /// Returns `None` for different units, and for two inexact amounts of different quality.
     #[must_use]
-    #[deprecated(note = "RENAME combined_with")]
-    pub fn with(self, other: Self) -> Option<Self> {
+    pub fn combined_with(self, other: Self) -> Option<Self> {
         if self.unit != other.unit {
             return None;
         }
@@ -145,10 +144,10 @@ mod tests {
 
     #[test]
     fn counts_add_up_and_times_do_not() {
-        let both = |unit| Measure::exact(2, unit).with(Measure::at_most(3, unit));
+        let both = |unit| Measure::exact(2, unit).combined_with(Measure::at_most(3, unit));
         assert_eq!(both(Unit::Entries), Some(Measure::at_most(5, Unit::Entries)));
         assert_eq!(both(Unit::Milliseconds), Some(Measure::at_most(3, Unit::Milliseconds)));
-        assert_eq!(Measure::exact(1, Unit::Bytes).with(Measure::exact(1, Unit::Entries)), None);
-        assert_eq!(Measure::at_least(1, Unit::Bytes).with(Measure::at_most(1, Unit::Bytes)), None);
+        assert_eq!(Measure::exact(1, Unit::Bytes).combined_with(Measure::exact(1, Unit::Entries)), None);
+        assert_eq!(Measure::at_least(1, Unit::Bytes).combined_with(Measure::at_most(1, Unit::Bytes)), None);
     }
 }

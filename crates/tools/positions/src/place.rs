@@ -42,8 +42,7 @@ impl Place {
     /// Adds a second list of numbers for the same boundary. The end of a segment is the start of the next segment, but a look may
     /// know only one of the two segments.
     #[must_use]
-    #[deprecated(note = "RENAME with_alias")]
-    pub fn also(self, order: impl IntoIterator<Item: ToString>) -> Self {
+    pub fn with_alias(self, order: impl IntoIterator<Item: ToString>) -> Self {
         let alias = texts(order);
         if alias == self.order { self } else { Self { alias, ..self } }
     }
@@ -186,7 +185,7 @@ mod tests {
     #[test]
     fn a_boundary_between_segments_equals_both_of_its_names() {
         let at = |order: [u8; 2]| Place::new("x", Side::After, order);
-        let both = at([9, 0]).also([3, 4]);
+        let both = at([9, 0]).with_alias([3, 4]);
         assert_eq!([both.compare(&at([3, 4])), at([9, 0]).compare(&both)], [Some(Ordering::Equal); 2]);
         assert_eq!(at([3, 3]).compare(&both), Some(Ordering::Less));
     }

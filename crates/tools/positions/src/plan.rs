@@ -351,7 +351,7 @@ impl Plan {
             done: Vec::new(),
             native: serde_json::Value::Null,
         });
-        Saved { lanes: lanes.collect(), is_partial: true, ..Saved::of(reader) }
+        Saved { lanes: lanes.collect(), is_partial: true, ..Saved::from_reader(reader) }
     }
 
     /// Returns the first step whose lane has changed since the plan was made. `reader` is from a look just before the move.
@@ -482,7 +482,7 @@ mod tests {
 
     #[test]
     fn a_restore_that_stops_short_is_a_problem() {
-        let target = Target::Saved(Saved::of(&reader()));
+        let target = Target::Saved(Saved::from_reader(&reader()));
         assert_eq!(to(5).shortfall(&target), None);
         assert!(to(7).shortfall(&target).unwrap().message.contains("are gone"));
         assert_eq!(to(7).shortfall(&Target::Latest), None);
@@ -492,7 +492,7 @@ mod tests {
     fn a_position_is_not_restored_into_other_data() {
         let (mut then, mut now) = (reader(), reader());
         (then.lanes[0].source, now.lanes[0].source) = (Some("a".to_owned()), Some("b".to_owned()));
-        let target = Target::Saved(Saved::of(&then));
+        let target = Target::Saved(Saved::from_reader(&then));
         assert_eq!(target.check(&then), Ok(()));
         assert!(target.check(&now).unwrap_err().message.contains("was replaced"));
     }

@@ -89,7 +89,7 @@ impl Reader {
 fn add_lags(mut total: Measure, lanes: &[&Lane]) -> Option<Measure> {
     for lane in lanes {
         let lag = lane.lag_in(total.unit)?;
-        total = total.with(lag)?;
+        total = total.combined_with(lag)?;
     }
     Some(total)
 }
@@ -342,8 +342,7 @@ impl Native {
     ///
     /// # Panics
     /// If the type has no form in JSON.
-    #[deprecated(note = "RENAME from_facts")]
-    pub fn of(facts: &impl Serialize) -> Self {
+    pub fn from_facts(facts: &impl Serialize) -> Self {
         Self(Some(serde_json::to_string(facts).expect("facts are plain data").into()))
     }
 

@@ -52,8 +52,7 @@ pub struct SavedLane {
 impl Saved {
     /// Saves all that a restore may need: the positions, the ranges that are done, and the system's own fields.
     #[must_use]
-    #[deprecated(note = "RENAME from_reader")]
-    pub fn of(reader: &Reader) -> Self {
+    pub fn from_reader(reader: &Reader) -> Self {
         let mut saved = Self { native: reader.native.json(), ..Self::positions_of(reader) };
         for (saved_lane, lane) in saved.lanes.iter_mut().zip(&reader.lanes) {
             saved_lane.native = lane.native.json();
@@ -74,13 +73,12 @@ impl Saved {
             done: Vec::new(),
             native: Value::Null,
         });
-        Self::of_lanes(&reader.address, lanes.collect())
+        Self::from_lanes(&reader.address, lanes.collect())
     }
 
     /// Describes a reader that had exactly these lanes, and of which nothing else is known.
     #[must_use]
-    #[deprecated(note = "RENAME from_lanes")]
-    pub fn of_lanes(address: &Address, lanes: Vec<SavedLane>) -> Self {
+    pub fn from_lanes(address: &Address, lanes: Vec<SavedLane>) -> Self {
         Self {
             address: address.clone(),
             lanes,

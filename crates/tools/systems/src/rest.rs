@@ -77,7 +77,7 @@ impl Rest {
         default_port: u16,
         prefix: &str,
     ) -> Result<Self, Problem> {
-        let hosts = address.hosts_with(default_port);
+        let hosts = address.hosts_with_ports(default_port);
         if hosts.is_empty() {
             return Err(Problem::invalid(format!(
                 "the address has no host; write {}://HOST:PORT",

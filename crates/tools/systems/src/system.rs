@@ -44,8 +44,7 @@ pub struct System {
 impl System {
     /// Returns the system of a text that begins with a known scheme.
     #[must_use]
-    #[deprecated(note = "RENAME for_text")]
-    pub fn of_text(text: &str) -> Option<&'static Self> {
+    pub fn for_text(text: &str) -> Option<&'static Self> {
         Self::for_scheme(&Address::scheme_of(text)?)
     }
 
@@ -57,8 +56,7 @@ impl System {
     ///
     /// # Errors
     /// If this build has no such system, or the address is not valid for it.
-    #[deprecated(note = "RENAME for_address")]
-    pub fn of(address: &Address) -> Result<&'static Self, Problem> {
+    pub fn for_address(address: &Address) -> Result<&'static Self, Problem> {
         let Some(system) = Self::for_scheme(&address.scheme) else {
             let known: Vec<&str> = SYSTEMS.iter().flat_map(|system| system.schemes).copied().collect();
             return Err(Problem::invalid(format!(
@@ -86,8 +84,7 @@ impl System {
 
     /// Returns the form of a reader's address for messages, such as `nats://HOST/STREAM/CONSUMER`.
     #[must_use]
-    #[deprecated(note = "RENAME address_form")]
-    pub fn form(&self, scheme: &str) -> String {
+    pub fn address_form(&self, scheme: &str) -> String {
         match self.path {
             [] => format!("{scheme}:///PATH"),
             path => format!("{scheme}://HOST/{}", path.join("/")),
@@ -96,8 +93,7 @@ impl System {
 
     /// Whether an address names a single reader. A shorter address names all readers below it.
     #[must_use]
-    #[deprecated(note = "RENAME names_one_reader")]
-    pub fn names_one(&self, address: &Address) -> bool {
+    pub fn names_one_reader(&self, address: &Address) -> bool {
         address.path.len() >= self.path.len()
     }
 
@@ -122,7 +118,7 @@ impl System {
         }
         // The path of a file may have any length.
         if !self.path.is_empty() && address.path.len() > self.path.len() {
-            let form = self.form(&address.scheme);
+            let form = self.address_form(&address.scheme);
             return invalid(format!("the path is too long; expected {form}, with %2F for a slash in a name"));
         }
         Ok(())

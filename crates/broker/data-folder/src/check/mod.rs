@@ -116,8 +116,7 @@ pub struct Progress {
     /// The number of checked partitions.
     pub partitions: usize,
     /// The number of all partitions.
-    #[deprecated(note = "RENAME total")]
-    pub of: usize,
+    pub total: usize,
     /// The size of their batches in bytes.
     pub bytes: u64,
 }
@@ -303,7 +302,7 @@ fn check_logs(
         let files = logs.check_files(*id, &mut |damage| checked.add(subject.damaged(damage)));
         checked.batches += files.batches;
         checked.bytes += files.bytes;
-        tell(Progress { partitions: done, of: partitions.len(), bytes: checked.bytes });
+        tell(Progress { partitions: done, total: partitions.len(), bytes: checked.bytes });
     }
 
     let Some(metadata) = metadata else { return };

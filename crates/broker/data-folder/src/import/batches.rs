@@ -54,7 +54,7 @@ struct OpenSegment {
 
 impl Batches {
     pub(super) fn open(partition: &SourcePartition) -> Result<Self, ImportError> {
-        let mut batches = Self::of_folder(&partition.path)?;
+        let mut batches = Self::from_folder(&partition.path)?;
         if let Some(checkpointed_start) = partition.log_start {
             batches.log_start = batches.log_start.max(checkpointed_start);
         }
@@ -65,8 +65,7 @@ impl Batches {
     ///
     /// # Errors
     /// The folder cannot be read, or its broker was interrupted while it replaced segments.
-    #[deprecated(note = "RENAME from_folder")]
-    pub fn of_folder(folder: &Path) -> Result<Self, ImportError> {
+    pub fn from_folder(folder: &Path) -> Result<Self, ImportError> {
         let mut segments = Vec::new();
         for entry in fs::read_dir(folder).map_err(ImportError::read(folder))? {
             let path = entry.map_err(ImportError::read(folder))?.path();
@@ -83,8 +82,7 @@ impl Batches {
 
     /// The batches of one segment.
     #[must_use]
-    #[deprecated(note = "RENAME from_file")]
-    pub fn of_file(path: &Path) -> Self {
+    pub fn from_file(path: &Path) -> Self {
         Self::from_segments(vec![(base_offset(path).unwrap_or(Offset::ZERO), path.to_owned())])
     }
 

@@ -44,7 +44,7 @@ pub fn read_data_folder(
         tell(Progress {
             stage: Stage::Checking,
             partitions: done.partitions,
-            of: done.of,
+            total: done.total,
             bytes: done.bytes,
         });
     });

@@ -89,8 +89,7 @@ pub struct Progress {
     /// The partitions that this pass has completed.
     pub partitions: usize,
     /// The number of all partitions.
-    #[deprecated(note = "RENAME total")]
-    pub of: usize,
+    pub total: usize,
     /// The bytes that this pass has completed.
     pub bytes: u64,
 }

@@ -265,7 +265,8 @@ impl Salvager<'_, '_> {
         topics.sort_by_key(|topic| topic.name != TRANSACTIONS_TOPIC);
 
         let partition_count = topics.iter().map(|topic| topic.partitions().count()).sum();
-        let mut progress = Progress { stage: Stage::Writing, partitions: 0, of: partition_count, bytes: 0 };
+        let mut progress =
+            Progress { stage: Stage::Writing, partitions: 0, total: partition_count, bytes: 0 };
         for topic in topics {
             let kind = if topic.is_internal { LogKind::Internal } else { LogKind::User };
             for (id, directory) in topic.partitions() {

@@ -50,7 +50,7 @@ pub(super) fn survey(source: &Source, tell: &mut dyn FnMut(Progress)) -> Result<
             tell(Progress {
                 stage: Stage::Checking,
                 partitions: survey.partitions,
-                of: partition_count,
+                total: partition_count,
                 bytes: survey.bytes,
             });
         }

@@ -63,7 +63,7 @@ pub(super) fn write(
     let mut target = Target::open(folder, highest_epoch, settings, clock)?;
     let topics = new_topics(source, settings, random);
 
-    let mut progress = Progress { stage: Stage::Writing, partitions: 0, of: survey.partitions, bytes: 0 };
+    let mut progress = Progress { stage: Stage::Writing, partitions: 0, total: survey.partitions, bytes: 0 };
     for (from, topic) in source.all().zip(&topics) {
         for ((id, directory), partition) in topic.partitions().zip(&from.partitions) {
             progress.bytes += target.copy(topic, id, &directory, partition)?;

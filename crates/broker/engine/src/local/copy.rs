@@ -53,8 +53,7 @@ pub struct Copied {
     /// The number of copied files.
     pub files: usize,
     /// The number of files of the folder.
-    #[deprecated(note = "RENAME total_files")]
-    pub of: usize,
+    pub total_files: usize,
     /// The number of copied bytes.
     pub bytes: u64,
 }
@@ -144,7 +143,8 @@ pub(super) fn copy(
         contents::require_complete(from)?;
     }
     let pinned = pin(from, reader)?;
-    let mut progress = Copied { of: pinned.journal.len() + pinned.segments.len(), ..Copied::default() };
+    let mut progress =
+        Copied { total_files: pinned.journal.len() + pinned.segments.len(), ..Copied::default() };
     let target = &**to;
     folder::check_format(target, Format::Backup)?;
     for file in &pinned.journal {

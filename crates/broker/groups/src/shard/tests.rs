@@ -58,7 +58,7 @@ impl Driven {
 
     /// Does what is due with the budget of one step, as the runtime does. Returns the outcomes.
     fn step(&mut self, now: Now) -> Vec<GroupOutcome> {
-        let clock = ClockWatch::of_new_data(START).look(now);
+        let clock = ClockWatch::for_new_data(START).look(now);
         let (mut budget, mut outcomes) = (Budget::default(), Vec::new());
         while !budget.is_exceeded() && self.has_due_work(now) {
             let outcome = self.shard.on_deadline(now, clock, &mut budget);
@@ -268,7 +268,7 @@ fn kafka_18980_what_expires_is_counted_not_what_is_looked_at() {
     let _ = driven.handle(later(4 * 86_400_000), commit("g", vec![to_commit("a", 1), to_commit("b", 1)]));
     let now = later(8 * 86_400_000);
     let outcome =
-        driven.shard.on_deadline(now, ClockWatch::of_new_data(START).look(now), &mut Budget::default());
+        driven.shard.on_deadline(now, ClockWatch::for_new_data(START).look(now), &mut Budget::default());
     assert_eq!((outcome.counts.offset_expirations, outcome.records.len()), (1, 1));
 }
 
@@ -277,7 +277,7 @@ fn a_jump_of_the_wall_clock_is_counted() {
     let mut driven = Driven::new(GroupSettings::default());
     let _ = driven.shard.on_loaded(START, &mut Budget::default());
     let _ = driven.handle(START, commit("g", vec![to_commit("t", 1)]));
-    let mut clock = ClockWatch::of_new_data(START);
+    let mut clock = ClockWatch::for_new_data(START);
     // Eight days ahead: by that clock the offset has expired.
     let mut skipped = Vec::new();
     for due_ms in [600_000, 1_200_000, 1_800_000] {
@@ -443,7 +443,7 @@ fn regular_expressions_are_evaluated_once_each_in_bounded_steps() {
     }
     let mut steps = Vec::new();
     while driven.shard.next_deadline().is_some_and(|due| due <= START.monotonic) {
-        let clock = ClockWatch::of_new_data(START).look(START);
+        let clock = ClockWatch::for_new_data(START).look(START);
         let outcome = driven.shard.on_deadline(START, clock, &mut Budget::default());
         steps.push(driven.apply(outcome).records.len());
     }

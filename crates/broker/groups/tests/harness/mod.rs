@@ -91,7 +91,7 @@ impl Machine {
             shard: Groups::new(settings.clone(), 7),
             settings,
             now: START,
-            clock: ClockWatch::of_new_data(START),
+            clock: ClockWatch::for_new_data(START),
             log: Vec::new(),
             open: BTreeMap::new(),
             next_ticket: 0,

@@ -16,7 +16,7 @@ impl LogSet {
             );
         }
         if self.settings.has_bug(PlantedBug::ClockTrusted) {
-            *watch = ClockWatch::of_new_data(now);
+            *watch = ClockWatch::for_new_data(now);
         }
         let clock = watch.look(now);
         let was_suspicious = std::mem::replace(&mut self.upkeep.is_clock_suspicious, watch.is_suspicious());

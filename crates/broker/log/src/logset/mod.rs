@@ -131,7 +131,7 @@ impl Upkeep {
             removals: Removals::default(),
             leftovers: None,
             open_sealed: VecDeque::new(),
-            clock: ClockWatch::of_new_data(now),
+            clock: ClockWatch::for_new_data(now),
             is_clock_suspicious: false,
             producer_expiry,
             retention,

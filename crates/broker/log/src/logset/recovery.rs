@@ -101,7 +101,7 @@ impl LogSet {
             // Producers choose the timestamps in the other logs.
             let internal = set.partitions.iter().filter(|partition| partition.kind() == LogKind::Internal);
             let newest = internal.filter_map(PartitionLog::newest_timestamp).max();
-            set.upkeep.clock = ClockWatch::of_old_data(now, newest);
+            set.upkeep.clock = ClockWatch::for_existing_data(now, newest);
         }
         for slot in set.partitions.slots() {
             set.queue_removal_below_log_start(slot);

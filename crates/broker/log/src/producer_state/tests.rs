@@ -4,7 +4,7 @@ use super::*;
 
 fn at(wall_ms: i64) -> SteadyTime {
     let now = Now { monotonic: Instant(0), wall: Timestamp(wall_ms) };
-    ClockWatch::of_new_data(now).look(now).settled().expect("it was never set")
+    ClockWatch::for_new_data(now).look(now).settled().expect("it was never set")
 }
 
 fn producer(epoch: i16) -> ProducerIdentity {

@@ -34,7 +34,7 @@ use milepost_groups::VisibleTopics;
 use milepost_metadata::Topic;
 use milepost_wire::ErrorCode;
 
-use crate::audit::witness::Audit;
+use crate::audit::writer::Audit;
 use crate::request::RequestKey;
 use needs::{BETWEEN_BROKERS, CREATE_TOPIC, DELETE_TOPIC, DESCRIBE_TOPIC_CONFIGS, Needs, Right};
 

@@ -19,7 +19,7 @@ mod subject;
 mod sums;
 mod text;
 mod trail;
-pub(crate) mod witness;
+pub(crate) mod writer;
 
 pub(crate) use draft::Draft;
 pub use event::cut;

@@ -31,19 +31,17 @@ impl Notice {
     pub(crate) fn about_request(key: &RequestKey, what: String, why: String) -> Self {
         Self {
             api: Some(key.api),
-            ..Self::of_client(key.session.principal.as_str(), &key.session.host, what, why)
+            ..Self::about_client(key.session.principal.as_str(), &key.session.host, what, why)
         }
     }
 
     /// A line about what a client has done.
-    #[deprecated(note = "RENAME about_client")]
-    pub(crate) fn of_client(user: &str, address: &str, what: String, why: String) -> Self {
+    pub(crate) fn about_client(user: &str, address: &str, what: String, why: String) -> Self {
         Self { user: cut(user).into_owned(), address: address.to_owned(), ..Self::new(what, why) }
     }
 
     /// A line about a connection.
-    #[deprecated(note = "RENAME about_connection")]
-    pub fn of_peer(peer: SocketAddr, what: &str, why: &str) -> Self {
+    pub fn about_connection(peer: SocketAddr, what: &str, why: &str) -> Self {
         Self { address: peer.ip().to_string(), peer: Some(peer), ..Self::new(what.into(), cut(why).into()) }
     }
 

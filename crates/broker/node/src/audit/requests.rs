@@ -2,7 +2,7 @@
 //!
 //! The node looks at each request when it begins, and at its response. Handlers know nothing of that. A request that may change something
 //! becomes a list of [`Draft`]s with the old values, and its response has the result of each. So an event exists only once the result is
-//! known and durable, also if the client has disconnected. Denials and logins are noted where they happen (`witness`).
+//! known and durable, also if the client has disconnected. Denials and logins are noted where they happen (`writer`).
 //!
 //! The events wait in the `Trail` until the driver takes them. Without an audit log there is no trail, and the node looks at no request.
 //! Lines of the server's log that clients cause are added up in the same way (`notices`).
@@ -19,7 +19,7 @@ use super::stored::Stored;
 use super::subject::{Settings, Subject};
 use super::trail::{Begun, Trail};
 use crate::audit::drafts::before::Before;
-use crate::audit::witness::Audit;
+use crate::audit::writer::Audit;
 use crate::cluster::view::ClusterView;
 use crate::request::{Context, RequestKey};
 

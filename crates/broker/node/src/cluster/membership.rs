@@ -8,7 +8,7 @@ use milepost_metadata::{
 };
 use milepost_model::{Instant, LeaderEpoch, Now, Timestamp};
 
-use crate::audit::witness::Audit;
+use crate::audit::writer::Audit;
 use crate::cluster::placement::{OtherBroker, Placement, Server};
 use crate::cluster::roster::Roster;
 use crate::owner::opening::StartError;

@@ -133,7 +133,7 @@ impl<'a> Change<'a> {
                 }
                 let salted_password = Secret::new(upsertion.salted_password.0);
                 let salt = upsertion.salt.0.to_vec();
-                let credential = Credential::of_salted_password(hash, &salted_password, salt, iterations);
+                let credential = Credential::from_salted_password(hash, &salted_password, salt, iterations);
                 Ok(stored(upsertion.name, hash, credential))
             }
         }

@@ -239,9 +239,9 @@ impl History {
     ) {
         let waited_us = self.work_left_at.map_or(0, |left_at| now.monotonic.us_since(left_at));
         let mut budget = if self.behind_ms(now.monotonic) >= LATE_MS {
-            Budget::of_step(clock, waited_us)
+            Budget::for_step(clock, waited_us)
         } else {
-            Budget::of_background(clock, waited_us)
+            Budget::for_background(clock, waited_us)
         };
 
         self.due = match self.work(logs, known, now, &mut budget) {

@@ -8,7 +8,7 @@ use milepost_metadata::MetadataImage;
 use milepost_model::{Offset, PartitionIndex, TopicId, TopicPartition};
 
 use crate::access::{Access, Authorizer};
-use crate::audit::witness::Audit;
+use crate::audit::writer::Audit;
 use crate::request::RequestKey;
 
 /// The pause after the storage has refused a read or a write, in milliseconds.

@@ -6,7 +6,7 @@ use milepost_model::Offset;
 use super::recent::{Lost, Recent};
 use crate::audit::cut;
 use crate::audit::notices::Notice;
-use crate::audit::witness::Audit;
+use crate::audit::writer::Audit;
 
 /// How many partitions a line names.
 const PARTITIONS_MAX: usize = 5;
@@ -113,7 +113,7 @@ pub(super) fn unusable_history_message(why: &str) -> String {
 fn client_notice(actor: Option<&Actor>, what: String, why: String) -> Notice {
     let user = actor.and_then(|actor| actor.principal.as_deref()).unwrap_or("");
     let address = actor.map_or("", |actor| &actor.host);
-    Notice::of_client(user, address, what, why)
+    Notice::about_client(user, address, what, why)
 }
 
 fn describe_actor(Actor { principal, client_id, host }: &Actor) -> String {

@@ -146,7 +146,7 @@ pub(super) fn filter(
 
     for chunk in std::mem::take(&mut page.chunks) {
         // A stand-in for damage has no entries, so the filter would drop it.
-        if Damage::of_chunk(&chunk).is_some() {
+        if Damage::from_stand_in(&chunk).is_some() {
             page.chunks.push(chunk);
             continue;
         }

@@ -390,7 +390,7 @@ fn write_storage(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
 fn write_memory(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
     let limits = &counters.memory_limits;
     let stored = &counters.stored;
-    let parts = limits.of_buffers().into_iter().chain(limits.state_bytes.map(|bytes| ("state", bytes)));
+    let parts = limits.buffer_limits().into_iter().chain(limits.state_bytes.map(|bytes| ("state", bytes)));
     let cluster_parts = [
         ("store_objects", limits.store_objects_bytes),
         ("store_connections", limits.store_connections_bytes),

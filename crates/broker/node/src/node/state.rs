@@ -11,7 +11,7 @@ use milepost_model::{Instant, Now, TopicId};
 
 use crate::access::{Access, Authorizer, ClusterPermit};
 use crate::audit::stored::Stored;
-use crate::audit::witness::Audit;
+use crate::audit::writer::Audit;
 use crate::cluster::membership::Membership;
 use crate::cluster::placement::{Placement, Server};
 use crate::cluster::view::ClusterView;
@@ -238,7 +238,7 @@ impl Node {
 
     /// The sizes of turns. Without an ownership no request may wait, so its first turn refuses all of it.
     pub(crate) fn turns(&self) -> TurnSizes {
-        if self.is_owner() { self.settings().turns } else { TurnSizes::of_items(usize::MAX) }
+        if self.is_owner() { self.settings().turns } else { TurnSizes::with_item_count(usize::MAX) }
     }
 
     /// A random (version 4) UUID.

@@ -166,7 +166,7 @@ pub fn summarize_batches(frame: &[u8], budget_ns: &mut usize) -> Vec<(usize, Rec
     let batches = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
     let summaries = batches.enumerate().filter_map(|(position, data)| {
         let batch = batch(data.records).filter(|batch| batch.codec() != Ok(Codec::None))?;
-        Some((position, RecordsSummary::of_short(&batch, budget_ns)?))
+        Some((position, RecordsSummary::within_budget(&batch, budget_ns)?))
     });
     summaries.collect()
 }

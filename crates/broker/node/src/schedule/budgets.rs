@@ -35,11 +35,11 @@ impl<'a> Budgets<'a> {
     /// `waited_us`: how long the upkeep that exceeded the last budget has waited. `is_awaited`: clients cannot continue without it.
     pub(crate) fn new(clock: &'a dyn Fn() -> Instant, waited_us: u64, is_awaited: bool) -> Self {
         let upkeep = if is_awaited {
-            Budget::of_step(clock, waited_us)
+            Budget::for_step(clock, waited_us)
         } else {
-            Budget::of_background(clock, waited_us)
+            Budget::for_background(clock, waited_us)
         };
-        Self { upkeep, waits: Budget::of_step(clock, WAITS_PER_STEP_US) }
+        Self { upkeep, waits: Budget::for_step(clock, WAITS_PER_STEP_US) }
     }
 }
 

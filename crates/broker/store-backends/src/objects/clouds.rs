@@ -44,7 +44,7 @@ pub(crate) fn open(bucket: Bucket, environment: &Environment) -> Result<Objects,
 
 fn http(cloud: Cloud, variables: &BTreeMap<String, String>) -> Result<Http, OpenError> {
     let aws_variable = |name: &str| if cloud == Cloud::S3 { variables.get(name) } else { None };
-    let mut authorities = Authorities::of_system();
+    let mut authorities = Authorities::from_system();
     if let Some(file) = aws_variable("AWS_CA_BUNDLE") {
         authorities = authorities.and_file("AWS_CA_BUNDLE", file.as_ref())?;
     }

@@ -79,7 +79,7 @@ fn a_sweep_continues_in_steps_of_its_budget_until_it_has_visited_everything() {
                 Now { monotonic: due, wall: START.wall.plus_ms(due.ms_since(START.monotonic).cast_signed()) };
         }
         assert!(now.monotonic <= START.monotonic.plus_ms(70_000), "only {aborted} were aborted in time");
-        let clock = ClockWatch::of_new_data(START).look(now);
+        let clock = ClockWatch::for_new_data(START).look(now);
         let (before, mut budget) = (aborted, Budget::new(STEP_ENTRIES));
         while !budget.is_exceeded() && driven.shard.next_deadline().is_some_and(|due| due <= now.monotonic) {
             let outcome = driven.shard.on_deadline(now, clock, &mut budget);
@@ -125,8 +125,11 @@ fn a_skipped_sweep_is_counted() {
     let mut driven = Driven::with_open_transactions(1);
     let due = driven.shard.next_deadline().unwrap();
     let jumped = Now { monotonic: due, wall: START.wall.plus_ms(86_400_000) };
-    let outcome =
-        driven.shard.on_deadline(jumped, ClockWatch::of_new_data(START).look(jumped), &mut Budget::default());
+    let outcome = driven.shard.on_deadline(
+        jumped,
+        ClockWatch::for_new_data(START).look(jumped),
+        &mut Budget::default(),
+    );
     assert!(outcome.records.is_empty() && outcome.effects.is_empty());
     assert_eq!(outcome.counts, TransactionCounts { skipped_sweeps: 1, ..TransactionCounts::default() });
 }

@@ -86,7 +86,7 @@ impl Machine {
             shard: Transactions::new(settings.clone(), LeaderEpoch(5)),
             settings,
             now: START,
-            clock: ClockWatch::of_new_data(START),
+            clock: ClockWatch::for_new_data(START),
             log: Vec::new(),
             next_ticket: 0,
             next_producer_id: 1,

@@ -195,7 +195,7 @@ pub(super) fn command_line(command: &str, rules: &[Acl], cluster_flags: &str) ->
     if !rules.iter().all(can_be_named) {
         return None;
     }
-    let commands: Vec<String> = Rules::of(rules)
+    let commands: Vec<String> = Rules::condense(rules)
         .iter()
         .map(|set| format!("milepost {command}{}{cluster_flags}", flags_for(set)))
         .collect();

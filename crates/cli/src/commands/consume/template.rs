@@ -139,7 +139,9 @@ impl Part {
                     if *self == Self::Key { (Side::Key, record.key) } else { (Side::Value, record.value) };
                 let bytes = bytes.unwrap_or_default();
                 match decoder.map(|decoder| decoder.decode(&record.partition.topic, side, Some(bytes))) {
-                    Some(decoded) => out.write_all(Content::new(bytes).with(&decoded).whole().as_bytes()),
+                    Some(decoded) => {
+                        out.write_all(Content::new(bytes).with_decoded(&decoded).whole().as_bytes())
+                    }
                     None => out.write_all(bytes),
                 }
             }

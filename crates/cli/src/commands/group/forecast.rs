@@ -55,7 +55,7 @@ pub(crate) struct GroupForecast {
 pub(super) fn run(command: &GroupForecast) -> Result<(), Failure> {
     command.report.check_columns(COLUMNS)?;
     let session = command.cluster.session_with(&command.recorded, &command.store)?;
-    let found = forecast::of_group(&session, &command.group, command.target.as_deref(), &command.topics)?;
+    let found = forecast::for_group(&session, &command.group, command.target.as_deref(), &command.topics)?;
     command.report.show(&found.document, COLUMNS, &found.document.partitions, IfEmpty::Reported)?;
     if command.report.is_default_table() {
         let mut summary = "\n".to_owned();

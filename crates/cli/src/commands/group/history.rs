@@ -67,7 +67,7 @@ pub(crate) struct History {
 
 pub(super) fn run(flags: &History) -> Result<(), Failure> {
     let session = flags.cluster.session_with(&flags.recorded, &flags.store)?;
-    let (session, group) = match Pipeline::of(&session, flags.group.as_slice())? {
+    let (session, group) = match Pipeline::resolve(&session, flags.group.as_slice())? {
         Some(pipeline) if !pipeline.addresses.iter().all(is_kafka) => {
             return readers::history::run(&pipeline, flags.since, flags.limit, &flags.report);
         }

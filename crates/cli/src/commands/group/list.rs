@@ -9,7 +9,7 @@ use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::{Reason, RecordTimes, TopicFilter, Totals, few};
 use milepost_ops::inspect::describe::TIME_LAG_IS_CUT;
 use milepost_ops::select::{Lanes, Selection, refuse};
-use milepost_ops::silent::Silent;
+use milepost_ops::silent::SilentBrokers;
 use milepost_ops::{Session, clock};
 use milepost_positions::Effort;
 
@@ -243,7 +243,7 @@ fn read_totals(
     let names: Vec<&str> = groups.keys().map(String::as_str).collect();
     let progress = Progress::new("groups", names.len());
     let mut totals = BTreeMap::new();
-    let mut silent = Silent::default();
+    let mut silent = SilentBrokers::default();
     for part in names.chunks(GROUPS_AT_ONCE) {
         let mut groups = collect::groups(cluster, part, Detail::Members)?;
         if !topics.is_empty() {

@@ -61,7 +61,7 @@ const COLUMNS: &[Column<Operation>] = &[
 ];
 
 pub(super) fn run(flags: &Operations) -> Result<(), Failure> {
-    let mut log = Log::of(&flags.store.store()?, flags.since)?;
+    let mut log = Log::read_folder(&flags.store.store()?, flags.since)?;
     if let Some(name) = &flags.group {
         log.keep(name)?;
     }

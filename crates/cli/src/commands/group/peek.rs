@@ -106,7 +106,7 @@ pub(super) const MESSAGES: &[Column<records::Record>] = &[
     Column::new("PLACE", |row| row.place.into()),
     Column::new("TIME", |row| words::time(row.timestamp)),
     Column::new("KEY", |row| short(row.key.as_ref().map(|key| Content::new(key.as_bytes())))),
-    Column::new("VALUE", |row| short(Content::of_fields(&row.value, &row.value_base64))),
+    Column::new("VALUE", |row| short(Content::from_fields(&row.value, &row.value_base64))),
 ];
 
 /// A record, with its partition.

@@ -157,8 +157,8 @@ fn run_create(create: &Create) -> Result<(), Failure> {
     let session = create.cluster.session()?;
     let selection = create.selection.get();
     let snapshot = match selection.pipeline(&session)? {
-        Some(pipeline) => snapshots::of_readers(&pipeline, &selection.filter, header)?,
-        None => snapshots::of_groups(&session, &selection, header)?,
+        Some(pipeline) => snapshots::capture_readers(&pipeline, &selection.filter, header)?,
+        None => snapshots::capture_groups(&session, &selection, header)?,
     };
 
     let contents = if snapshot.readers.is_empty() {

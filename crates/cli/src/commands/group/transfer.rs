@@ -96,7 +96,7 @@ pub(super) fn run_export(export: &Export) -> Result<(), Failure> {
     }
     let (session, selection) = export.selection.get().resolve_groups(&export.cluster.session()?)?;
     let header = Header { name: EXPORT_NAME.to_owned(), created: clock::now(), ..Header::default() };
-    let mut snapshot = snapshots::of_groups(&session, &selection, header)?;
+    let mut snapshot = snapshots::capture_groups(&session, &selection, header)?;
     snapshots::leave_out_share_groups(&session, &mut snapshot);
     if export.fingerprints {
         snapshots::add_fingerprints(&session, &mut snapshot)?;

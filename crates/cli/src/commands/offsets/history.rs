@@ -76,7 +76,7 @@ pub(super) fn run(flags: &OffsetsHistory) -> Result<(), Failure> {
     let history = if paths.is_empty() {
         read_from_cluster(&flags.cluster.session()?, group, only)?
     } else {
-        let mut reading = Reading { history: History::of(group) };
+        let mut reading = Reading { history: History::new(group) };
         if log::read_files(&paths, only, &mut reading)? == Newest::MayBeMissing {
             reading.history.note_unread_end();
             is_unfinished = true;
@@ -137,7 +137,7 @@ fn read_from_cluster(
     group: &str,
     only: Option<PartitionIndex>,
 ) -> Result<History, Failure> {
-    let mut reading = Reading { history: History::of(group) };
+    let mut reading = Reading { history: History::new(group) };
     read_cluster(session, only, Start::Earliest, Until::End, &mut reading)?;
     Ok(reading.history)
 }

@@ -32,13 +32,13 @@ pub(super) fn read_files(
     for path in paths {
         if path.is_file() {
             let log = path.parent().and_then(partition_of);
-            read_batches(Batches::of_file(path), log, sink)?;
+            read_batches(Batches::from_file(path), log, sink)?;
             continue;
         }
         for (log, folder) in folders(path)? {
             if only.is_none() || only == log {
                 let batches =
-                    Batches::of_folder(&folder).map_err(|error| Failure::Failed(error.to_string()))?;
+                    Batches::from_folder(&folder).map_err(|error| Failure::Failed(error.to_string()))?;
                 read_batches(batches, log, sink)?;
             }
         }

@@ -70,7 +70,7 @@ pub(super) fn join(
     bound: &mut Bound,
     settings: &mut BrokerSettings,
 ) -> Result<Option<(OpenEngine, String)>, Failure> {
-    let remote = open_store(store, &Environment::of_this_process())
+    let remote = open_store(store, &Environment::from_process())
         .map_err(|error| Failure::Configuration(format!("--store: {error}")))?;
     let place = remote.connect().place();
 

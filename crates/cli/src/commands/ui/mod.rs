@@ -134,7 +134,7 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     session.kept_groups.clone_from(&ui.keep_offsets);
     let address = ui.address()?;
     let log = Log(Arc::clone(&session.reporter));
-    let mut setup = Setup::of(&session, &ui.addresses)?;
+    let mut setup = Setup::new(&session, &ui.addresses)?;
 
     let webhooks = ui.notify.as_deref().map(|path| Webhooks::read(path, setup.places())).transpose()?;
     if ui.notify_test

@@ -82,10 +82,10 @@ impl PeopleFlags {
             return Ok(Access::SignOn(sign_on));
         }
         if let Some(path) = &self.users {
-            return Ok(Access::of_file(path, Arc::clone(source), log)?);
+            return Ok(Access::with_users_file(path, Arc::clone(source), log)?);
         }
         if self.uses_own_logins() {
-            return Ok(Access::of_cluster(setup, self.login.clone())?);
+            return Ok(Access::with_cluster_logins(setup, self.login.clone())?);
         }
         Ok(Access::Open)
     }

@@ -27,8 +27,7 @@ impl Damage {
 
     /// Returns the damage for which a chunk stands in, or `None` if the chunk is no stand-in.
     #[must_use]
-    #[deprecated(note = "RENAME from_stand_in")]
-    pub fn of_chunk(chunk: &[u8]) -> Option<Self> {
+    pub fn from_stand_in(chunk: &[u8]) -> Option<Self> {
         // The header rules out ordinary chunks without the cost of a checksum.
         if ChunkHeader::parse(chunk).ok()?.entries_bytes != 0 {
             return None;

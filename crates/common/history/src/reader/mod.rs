@@ -50,8 +50,7 @@ pub struct Query {
 impl Query {
     /// A query for everything about one group.
     #[must_use]
-    #[deprecated(note = "RENAME for_group")]
-    pub fn of_group(group: &str) -> Self {
+    pub fn for_group(group: &str) -> Self {
         Self { groups: Some([group.to_owned()].into()), ..Self::default() }
     }
 
@@ -145,7 +144,7 @@ impl Reader {
     /// # Errors
     /// If it is damaged, newer than this version, or of another cluster.
     pub fn take(&mut self, chunk: &[u8]) -> Result<(), FormatError> {
-        if let Some(damage) = Damage::of_chunk(chunk) {
+        if let Some(damage) = Damage::from_stand_in(chunk) {
             self.take_damage(damage);
             return Ok(());
         }

@@ -115,7 +115,7 @@ impl Restore {
         chunk: &[u8],
         tell: &mut dyn FnMut(Stored<'_>),
     ) -> Result<(), FormatError> {
-        if let Some(damage) = Damage::of_chunk(chunk) {
+        if let Some(damage) = Damage::from_stand_in(chunk) {
             self.take_damage(damage);
             return Ok(());
         }

@@ -14,8 +14,8 @@ struct Stored;
 impl Users for Stored {
     fn credential(&self, hash: Hash, user: &str) -> Credential {
         match user {
-            "alice" => Credential::of_password(hash, "secret", b"salt".to_vec(), Iterations::default()),
-            _ => Credential::of_nobody(hash, &Secret::new("s"), user, Example::default()),
+            "alice" => Credential::from_password(hash, "secret", b"salt".to_vec(), Iterations::default()),
+            _ => Credential::decoy(hash, &Secret::new("s"), user, Example::default()),
         }
     }
 }

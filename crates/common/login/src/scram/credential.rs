@@ -77,16 +77,14 @@ impl fmt::Debug for Credential {
 impl Credential {
     /// The credential of a password. This takes some milliseconds.
     #[must_use]
-    #[deprecated(note = "RENAME from_password")]
-    pub fn of_password(hash: Hash, password: &str, salt: Vec<u8>, iterations: Iterations) -> Self {
+    pub fn from_password(hash: Hash, password: &str, salt: Vec<u8>, iterations: Iterations) -> Self {
         let salted_password = hash.salt_password(password.as_bytes(), &salt, iterations.0);
-        Self::of_salted_password(hash, &salted_password, salt, iterations)
+        Self::from_salted_password(hash, &salted_password, salt, iterations)
     }
 
     /// The credential of a password that was hashed before.
     #[must_use]
-    #[deprecated(note = "RENAME from_salted_password")]
-    pub fn of_salted_password(
+    pub fn from_salted_password(
         hash: Hash,
         salted_password: &Secret,
         salt: Vec<u8>,
@@ -105,8 +103,7 @@ impl Credential {
     /// A credential for a user who does not exist. No password fits it, and clients cannot tell it from others: a name always has the
     /// same salt while `secret` stays the same, and the salt looks like that of `example`, a user who exists.
     #[must_use]
-    #[deprecated(note = "RENAME decoy")]
-    pub fn of_nobody(hash: Hash, secret: &Secret, user: &str, example: Example<'_>) -> Self {
+    pub fn decoy(hash: Hash, secret: &Secret, user: &str, example: Example<'_>) -> Self {
         let derive = |purpose: &str| hash.sign(secret.expose(), format!("{purpose} {user}").as_bytes());
         Self {
             iterations: example.iterations,
@@ -192,7 +189,7 @@ mod tests {
     #[test]
     fn a_user_who_does_not_exist_always_has_the_same_salt() {
         let secret = Secret::new("s");
-        let nobody = |user| Credential::of_nobody(Hash::Sha512, &secret, user, Example::default());
+        let nobody = |user| Credential::decoy(Hash::Sha512, &secret, user, Example::default());
         assert_eq!(nobody("a"), nobody("a"));
         assert_ne!(nobody("a").salt, nobody("b").salt);
     }
@@ -202,7 +199,7 @@ mod tests {
         let secret = Secret::new("s");
         let invented = |salt: &[u8], user: &str| {
             let example = Example { iterations: Iterations::default(), salt };
-            Credential::of_nobody(Hash::Sha256, &secret, user, example).salt
+            Credential::decoy(Hash::Sha256, &secret, user, example).salt
         };
         let of_kafka: [&[u8]; 3] = [&[b'1'; 24], &[b'a'; 25], &[b'1'; 26]];
         for user in ["a", "b", "c"] {

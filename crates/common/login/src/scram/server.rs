@@ -145,7 +145,7 @@ mod tests {
 
     fn challenge(server_nonce: &str) -> (Challenge, String) {
         let salt = BASE64.decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap();
-        let credential = Credential::of_password(Hash::Sha256, "pencil", salt, Iterations::default());
+        let credential = Credential::from_password(Hash::Sha256, "pencil", salt, Iterations::default());
         Challenge::new(&First::parse(FIRST.as_bytes()).unwrap(), Hash::Sha256, credential, server_nonce)
     }
 

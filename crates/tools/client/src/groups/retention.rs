@@ -46,13 +46,12 @@ impl GroupRetention {
     /// The retention that applies to the group.
     #[must_use]
     pub fn effective(self) -> Retention {
-        self.of_group().unwrap_or(self.default)
+        self.overriding_default().unwrap_or(self.default)
     }
 
     /// The retention that the group's protection or its own setting gives it. `None` if the default applies.
     #[must_use]
-    #[deprecated(note = "RENAME overriding_default")]
-    pub fn of_group(self) -> Option<Retention> {
+    pub fn overriding_default(self) -> Option<Retention> {
         if self.is_protected { Some(Retention::Forever) } else { self.own }
     }
 }

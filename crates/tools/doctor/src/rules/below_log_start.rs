@@ -59,7 +59,7 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> 
     let message = format!(
         "retention deleted up to {deleted}: the committed offset is {offset}, but the log starts at {start}"
     );
-    let reset = Command::new("group reset", &[&group.group, "earliest"]).of_topic(partition.name());
+    let reset = Command::new("group reset", &[&group.group, "earliest"]).with_topic(partition.name());
     Some((message, super::fix_to_move(group, reset)))
 }
 

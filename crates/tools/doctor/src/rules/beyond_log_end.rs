@@ -38,7 +38,7 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> 
             counted(left, "record")
         ),
     };
-    let reset = Command::new("group reset", &[&group.group, "earliest"]).of_topic(partition.name());
+    let reset = Command::new("group reset", &[&group.group, "earliest"]).with_topic(partition.name());
     Some((message, super::fix_to_move(group, reset)))
 }
 

@@ -37,7 +37,7 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> 
         commits.unmoved,
         commits.offset
     );
-    Some((message, Command::new("group peek", &[&group.group]).of_topic(partition.name()).into()))
+    Some((message, Command::new("group peek", &[&group.group]).with_topic(partition.name()).into()))
 }
 
 #[cfg(test)]

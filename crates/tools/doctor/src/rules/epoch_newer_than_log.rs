@@ -34,7 +34,7 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> 
         epoch.0,
         current.0
     );
-    Some((message, Fix::commit_again(&group.group).of_topic(partition.name()).into()))
+    Some((message, Fix::commit_again(&group.group).with_topic(partition.name()).into()))
 }
 
 #[cfg(test)]

@@ -67,10 +67,7 @@ mod tests {
             findings_of_commits(&RULE, |commits| commits.expires = after_ms.map(|ms| Timestamp(NOW.0 + ms)))
         };
         let head = "the offsets of 1 of 1 partitions have an explicit expiry time, the first";
-        assert_eq!(
-            with(Some(600_000)),
-            [format!("{head} 2023-11-14T22:23:20Z (10m after its commit)")]
-        );
+        assert_eq!(with(Some(600_000)), [format!("{head} 2023-11-14T22:23:20Z (10m after its commit)")]);
         assert_eq!(with(Some(0)), [format!("{head} 2023-11-14T22:13:20Z (immediately)")]);
         assert!(with(None).is_empty() && with(Some(7 * DAY_MS)).is_empty());
     }

@@ -342,7 +342,10 @@ mod tests {
         assert_eq!(rules, ["below-log-start", "topic-gone", "never-committed"]);
         assert_eq!(examine_positions(facts.groups[0].clone()), found[..1]);
         assert_eq!(found[0].subject.group.as_deref(), Some("g"));
-        assert_eq!(found[0].fix, Fix::from(Command::new("group reset", &["g", "earliest"]).of_topic("t:2")));
+        assert_eq!(
+            found[0].fix,
+            Fix::from(Command::new("group reset", &["g", "earliest"]).with_topic("t:2"))
+        );
     }
 
     #[test]

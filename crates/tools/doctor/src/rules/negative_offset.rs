@@ -26,7 +26,7 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> 
     if partition.position != Position::Negative {
         return None;
     }
-    let fix = Command::new("group reset", &[&group.group, "earliest"]).of_topic(partition.name());
+    let fix = Command::new("group reset", &[&group.group, "earliest"]).with_topic(partition.name());
     Some((format!("{} has a negative committed offset", partition.name()), fix.into()))
 }
 

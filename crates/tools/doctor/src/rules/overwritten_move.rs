@@ -39,8 +39,8 @@ fn hit(overwritten: &OverwrittenFacts) -> Hit {
 
     let fix = match (wanted, event) {
         (Some(_), Some(event)) => Command::new("group undo", &[group]).with("--event", event),
-        (Some(wanted), None) => Command::new("group reset", &[group, &wanted.to_string()]).of_topic(name),
-        (None, _) => Command::new("group delete-offsets", &[group]).of_topic(name),
+        (Some(wanted), None) => Command::new("group reset", &[group, &wanted.to_string()]).with_topic(name),
+        (None, _) => Command::new("group delete-offsets", &[group]).with_topic(name),
     };
     Hit {
         extent: Extent { since: Some(*time), ..Extent::default() },

@@ -63,9 +63,9 @@ fn hit(facts: &Facts, group: &GroupFacts, partitions: &[PartitionFacts]) -> Opti
     // If the history knows an offset that the group has lost, restoring it avoids reading the partition again from its start.
     let has_lost_offset = uncommitted.iter().any(|partition| facts.removed_in(group, partition).is_some());
     let fix = if has_lost_offset {
-        Command::new("group undelete", &[&group.group]).of_topic(topic).into()
+        Command::new("group undelete", &[&group.group]).with_topic(topic).into()
     } else {
-        Command::new("group reset", &[&group.group, "earliest"]).of_topic(names).into()
+        Command::new("group reset", &[&group.group, "earliest"]).with_topic(names).into()
     };
     Some(Hit::new(subject, message, fix))
 }

@@ -26,7 +26,7 @@ fn hit(_: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
     if partition.position != Position::Pending {
         return None;
     }
-    let fix = Fix::Milepost(Command::new("cluster abort-hanging", &[]).of_topic("__consumer_offsets"));
+    let fix = Fix::Milepost(Command::new("cluster abort-hanging", &[]).with_topic("__consumer_offsets"));
     Some((format!("an open transaction has a pending offset for {}", partition.name()), fix))
 }
 

@@ -21,7 +21,7 @@ pub(super) const RULE: Rule = Rule {
 fn check(facts: &Facts) -> Vec<Hit> {
     super::groups(facts, |group| {
         let elsewhere = group.elsewhere.as_ref()?;
-        Some((elsewhere.says(), Fix::ByHand(elsewhere.how_to_move())))
+        Some((elsewhere.description(), Fix::ByHand(elsewhere.how_to_move())))
     })
 }
 

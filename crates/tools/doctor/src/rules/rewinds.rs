@@ -36,7 +36,7 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> 
         moment(time)
     );
     let fix = Command::new("offsets history", &[]).with("--group", group.group.as_str());
-    let fix = fix.of_topic(partition.topic.as_str()).into();
+    let fix = fix.with_topic(partition.topic.as_str()).into();
     Some((message, fix))
 }
 

@@ -179,12 +179,12 @@ fn fixes<'a>(group: &str, skips: &'a [Skip<'_>]) -> BTreeMap<(&'a str, Partition
         let name = format!("{}:{}", skip.topic, skip.partition);
         let undo = Command::new("group undo", &[group]).with("--event", &skip.event);
         let command = if !skip.is_undoable {
-            Command::new("group reset", &[group, &first.to_string()]).of_topic(name)
+            Command::new("group reset", &[group, &first.to_string()]).with_topic(name)
         } else if is_single_event {
             undo
         } else {
             // The event may also have moved other partitions, whose fix is the undo of another event.
-            undo.of_topic(name)
+            undo.with_topic(name)
         };
         // The skips of a partition are ordered by time, so the first command is that of the oldest skip.
         fixes.entry((skip.topic.as_str(), skip.partition)).or_insert(command);
@@ -340,15 +340,16 @@ mod tests {
             facts.groups[0].skips = skips;
             RULE.find(&facts).into_iter().map(|finding| finding.fix).collect::<Vec<_>>()
         };
-        let undo =
-            |event, name| Fix::from(Command::new("group undo", &["g"]).with("--event", event).of_topic(name));
+        let undo = |event, name| {
+            Fix::from(Command::new("group undo", &["g"]).with("--event", event).with_topic(name))
+        };
         let later = SkipFacts { event: "2".to_owned(), ..skip(6, 9) };
         let other = SkipFacts { partition: PartitionIndex(1), ..later.clone() };
         assert_eq!(
             fixes(vec![skip(2, 5), later.clone(), other]),
             [undo("1", "t:0"), undo("1", "t:0"), undo("2", "t:1")]
         );
-        let reset = Fix::from(Command::new("group reset", &["g", "2"]).of_topic("t:0"));
+        let reset = Fix::from(Command::new("group reset", &["g", "2"]).with_topic("t:0"));
         assert_eq!(
             fixes(vec![SkipFacts { is_undoable: false, ..skip(1, 5) }, later]),
             [reset.clone(), reset]

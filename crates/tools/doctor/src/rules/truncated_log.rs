@@ -35,7 +35,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
             partition.name()
         );
         let reset =
-            Command::new("group reset", &[&group.group, &epoch_end.to_string()]).of_topic(partition.name());
+            Command::new("group reset", &[&group.group, &epoch_end.to_string()]).with_topic(partition.name());
         Some((message, super::fix_to_move(group, reset)))
     })
 }

@@ -44,7 +44,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
             partition.name(),
             format_ms(earlier.ms)
         );
-        Some((message, Command::new("group peek", &[&group.group]).of_topic(partition.name()).into()))
+        Some((message, Command::new("group peek", &[&group.group]).with_topic(partition.name()).into()))
     })
 }
 

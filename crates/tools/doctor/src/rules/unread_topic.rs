@@ -41,7 +41,7 @@ fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<
     );
     Some((
         message,
-        Command::new("group delete-offsets", &[&group.group]).of_topic(partition.topic.as_str()).into(),
+        Command::new("group delete-offsets", &[&group.group]).with_topic(partition.topic.as_str()).into(),
     ))
 }
 

@@ -116,7 +116,7 @@ impl Refusal {
     #[must_use]
     pub fn reason(&self, partition: &TopicPartition) -> Reason {
         let cause = if let Self::Unreadable(why) = self { why.cause.clone() } else { Cause::Other };
-        Reason { message: format!("{partition}: {}: {self}", Match::of(Err(self)).name()), cause }
+        Reason { message: format!("{partition}: {}: {self}", Match::from_answer(Err(self)).name()), cause }
     }
 }
 
@@ -136,8 +136,7 @@ pub enum Match {
 impl Match {
     /// Classifies the answer of a search.
     #[must_use]
-    #[deprecated(note = "RENAME from_answer")]
-    pub fn of(answer: Result<&Located, &Refusal>) -> Self {
+    pub fn from_answer(answer: Result<&Located, &Refusal>) -> Self {
         match answer {
             Ok(located) if located.precision == Precision::Found => Self::Found,
             Ok(_) => Self::Earlier,

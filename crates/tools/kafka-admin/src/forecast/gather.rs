@@ -64,7 +64,7 @@ pub fn facts(
             _ => None,
         };
         let deletion = match settings.get(&*start.partition.topic) {
-            Some(Ok(settings)) => Deletion::of(settings),
+            Some(Ok(settings)) => Deletion::from_settings(settings),
             _ => None,
         };
         let bytes_per_offset = sizes.bytes_per_offset(&start.partition);

@@ -20,8 +20,7 @@ pub struct Deletion {
 impl Deletion {
     /// Reads the limits from the settings of a topic. Returns `None` if a necessary setting is missing.
     #[must_use]
-    #[deprecated(note = "RENAME from_settings")]
-    pub fn of(settings: &Settings) -> Option<Self> {
+    pub fn from_settings(settings: &Settings) -> Option<Self> {
         let policy = settings.get("cleanup.policy")?;
         let number = |name: &str| settings.get(name)?.parse::<i64>().ok();
         // A negative number means that there is no limit.
@@ -58,8 +57,7 @@ impl Loss {
     /// Estimates the loss in a partition that grows by `production` and is read at `speed`, both in records a second. `is_lower_bound`
     /// says that the group may be able to read faster than that.
     #[must_use]
-    #[deprecated(note = "RENAME estimate")]
-    pub fn of(
+    pub fn estimate(
         facts: &Facts,
         production: Option<f64>,
         speed: Option<f64>,

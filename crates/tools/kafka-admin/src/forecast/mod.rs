@@ -135,7 +135,7 @@ pub fn forecast(group: &str, facts: &[Facts], history: &History, now: Timestamp)
             start: partition.start.clone(),
             bytes: unread_bytes(partition),
             production: work.production,
-            loss: Loss::of(partition, work.production, speed, is_pace_lower_bound, now),
+            loss: Loss::estimate(partition, work.production, speed, is_pace_lower_bound, now),
         });
     }
     // Partitions that have already lost records come first.

@@ -22,7 +22,7 @@ struct Played {
 
 impl Played {
     fn new(partitions: &[(i64, i64)]) -> Self {
-        let (recorder, reader) = (Recorder::new(Settings::new("c", 1)), Reader::new(Query::of_group("g")));
+        let (recorder, reader) = (Recorder::new(Settings::new("c", 1)), Reader::new(Query::for_group("g")));
         let mut played = Self { recorder, reader, minute: 0, partitions: partitions.to_vec() };
         played.record(Members::Active);
         played

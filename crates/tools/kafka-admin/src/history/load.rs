@@ -118,7 +118,7 @@ fn read_extent(logs: &mut dyn Logs, cluster_id: &str, reader: &mut Reader) -> Re
     let from = logs.newest(tier).map(|newest| newest.plus_ms(-INTERVAL_MS_MAX));
     logs.read(tier, from, &mut |_, chunk| {
         // A stand-in chunk replaces a damaged part of the log. The caller's reader needs it, so that the user hears of the damage.
-        if Damage::of_chunk(chunk).is_some() {
+        if Damage::from_stand_in(chunk).is_some() {
             reader.take(chunk)?;
         } else {
             cursor_reader.take(chunk)?;
@@ -132,8 +132,7 @@ fn read_extent(logs: &mut dyn Logs, cluster_id: &str, reader: &mut Reader) -> Re
 
 /// Reads the part of `__consumer_offsets` that a kept history lacks.
 #[derive(Debug)]
-#[deprecated(note = "RENAME OffsetsLogTail")]
-pub struct Sequel {
+pub struct OffsetsLogTail {
     recorder: Recorder,
     ends: Ends,
     /// The tiers whose chunks are passed to the reader.
@@ -143,7 +142,7 @@ pub struct Sequel {
     groups_with_offsets: Vec<String>,
 }
 
-impl Sequel {
+impl OffsetsLogTail {
     /// Finds out what there is to read. `seed` is a random number.
     ///
     /// # Errors

@@ -67,8 +67,7 @@ pub struct History {
 impl History {
     /// Creates an empty history for this group.
     #[must_use]
-    #[deprecated(note = "RENAME new")]
-    pub fn of(group: &str) -> Self {
+    pub fn new(group: &str) -> Self {
         Self {
             group: group.to_owned(),
             events: VecDeque::new(),

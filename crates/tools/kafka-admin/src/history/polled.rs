@@ -21,7 +21,7 @@ pub fn folder(root: &Path, address: &Address) -> PathBuf {
     let server = address.server();
     let safe_char = |letter: char| if letter.is_ascii_alphanumeric() || letter == '.' { letter } else { '-' };
     let name: String = server.replace("://", "-").chars().take(NAME_BYTES_MAX).map(safe_char).collect();
-    root.join(SYSTEMS_FOLDER).join(format!("{name}-{}", history::id_of(&server)))
+    root.join(SYSTEMS_FOLDER).join(format!("{name}-{}", history::event_id(&server)))
 }
 
 /// The stored history of an address.
@@ -99,7 +99,7 @@ impl Past {
     ) -> Result<(), HistoryError> {
         self.logs.read(tier, from, &mut |_, chunk| {
             // In place of a damaged part, the log delivers a stand-in chunk that describes the damage and has no notes.
-            match Damage::of_chunk(chunk) {
+            match Damage::from_stand_in(chunk) {
                 Some(damage) => damage.add_to(&mut self.damage),
                 None => history::read(chunk, &self.address, &mut visit)?,
             }
@@ -129,7 +129,7 @@ impl Recording {
         now: Now,
     ) -> Result<Self, HistoryError> {
         let (writer, logs) = FolderWriter::open(&folder(root, addresses[0]), limits)?;
-        let clock = ClockWatch::of_old_data(now, last_written(&logs));
+        let clock = ClockWatch::for_existing_data(now, last_written(&logs));
         let mut past = Past { logs, address: addresses[0].clone(), damage: Vec::new() };
 
         let mut trackers = BTreeMap::new();

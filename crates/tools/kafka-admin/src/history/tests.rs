@@ -52,7 +52,7 @@ pub(crate) fn record(at: i64, key: &[u8], value: &[u8]) -> Vec<u8> {
 }
 
 fn history(batches: &[Vec<u8>]) -> History {
-    let mut history = History::of("g");
+    let mut history = History::new("g");
     for bytes in batches {
         history.take(LOG, &BatchView::parse(bytes).unwrap().0).unwrap();
     }
@@ -86,7 +86,7 @@ fn the_history_is_complete_after_the_last_gap() {
     assert_eq!(between.reach(), Reach::Since(Timestamp(5)));
     let first = history(&[batch(3, None, &[("g", 0, Some(1))]), batch(4, None, &[("g", 0, Some(2))])]);
     assert_eq!(first.reach(), Reach::Since(Timestamp(3)));
-    assert_eq!(History::of("g").reach(), Reach::Nothing);
+    assert_eq!(History::new("g").reach(), Reach::Nothing);
 
     // The cleaner has removed a record from this batch, so its last offset is higher than its number of records.
     let mut cleaned = batch(0, None, &[("g", 0, Some(1))]);

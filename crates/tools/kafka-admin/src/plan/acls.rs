@@ -93,8 +93,7 @@ impl Rules {
 
     /// Condenses ACLs into a few sets that together expand to exactly these ACLs.
     #[must_use]
-    #[deprecated(note = "RENAME condense")]
-    pub fn of(rules: &[Acl]) -> Vec<Self> {
+    pub fn condense(rules: &[Acl]) -> Vec<Self> {
         // ACLs can share a set only if they agree in the four values of `shared`. First collect the operations on each resource.
         let mut operations_by_resource: BTreeMap<_, Vec<AclOperation>> = BTreeMap::new();
         for rule in rules {

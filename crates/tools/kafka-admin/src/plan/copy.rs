@@ -50,7 +50,7 @@ pub struct Facts {
 pub fn plan(facts: &Facts) -> OffsetPlan {
     let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
     for (partition, answer) in &facts.by_record {
-        plan.matches.insert(partition.clone(), Match::of(answer.as_ref()));
+        plan.matches.insert(partition.clone(), Match::from_answer(answer.as_ref()));
     }
 
     for (partition, copied) in &facts.copied {

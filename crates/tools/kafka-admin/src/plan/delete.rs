@@ -35,7 +35,7 @@ pub fn plan(groups: &[GroupFacts]) -> DeletePlan {
     for group in groups {
         let name = group.group.clone();
         let offsets = group.partitions.iter().filter(|facts| facts.position.next().is_some()).count();
-        match Presence::of(group.description.as_ref()) {
+        match Presence::from_description(group.description.as_ref()) {
             // Some clusters describe a group without members as absent although it has offsets, so both must be missing.
             Presence::Absent if offsets == 0 => {
                 let why = Reason::no_such_group(&name);

@@ -75,7 +75,7 @@ pub fn plan(group: &GroupFacts, choice: &Choice, deletion: Deletion) -> Result<O
     if deletion == Deletion::WithGroup {
         plan.deletion = deletion;
         plan.unchanged = Unchanged::Renewed;
-        plan.presence = Presence::of(group.description.as_ref());
+        plan.presence = Presence::from_description(group.description.as_ref());
         for facts in remaining {
             if let Some(planned) = plan_recommit(facts)? {
                 plan.moves.push(planned);

@@ -36,8 +36,7 @@ impl Presence {
     /// Reads the presence from a group's description. Brokers describe a group that does not exist as `Dead`, and some clusters
     /// describe an existing group without members like this too.
     #[must_use]
-    #[deprecated(note = "RENAME from_description")]
-    pub fn of(description: Option<&Result<GroupDescription, Reason>>) -> Self {
+    pub fn from_description(description: Option<&Result<GroupDescription, Reason>>) -> Self {
         match description {
             None => Self::Unknown(Reason::other("no data about the group")),
             Some(Err(reason)) => Self::Unknown(reason.clone()),
@@ -487,8 +486,7 @@ impl OffsetPlan {
 
     /// Returns every partition in the plan, including the ones that it does not or cannot change.
     #[must_use]
-    #[deprecated(note = "RENAME all_partitions")]
-    pub fn meant(&self) -> BTreeSet<TopicPartition> {
+    pub fn all_partitions(&self) -> BTreeSet<TopicPartition> {
         let mut partitions = self.touched();
         partitions.extend(self.moves.iter().map(|planned| planned.partition.clone()));
         partitions.extend(self.left_out.iter().map(|left_out| left_out.partition.clone()));
@@ -556,7 +554,7 @@ mod tests {
         let touched = |plan: &OffsetPlan| {
             plan.touched().iter().map(|partition| partition.partition.0).collect::<Vec<_>>()
         };
-        assert_eq!((touched(&plan), plan.meant().len(), plan.is_noop()), (vec![1], 2, false));
+        assert_eq!((touched(&plan), plan.all_partitions().len(), plan.is_noop()), (vec![1], 2, false));
         plan.moves.pop();
         assert!(plan.is_noop() && touched(&plan).is_empty());
         plan.unchanged = Unchanged::Renewed;

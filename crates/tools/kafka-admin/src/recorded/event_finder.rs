@@ -8,8 +8,7 @@ use milepost_model::{PartitionIndex, Timestamp};
 
 /// Runs a recorder in memory, and keeps only the events that it finds. The caller passes each partition from its start.
 #[derive(Debug)]
-#[deprecated(note = "RENAME EventFinder")]
-pub struct Witness {
+pub struct EventFinder {
     recorder: Recorder,
     events: EventSink,
     now: Timestamp,
@@ -32,7 +31,7 @@ impl Context for EventSink {
     }
 }
 
-impl Witness {
+impl EventFinder {
     /// Creates a finder for a cluster that keeps offsets for `retention_ms`. `seed` is a random number.
     #[must_use]
     pub fn new(retention_ms: Option<i64>, now: Timestamp, seed: u128) -> Self {

@@ -12,8 +12,6 @@ mod tests;
 pub mod undo;
 pub mod words;
 
-pub use event_finder as witness;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
@@ -47,7 +45,7 @@ impl Earlier {
     /// # Errors
     /// If the cluster does not answer.
     pub fn check_topics(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        for (partition, why) in same_topic::made_again(cluster, &self.topic_ids)? {
+        for (partition, why) in same_topic::find_recreated(cluster, &self.topic_ids)? {
             self.leave_out(partition, why);
         }
         Ok(())

@@ -28,8 +28,11 @@ pub struct Removed<'a> {
 
 /// Finds the offsets that a group has lost in the selected partitions, and the records that it skipped as a result.
 #[must_use]
-#[deprecated(note = "RENAME removed_offsets")]
-pub fn of_group<'a>(history: &'a History, group: &'a GroupFacts, topics: &[TopicFilter]) -> Removed<'a> {
+pub fn removed_offsets<'a>(
+    history: &'a History,
+    group: &'a GroupFacts,
+    topics: &[TopicFilter],
+) -> Removed<'a> {
     let mut removed = Removed::default();
     let mut by_removal_time: BTreeMap<Timestamp, Earlier> = BTreeMap::new();
     for (place, (event, moved)) in removals_in_effect(history, group, topics) {

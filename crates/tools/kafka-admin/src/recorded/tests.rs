@@ -141,7 +141,7 @@ fn an_overtaking_is_never_undone_and_a_deleted_topic_never_restored() {
     );
     let deleted = history([moved(1, 10, 20), event(9, EventKind::TopicDeletion, Some(20), None)]);
     assert!(undo::before(&deleted, &deleted.events[0], &[]).positions.is_empty());
-    assert!(removed::of_group(&deleted, &group(None), &[]).earlier.positions.is_empty());
+    assert!(removed::removed_offsets(&deleted, &group(None), &[]).earlier.positions.is_empty());
 }
 
 #[test]
@@ -151,7 +151,11 @@ fn a_removed_offset_is_restored_only_where_there_is_none() {
         Event { is_exact: false, ..event(9, EventKind::Removal, None, None) },
     ]);
     let restored = |now| {
-        removed::of_group(&history, &group(now), &[]).earlier.positions.into_values().collect::<Vec<_>>()
+        removed::removed_offsets(&history, &group(now), &[])
+            .earlier
+            .positions
+            .into_values()
+            .collect::<Vec<_>>()
     };
     assert_eq!(restored(None), [Some(committed(&Position::at(Offset(5))))]);
     assert_eq!(restored(Some(7)), []);

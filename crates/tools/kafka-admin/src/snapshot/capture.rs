@@ -99,7 +99,7 @@ pub fn capture(
         }
         for group in &gathered {
             match &group.unknown {
-                Some(reason) => lacking.push(reason.clone().of(&group.group)),
+                Some(reason) => lacking.push(reason.clone().with_subject(&group.group)),
                 None => snapshot.rows.extend(group_rows(group, scope, captured, &ids, &mut lacking)),
             }
         }
@@ -163,7 +163,7 @@ fn group_rows(
     if places.is_empty() {
         // A row without a partition only says whether the group exists, so it needs the description.
         if let Some(Err(reason)) = &group.description {
-            lacking.push(reason.clone().of(&group.group));
+            lacking.push(reason.clone().with_subject(&group.group));
             return Vec::new();
         }
         return vec![row(None)];

@@ -89,8 +89,7 @@ pub fn findings(obstacles: &Obstacles<'_>) -> Vec<Finding> {
 }
 
 /// Returns a finding for each address that a poll could not read, wholly or in part.
-#[deprecated(note = "RENAME address_findings")]
-pub fn of_addresses(poll: &Poll) -> Vec<Finding> {
+pub fn address_findings(poll: &Poll) -> Vec<Finding> {
     let finding = |rule: RuleInfo, address: &Address, problem: &Problem| {
         let subject = Subject { group: Some(address.to_string()), ..Subject::default() };
         rule.finding(subject, problem.message.clone())

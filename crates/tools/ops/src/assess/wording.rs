@@ -82,8 +82,8 @@ pub(super) fn stuck(
     match observation.system {
         System::Kafka => {
             let offset = lane.number().unwrap_or_default().to_string();
-            finding.read = Some(command("group peek").of_topic(lane.name()));
-            finding.fix = command("group skip").of_topic(lane.name()).with("--offset", offset).into();
+            finding.read = Some(command("group peek").with_topic(lane.name()));
+            finding.fix = command("group skip").with_topic(lane.name()).with("--offset", offset).into();
         }
         System::Other { can_peek, can_skip } => {
             finding.read = can_peek.then(|| command("group peek"));

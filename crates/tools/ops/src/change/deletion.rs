@@ -93,7 +93,7 @@ impl Steps for GroupDeletion {
     }
 
     fn clusters(&self) -> Vec<ClusterName> {
-        vec![ClusterName::of_kafka(&self.session, &self.cluster, self.cluster_id.as_deref())]
+        vec![ClusterName::for_kafka(&self.session, &self.cluster, self.cluster_id.as_deref())]
     }
 
     fn subjects(&self) -> Vec<Subject> {

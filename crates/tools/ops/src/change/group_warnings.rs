@@ -28,7 +28,7 @@ pub(super) fn for_name(plan: &OffsetPlan) -> Vec<Remark> {
         Presence::Absent | Presence::Empty | Presence::Members { .. } => {}
     }
     if let Some(elsewhere) = plan.elsewhere() {
-        let message = format!("{group}: {}. This change does not reach it", elsewhere.says());
+        let message = format!("{group}: {}. This change does not reach it", elsewhere.description());
         warnings.push(Remark::manual(Code::PositionElsewhere, message, elsewhere.how_to_move()));
     }
     for planned in &plan.moves {

@@ -194,7 +194,7 @@ impl Steps for GroupChange {
     fn document(&self, report: &Report) -> Document {
         if let (Some(retention), [plan]) = (self.retention, &self.plans[..]) {
             return Document::Retention(
-                GroupRetention::new(&plan.group, retention, report.undo.clone()).until(plan.expiry),
+                GroupRetention::new(&plan.group, retention, report.undo.clone()).with_expiry(plan.expiry),
             );
         }
         let (stage, outcomes) = match &self.outcomes {
@@ -212,7 +212,7 @@ impl Steps for GroupChange {
     }
 
     fn clusters(&self) -> Vec<ClusterName> {
-        vec![ClusterName::of_kafka(&self.session, &self.cluster, self.cluster_id.as_deref())]
+        vec![ClusterName::for_kafka(&self.session, &self.cluster, self.cluster_id.as_deref())]
     }
 
     /// Refuses groups with members, unless the move is live. The cluster would refuse them too, but only during the write.
@@ -246,7 +246,7 @@ impl Steps for GroupChange {
     }
 
     fn forecasts(&mut self) -> Result<Vec<PlanForecast>, Error> {
-        forecast::of_plans(&self.session, &mut self.cluster, &changed(&self.plans).collect::<Vec<_>>())
+        forecast::for_plans(&self.session, &mut self.cluster, &changed(&self.plans).collect::<Vec<_>>())
     }
 
     fn allow_live(&mut self, live: Live) -> Result<(), Error> {
@@ -322,7 +322,7 @@ impl Steps for GroupChange {
     fn share(&mut self, operation: &Operation) -> Result<(), Error> {
         let done: Vec<_> =
             changed(&self.plans).filter(|plan| self.subject(plan).state == State::Done).collect();
-        acknowledge::share(&self.session, &mut self.cluster, &done, operation)
+        acknowledge::acknowledge_own_moves(&self.session, &mut self.cluster, &done, operation)
     }
 
     fn conclude(&mut self, state: State, report: &mut Report) {

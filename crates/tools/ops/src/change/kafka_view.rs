@@ -10,7 +10,7 @@ use milepost_model::Offset;
 use milepost_positions::{
     Cause, Effect, Lane, Measure, Plan, Position, Problem, Reader, Saved, Step, Target, Undo, Unit,
 };
-use milepost_systems::kafka::{at, committed, logs, problem, source};
+use milepost_systems::kafka::{commit_in_saved_lane, logs, offset_to_position, problem, source};
 
 use crate::select::Lanes;
 
@@ -50,7 +50,7 @@ pub(super) fn plan(
                 scope.iter().map(|partition| (partition.clone(), None)).collect();
             for lane in &saved.lanes {
                 if let Some(partition) = logs::partition_of(&lane.name) {
-                    earlier.insert(partition, committed(lane));
+                    earlier.insert(partition, commit_in_saved_lane(lane));
                 }
             }
             scope = earlier.keys().cloned().collect();
@@ -92,13 +92,13 @@ pub(super) fn view(offsets: &OffsetPlan, is_typed: bool) -> Plan {
     if let Some(elsewhere) = offsets.elsewhere() {
         plan.notes.push(format!(
             "{}. This change does not reach it; {}",
-            elsewhere.says(),
+            elsewhere.description(),
             elsewhere.how_to_move()
         ));
     }
 
     for planned in &offsets.moves {
-        let name = logs::name(&planned.partition);
+        let name = logs::partition_lane_name(&planned.partition);
         let old = planned.old.as_ref().map(|old| old.offset);
         let mut new = planned.new.offset;
         if let Some(clamped) = planned.clamped {
@@ -112,7 +112,7 @@ pub(super) fn view(offsets: &OffsetPlan, is_typed: bool) -> Plan {
         }
 
         let distance = old.map(|old| Measure::exact(old.0.abs_diff(new.0), Unit::Offsets));
-        let mut step = Step::new(&name, &at(old), at(Some(new)), distance);
+        let mut step = Step::new(&name, &offset_to_position(old), offset_to_position(Some(new)), distance);
         // The offset stays, but the commit changes its leader epoch or its metadata.
         if step.effect == Effect::Nothing && planned.changes() {
             step.effect = Effect::Changes;
@@ -121,7 +121,12 @@ pub(super) fn view(offsets: &OffsetPlan, is_typed: bool) -> Plan {
     }
 
     for (partition, old) in &offsets.forgets {
-        plan.steps.push(Step::new(&logs::name(partition), &at(Some(old.offset)), Position::Never, None));
+        plan.steps.push(Step::new(
+            &logs::partition_lane_name(partition),
+            &offset_to_position(Some(old.offset)),
+            Position::Never,
+            None,
+        ));
     }
     plan
 }

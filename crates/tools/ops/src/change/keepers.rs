@@ -28,7 +28,7 @@ pub(super) fn release(pipeline: &Pipeline, address: &Address) -> Result<(), Prob
 }
 
 fn check_is_keeper(address: &Address) -> Result<(), Problem> {
-    if keeper::made(address).is_none() {
+    if keeper::creation_time(address).is_none() {
         return Err(Problem::invalid(format!(
             "{address} is not a keeper, and by address milepost deletes only those; use the system's own tool"
         )));
@@ -70,7 +70,7 @@ impl Steps for KeeperRelease {
     }
 
     fn clusters(&self) -> Vec<ClusterName> {
-        ClusterName::of_addresses(self.pipeline.addresses.iter())
+        ClusterName::for_addresses(self.pipeline.addresses.iter())
     }
 
     fn subjects(&self) -> Vec<Subject> {

@@ -290,7 +290,7 @@ impl Steps for MembersChange {
     }
 
     fn clusters(&self) -> Vec<ClusterName> {
-        vec![ClusterName::of_kafka(&self.session, &self.cluster, self.subject.cluster_id.as_deref())]
+        vec![ClusterName::for_kafka(&self.session, &self.cluster, self.subject.cluster_id.as_deref())]
     }
 
     fn subjects(&self) -> Vec<Subject> {

@@ -103,12 +103,12 @@ impl RetentionChange {
 impl Steps for RetentionChange {
     fn document(&self, report: &Report) -> Document {
         Document::Retention(
-            GroupRetention::new(&self.group, self.retention, report.undo.clone()).until(self.expiry),
+            GroupRetention::new(&self.group, self.retention, report.undo.clone()).with_expiry(self.expiry),
         )
     }
 
     fn clusters(&self) -> Vec<ClusterName> {
-        vec![ClusterName::of_kafka(
+        vec![ClusterName::for_kafka(
             &self.session,
             &self.cluster,
             self.subject.as_ref().and_then(|subject| subject.cluster_id.as_deref()),

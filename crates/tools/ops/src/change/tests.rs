@@ -111,7 +111,7 @@ impl Adapter for Fake {
     }
 
     fn apply(&mut self, _: &Reader, _: &Target, plan: &Plan) -> Result<(), Problem> {
-        let last = Log::of(&self.store, None).ok().and_then(|mut log| log.operations.pop());
+        let last = Log::read_folder(&self.store, None).ok().and_then(|mut log| log.operations.pop());
         let is_saved = last.is_some_and(|operation| {
             operation.origin.is_some()
                 && operation.state == State::Started
@@ -377,7 +377,7 @@ fn an_operation_of_format_1_is_read_and_a_newer_one_is_reported() {
         r#"{"version":2,"operation":7}"#,
     )
     .unwrap();
-    let log = Log::of(&Store::at(bench.folder.path()), None).unwrap();
+    let log = Log::read_folder(&Store::at(bench.folder.path()), None).unwrap();
     assert_eq!(
         serde_json::json!(log.operations),
         serde_json::json!([serde_json::from_str::<serde_json::Value>(text).unwrap()["operation"]])

@@ -14,14 +14,12 @@ pub struct FixFlags {
 
 impl FixFlags {
     /// Returns the flags for the groups of the session's cluster.
-    #[deprecated(note = "RENAME for_cluster")]
-    pub fn of_cluster(session: &Session) -> Self {
+    pub fn for_cluster(session: &Session) -> Self {
         Self { cluster_flags: session.cluster_flags(), history_flag: session.history_flag() }
     }
 
     /// Returns the flags for readers with addresses.
-    #[deprecated(note = "RENAME for_addresses")]
-    pub fn of_addresses(pipeline: &Pipeline) -> Self {
+    pub fn for_addresses(pipeline: &Pipeline) -> Self {
         Self { cluster_flags: pipeline.login_flags(), history_flag: pipeline.session.history_flag() }
     }
 

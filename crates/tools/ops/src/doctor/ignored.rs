@@ -3,7 +3,7 @@
 use milepost_doctor::Finding;
 use milepost_positions::Address;
 
-use crate::monitor::name_of;
+use crate::monitor::reader_name;
 use crate::pattern;
 
 /// The findings of one rule or of all, about some readers or about anything.
@@ -26,6 +26,7 @@ impl Ignored {
         if pattern::matches(readers, reader) {
             return true;
         }
-        !is_kafka && Address::parse(reader).is_ok_and(|address| pattern::matches(readers, &name_of(&address)))
+        !is_kafka
+            && Address::parse(reader).is_ok_and(|address| pattern::matches(readers, &reader_name(&address)))
     }
 }

@@ -12,7 +12,7 @@ use milepost_doctor::{
 use milepost_history::{Evidence, Gap, GapReason, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{self, Checkup};
 use milepost_kafka_admin::ledger::Ledger;
-use milepost_kafka_admin::recorded::witness::Witness;
+use milepost_kafka_admin::recorded::event_finder::EventFinder;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{Reason, counted, few, shown_name, truncation};
 
@@ -21,7 +21,7 @@ use super::watch::Watch;
 use super::{Examined, FixFlags, Judge, Query};
 use crate::assess::Past;
 use crate::assess::visibility::{self, Obstacles};
-use crate::ledger::{self, History};
+use crate::ledger::{self, LedgerRead};
 use crate::log::events;
 use crate::monitor::{Memory, Owner};
 use crate::recorded::{self, Found, OffsetsLog, Source, Wanted, overwritten, past, removed};
@@ -104,7 +104,7 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
     Ok(Examined {
         missed: first_unknown_group(groups, &checkup, &found).map(|name| Reason::no_such_group(name)),
         found,
-        flags: FixFlags::of_cluster(session),
+        flags: FixFlags::for_cluster(session),
         undecided: watch.as_ref().map(Watch::undecided).unwrap_or_default(),
         pasts,
         poll: None,
@@ -252,7 +252,11 @@ fn is_seen(group: &GroupFacts) -> bool {
 
 /// Reads `__consumer_offsets` and the recorded history, and returns them in this order.
 /// If nobody records a history, the same pass over `__consumer_offsets` yields one.
-fn read_logs(scope: &Scope<'_>, cluster: &mut Cluster, checkup: &Checkup) -> Result<(History, Found), Error> {
+fn read_logs(
+    scope: &Scope<'_>,
+    cluster: &mut Cluster,
+    checkup: &Checkup,
+) -> Result<(LedgerRead, Found), Error> {
     let query = scope.query;
     let groups = if scope.groups.is_empty() { None } else { Some(scope.groups.iter().cloned().collect()) };
     let offsets_log =
@@ -260,20 +264,20 @@ fn read_logs(scope: &Scope<'_>, cluster: &mut Cluster, checkup: &Checkup) -> Res
     let wanted = Wanted { groups, offsets_log, ..Wanted::default() };
     let mut recorded = recorded::load(scope.session, cluster, &wanted)?;
     if query.history.is_zero() {
-        return Ok((History::default(), recorded));
+        return Ok((LedgerRead::default(), recorded));
     }
 
-    // The witness derives the events of a history from the records of `__consumer_offsets`.
-    let mut witness = None;
+    // The event_finder derives the events of a history from the records of `__consumer_offsets`.
+    let mut event_finder = None;
     if recorded.sources.is_empty() {
         let retention_ms = checkup.facts.cluster.offsets_retention_ms;
-        witness = Some(Witness::new(retention_ms, clock::now(), recorded::seed()));
+        event_finder = Some(EventFinder::new(retention_ms, clock::now(), recorded::seed()));
     }
     let behind = checkup.facts.groups.iter().filter(|group| group.partitions.iter().any(suspects::has_lag));
     let ledger = Ledger::tracing(behind.map(|group| group.group.clone()));
     // Without a recorded history, only the topic tells of the groups that are gone, and those may be in any of its partitions.
     let partitions = match checkup.offsets_topic() {
-        Some(topic) if witness.is_some() && scope.groups.is_empty() => topic.partitions().collect(),
+        Some(topic) if event_finder.is_some() && scope.groups.is_empty() => topic.partitions().collect(),
         _ => checkup.homes(),
     };
     let offsets_topic = ledger::read_with(
@@ -282,13 +286,13 @@ fn read_logs(scope: &Scope<'_>, cluster: &mut Cluster, checkup: &Checkup) -> Res
         &partitions,
         Some(query.history),
         ledger,
-        witness.as_mut(),
+        event_finder.as_mut(),
     )?;
 
-    if let Some(witness) = witness {
+    if let Some(event_finder) = event_finder {
         // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.
         let acknowledgements = std::mem::take(&mut recorded.history.acknowledgements);
-        recorded.history = witness.finish(&offsets_topic.whole);
+        recorded.history = event_finder.finish(&offsets_topic.whole);
         recorded.history.acknowledgements = acknowledgements;
     }
     Ok((offsets_topic, recorded))
@@ -354,7 +358,7 @@ fn note_skips(
 
     let (unverified, verified): (Vec<_>, Vec<_>) =
         skips.into_iter().partition(|skip| skip.evidence == Evidence::Unverified);
-    note_unverified(found, &unverified, &FixFlags::of_cluster(scope.session), checkup);
+    note_unverified(found, &unverified, &FixFlags::for_cluster(scope.session), checkup);
     let is_from_recorder = matches!(found.sources.first(), Some(Source::Folder(_) | Source::Topic(_)));
     if scope.query.is_for_people && is_from_recorder {
         scope.session.note("a recorder sees no fetches, so a consumer that seeks forward leaves no finding");

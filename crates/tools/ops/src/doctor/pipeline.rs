@@ -166,7 +166,7 @@ struct Polls {
 /// Checks all readers of a pipeline except Kafka's groups. It reads those groups too, for the rules that compare readers.
 pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, Error> {
     let mut poller = Poller::new(pipeline)?;
-    let mut examined = Examined { flags: FixFlags::of_addresses(pipeline), ..Examined::default() };
+    let mut examined = Examined { flags: FixFlags::for_addresses(pipeline), ..Examined::default() };
     let Polls { earlier, last: poll } = match &query.judge {
         Judge::Check => watch(query, pipeline, &mut poller, &mut examined)?,
         Judge::Monitor { earlier, .. } => {

@@ -49,7 +49,7 @@ impl Watch {
     ) -> Result<(), ClientError> {
         let mut needing_status = Vec::new();
         for group in groups.iter().filter(|group| group.absence().is_none()) {
-            if self.is_named || Totals::of(&group.partitions).is_behind() {
+            if self.is_named || Totals::from_partitions(&group.partitions).is_behind() {
                 needing_status.push(group.clone());
             } else {
                 self.monitor.assess_without_status(group);

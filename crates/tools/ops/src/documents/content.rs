@@ -50,8 +50,7 @@ impl<'a> Content<'a> {
     }
 
     /// Reads the bytes back from two fields of a document, such as `key` and `key_base64`. Returns `None` for null.
-    #[deprecated(note = "RENAME from_fields")]
-    pub fn of_fields(text: &'a Optional<Option<String>>, base64: &Optional<String>) -> Option<Self> {
+    pub fn from_fields(text: &'a Optional<Option<String>>, base64: &Optional<String>) -> Option<Self> {
         if let Some(text_or_null) = &text.0 {
             return text_or_null.as_ref().map(|text| Self::new(text.as_bytes()));
         }
@@ -61,8 +60,7 @@ impl<'a> Content<'a> {
 
     /// Adds the result of a decoder.
     #[must_use]
-    #[deprecated(note = "RENAME with_decoded")]
-    pub fn with(self, decoded: &'a Optional<Decoded>) -> Self {
+    pub fn with_decoded(self, decoded: &'a Optional<Decoded>) -> Self {
         Self { decoded: decoded.0.as_ref(), ..self }
     }
 

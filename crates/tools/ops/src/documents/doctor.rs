@@ -105,7 +105,7 @@ impl Doctor {
             ignored,
             readers: Vec::new(),
             unknown_losses: 0,
-            unseen: Problem::of_all(unseen),
+            unseen: Problem::from_reasons(unseen),
             undecided: Vec::new(),
         }
     }

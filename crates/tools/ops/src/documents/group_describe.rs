@@ -184,7 +184,7 @@ impl Topic {
 
         let topics = by_topic.into_iter().map(|(topic, partitions)| Self {
             topic: topic.to_owned(),
-            totals: Totals::from(&milepost_kafka_admin::Totals::of(partitions)),
+            totals: Totals::from(&milepost_kafka_admin::Totals::from_partitions(partitions)),
         });
         topics.collect()
     }
@@ -256,7 +256,11 @@ fn note(group: &GroupFacts) -> Option<String> {
         ));
     }
     if let Some(elsewhere) = group.elsewhere() {
-        return Some(format!("{}: {}", milepost_kafka_admin::shown_name(&group.group), elsewhere.says()));
+        return Some(format!(
+            "{}: {}",
+            milepost_kafka_admin::shown_name(&group.group),
+            elsewhere.description()
+        ));
     }
 
     let description = group.known()?;

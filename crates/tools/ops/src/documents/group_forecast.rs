@@ -108,7 +108,7 @@ impl GroupForecast {
             reading_ms: forecast.reading_ms,
             catch_up: forecast.catch_up.map(When::from),
             partitions: forecast.partitions.iter().map(Partition::new).collect(),
-            errors: Problem::of_all(errors),
+            errors: Problem::from_reasons(errors),
         }
     }
 }

@@ -192,7 +192,7 @@ impl GroupHistory {
             is_current: found.is_current,
             is_polled: history.is_polled,
             omitted,
-            events: events.iter().map(|event| Event::new(event, causes.of(event))).collect(),
+            events: events.iter().map(|event| Event::new(event, causes.operation_behind(event))).collect(),
             progress: steps.iter().map(step).collect(),
             gaps: gaps.iter().map(gap).collect(),
             acknowledgements: if group.is_some() { shown_acknowledgements(history) } else { Vec::new() },

@@ -105,19 +105,19 @@ impl GroupPeek {
 
     /// The document with these partitions.
     pub fn new(group: &str, partitions: Vec<Partition>, errors: &[Reason]) -> Self {
-        Self { version: VERSION, group: group.to_owned(), partitions, errors: Problem::of_all(errors) }
+        Self { version: VERSION, group: group.to_owned(), partitions, errors: Problem::from_reasons(errors) }
     }
 }
 
 impl Record {
     /// Returns the key, unless it is null.
     pub fn key_content(&self) -> Option<Content<'_>> {
-        Some(Content::of_fields(&self.key, &self.key_base64)?.with(&self.key_decoded))
+        Some(Content::from_fields(&self.key, &self.key_base64)?.with_decoded(&self.key_decoded))
     }
 
     /// Returns the value, unless it is null.
     pub fn value_content(&self) -> Option<Content<'_>> {
-        Some(Content::of_fields(&self.value, &self.value_base64)?.with(&self.value_decoded))
+        Some(Content::from_fields(&self.value, &self.value_base64)?.with_decoded(&self.value_decoded))
     }
 
     fn size_bytes(&self) -> usize {

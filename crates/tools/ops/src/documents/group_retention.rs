@@ -37,7 +37,7 @@ impl GroupRetention {
             version: VERSION,
             group: group.to_owned(),
             retention_minutes: minutes(retention.effective()),
-            is_own: retention.of_group().is_some(),
+            is_own: retention.overriding_default().is_some(),
             default_minutes: minutes(retention.default),
             undo,
             expiry: None,
@@ -45,8 +45,7 @@ impl GroupRetention {
     }
 
     /// Adds when the group's offsets expire.
-    #[deprecated(note = "RENAME with_expiry")]
-    pub(crate) fn until(self, expiry: Option<Expiry>) -> Self {
+    pub(crate) fn with_expiry(self, expiry: Option<Expiry>) -> Self {
         Self { expiry: expiry.map(Into::into), ..self }
     }
 }

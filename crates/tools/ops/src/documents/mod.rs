@@ -64,8 +64,7 @@ impl From<&Reason> for Problem {
 
 impl Problem {
     /// Returns a problem for each reason.
-    #[deprecated(note = "RENAME from_reasons")]
-    pub fn of_all<'a>(reasons: impl IntoIterator<Item = &'a Reason>) -> Vec<Self> {
+    pub fn from_reasons<'a>(reasons: impl IntoIterator<Item = &'a Reason>) -> Vec<Self> {
         reasons.into_iter().map(Self::from).collect()
     }
 }
@@ -84,7 +83,7 @@ pub struct Groups<Group> {
 impl<Group> Groups<Group> {
     /// The document with these groups.
     pub fn new(groups: Vec<Group>, errors: &[Reason]) -> Self {
-        Self { version: VERSION, groups, errors: Problem::of_all(errors) }
+        Self { version: VERSION, groups, errors: Problem::from_reasons(errors) }
     }
 }
 

@@ -56,15 +56,13 @@ impl From<&crate::Remark> for Remark {
 
 impl ClusterName {
     /// Names the Kafka cluster that a session is connected to.
-    #[deprecated(note = "RENAME for_kafka")]
-    pub(crate) fn of_kafka(session: &Session, cluster: &Cluster, id: Option<&str>) -> Self {
+    pub(crate) fn for_kafka(session: &Session, cluster: &Cluster, id: Option<&str>) -> Self {
         let brokers: Vec<String> = cluster.bootstrap().iter().map(ToString::to_string).collect();
         Self { address: brokers.join(","), id: id.map(str::to_owned), profile: session.profile_in_use() }
     }
 
     /// Names the servers of these addresses, each once.
-    #[deprecated(note = "RENAME for_addresses")]
-    pub(crate) fn of_addresses<'a>(
+    pub(crate) fn for_addresses<'a>(
         addresses: impl Iterator<Item = &'a milepost_positions::Address>,
     ) -> Vec<Self> {
         let servers: std::collections::BTreeSet<String> =

@@ -82,8 +82,8 @@ impl Header {
     pub fn line(&self, chars_max: usize) -> String {
         // The key of a header is never null, so its field has a simpler type than that of a value.
         let key_text = Optional(self.key.0.clone().map(Some));
-        let key = Content::of_fields(&key_text, &self.key_base64).map(|key| key.line(chars_max));
-        let value = Content::of_fields(&self.value, &self.value_base64).map(|value| value.line(chars_max));
+        let key = Content::from_fields(&key_text, &self.key_base64).map(|key| key.line(chars_max));
+        let value = Content::from_fields(&self.value, &self.value_base64).map(|value| value.line(chars_max));
         format!("{}={}", key.unwrap_or_default(), value.as_deref().unwrap_or("null"))
     }
 

@@ -53,8 +53,7 @@ impl FindingSeries {
     }
 
     /// Adds open findings about a Kafka cluster and its groups.
-    #[deprecated(note = "RENAME add_cluster_findings")]
-    pub fn add_of_cluster<'a>(&mut self, findings: impl IntoIterator<Item = &'a Finding>) {
+    pub fn add_cluster_findings<'a>(&mut self, findings: impl IntoIterator<Item = &'a Finding>) {
         for finding in findings {
             let group = finding.subject.group.as_deref().unwrap_or_default();
             self.add("kafka", group, finding.rule, finding.severity, true);
@@ -62,12 +61,11 @@ impl FindingSeries {
     }
 
     /// Adds open findings about readers with addresses.
-    #[deprecated(note = "RENAME add_address_findings")]
-    pub fn add_of_addresses<'a>(&mut self, findings: impl IntoIterator<Item = &'a Finding>) {
+    pub fn add_address_findings<'a>(&mut self, findings: impl IntoIterator<Item = &'a Finding>) {
         for finding in findings {
             let reader = finding.subject.group.as_deref().unwrap_or_default();
             // The finding about a Kafka group has the plain name of that group, which shows no system.
-            let system = System::of_text(reader).map_or("kafka", |system| system.name);
+            let system = System::for_text(reader).map_or("kafka", |system| system.name);
             self.add(system, reader, finding.rule, finding.severity, true);
         }
     }

@@ -100,7 +100,7 @@ impl Exporter {
             outages.note_unlisted(error);
         }
 
-        let mut exported = self.beside(cluster, |cluster, collecting| {
+        let mut exported = self.collect_from_poll(cluster, |cluster, collecting| {
             monitor.begin_poll();
             for part in names.chunks(GROUPS_AT_ONCE) {
                 let groups = collect::groups(cluster, part, Detail::Members)?;
@@ -122,8 +122,7 @@ impl Exporter {
     }
 
     /// Returns the metrics of the groups that the caller's own `poll` adds. It reads neither the history nor `__consumer_offsets`.
-    #[deprecated(note = "RENAME collect_from_poll")]
-    pub fn beside(
+    pub fn collect_from_poll(
         &mut self,
         cluster: &mut Cluster,
         poll: impl FnOnce(&mut Cluster, &mut Collecting<'_>) -> Result<(), ClientError>,
@@ -137,8 +136,7 @@ impl Exporter {
     }
 
     /// Returns the causes for which the history may lack skips, as values of the label `cause`.
-    #[deprecated(note = "RENAME blindness_causes")]
-    pub fn blind(&self) -> BTreeSet<&'static str> {
+    pub fn blindness_causes(&self) -> BTreeSet<&'static str> {
         self.skips.blindness_causes.clone()
     }
 }

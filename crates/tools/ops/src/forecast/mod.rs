@@ -23,7 +23,7 @@ use crate::targets::offsets::Source;
 use crate::{Error, Session, clock, similar, targets};
 
 pub use plans::PlanForecast;
-pub(crate) use plans::of_plans;
+pub(crate) use plans::for_plans;
 
 /// How long the command reads `__consumer_offsets` if no history is current.
 const OFFSETS_LOG_TIMEOUT: Duration = Duration::from_secs(10);
@@ -39,8 +39,7 @@ pub struct GroupForecast {
 }
 
 /// Returns the forecast for a group that starts from its committed offsets, or from `target` as after a reset.
-#[deprecated(note = "RENAME for_group")]
-pub fn of_group(
+pub fn for_group(
     session: &Session,
     name: &str,
     target: Option<&str>,
@@ -140,7 +139,7 @@ fn plan_reset(
     target: &Target,
     topics: &[TopicFilter],
 ) -> Result<OffsetPlan, Error> {
-    let source = Source::of(session, cluster, target, std::slice::from_ref(&group.group))?;
+    let source = Source::for_target(session, cluster, target, std::slice::from_ref(&group.group))?;
     let wanted = targets::groups::Wanted { session, target, source: source.as_ref(), topics };
     let (facts, destination) = wanted.named().facts(cluster, group)??;
     Ok(reset::plan(&facts, &destination, Metadata::Cleared))

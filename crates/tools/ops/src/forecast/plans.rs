@@ -30,8 +30,7 @@ pub struct PlanForecast {
 }
 
 /// Returns a line for each plan, or one line that says why there is no forecast. It fails only after a stop.
-#[deprecated(note = "RENAME for_plans")]
-pub(crate) fn of_plans(
+pub(crate) fn for_plans(
     session: &Session,
     cluster: &mut Cluster,
     plans: &[&OffsetPlan],

@@ -12,7 +12,7 @@ use crate::documents::group_describe::{Group, Partition, Topic};
 use crate::documents::group_protect::Protection;
 use crate::recorded::past;
 use crate::select::Selection;
-use crate::silent::Silent;
+use crate::silent::SilentBrokers;
 use crate::{Error, Session, clock};
 
 /// The note for people if the lag in time was not looked up for all partitions.
@@ -160,7 +160,7 @@ impl Query {
     fn takes(&self, facts: &PartitionFacts) -> bool {
         let is_in_topics =
             self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&facts.partition));
-        is_in_topics && (!self.only_with_lag || Totals::of([facts]).is_behind())
+        is_in_topics && (!self.only_with_lag || Totals::from_partitions([facts]).is_behind())
     }
 
     /// Returns the document of a group, in as much detail as the query asks for.
@@ -182,7 +182,7 @@ impl Query {
 
 /// Returns what is wrong with a group, or not known of it.
 fn problems(group: &GroupFacts, selection: &Selection) -> Vec<Reason> {
-    let about_group = |reason: &Reason| reason.clone().of(&group.group);
+    let about_group = |reason: &Reason| reason.clone().with_subject(&group.group);
     let mut problems: Vec<Reason> = group.unknown.iter().map(about_group).collect();
 
     if let Some(Err(reason)) = &group.description {
@@ -195,7 +195,7 @@ fn problems(group: &GroupFacts, selection: &Selection) -> Vec<Reason> {
         problems.extend(group.absence());
     }
 
-    let mut silent_brokers = Silent::default();
+    let mut silent_brokers = SilentBrokers::default();
     silent_brokers.note(group);
     problems.extend(silent_brokers.reasons());
     problems

@@ -43,7 +43,7 @@ pub fn history(session: &Session, query: &Query) -> Result<(GroupHistory, Timest
             topics: group.topics().into_iter().map(str::to_owned).collect(),
             coarse: Some(recent..now),
             fine: Some(recent.max(now.plus_ms(-FINE_MS))..now),
-            ..past::events_of(&group.group)
+            ..past::want_events(&group.group)
         },
     };
 

@@ -5,7 +5,7 @@ use milepost_positions::{Effort, Problem, Window};
 use crate::addresses::{check_one, is_kafka};
 use crate::documents::VERSION;
 use crate::documents::positions::records::{Record, Records};
-use crate::pipeline::{Pipeline, waiting};
+use crate::pipeline::{Pipeline, run_until_stopped};
 use crate::select::Lanes;
 use crate::{Error, Session};
 
@@ -16,7 +16,7 @@ pub fn peek(
     lanes: Lanes<'_>,
     window: Window,
 ) -> Result<Option<Records>, Error> {
-    let Some(pipeline) = Pipeline::of(session, &[name.to_owned()])? else { return Ok(None) };
+    let Some(pipeline) = Pipeline::resolve(session, &[name.to_owned()])? else { return Ok(None) };
     let address = &pipeline.addresses[0];
     if is_kafka(address) {
         return Ok(None);
@@ -26,7 +26,8 @@ pub fn peek(
     let about_address = |problem: Problem| problem.about(address);
     let mut adapter = pipeline.open(address).map_err(about_address)?;
     // `waiting` runs a call on another thread, so that a stop can end the wait. The adapter goes there, and comes back with the result.
-    let (listing, mut adapter) = waiting(&session.stop, move || (adapter.read(Effort::Routine), adapter))?;
+    let (listing, mut adapter) =
+        run_until_stopped(&session.stop, move || (adapter.read(Effort::Routine), adapter))?;
     let mut listing = listing.map_err(about_address)?;
     let Some(mut reader) = listing.readers.pop() else {
         let problem = listing.missing.pop().unwrap_or_else(|| Problem::not_found("it does not exist"));
@@ -37,7 +38,8 @@ pub fn peek(
     lanes.check_used(&lane_names)?;
     reader.lanes.retain(|lane| lanes.takes(&lane.name));
 
-    let excerpt = waiting(&session.stop, move || adapter.peek(&reader, window))?.map_err(about_address)?;
+    let excerpt =
+        run_until_stopped(&session.stop, move || adapter.peek(&reader, window))?.map_err(about_address)?;
     session.note_few(&excerpt.notes);
     let records = excerpt.records.iter().map(Record::from).collect();
     Ok(Some(Records { version: VERSION, address: address.to_string(), records }))

@@ -87,8 +87,7 @@ impl Causes {
     }
 
     /// Returns the operation that has caused an event, if the log has one.
-    #[deprecated(note = "RENAME operation_behind")]
-    pub fn of(&self, event: &Event) -> Option<&Operation> {
+    pub fn operation_behind(&self, event: &Event) -> Option<&Operation> {
         self.0.get(&(Arc::clone(&event.group), event.id())).map(Arc::as_ref)
     }
 }

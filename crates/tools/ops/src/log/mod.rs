@@ -48,14 +48,13 @@ impl Log {
     /// Reads the operations in the session's folder since a time. A session without a folder of snapshots has none.
     pub(crate) fn read(session: &Session, since: Option<Timestamp>) -> Result<Self, Error> {
         match session.store() {
-            Ok(store) => Self::of(&store, since),
+            Ok(store) => Self::read_folder(&store, since),
             Err(_) => Ok(Self::default()),
         }
     }
 
     /// Reads the operations in a folder since a time, or all of them.
-    #[deprecated(note = "RENAME read_folder")]
-    pub fn of(store: &Store, since: Option<Timestamp>) -> Result<Self, Error> {
+    pub fn read_folder(store: &Store, since: Option<Timestamp>) -> Result<Self, Error> {
         // An id ends with its time, so much older files need not be opened.
         let oldest_id_time = since.map(|since| since.plus_ms(-WAIT_MAX_MS));
         let is_wanted = |id: &&String| {

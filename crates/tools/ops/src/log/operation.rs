@@ -201,7 +201,7 @@ impl LaneChange {
         to: Option<&Committed>,
     ) -> Self {
         Self {
-            lane: logs::name(partition),
+            lane: logs::partition_lane_name(partition),
             from: from.map(|committed| committed.offset.to_string()),
             to: to.map(|committed| committed.offset.to_string()),
             skips_to: None,

@@ -134,7 +134,7 @@ fn time_of_loss(
     // Consumers that use `assign()` read without being members, which only their commits show.
     let is_reading = may_have_members || rates.keeps_moving();
     let speed = if is_reading { rates.consumption() } else { Some(0.0) };
-    let loss = Loss::of(&forecast_facts, rates.production(), speed, false, now);
+    let loss = Loss::estimate(&forecast_facts, rates.production(), speed, false, now);
     let has_backlog = first_unread < log.end.offset;
 
     // Between two commits, the rates of a group that keeps up can look like those of one that falls behind. So such a group is safe

@@ -96,7 +96,7 @@ impl Memory {
     pub fn load(session: &Session, owner: Owner<'_>, limits: LagLimits) -> Self {
         let mut memory = Self::new(limits);
         // Without a home folder, nobody has saved anything.
-        let Ok(files) = Files::of(session, EXTENSION) else { return memory };
+        let Ok(files) = Files::in_session(session, EXTENSION) else { return memory };
         let names = match owner {
             Owner::Cluster(_) | Owner::Addresses(_) => vec![owner.file_name()],
             // A reader with an address is saved under its whole address, so any file of addresses may have it.
@@ -119,11 +119,10 @@ impl Memory {
     }
 
     /// Loads like [`Memory::load`], and returns a memory that saves what it learns at the end of polls.
-    #[deprecated(note = "RENAME load_and_keep_saving")]
-    pub fn keep(session: &Session, owner: Owner<'_>, limits: LagLimits) -> Self {
+    pub fn load_and_keep_saving(session: &Session, owner: Owner<'_>, limits: LagLimits) -> Self {
         let mut memory = Self::load(session, owner, limits);
         let name = owner.file_name();
-        let files = match Files::of(session, EXTENSION) {
+        let files = match Files::in_session(session, EXTENSION) {
             Ok(files) => files,
             Err(error) => {
                 session.note(&format!("a restart loses the rhythms of the readers: {error}"));
@@ -167,7 +166,7 @@ impl Memory {
     /// Makes a memory for other readers. It has the same limits, and is saved if this memory is.
     pub(super) fn with_same_settings(&self, owner: Owner<'_>) -> Self {
         match &self.saving {
-            Some(saving) => Self::keep(&saving.session, owner, self.limits.clone()),
+            Some(saving) => Self::load_and_keep_saving(&saving.session, owner, self.limits.clone()),
             None => Self::new(self.limits.clone()),
         }
     }

@@ -36,13 +36,14 @@ use crate::addresses::is_kafka;
 use crate::clock;
 use crate::pipeline::{Pipeline, Poll};
 use crate::select::Selection;
-use crate::silent::{Outages, Silent};
+use crate::silent::{Outages, SilentBrokers};
 use readers::EarlierPolls;
 use retentions::Retentions;
 
 pub use memory::{Memory, Owner};
 pub use status::{
-    Bound, CatchUp, Lag, Lane, Measured, Member, NEAR_MS, Point, ReaderStatus, When, Why, name_of, sums,
+    Bound, CatchUp, Lag, Lane, Measured, Member, NEAR_MS, Point, ReaderStatus, When, Why,
+    position_and_end_sums, reader_name,
 };
 
 /// The most groups that are watched. The history of so many groups still fits into memory beside other programs.
@@ -201,7 +202,7 @@ impl Monitor {
         names.sort_by_cached_key(|name| Reverse(self.unread_shares.get(name).copied()));
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
 
-        let mut silent_brokers = Silent::default();
+        let mut silent_brokers = SilentBrokers::default();
         self.begin_poll();
         for part in names.chunks(GROUPS_AT_ONCE) {
             let mut groups = collect::groups(cluster, part, Detail::Members)?;
@@ -210,7 +211,7 @@ impl Monitor {
 
             for group in &mut groups {
                 let is_absent = group.partitions.is_empty()
-                    && Presence::of(group.description.as_ref()) == Presence::Absent;
+                    && Presence::from_description(group.description.as_ref()) == Presence::Absent;
                 if is_absent && scope.selection.is_by_name() {
                     errors.push(Reason::no_such_group(&group.group));
                 }
@@ -380,7 +381,7 @@ impl Monitor {
 
         for ((system, reader), status) in poll.readers().zip(statuses) {
             // A keeper is meant to stand still, and Kafka's groups are judged under their names.
-            if keeper::made(&reader.address).is_some() || is_kafka(&reader.address) {
+            if keeper::creation_time(&reader.address).is_some() || is_kafka(&reader.address) {
                 continue;
             }
             let name = reader.address.to_string();
@@ -412,7 +413,7 @@ impl Monitor {
             };
             if cluster.connection.is_none() {
                 cluster.connection =
-                    pipeline.kafka_session(address).connect_for_steps_of(pipeline.timeout).ok();
+                    pipeline.kafka_session(address).connect_with_default_timeout(pipeline.timeout).ok();
             }
 
             if let Some(connection) = &mut cluster.connection {

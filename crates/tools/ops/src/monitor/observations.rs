@@ -180,7 +180,8 @@ fn add_margins(
 
 /// Returns the findings about positions before the start of their data, in all readers of a listing.
 pub(super) fn losses_in(listing: &Listing, survey: &Survey<'_>) -> Vec<Finding> {
-    let rules = milepost_systems::System::of(&listing.address).map_or(&[][..], |system| system.rules);
+    let rules =
+        milepost_systems::System::for_address(&listing.address).map_or(&[][..], |system| system.rules);
     match rules.iter().find(|rule| rule.info.id == shared::BELOW_LOG_START.info.id) {
         Some(rule) => rule.find(listing, survey),
         None => Vec::new(),

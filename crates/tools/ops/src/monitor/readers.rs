@@ -9,7 +9,7 @@ use milepost_positions::{
     Unit, keeper,
 };
 
-use super::{name_of, sums};
+use super::{position_and_end_sums, reader_name};
 use crate::addresses::is_kafka;
 use crate::monitor::status::{Bound, CatchUp, Lag, Lane, Measured, Member, Point, ReaderStatus, When, Why};
 use crate::pipeline::Poll;
@@ -100,7 +100,8 @@ fn status(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderS
         Position::Unknown(why) => Some(why.clone()),
         _ => None,
     });
-    let state = if keeper::made(&reader.address).is_some() { "keeper" } else { reader.activity.name() };
+    let state =
+        if keeper::creation_time(&reader.address).is_some() { "keeper" } else { reader.activity.name() };
     let members = match &reader.activity {
         Activity::Active(client) => {
             Some(vec![Member { client: client.clone(), host: None, lanes: Vec::new() }])
@@ -121,7 +122,7 @@ fn status(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderS
         expiry: expiries.min().unwrap_or(When::Never),
         members,
         lanes,
-        ..ReaderStatus::unread(name_of(&reader.address), now_ms)
+        ..ReaderStatus::unread(reader_name(&reader.address), now_ms)
     };
     add_rates(&mut status, earlier);
     status
@@ -130,7 +131,7 @@ fn status(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderS
 /// Adds to a status its rates, and when its lag will be 0.
 fn add_rates(status: &mut ReaderStatus, earlier: Option<Earlier<'_>>) {
     let mut rates = earlier.map(|earlier| rates_from_places(status, earlier)).unwrap_or_default();
-    let (_, end_sum) = sums(&status.lanes);
+    let (_, end_sum) = position_and_end_sums(&status.lanes);
     // If the ends are no numbers, more polls will not bring rates.
     let why = if status.lag.amount().is_some() && end_sum.is_none() {
         Why::NotTold
@@ -162,8 +163,8 @@ fn rates_from_places(status: &ReaderStatus, earlier: Earlier<'_>) -> Rates {
         return Rates::default();
     }
 
-    let (positions_before, ends_before) = sums(&lanes_before);
-    let (positions, ends) = sums(&status.lanes);
+    let (positions_before, ends_before) = position_and_end_sums(&lanes_before);
+    let (positions, ends) = position_and_end_sums(&status.lanes);
     let rate = |before: Option<u64>, after: Option<u64>| earlier.growth_per_second(before?, after?);
     Rates { consumed: rate(positions_before, positions), produced: rate(ends_before, ends) }
 }

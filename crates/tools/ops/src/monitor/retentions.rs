@@ -175,7 +175,9 @@ impl Retentions {
         let mut result = Ok(());
         for (name, answer) in answers {
             let topic = match answer {
-                Ok(settings) => Topic { deletion: Deletion::of(&settings), renew_at: now + SETTINGS_RENEWAL },
+                Ok(settings) => {
+                    Topic { deletion: Deletion::from_settings(&settings), renew_at: now + SETTINGS_RENEWAL }
+                }
                 // The broker has refused for good, as when a permission is missing.
                 Err(error) if error.code().is_some() && !error.is_transient() => {
                     Topic { deletion: None, renew_at: now + SETTINGS_RENEWAL_AFTER_REFUSAL }

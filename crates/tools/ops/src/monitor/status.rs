@@ -326,8 +326,7 @@ pub struct Member {
 }
 
 /// Returns the sum of the positions and the sum of the ends, over the lanes that have a position.
-#[deprecated(note = "RENAME position_and_end_sums")]
-pub fn sums(lanes: &[Lane]) -> (Option<u64>, Option<u64>) {
+pub fn position_and_end_sums(lanes: &[Lane]) -> (Option<u64>, Option<u64>) {
     let positions = sum_points(lanes, |lane| lane.position.as_ref());
     let ends = sum_points(lanes, |lane| lane.end.as_ref());
     (positions, ends)
@@ -344,8 +343,7 @@ fn sum_points(lanes: &[Lane], point: fn(&Lane) -> Option<&Point>) -> Option<u64>
 }
 
 /// Returns the name under which the page shows the reader with this address.
-#[deprecated(note = "RENAME reader_name")]
-pub fn name_of(address: &Address) -> String {
+pub fn reader_name(address: &Address) -> String {
     let segments: Vec<_> = address.path.iter().map(|segment| Address::encoded(segment)).collect();
     segments.join("/")
 }

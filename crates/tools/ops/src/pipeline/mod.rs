@@ -14,11 +14,11 @@ use milepost_client::Options;
 use milepost_positions::{Adapter, Address, Problem};
 use milepost_systems::{Context, SYSTEMS, System, kafka};
 
-use crate::addresses::{is_address, is_kafka, is_other_system, of_brokers, only_kafka, parse};
+use crate::addresses::{from_brokers, is_address, is_kafka, is_other_system, only_kafka, parse};
 use crate::settings::{self, ADDRESSES, Properties};
 use crate::{DEFAULT_BOOTSTRAP, Error, Session};
 
-pub(crate) use poll::waiting;
+pub(crate) use poll::run_until_stopped;
 pub use poll::{Poll, Poller};
 pub use recorder::{Recorder, RecorderOptions};
 
@@ -45,8 +45,7 @@ impl Pipeline {
     /// Resolves names into addresses. Without names, it takes all addresses of the session.
     ///
     /// Returns `None` if the names are only groups of one Kafka cluster, which need no addresses.
-    #[deprecated(note = "RENAME resolve")]
-    pub fn of(session: &Session, names: &[String]) -> Result<Option<Self>, Error> {
+    pub fn resolve(session: &Session, names: &[String]) -> Result<Option<Self>, Error> {
         // If `--bootstrap` names Kafka brokers, every name is a group, even one that looks like an address.
         let bootstrap = session.bootstrap.as_deref();
         if bootstrap.is_some_and(|bootstrap| !is_other_system(bootstrap)) {
@@ -67,7 +66,7 @@ impl Pipeline {
 
         // Only a profile names its Kafka cluster as a part of a pipeline, and `--bootstrap` overrides it. Plain names are then its groups.
         let brokers = match session.brokers_in_file()? {
-            Some(text) if bootstrap.is_none() => Some(of_brokers(&text)?),
+            Some(text) if bootstrap.is_none() => Some(from_brokers(&text)?),
             _ => None,
         };
         if brokers.is_some() && !names.is_empty() && !has_address {
@@ -113,7 +112,7 @@ impl Pipeline {
         Ok(Self {
             addresses,
             timeout: session.timeout.unwrap_or(Options::default().timeout),
-            brokers: session.named_brokers()?.as_deref().map(of_brokers).transpose()?,
+            brokers: session.named_brokers()?.as_deref().map(from_brokers).transpose()?,
             profile_addresses: addresses_in(&profile)?,
             settings: settings_of_systems(profile)?,
             session: session.clone(),
@@ -129,7 +128,7 @@ impl Pipeline {
     fn brokers_or_default(&self) -> Result<Address, Error> {
         match &self.brokers {
             Some(brokers) => Ok(brokers.clone()),
-            None => of_brokers(DEFAULT_BOOTSTRAP),
+            None => from_brokers(DEFAULT_BOOTSTRAP),
         }
     }
 
@@ -169,7 +168,7 @@ impl Pipeline {
 
     /// Opens an adapter for an address, which need not be one of the pipeline's own.
     pub fn open(&self, address: &Address) -> Result<Box<dyn Adapter>, Problem> {
-        let system = System::of(address)?;
+        let system = System::for_address(address)?;
 
         // A profile that only the environment selects must not give its passwords to a server that it does not list.
         let is_trusted = self.session.profile.is_some()
@@ -207,11 +206,11 @@ impl Pipeline {
     /// Connects to these brokers, or else to the pipeline's Kafka cluster. Returns `None` if there is neither.
     fn connect_kafka(&self, bootstrap: Option<&str>) -> Result<Option<milepost_client::Cluster>, Error> {
         let address = match bootstrap {
-            Some(brokers) => Some(of_brokers(brokers)?),
+            Some(brokers) => Some(from_brokers(brokers)?),
             None => self.kafka(),
         };
         let Some(address) = address else { return Ok(None) };
-        self.kafka_session(&address).connect_for_steps_of(self.timeout).map(Some)
+        self.kafka_session(&address).connect_with_default_timeout(self.timeout).map(Some)
     }
 }
 
@@ -224,7 +223,7 @@ fn below(base: &Address, name: &str) -> Result<Address, Error> {
     let rest = Address::parse(&format!("{}:///{name}", base.scheme))?;
     let mut address = base.with_path(base.path.iter().chain(&rest.path));
     address.options.extend(rest.options);
-    System::of(&address)?;
+    System::for_address(&address)?;
     Ok(address)
 }
 
@@ -262,7 +261,7 @@ pub fn resolve_groups(session: &Session, names: &mut [String]) -> Result<Session
 
     let mut cluster_session: Option<Session> = None;
     for name in names {
-        let Some(pipeline) = Pipeline::of(session, std::slice::from_ref(name))? else { continue };
+        let Some(pipeline) = Pipeline::resolve(session, std::slice::from_ref(name))? else { continue };
         let address = &pipeline.addresses[0];
         if !is_kafka(address) {
             return Err(only_kafka(name));

@@ -68,7 +68,7 @@ impl Poll {
         let survey = Survey { earlier, ..Survey::new(self.time, &self.listings) };
         let mut found = Vec::new();
         for listing in &self.listings {
-            for rule in System::of(&listing.address).map_or(&[][..], |system| system.rules) {
+            for rule in System::for_address(&listing.address).map_or(&[][..], |system| system.rules) {
                 found.extend(rule.find(listing, &survey).into_iter().map(|finding| (listing, rule, finding)));
             }
         }
@@ -99,7 +99,7 @@ impl Poller {
     pub fn poll(&mut self, effort: Effort) -> Result<Poll, Error> {
         let mut adapters = std::mem::take(&mut self.adapters);
         let time = clock::now();
-        let (adapters, results) = waiting(&self.stop, move || {
+        let (adapters, results) = run_until_stopped(&self.stop, move || {
             let mut results = read_all(&mut adapters, effort);
             reread_overtaken(&mut adapters, &mut results, effort);
             (adapters, results)
@@ -157,8 +157,7 @@ fn read_all(adapters: &mut [(Address, Opened)], effort: Effort) -> Vec<Result<Li
 }
 
 /// Runs work on another thread, and waits for its result. At a signal it abandons the thread, so the work must only read.
-#[deprecated(note = "RENAME run_until_stopped")]
-pub(crate) fn waiting<T: Send + 'static>(
+pub(crate) fn run_until_stopped<T: Send + 'static>(
     stop: &Stop,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {

@@ -75,7 +75,7 @@ pub fn acknowledge(
     let (session, group) = &resolve_group(session, name)?;
     let mut cluster = session.connect()?;
     let absence = gather::group(&mut cluster, group)?.absence();
-    let found = past::load(session, &mut cluster, &past::events_of(group))?;
+    let found = past::load(session, &mut cluster, &past::want_events(group))?;
     let now = clock::now();
     past::require_last_event(&found, group)?;
     let metadata = cluster.metadata(Some(&[]))?;
@@ -166,8 +166,7 @@ fn in_parts(mut whole: Acknowledgement) -> Vec<Acknowledgement> {
 
 /// Acknowledges in a recorder's history the forward moves that these plans have made, so that nobody who reads that history takes
 /// them for accidental skips. A milepost server recognises such moves itself.
-#[deprecated(note = "RENAME acknowledge_own_moves")]
-pub(crate) fn share(
+pub(crate) fn acknowledge_own_moves(
     session: &Session,
     cluster: &mut Cluster,
     plans: &[&OffsetPlan],

@@ -23,7 +23,7 @@ use milepost_client::{ClientError, Cluster};
 use milepost_history::{Damage, History, Reader, Tier};
 use milepost_kafka_admin::few;
 use milepost_kafka_admin::history::kept::{self, DEFAULT_TOPIC, HistoryError, Location, Logs};
-use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX, Sequel};
+use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX, OffsetsLogTail};
 use milepost_kafka_admin::history::offsets_log::{self, TOPIC};
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::time::write_time;
@@ -284,16 +284,16 @@ impl Loading<'_> {
         time_limit: Option<Duration>,
     ) -> Result<(), Error> {
         let logs = kept.map(|kept| &mut *kept.logs);
-        let mut sequel = match Sequel::open(self.cluster, logs, self.wanted, self.began, seed()) {
-            Ok(sequel) => sequel,
+        let mut log_tail = match OffsetsLogTail::open(self.cluster, logs, self.wanted, self.began, seed()) {
+            Ok(log_tail) => log_tail,
             Err(error) => return self.note_or_fail(TOPIC, error),
         };
-        if sequel.has_log() {
+        if log_tail.has_log() {
             self.found.sources.push(Source::OffsetsLog);
         }
 
-        let progress = self.session.reporter.progress("reading __consumer_offsets", sequel.left());
-        let has_reached_end = match sequel.read(self.cluster, &mut self.reader, time_limit, &progress) {
+        let progress = self.session.reporter.progress("reading __consumer_offsets", log_tail.left());
+        let has_reached_end = match log_tail.read(self.cluster, &mut self.reader, time_limit, &progress) {
             Ok(has_reached_end) => has_reached_end,
             Err(error) => return self.note_or_fail(TOPIC, error),
         };
@@ -303,7 +303,7 @@ impl Loading<'_> {
             return Ok(());
         }
 
-        let unseen = sequel.unseen_groups();
+        let unseen = log_tail.unseen_groups();
         if unseen.is_empty() {
             self.found.is_current = true;
             self.extent.through = Some(self.began);
@@ -323,10 +323,11 @@ impl Loading<'_> {
     fn fill_gaps(&mut self, time_limit: Option<Duration>) -> Result<(), Error> {
         let wanted = Wanted { groups: self.wanted.groups.clone(), ..Wanted::default() };
         let mut filling = wanted.reader(&self.cluster_id);
-        let result = Sequel::open(self.cluster, None, &wanted, self.began, seed()).and_then(|mut sequel| {
-            let progress = self.session.reporter.progress("reading __consumer_offsets", sequel.left());
-            sequel.read(self.cluster, &mut filling, time_limit, &progress)
-        });
+        let result =
+            OffsetsLogTail::open(self.cluster, None, &wanted, self.began, seed()).and_then(|mut log_tail| {
+                let progress = self.session.reporter.progress("reading __consumer_offsets", log_tail.left());
+                log_tail.read(self.cluster, &mut filling, time_limit, &progress)
+            });
         if let Err(error) = result {
             return self.note_or_fail(TOPIC, error);
         }

@@ -21,8 +21,7 @@ const FINE_AFTER_MS: i64 = 15 * 60_000;
 const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the request for all events of one group.
-#[deprecated(note = "RENAME want_events")]
-pub(crate) fn events_of(group: &str) -> Wanted {
+pub(crate) fn want_events(group: &str) -> Wanted {
     let groups = Some([group.to_owned()].into());
     Wanted { groups, offsets_log: OffsetsLog::IfNeeded(None), ..Wanted::default() }
 }

@@ -11,7 +11,7 @@ use milepost_kafka_admin::history::polled::Past;
 use milepost_kafka_admin::snapshot::StoreError;
 use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
-use milepost_positions::history::{Change, Note, What, id_of};
+use milepost_positions::history::{Change, Note, What, event_id};
 use milepost_positions::rules::shared::{READER_REPLACED, RECORDED_LOSS};
 use milepost_positions::{Address, Effect, Position, Saved, SavedLane, Step, differences};
 use milepost_systems::System;
@@ -41,7 +41,7 @@ struct OwnMove {
 impl OwnMove {
     /// Returns the id by which `group undo --event` names this move.
     fn id(&self) -> String {
-        id_of(&format!("{} {}", self.operation.id, self.address.key()))
+        event_id(&format!("{} {}", self.operation.id, self.address.key()))
     }
 
     fn time_ms(&self) -> i64 {
@@ -214,7 +214,7 @@ fn address_events(
     let (past, notes) = read_recorded(session, address, since)?;
     if let Some(mut past) = past {
         // Progress is shown only for an address that names a single reader.
-        if System::of(address)?.names_one(address) {
+        if System::for_address(address)?.names_one_reader(address) {
             events.extend(progress(&mut past, since.unwrap_or(clock::now().plus_ms(-RECENT_MS)))?);
         }
     } else if is_kafka(address) {
@@ -428,7 +428,7 @@ fn undoable_note(note: &Note, address: &Address, moves: &[OwnMove], id: Option<&
         id: note.id(),
         time_ms: note.time_ms,
         kind: note.kind(),
-        before: Saved::of_lanes(address, before.clone()),
+        before: Saved::from_lanes(address, before.clone()),
         operation: None,
         is_taking_back: false,
         is_superseded: false,
@@ -468,7 +468,7 @@ fn skip_targets_before(moves: &[OwnMove], time_ms: i64) -> BTreeMap<String, Posi
 /// A reader of the same name on another host may be the same one, through another node of its cluster, or a copy. Only the user can
 /// tell, so the moves of such a reader are included only if the user has named an event.
 fn own_moves(session: &Session, address: &Address, is_event_named: bool) -> Result<Vec<OwnMove>, Error> {
-    let system = |address: &Address| System::of(address).ok().map(|system| system.name);
+    let system = |address: &Address| System::for_address(address).ok().map(|system| system.name);
     let has_same_name = |moved: &Address| moved.path == address.path && system(moved) == system(address);
     let mut moves = OwnMove::read_all(session, None, has_same_name)?;
     if is_event_named {

@@ -135,7 +135,7 @@ impl Removed {
                 has_reader: *has_reader,
                 is_intended: event.kind == EventKind::Deletion
                     || has_left_topic
-                    || causes.of(event).is_some(),
+                    || causes.operation_behind(event).is_some(),
                 is_throw_away: session.is_throw_away(&event.group),
                 is_in_doubt: event.kind == EventKind::Removal || was_unsubscribed,
                 time: event.time,

@@ -53,7 +53,7 @@ pub struct Skipped {
 pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Result<Skipped, Error> {
     let group = gather::group_to_write(cluster, query.group)??;
     session.fail(Vec::from_iter(group.unknown.clone()))?;
-    let found = past::load(session, cluster, &past::events_of(query.group))?;
+    let found = past::load(session, cluster, &past::want_events(query.group))?;
     let history = &found.history;
 
     let committed = gather::committed(&group);
@@ -77,7 +77,7 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     let causes = Causes::read(session, cluster, history)?;
     let may_be_chosen = |skip: &Skip<'_>| {
         let is_evident = skip.evidence != Evidence::Unverified && !skip.event.is_in_live_move();
-        let is_ours = skip.event.is_own() || causes.of(skip.event).is_some();
+        let is_ours = skip.event.is_own() || causes.operation_behind(skip.event).is_some();
         is_evident || is_ours || query.event == Some(skip.event.id())
     };
     let mut candidates = all.clone();
@@ -104,8 +104,10 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     skipped.add(session, cluster, &chosen, unread_ranges)?;
 
     // `group skip` passes a record on which a consumer has failed, so that record is either left out or gets a warning.
-    let skip_commands =
-        chosen.iter().filter_map(|skip| causes.of(skip.event)).filter(|cause| cause.kind == Kind::Skip);
+    let skip_commands = chosen
+        .iter()
+        .filter_map(|skip| causes.operation_behind(skip.event))
+        .filter(|cause| cause.kind == Kind::Skip);
     for (partition, bad) in skip_commands.filter_map(|operation| bad_records(session, operation)) {
         if query.without_bad_record {
             skipped.leave_out(&partition, &bad);
@@ -313,7 +315,7 @@ fn read_logs(cluster: &mut Cluster, skips: &[Skip<'_>]) -> Result<milepost_kafka
         };
         Some((partition(skip.place), position.topic_id?))
     });
-    for (partition, reason) in same_topic::made_again(cluster, &recorded_topic_ids.collect())? {
+    for (partition, reason) in same_topic::find_recreated(cluster, &recorded_topic_ids.collect())? {
         logs.insert(partition, Err(reason));
     }
     Ok(logs)

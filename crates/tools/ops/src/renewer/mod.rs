@@ -26,7 +26,7 @@ use milepost_model::words::format_ms;
 use milepost_model::{Offset, Timestamp};
 
 use crate::change::{self, Approval, Options, Request};
-use crate::ledger::{self, History};
+use crate::ledger::{self, LedgerRead};
 use crate::log::{Origin, State};
 use crate::state::stable_hash;
 use crate::{Error, Session, clock};
@@ -324,7 +324,7 @@ impl Renewer {
         connected: &mut Connected,
         name: &str,
         checkup: &Checkup,
-        history: &History,
+        history: &LedgerRead,
         cluster_ms: i64,
     ) -> Result<Timestamp, Error> {
         // The facts lack a group whose offsets have all expired.

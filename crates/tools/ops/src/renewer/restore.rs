@@ -27,7 +27,7 @@ pub(super) fn restorable(
         return Ok(Vec::new());
     }
     let present_ids = present_ids(cluster, &topics)?;
-    let found = recorded::load(session, cluster, &past::events_of(group))?;
+    let found = recorded::load(session, cluster, &past::want_events(group))?;
     if !found.is_current {
         return Err(Error::Failed(format!(
             "the history may lack the newest events: {}",
@@ -47,7 +47,7 @@ pub(super) fn restorable(
         // operation is somebody's deletion.
         let is_intended = removed.event.members == Members::Active
             || removed.event.actor.is_some()
-            || causes.of(removed.event).is_some();
+            || causes.operation_behind(removed.event).is_some();
         let is_same_topic = topic_ids.is_same(group, &partition.topic, removed.event.time, &present_ids);
         if has_expired && !is_intended && is_same_topic {
             restorable.push(TopicFilter {

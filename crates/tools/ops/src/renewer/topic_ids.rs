@@ -38,7 +38,7 @@ pub(super) struct TopicIds {
 
 impl TopicIds {
     pub(super) fn load(session: &Session, cluster_id: &str) -> Result<Self, Error> {
-        let files = Files::of(session, EXTENSION)?;
+        let files = Files::in_session(session, EXTENSION)?;
         let name = format!("{:016x}", stable_hash([cluster_id]));
         let ids = match files.read(&name) {
             Ok(ids) => ids.unwrap_or_default(),

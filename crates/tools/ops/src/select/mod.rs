@@ -102,8 +102,7 @@ impl Filter {
 
 impl Selection {
     /// Selects one group or address.
-    #[deprecated(note = "RENAME named")]
-    pub fn one(name: &str) -> Self {
+    pub fn named(name: &str) -> Self {
         Self { names: vec![name.to_owned()], ..Self::default() }
     }
 
@@ -115,7 +114,7 @@ impl Selection {
     /// Returns the addresses that the names stand for, or `None` for groups of one Kafka cluster. Below addresses, it refuses the filters
     /// that only Kafka's groups have.
     pub fn pipeline(&self, session: &Session) -> Result<Option<Pipeline>, Error> {
-        let pipeline = Pipeline::of(session, &self.names)?;
+        let pipeline = Pipeline::resolve(session, &self.names)?;
         if pipeline.is_some() {
             refuse(&[
                 ("--state", !self.filter.state.is_empty()),
@@ -134,7 +133,7 @@ impl Selection {
         // Beside filters, a single `kafka://HOST` without a group names the cluster in which they select.
         if self.has_filters()
             && self.is_one_name()
-            && let Some(pipeline) = Pipeline::of(session, &self.names)?
+            && let Some(pipeline) = Pipeline::resolve(session, &self.names)?
             && let [address] = &pipeline.addresses[..]
             && is_kafka(address)
             && address.path.is_empty()
@@ -216,7 +215,7 @@ impl Selection {
                         }
                         each(cluster, &name, &known);
                     }
-                    Err(error) => errors.push(Reason::from(error).of(&name)),
+                    Err(error) => errors.push(Reason::from(error).with_subject(&name)),
                 }
             }
         }

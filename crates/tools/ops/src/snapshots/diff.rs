@@ -139,7 +139,8 @@ fn addresses_to_poll(readers: &[Saved]) -> Vec<Address> {
     let mut addresses = Vec::new();
     for (parent, children) in by_parent {
         // Where the path of an address is that of a file, its parent is only a folder, and lists no readers.
-        let is_file = milepost_systems::System::of(&parent).is_ok_and(|system| system.path.is_empty());
+        let is_file =
+            milepost_systems::System::for_address(&parent).is_ok_and(|system| system.path.is_empty());
         if children.len() > READ_SINGLY_MAX && !is_file {
             addresses.push(parent);
         } else {

@@ -90,7 +90,11 @@ fn place(lane: &SavedLane, cluster_id: Option<&String>) -> Option<Place> {
         partition: logs::partition_of(&lane.name)?,
         // Where a topic has no id, the source of its lane is the id of the cluster.
         topic_id: lane.source.clone().filter(|id| Some(id) != cluster_id),
-        committed: if lane.position == Position::Never { None } else { Some(kafka::committed(lane)?) },
+        committed: if lane.position == Position::Never {
+            None
+        } else {
+            Some(kafka::commit_in_saved_lane(lane)?)
+        },
         commit_time: None,
         expire_time: None,
         log_start: None,
@@ -128,7 +132,7 @@ pub(crate) fn as_readers(
                 continue;
             }
             let address = cluster_address.with_path([&row.group]);
-            let saved = all.entry(address.key()).or_insert_with(|| Saved::of_lanes(&address, Vec::new()));
+            let saved = all.entry(address.key()).or_insert_with(|| Saved::from_lanes(&address, Vec::new()));
             if row.captured == Captured::Partitions {
                 saved.is_partial = true;
             }

@@ -19,8 +19,7 @@ pub(crate) use forms::{as_groups, as_readers};
 
 /// Captures the committed offsets of the selected groups: all of them or none, because an incomplete backup is noticed
 /// too late.
-#[deprecated(note = "RENAME capture_groups")]
-pub fn of_groups(session: &Session, selection: &Selection, header: Header) -> Result<Snapshot, Error> {
+pub fn capture_groups(session: &Session, selection: &Selection, header: Header) -> Result<Snapshot, Error> {
     let cluster = &mut session.connect()?;
     let (names, refused) = selection.names(session, cluster)?;
     if names.is_empty() && refused.is_empty() {
@@ -63,14 +62,13 @@ pub fn leave_out_share_groups(session: &Session, snapshot: &mut Snapshot) {
 }
 
 /// Captures all selected readers or none, because an incomplete backup is noticed too late. It makes no keeper.
-#[deprecated(note = "RENAME capture_readers")]
-pub fn of_readers(pipeline: &Pipeline, filter: &Filter, header: Header) -> Result<Snapshot, Error> {
+pub fn capture_readers(pipeline: &Pipeline, filter: &Filter, header: Header) -> Result<Snapshot, Error> {
     let session = &pipeline.session;
     let poll = Poller::new(pipeline)?.poll(Effort::Thorough)?;
 
     let mut readers = Vec::new();
     for (_, reader) in poll.readers() {
-        let is_keeper = keeper::made(&reader.address).is_some();
+        let is_keeper = keeper::creation_time(&reader.address).is_some();
         if !filter.takes_reader(reader) || is_keeper {
             continue;
         }
@@ -81,7 +79,7 @@ pub fn of_readers(pipeline: &Pipeline, filter: &Filter, header: Header) -> Resul
             ));
             continue;
         }
-        readers.push(Saved::of(reader));
+        readers.push(Saved::from_reader(reader));
     }
 
     // A reader with an unknown position makes the snapshot incomplete too. Its first such lane gives the reason.

@@ -73,7 +73,7 @@ impl Scope<'_> {
         if group.is_share() {
             gather::as_share(cluster, group, &mut plan)?;
         }
-        let is_empty = plan.meant().is_empty();
+        let is_empty = plan.all_partitions().is_empty();
 
         // For a target in the group's own past, the history knows the group. So its name is not mistyped, even if the group is gone.
         if matches!(self.wanted.target, Target::Position(past) if past.group.is_none()) {

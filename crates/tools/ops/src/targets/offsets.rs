@@ -55,8 +55,7 @@ pub(crate) enum Source {
 
 impl Source {
     /// Reads the offsets that a target has for these groups. Returns `None` if the target is a position in the log.
-    #[deprecated(note = "RENAME for_target")]
-    pub(crate) fn of(
+    pub(crate) fn for_target(
         session: &Session,
         cluster: &mut Cluster,
         target: &Target,
@@ -216,6 +215,6 @@ fn offsets_in_snapshot(cluster: &mut Cluster, snapshot: &Snapshot, group: &str) 
     // In a topic that was deleted and created again, the saved offsets mean other records.
     let mut ids = snapshot.topic_ids().remove(group).unwrap_or_default();
     ids.retain(|partition, _| committed.contains_key(partition));
-    let left_out = same_topic::made_again(cluster, &ids)?;
+    let left_out = same_topic::find_recreated(cluster, &ids)?;
     Ok(Offsets::given(committed, EpochSource::AsGiven, left_out))
 }

@@ -102,7 +102,7 @@ fn in_history(
                 "using the positions that the recorder saw at {}; it polls, so it may have missed a move back until {when}",
                 write_time(Timestamp(time_ms))
             ));
-            Ok(Ok(Target::Saved(Saved::of_lanes(address, lanes))))
+            Ok(Ok(Target::Saved(Saved::from_lanes(address, lanes))))
         }
         _ => Ok(Err(Problem::not_found(format!(
             "{address}: the history has no position at {when}; use a later time, or keep a history with `milepost record`"

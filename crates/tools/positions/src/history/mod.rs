@@ -110,7 +110,7 @@ impl Note {
             What::Loss(loss) => format!("{} {:?}", loss.rule, loss.lane),
             _ => String::new(),
         };
-        id_of(&format!("{} {} {} {detail}", self.address.key(), self.time_ms, self.kind()))
+        event_id(&format!("{} {} {} {detail}", self.address.key(), self.time_ms, self.kind()))
     }
 
     /// Whether the note is about something at or below an address.
@@ -124,8 +124,7 @@ impl Note {
 
 /// Returns the id of an event: a checksum of the text that identifies the event.
 #[must_use]
-#[deprecated(note = "RENAME event_id")]
-pub fn id_of(text: &str) -> String {
+pub fn event_id(text: &str) -> String {
     format!("{:08x}", crc32c::crc32c(text.as_bytes()))
 }
 

@@ -31,8 +31,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns the listings of one system.
-    #[deprecated(note = "RENAME listings_in")]
-    pub fn of(&self, system: &'a str) -> impl Iterator<Item = &'a Listing> + use<'a> {
+    pub fn listings_in(&self, system: &'a str) -> impl Iterator<Item = &'a Listing> + use<'a> {
         self.listings.iter().filter(move |listing| listing.system == system)
     }
 
@@ -152,5 +151,5 @@ pub fn each_lane(listing: &Listing, check: impl Fn(&Reader, &Lane) -> Option<Ala
 
 /// Returns the readers of applications, without the keepers that milepost has created for an undo.
 pub(crate) fn without_keepers(listing: &Listing) -> impl Iterator<Item = &Reader> {
-    listing.readers.iter().filter(|reader| keeper::made(&reader.address).is_none())
+    listing.readers.iter().filter(|reader| keeper::creation_time(&reader.address).is_none())
 }

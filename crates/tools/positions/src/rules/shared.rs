@@ -223,13 +223,12 @@ pub const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
         fix: "look at the log of the program that reads",
     },
     is_loss: false,
-    check: |listing, survey| each_lane(listing, |reader, lane| unmoved(reader, lane, survey)),
+    check: |listing, survey| each_lane(listing, |reader, lane| check_unmoved(reader, lane, survey)),
 };
 
 /// The check of [`UNMOVED_BETWEEN_LOOKS`] for one lane. A system that knows harmless causes calls it after it has ruled them out.
 #[must_use]
-#[deprecated(note = "RENAME check_unmoved")]
-pub fn unmoved(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+pub fn check_unmoved(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
     if !matches!(reader.activity, Activity::Active(_)) {
         return None;
     }
@@ -262,12 +261,11 @@ pub const PARTLY_COMMITTED: Rule = Rule {
         fix: "check that the application reads these lanes from their start",
     },
     is_loss: false,
-    check: |listing, _| each_reader(listing, |reader| unplaced(reader.lanes.iter())),
+    check: |listing, _| each_reader(listing, |reader| check_partly_committed(reader.lanes.iter())),
 };
 
 /// The check of [`PARTLY_COMMITTED`] for some lanes of a reader.
-#[deprecated(note = "RENAME check_partly_committed")]
-pub fn unplaced<'a>(lanes: impl Iterator<Item = &'a Lane>) -> Option<Alarm> {
+pub fn check_partly_committed<'a>(lanes: impl Iterator<Item = &'a Lane>) -> Option<Alarm> {
     let mut without_position = lanes.filter(|lane| lane.position == Position::Never && lane.has_lag());
     let first = without_position.next()?;
     let others = match without_position.count() {
@@ -336,7 +334,7 @@ pub const FORGOTTEN_KEEPER: Rule = Rule {
 fn find_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let mut hits = Vec::new();
     for reader in &listing.readers {
-        if let Some(created) = keeper::made(&reader.address) {
+        if let Some(created) = keeper::creation_time(&reader.address) {
             let alarm = keeper_alarm(reader, created, survey.now);
             hits.push(Hit { address: reader.address.clone(), lane: None, alarm });
         }

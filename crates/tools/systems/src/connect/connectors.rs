@@ -144,7 +144,7 @@ fn failure(state: &State) -> Option<Failure> {
 /// The URL of a connector, for the commands that a message suggests.
 pub(super) fn url(address: &Address) -> String {
     let scheme = address.scheme.trim_start_matches("connect+");
-    let host = address.hosts_with(super::requests::DEFAULT_PORT).into_iter().next().unwrap_or_default();
+    let host = address.hosts_with_ports(super::requests::DEFAULT_PORT).into_iter().next().unwrap_or_default();
     format!("{scheme}://{host}/connectors/{}", Address::encoded(address.name()))
 }
 
@@ -168,11 +168,11 @@ pub(super) fn reader(cluster: &Address, name: &str, connector: &Connector, offse
         failures: connector.failures(),
         debezium: config.and_then(Debezium::of),
     };
-    Reader { address, activity, lanes: lanes(offsets), native: Native::of(&facts) }
+    Reader { address, activity, lanes: lanes(offsets), native: Native::from_facts(&facts) }
 }
 
 pub(super) fn orphan(cluster: &Address, name: &str, offsets: &Offsets) -> Reader {
-    let native = Native::of(&Facts { is_orphan: true, ..Facts::default() });
+    let native = Native::from_facts(&Facts { is_orphan: true, ..Facts::default() });
     Reader { address: cluster.with_path([name]), activity: Activity::Idle, lanes: lanes(offsets), native }
 }
 

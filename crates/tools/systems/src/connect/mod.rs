@@ -117,7 +117,7 @@ impl Connect {
         }
         let sinks = connectors.into_iter().filter(|(_, connector)| connector.is_sink());
         let failures_of_sinks = sinks.map(|(name, sink)| (name, sink.failures())).collect();
-        listing.native = Native::of(&ClusterFacts { topic: listing.native.get(), failures_of_sinks });
+        listing.native = Native::from_facts(&ClusterFacts { topic: listing.native.get(), failures_of_sinks });
         Ok(listing)
     }
 
@@ -147,7 +147,7 @@ impl Connect {
             .extend(orphans.map(|(name, offsets)| connectors::orphan(&self.address, name, offsets)));
         if effort > Effort::Routine {
             let (facts, refused) = self.topic.facts();
-            listing.native = Native::of(&facts);
+            listing.native = Native::from_facts(&facts);
             listing.unseen.extend(refused);
         }
         Ok(())

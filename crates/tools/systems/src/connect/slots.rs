@@ -134,7 +134,8 @@ fn candidates<'a>(connector: &Address, source: &Source, survey: &Survey<'a>) -> 
         let slot = listing.address.with_path([database, slot]);
         Some(Candidate { listing, slot, is_certain: is_same_server(connector, source, listing) })
     };
-    let mut all: Vec<Candidate<'a>> = survey.of(postgres::SYSTEM.name).filter_map(candidate).collect();
+    let mut all: Vec<Candidate<'a>> =
+        survey.listings_in(postgres::SYSTEM.name).filter_map(candidate).collect();
     let has_certain = all.iter().any(|one| one.is_certain);
     all.retain(|one| one.is_certain == has_certain && one.slot.is_within(&one.listing.address));
     all
@@ -177,7 +178,7 @@ fn names(address: &Address) -> Vec<(String, u16)> {
     let split = |host: &String| {
         host.rsplit_once(':').and_then(|(name, port)| Some((normal(name), port.parse().ok()?)))
     };
-    address.hosts_with(5432).iter().filter_map(split).collect()
+    address.hosts_with_ports(5432).iter().filter_map(split).collect()
 }
 
 /// The condition of a finding from an uncertain match.
@@ -336,7 +337,7 @@ fn table_patterns(list: &str) -> Option<RegexSet> {
 /// The offsets of the connectors that may read the slots of this listing.
 pub(crate) fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
     let mut all = Vec::new();
-    for connector in survey.of(SYSTEM.name).flat_map(|listing| &listing.readers) {
+    for connector in survey.listings_in(SYSTEM.name).flat_map(|listing| &listing.readers) {
         let Some((source, lsns)) = connector.lanes.iter().find_map(|lane| streaming(connector, lane)) else {
             continue;
         };
@@ -359,7 +360,7 @@ pub(crate) fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosi
 
 /// Any connector that could mean a slot counts as its user, whatever its host.
 fn unused(slots: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
-    let clusters = || survey.of(SYSTEM.name);
+    let clusters = || survey.listings_in(SYSTEM.name);
     let is_whole =
         clusters().any(|one| one.address.path.is_empty()) && clusters().all(|one| one.missing.is_empty());
     let Some(server) = slots.native.get::<ServerFacts>().filter(|_| is_whole) else { return Vec::new() };

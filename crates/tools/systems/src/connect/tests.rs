@@ -53,7 +53,7 @@ fn found(listings: &[Listing], earlier: Option<&[Listing]>) -> Vec<(&'static str
     };
     let mut found = Vec::new();
     for listing in listings {
-        let rules = System::of(&listing.address).unwrap().rules.iter();
+        let rules = System::for_address(&listing.address).unwrap().rules.iter();
         found.extend(rules.flat_map(|rule| rule.find(listing, &survey)).map(|one| (one.rule, one.severity)));
     }
     found
@@ -156,8 +156,10 @@ fn an_unsafe_offsets_topic_is_found() {
             min_in_sync: Some(2),
             replicas: vec![replicas],
         };
-        let listing =
-            Listing { native: Native::of(&facts), ..Listing::new(SYSTEM.name, &cluster(), Vec::new()) };
+        let listing = Listing {
+            native: Native::from_facts(&facts),
+            ..Listing::new(SYSTEM.name, &cluster(), Vec::new())
+        };
         Vec::from_iter(
             found(&[listing], None).into_iter().map(|(rule, _)| rule.trim_start_matches("offsets-topic-")),
         )
@@ -343,7 +345,7 @@ fn a_deleted_connector_does_not_block_a_restore() {
     let address = Address::parse(&format!("connect+http://127.0.0.1:{}/old", worker.port)).unwrap();
     let mut adapter = open(&address, &Context::default()).unwrap();
     let orphan = |lsn| connectors::orphan(&address, "old", &at(&offset(lsn)));
-    let saved = Target::Saved(Saved::of(&orphan(SLOT)));
+    let saved = Target::Saved(Saved::from_reader(&orphan(SLOT)));
     assert!(adapter.plan(&orphan(SLOT), &saved).unwrap().is_noop());
     for reader in [orphan(SLOT + 1), Reader::absent(&address)] {
         assert_eq!(adapter.plan(&reader, &saved).unwrap_err().cause, Cause::ReadOnly);

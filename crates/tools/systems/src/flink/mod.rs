@@ -73,7 +73,7 @@ impl Adapter for Flink {
         }
 
         // The listing of a checkpoint has exactly one reader.
-        listing.readers[0].native = Native::of(&facts);
+        listing.readers[0].native = Native::from_facts(&facts);
         Ok(listing)
     }
 }

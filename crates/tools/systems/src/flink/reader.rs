@@ -79,7 +79,7 @@ pub(super) fn build_listing(
 fn build_lane(partition: &TopicPartition, split: Split) -> Lane {
     let mut lane = logs::lane(partition, position_in_split(split));
     if let Split::Open { stop: Some(stopping_offset), .. } = split {
-        lane.native = Native::of(&Bounded { stopping_offset });
+        lane.native = Native::from_facts(&Bounded { stopping_offset });
     }
     lane
 }

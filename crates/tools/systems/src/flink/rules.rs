@@ -119,7 +119,7 @@ fn find_copies(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let fix = "to move the job, stop it, reset the group, and start it without the state of this source (with a new uid) at the committed offsets";
     let mut hits = Vec::new();
     for job in &listing.readers {
-        for group in survey.of(kafka::SYSTEM.name).flat_map(|listing| &listing.readers) {
+        for group in survey.listings_in(kafka::SYSTEM.name).flat_map(|listing| &listing.readers) {
             if let Some(message) = describe_copy(job, group) {
                 let alarm = Alarm::by_hand(Severity::Notice, message, fix);
                 hits.push(Hit { address: group.address.clone(), lane: None, alarm });

@@ -202,7 +202,7 @@ fn the_named_group_is_compared() {
         let group = Some(Commits { address: Address::parse("kafka://b/g").unwrap(), offsets });
         let mut facts: reader::Facts = listing.readers[0].native.get().unwrap();
         facts.group = group;
-        listing.readers[0].native = Native::of(&facts);
+        listing.readers[0].native = Native::from_facts(&facts);
         found(&[listing]).iter().any(|(rule, ..)| *rule == "two-stores-differ")
     };
     assert!(differs(0) && differs(9) && !differs(7));
@@ -212,12 +212,12 @@ fn the_named_group_is_compared() {
 fn a_group_with_commits_like_flinks_is_a_copy() {
     let cluster = Address::parse("kafka://b").unwrap();
     let group = |name: &str, never_had_members: bool, leader_epoch: Option<i32>, partitions: i32| {
-        let native = Native::of(&json!({"leader_epoch": leader_epoch, "metadata": ""}));
+        let native = Native::from_facts(&json!({"leader_epoch": leader_epoch, "metadata": ""}));
         let lane =
             |index| Lane { native: native.clone(), ..Lane::new(format!("orders:{index}"), Position::Never) };
         Reader {
             lanes: (0..partitions).map(lane).collect(),
-            native: Native::of(&json!({"never_had_members": never_had_members})),
+            native: Native::from_facts(&json!({"never_had_members": never_had_members})),
             ..Reader::absent(&cluster.with_path([name]))
         }
     };

@@ -105,7 +105,7 @@ fn offsets_by_lane(commits: groups::Commits) -> Result<BTreeMap<String, i64>, Cl
     let mut offsets = BTreeMap::new();
     for (partition, commit) in commits {
         if let Some(commit) = commit? {
-            offsets.insert(logs::name(&partition), commit.offset.0);
+            offsets.insert(logs::partition_lane_name(&partition), commit.offset.0);
         }
     }
     Ok(offsets)

@@ -20,13 +20,12 @@ const NO_CLUSTER: &str =
 #[must_use]
 pub fn lane(partition: &TopicPartition, position: Position) -> Lane {
     let unknown = || Known::Unknown("the log was not read".to_owned());
-    Lane { start: unknown(), end: unknown(), ..Lane::new(name(partition), position) }
+    Lane { start: unknown(), end: unknown(), ..Lane::new(partition_lane_name(partition), position) }
 }
 
 /// Returns the name of a partition's lane: `TOPIC:PARTITION`.
 #[must_use]
-#[deprecated(note = "RENAME partition_lane_name")]
-pub fn name(partition: &TopicPartition) -> String {
+pub fn partition_lane_name(partition: &TopicPartition) -> String {
     format!("{}:{}", partition.topic, partition.partition)
 }
 

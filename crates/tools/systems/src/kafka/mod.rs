@@ -45,7 +45,7 @@ fn open(address: &Address, context: &Context) -> Opened {
 /// Returns the brokers of an address, as `--bootstrap` takes them.
 #[must_use]
 pub fn bootstrap(address: &Address) -> String {
-    address.hosts_with(9092).join(",")
+    address.hosts_with_ports(9092).join(",")
 }
 
 /// Converts an error of the Kafka client to a problem.
@@ -158,7 +158,7 @@ pub fn source(partition: &TopicPartition, metadata: &milepost_client::Metadata) 
 }
 
 fn build_reader(address: &Address, group: &GroupFacts, metadata: &milepost_client::Metadata) -> Reader {
-    let activity = match Presence::of(group.description.as_ref()) {
+    let activity = match Presence::from_description(group.description.as_ref()) {
         Presence::Members { count, .. } => {
             Activity::Active(format!("the group has {}", counted(count, "member")))
         }
@@ -167,7 +167,7 @@ fn build_reader(address: &Address, group: &GroupFacts, metadata: &milepost_clien
     };
     let lanes = group.partitions.iter().map(|facts| build_lane(facts, metadata)).collect();
     let native = match group.known() {
-        Some(description) => Native::of(&Group {
+        Some(description) => Native::from_facts(&Group {
             never_had_members: description.never_had_members(),
             is_share: group.is_share(),
         }),
@@ -179,7 +179,7 @@ fn build_reader(address: &Address, group: &GroupFacts, metadata: &milepost_clien
 fn build_lane(facts: &PartitionFacts, metadata: &milepost_client::Metadata) -> Lane {
     let position = match &facts.position {
         milepost_kafka_admin::Position::Unknown(reason) => Position::Unknown(reason.message.clone()),
-        known => at(known.next()),
+        known => offset_to_position(known.next()),
     };
     let mut lane = Lane {
         source: source(&facts.partition, metadata),
@@ -191,8 +191,7 @@ fn build_lane(facts: &PartitionFacts, metadata: &milepost_client::Metadata) -> L
 }
 
 /// Converts an offset to a position. Without an offset, that is [`Position::Never`].
-#[deprecated(note = "RENAME offset_to_position")]
-pub fn at(offset: Option<Offset>) -> Position {
+pub fn offset_to_position(offset: Option<Offset>) -> Position {
     offset.map_or(Position::Never, |offset| Position::At(logs::place(offset)))
 }
 
@@ -203,9 +202,9 @@ pub fn saved_lane(
     source: Option<String>,
 ) -> SavedLane {
     SavedLane {
-        name: logs::name(partition),
+        name: logs::partition_lane_name(partition),
         source,
-        position: at(commit.map(|commit| commit.offset)),
+        position: offset_to_position(commit.map(|commit| commit.offset)),
         done: Vec::new(),
         native: commit_fields(commit).json(),
     }
@@ -214,15 +213,14 @@ pub fn saved_lane(
 /// Returns the leader epoch and the metadata of a commit as a lane's own fields. Without a commit, there are no fields.
 fn commit_fields(commit: Option<&Committed>) -> Native {
     let Some(commit) = commit else { return Native::default() };
-    Native::of(&Commit {
+    Native::from_facts(&Commit {
         leader_epoch: commit.leader_epoch.map(|epoch| epoch.0),
         metadata: commit.metadata.clone(),
     })
 }
 
 /// Converts a saved lane back to a commit, or returns `None` if the lane has no offset.
-#[deprecated(note = "RENAME commit_in_saved_lane")]
-pub fn committed(lane: &SavedLane) -> Option<Committed> {
+pub fn commit_in_saved_lane(lane: &SavedLane) -> Option<Committed> {
     let offset = logs::offset_of(&lane.position)?;
     // A lane from a history has no own fields, and so no epoch and no metadata.
     let Commit { leader_epoch, metadata } = Commit::deserialize(&lane.native).unwrap_or_default();

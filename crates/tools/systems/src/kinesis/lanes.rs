@@ -246,7 +246,7 @@ impl LaneState {
             }
         }
 
-        lane.native = Native::of(&facts);
+        lane.native = Native::from_facts(&facts);
         lane
     }
 }

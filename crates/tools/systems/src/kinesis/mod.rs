@@ -211,7 +211,7 @@ impl Kcl {
             address: self.address.with_path([name]),
             activity,
             lanes: lanes.iter().map(|lane| lane.to_lane(now)).collect(),
-            native: Native::of(&facts),
+            native: Native::from_facts(&facts),
         };
         state.lanes = lanes;
 

@@ -27,7 +27,7 @@ pub(super) const RULES: &[Rule] = &[
 const PARTLY_COMMITTED: Rule = Rule {
     check: |listing, _| {
         each_reader(listing, |reader| {
-            shared::unplaced(reader.lanes.iter().filter(|lane| is_due(reader, lane)))
+            shared::check_partly_committed(reader.lanes.iter().filter(|lane| is_due(reader, lane)))
         })
     },
     ..shared::PARTLY_COMMITTED
@@ -44,7 +44,7 @@ const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
 };
 
 fn check_unmoved_while_due(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
-    let alarm = shared::unmoved(reader, lane, survey)?;
+    let alarm = shared::check_unmoved(reader, lane, survey)?;
     if !is_due(reader, lane) {
         return None;
     }

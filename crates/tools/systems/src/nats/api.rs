@@ -62,7 +62,7 @@ impl Api {
             .enable_all()
             .build()
             .map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))?;
-        let hosts = address.hosts_with(DEFAULT_PORT);
+        let hosts = address.hosts_with_ports(DEFAULT_PORT);
         // The timeout of the library is for each host, and leaves out the search for its name.
         let limit = context.timeout.saturating_mul(u32::try_from(hosts.len()).unwrap_or(u32::MAX));
         let connected =

@@ -60,7 +60,7 @@ pub(super) fn read(
             }
         }
     }
-    let native = Native::of(&look.streams);
+    let native = Native::from_facts(&look.streams);
     Ok(Listing { native, ..look.listing })
 }
 

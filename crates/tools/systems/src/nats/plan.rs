@@ -74,7 +74,8 @@ impl Move<'_> {
     fn add_retention(&self, plan: &mut Plan) {
         let skipped = Some(self.distance()).filter(|skipped| self.to > self.from && skipped.amount > 0);
         let given_up = keepers::given_up(self.facts, self.log, self.to);
-        let deletes = skipped.zip(given_up).and_then(|(one, other)| one.with(other)).or(skipped).or(given_up);
+        let deletes =
+            skipped.zip(given_up).and_then(|(one, other)| one.combined_with(other)).or(skipped).or(given_up);
         match self.log.retention {
             Retention::Limits => return,
             Retention::Interest => {

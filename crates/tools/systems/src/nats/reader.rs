@@ -266,11 +266,11 @@ pub(super) fn reader(
         has_unknown_margin: lag > 0
             && ((stream.config.max_age > 0 && unread.is_none()) || may_fill_a_subject(stream, consumer)),
         kept_bytes: keeps_all.then_some(stream.state.bytes),
-        native: Native::of(&log),
+        native: Native::from_facts(&log),
         ..Lane::new(stream.name(), position(stream, &log, consumer))
     };
     let address = address.with_path([stream.name(), consumer.name()]);
-    Reader { address, activity, lanes: vec![lane], native: Native::of(&facts) }
+    Reader { address, activity, lanes: vec![lane], native: Native::from_facts(&facts) }
 }
 
 /// It rises only by a repeated delivery. It falls by each message that a filter leaves out.

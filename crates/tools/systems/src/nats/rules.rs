@@ -197,7 +197,7 @@ pub(super) const READER_PAUSED: Rule = Rule {
 pub(super) const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
     check: |listing, survey| {
         each_lane(listing, |reader, lane| {
-            let alarm = shared::unmoved(reader, lane, survey)?;
+            let alarm = shared::check_unmoved(reader, lane, survey)?;
             reader.native.get::<Facts>()?.pause_remaining_ms.is_none().then_some(alarm)
         })
     },

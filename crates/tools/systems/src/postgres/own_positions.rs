@@ -34,7 +34,7 @@ fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
     let mut all = Vec::new();
     // Two addresses may show the same server.
     let servers: BTreeMap<_, _> = survey
-        .of(SYSTEM.name)
+        .listings_in(SYSTEM.name)
         .filter_map(|listing| listing.native.get::<ServerFacts>())
         .map(|facts| ((facts.host, facts.port), facts.server.statistics.subscriptions))
         .collect();
@@ -62,8 +62,9 @@ fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
 
 /// The keepers in the database of a slot, with their positions. A keeper's name does not tell which slot it was made for.
 fn keepers_beside<'a>(slots: &'a Listing, slot: &'a Address) -> impl Iterator<Item = (&'a Reader, Lsn)> {
-    let is_keeper =
-        |reader: &&Reader| keeper::made(&reader.address).is_some() && reader.address.part(0) == slot.part(0);
+    let is_keeper = |reader: &&Reader| {
+        keeper::creation_time(&reader.address).is_some() && reader.address.part(0) == slot.part(0)
+    };
     slots.readers.iter().filter(is_keeper).filter_map(|keeper| Some((keeper, Lsn::of_reader(keeper)?)))
 }
 
@@ -137,7 +138,7 @@ fn reader_past<'a>(
     // The command may lack a reader's address or the right to see its position, and the keeper may belong to any slot of the database.
     let has_unknown_position = |slot: &Reader| {
         slot.address.part(0) == database
-            && keeper::made(&slot.address).is_none()
+            && keeper::creation_time(&slot.address).is_none()
             && may_have_own_position(slot)
             && !known.iter().any(|own| own.slot == slot.address)
     };

@@ -44,8 +44,9 @@ fn missing_on_standby(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let Some(identifier) = primary(listing).and_then(|facts| facts.identifier) else { return Vec::new() };
     let follows =
         |facts: ServerFacts| facts.server.is_standby && facts.identifier.as_ref() == Some(&identifier);
-    let standbys =
-        Vec::from_iter(survey.of(SYSTEM.name).filter(|other| other.native.get().is_some_and(follows)));
+    let standbys = Vec::from_iter(
+        survey.listings_in(SYSTEM.name).filter(|other| other.native.get().is_some_and(follows)),
+    );
     each_reader(listing, |reader| {
         let standby = standbys.iter().find(|standby| {
             let copy = standby.address.with_path(&reader.address.path);

@@ -47,7 +47,7 @@ const POSITION_INVALID: Rule = Rule {
 fn invalid_slots(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let mut hits = (shared::POSITION_INVALID.check)(listing, survey);
     let Some(facts) = listing.native.get::<ServerFacts>() else { return hits };
-    if SYSTEM.names_one(&listing.address) {
+    if SYSTEM.names_one_reader(&listing.address) {
         return hits;
     }
     for why in facts.physical_slots.iter().filter_map(Slot::invalidity) {
@@ -84,7 +84,7 @@ fn holds_storage(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
             )
         })
     }));
-    let facts = listing.native.get::<ServerFacts>().filter(|_| !SYSTEM.names_one(&listing.address));
+    let facts = listing.native.get::<ServerFacts>().filter(|_| !SYSTEM.names_one_reader(&listing.address));
     let alarms =
         facts.iter().flat_map(|facts| facts.physical_slots.iter().filter_map(|slot| physical(facts, slot)));
     hits.extend(alarms.map(|alarm| Hit { address: listing.address.clone(), lane: None, alarm }));

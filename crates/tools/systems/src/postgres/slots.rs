@@ -297,14 +297,14 @@ pub(super) fn listing(address: &Address, look: &Look) -> Result<Listing, Problem
             address: its,
             activity: slot.activity(),
             lanes: vec![look.lane(slot)],
-            native: Native::of(slot),
+            native: Native::from_facts(slot),
         })
     };
     let mut listing = Listing::new(SYSTEM.name, address, look.slots.iter().filter_map(reader).collect());
-    if listing.readers.is_empty() && SYSTEM.names_one(address) {
+    if listing.readers.is_empty() && SYSTEM.names_one_reader(address) {
         return Err(look.absence(address));
     }
-    listing.native = Native::of(&look.facts());
+    listing.native = Native::from_facts(&look.facts());
     let unknown = "the server's identifier is unknown, so a restore cannot tell it from another server";
     listing.unseen.extend(look.identifier.clone().err().map(|problem| problem.about(unknown)));
     let unknown = "the end of the WAL is unknown, and with it the lag";

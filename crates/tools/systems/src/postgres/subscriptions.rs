@@ -100,7 +100,7 @@ fn slot_missing(subscription: &Subscription, subscriber: &Listing, survey: &Surv
         return None;
     }
     let slot = subscription.slot.as_ref()?;
-    let mut all_slots = survey.of(SYSTEM.name).flat_map(|listing| &listing.readers);
+    let mut all_slots = survey.listings_in(SYSTEM.name).flat_map(|listing| &listing.readers);
     if all_slots.any(|reader| reader.address.name() == slot) {
         return None;
     }
@@ -112,7 +112,7 @@ fn slot_missing(subscription: &Subscription, subscriber: &Listing, survey: &Surv
         listing.address.part(0).is_none()
             && facts.is_some_and(|facts| facts.host != own.host || facts.port != own.port)
     };
-    let publisher = survey.of(SYSTEM.name).find(is_other_server)?;
+    let publisher = survey.listings_in(SYSTEM.name).find(is_other_server)?;
     let message = format!(
         "if {} is the publisher of the subscription {}: its slot {slot} does not exist there",
         publisher.address, subscription.name

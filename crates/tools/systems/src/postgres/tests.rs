@@ -58,7 +58,7 @@ fn planned(look: &Look, target: &Target) -> Result<(Plan, Way), Problem> {
 
 fn undo() -> Target {
     let then = billing(&look(&json!({}), &[json!({})]));
-    Target::Saved(Saved { keeper: Some(KEEPER.to_owned()), ..Saved::of(&then) })
+    Target::Saved(Saved { keeper: Some(KEEPER.to_owned()), ..Saved::from_reader(&then) })
 }
 
 fn found(server: &Value, slot: Value) -> Vec<(&'static str, Severity)> {
@@ -251,7 +251,7 @@ fn a_silent_server_is_unreachable_and_no_error_has_the_password() {
 fn an_undo_sets_the_options_that_the_server_can_set() {
     let notes = |version: u32, now: Option<Value>| {
         let then = billing(&look(&json!({}), &[json!({"two_phase": true, "failover": true})]));
-        let undo = Target::Saved(Saved { keeper: Some(KEEPER.to_owned()), ..Saved::of(&then) });
+        let undo = Target::Saved(Saved { keeper: Some(KEEPER.to_owned()), ..Saved::from_reader(&then) });
         let slots: Vec<Value> = now.into_iter().chain([json!({"slot_name": KEEPER})]).collect();
         planned(&look(&json!({"version": version}), &slots), &undo).unwrap().0.notes.join("\n")
     };

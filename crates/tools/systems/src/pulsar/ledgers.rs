@@ -171,14 +171,14 @@ impl Ledgers {
         } else {
             boundary
         };
-        boundary.place().also(other_name.order())
+        boundary.place().with_alias(other_name.order())
     }
 
     /// Returns the place of a cursor.
     pub(super) fn cursor_place(&self, cursor: Boundary) -> Place {
         let place = self.place(self.index(cursor));
         // A cursor may still name the end of a ledger that Pulsar has deleted. The place keeps that name too.
-        if cursor < self.boundary(0) { place.also(cursor.order()) } else { place }
+        if cursor < self.boundary(0) { place.with_alias(cursor.order()) } else { place }
     }
 
     /// Whether a boundary is directly before or after an entry that exists.

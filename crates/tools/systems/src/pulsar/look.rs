@@ -73,7 +73,7 @@ impl Pulsar {
         }
 
         let Some(name) = named_subscription else {
-            listing.native = Native::of(&ListingFacts::from_topics(&topics));
+            listing.native = Native::from_facts(&ListingFacts::from_topics(&topics));
             return Ok(listing);
         };
         if listing.readers.is_empty()

@@ -73,12 +73,12 @@ struct Pulsar {
 
 /// Returns the topic of the subscription that an address names.
 fn subscribed_topic(address: &Address) -> Result<TopicName, Problem> {
-    if SYSTEM.names_one(address)
+    if SYSTEM.names_one_reader(address)
         && let Some(topic) = TopicName::from_address(address)
     {
         return Ok(topic);
     }
-    Err(Problem::invalid(format!("name a subscription: {}", SYSTEM.form(&address.scheme))))
+    Err(Problem::invalid(format!("name a subscription: {}", SYSTEM.address_form(&address.scheme))))
 }
 
 impl Pulsar {
@@ -221,7 +221,7 @@ impl Adapter for Pulsar {
     fn release(&mut self) -> Result<(), Problem> {
         let topic = subscribed_topic(&self.address)?;
         let name = self.address.name();
-        if keeper::made(&self.address).is_none() {
+        if keeper::creation_time(&self.address).is_none() {
             return Err(Problem::invalid(format!(
                 "{name:?} is not a keeper; use `pulsar-admin topics unsubscribe`"
             )));

@@ -213,7 +213,7 @@ pub(super) fn build_reader(
         });
     }
     // A keeper exists only in the lanes of its move.
-    if keeper::made(&address).is_some() {
+    if keeper::creation_time(&address).is_some() {
         lanes.retain(|lane| lane.position != Position::Never);
     }
 
@@ -234,7 +234,7 @@ pub(super) fn build_reader(
         policies: policies.cloned(),
         ranges_max,
     };
-    Reader { address, activity, lanes, native: Native::of(&facts) }
+    Reader { address, activity, lanes, native: Native::from_facts(&facts) }
 }
 
 fn describe_consumer(consumer: &Consumer) -> String {
@@ -285,7 +285,7 @@ fn build_lane(
         margins: policies.map(|policies| margins(stats, policies, now)).unwrap_or_default(),
         has_unknown_margin: stats.msg_backlog > 0 && policies.is_none(),
         kept_bytes: u64::try_from(stats.backlog_size).ok(),
-        native: Native::of(&facts),
+        native: Native::from_facts(&facts),
         ..without_cursor
     }
 }

@@ -42,7 +42,7 @@ const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
 };
 
 fn check_unmoved_without_delay(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
-    let alarm = shared::unmoved(reader, lane, survey)?;
+    let alarm = shared::check_unmoved(reader, lane, survey)?;
 
     // The position cannot pass a delayed message before that message is due.
     let facts: LaneFacts = lane.native.get()?;

@@ -303,7 +303,7 @@ fn latest_is_the_end_that_the_user_saw() {
 #[test]
 fn a_restore_says_what_comes_again_and_refuses_what_is_gone() {
     let server = Server::new();
-    let saved = Target::Saved(Saved::of(&server.reader()));
+    let saved = Target::Saved(Saved::from_reader(&server.reader()));
     assert!(server.plan(&saved).unwrap().is_noop());
     let plan = server.cursor("10:1").plan(&saved).unwrap();
     assert_eq!(plan.steps[0].effect, Effect::Replays(entries(8)));
@@ -319,7 +319,7 @@ fn a_restore_says_what_comes_again_and_refuses_what_is_gone() {
 #[test]
 fn a_restore_creates_a_deleted_subscription() {
     let server = Server::new();
-    let saved = Target::Saved(Saved::of(&server.stat("isReplicated", json!(true)).reader()));
+    let saved = Target::Saved(Saved::from_reader(&server.stat("isReplicated", json!(true)).reader()));
     server.unsubscribe(0).unsubscribe(1);
     server.set("/o-partition-0/internalStats", &["ledgers"], json!([{ "ledgerId": 10, "entries": 0 }]));
     let (mut adapter, absent) = (server.open("t/n/o/s"), Reader::absent(&server.address("t/n/o/s")));

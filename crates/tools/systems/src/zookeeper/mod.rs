@@ -52,7 +52,7 @@ fn open(address: &Address, context: &Context) -> Opened {
         address.option("chroot").unwrap_or_default().split('/').filter(|name| !name.is_empty());
     let names: Vec<&str> = chroot_names.chain(["consumers"]).collect();
     let ensemble = Ensemble {
-        hosts: address.hosts_with(DEFAULT_PORT).join(","),
+        hosts: address.hosts_with_ports(DEFAULT_PORT).join(","),
         root: format!("/{}", names.join("/")),
         login: login(address, context)?,
         timeout: context.timeout,

@@ -77,7 +77,7 @@ pub(super) fn set_kafka_group(reader: &mut Reader, kafka_group: Option<Commits>)
     {
         clear_warnings_of_migrated_lanes(reader, group);
     }
-    reader.native = Native::of(&Facts { kafka_group });
+    reader.native = Native::from_facts(&Facts { kafka_group });
 }
 
 /// Where the old consumers have stopped and newer consumers have read on in Kafka, nobody needs ZooKeeper's offset.
@@ -113,7 +113,7 @@ fn build_lane(node: &OffsetNode) -> Option<(TopicPartition, Lane)> {
     let partition = TopicPartition::new(node.topic.as_str(), PartitionIndex(index));
 
     let mut lane = logs::lane(&partition, parse_position(&node.data));
-    lane.native = Native::of(&Commit { committed_ms: node.modified_ms });
+    lane.native = Native::from_facts(&Commit { committed_ms: node.modified_ms });
     Some((partition, lane))
 }
 

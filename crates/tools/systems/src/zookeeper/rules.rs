@@ -113,7 +113,7 @@ mod tests {
                 .collect(),
         });
         (listing.readers[0].activity, listing.readers[0].native) =
-            (activity, Native::of(&Facts { kafka_group }));
+            (activity, Native::from_facts(&Facts { kafka_group }));
         let found = [NOT_MIGRATED, TWO_STORES_DIFFER]
             .map(|rule| rule.find(&listing, &Survey::new(Timestamp(0), &[])));
         found

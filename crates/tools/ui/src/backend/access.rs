@@ -19,8 +19,7 @@ impl Access {
     ///
     /// # Errors
     /// If the page shows anything but one Kafka cluster, or the settings of that cluster are invalid.
-    #[deprecated(note = "RENAME with_cluster_logins")]
-    pub fn of_cluster(setup: &Arc<Setup>, mechanisms: Vec<String>) -> Result<Self, Error> {
+    pub fn with_cluster_logins(setup: &Arc<Setup>, mechanisms: Vec<String>) -> Result<Self, Error> {
         setup.check_for_logins()?;
         Ok(Self::Login(cluster_login(Arc::clone(setup), mechanisms)))
     }

@@ -148,7 +148,7 @@ fn ops_request(subject: &Subject, asked: &ChangeRequest, reach: Reach) -> Result
         (Some(target), None, None) => {
             check_target(&subject.session, &target, reach)?;
             Ok(Request::Reset(Reset {
-                selection: Selection::one(&name),
+                selection: Selection::named(&name),
                 target,
                 all_topics: asked.lane.is_none(),
                 metadata: Metadata::Cleared,

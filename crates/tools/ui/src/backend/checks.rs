@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use milepost_doctor::{self as doctor, GroupFacts, Retention, expires};
 use milepost_kafka_admin::{Cause, Reason};
 use milepost_ops::doctor::{Continuity, Examined, Judge, Query, examine_cluster, examine_readers};
-use milepost_ops::monitor::name_of;
+use milepost_ops::monitor::reader_name;
 use milepost_ops::pipeline::Pipeline;
 use milepost_ops::select::Selection;
 use milepost_ops::{Notes, Session, clock};
@@ -110,7 +110,7 @@ pub(super) fn results_for_address(checked: &Checked, base: &Address) -> Checks {
 
     let mut checks = with_only_gaps(checked, &base.to_string());
     for address in readers.iter().filter(|address| concerns_place(address)) {
-        checks.readers.insert(name_of(address), Check::default());
+        checks.readers.insert(reader_name(address), Check::default());
     }
 
     for finding in found {
@@ -121,9 +121,10 @@ pub(super) fn results_for_address(checked: &Checked, base: &Address) -> Checks {
         }
 
         let finding = Finding::new(finding, flags);
-        let is_about_one_reader = System::of(&address).is_ok_and(|system| system.names_one(&address));
+        let is_about_one_reader =
+            System::for_address(&address).is_ok_and(|system| system.names_one_reader(&address));
         if is_about_one_reader {
-            checks.readers.entry(name_of(&address)).or_default().findings.push(finding);
+            checks.readers.entry(reader_name(&address)).or_default().findings.push(finding);
         } else {
             checks.general.push(finding);
         }

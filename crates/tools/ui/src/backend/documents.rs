@@ -20,7 +20,7 @@ const RECORDS_BYTES_MAX: usize = 32 << 20;
 /// Returns what a command prints about the reader with `--format json`.
 pub(super) fn read(subject: &Subject, document: &Document) -> Result<Value, Problem> {
     let session = &subject.session;
-    let selection = Selection::one(&subject.name);
+    let selection = Selection::named(&subject.name);
 
     match (document, &subject.address) {
         (Document::Describe, None) => describe_group(subject),
@@ -45,7 +45,7 @@ pub(super) fn read(subject: &Subject, document: &Document) -> Result<Value, Prob
             Ok(json!(members))
         }
         (Document::Forecast, _) => {
-            let forecast = forecast::of_group(session, &subject.name, None, &[])?;
+            let forecast = forecast::for_group(session, &subject.name, None, &[])?;
             Ok(json!(forecast.document))
         }
         (Document::Peek(lane), _) => Ok(json!(records(subject, lane.as_deref())?)),
@@ -57,7 +57,7 @@ pub(super) fn read(subject: &Subject, document: &Document) -> Result<Value, Prob
 }
 
 fn describe_group(subject: &Subject) -> Result<Value, Problem> {
-    let query = describe::Query { selection: Selection::one(&subject.name), ..describe::Query::default() };
+    let query = describe::Query { selection: Selection::named(&subject.name), ..describe::Query::default() };
     let mut groups = Vec::new();
     let described = describe::describe(&subject.session, &query, |group| {
         groups.push(group);

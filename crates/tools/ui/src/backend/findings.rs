@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use milepost_doctor::{self as doctor, Fix, over_time};
 use milepost_ops::doctor::FixFlags;
-use milepost_ops::monitor::name_of;
+use milepost_ops::monitor::reader_name;
 use milepost_positions::Address;
 use milepost_systems::SYSTEMS;
 
@@ -53,7 +53,7 @@ pub(crate) fn by_reader<'a>(
         let mut name = finding.subject.group.clone().unwrap_or_default();
         // In other systems, a finding has the whole address of its reader, and the page shows only the path.
         if !is_kafka && let Ok(address) = Address::parse(&name) {
-            name = name_of(&address);
+            name = reader_name(&address);
         }
         by_name.entry(name).or_default().push(finding);
     }

@@ -107,7 +107,7 @@ fn group_events(history: &History, causes: &Causes, group: &str, now: Timestamp)
         if let Some(actor) = &event.actor {
             message = format!("{message}, by {}", words::who(actor));
         }
-        if let Some(operation) = causes.of(event) {
+        if let Some(operation) = causes.operation_behind(event) {
             message += &Operation::explanation(operation);
         }
 

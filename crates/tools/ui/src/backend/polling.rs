@@ -182,7 +182,7 @@ impl Polling {
         };
 
         let mut statuses = Statuses::default();
-        let mut exported = exporter.beside(cluster, |cluster, collecting| {
+        let mut exported = exporter.collect_from_poll(cluster, |cluster, collecting| {
             statuses =
                 poll_monitor(&mut self.monitor, cluster, only_group, &mut |facts| collecting.add(facts))?;
             Ok(())
@@ -191,7 +191,7 @@ impl Polling {
         exported.reasons.extend(statuses.problems.iter().map(Reason::other));
 
         let mut polled =
-            Polled { collected: Some(Ok(exported)), blind: exporter.blind(), ..Polled::default() };
+            Polled { collected: Some(Ok(exported)), blind: exporter.blindness_causes(), ..Polled::default() };
         for row in &statuses.rows {
             polled.statuses.add("kafka", &row.name, row);
         }
@@ -208,7 +208,7 @@ impl Polling {
         open: impl FnOnce() -> Result<Poller, Error>,
     ) -> Result<Statuses, Problem> {
         // For Kafka offsets that another system keeps, only a thorough poll asks Kafka how near retention is. Such readers are few.
-        let has_kafka_offsets = System::of(address).is_ok_and(|system| system.moves == Moves::Copy);
+        let has_kafka_offsets = System::for_address(address).is_ok_and(|system| system.moves == Moves::Copy);
         let effort = if has_kafka_offsets { Effort::Thorough } else { Effort::Routine };
 
         let begun = Instant::now();
@@ -274,7 +274,7 @@ fn poll_monitor(
     only_group: Option<&str>,
     on_facts: &mut dyn FnMut(&[GroupFacts]),
 ) -> Result<Statuses, ClientError> {
-    let scope = Scope { selection: only_group.map(Selection::one).unwrap_or_default(), topics: Vec::new() };
+    let scope = Scope { selection: only_group.map(Selection::named).unwrap_or_default(), topics: Vec::new() };
     let mut rows = Vec::with_capacity(monitor.groups().groups().len());
     let ended = monitor.poll_groups_with(cluster, &scope, on_facts, |part, _| rows.extend(part))?;
 

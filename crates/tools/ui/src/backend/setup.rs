@@ -94,8 +94,7 @@ impl Setup {
     ///
     /// # Errors
     /// If an address, a name or a profile is invalid.
-    #[deprecated(note = "RENAME new")]
-    pub fn of(session: &Session, operands: &[String]) -> Result<Self, Error> {
+    pub fn new(session: &Session, operands: &[String]) -> Result<Self, Error> {
         let mut setup = Self {
             origins: Vec::new(),
             places: Vec::new(),
@@ -135,7 +134,7 @@ impl Setup {
     /// Adds the places of the session's profile, and of each profile that it includes.
     fn add_profiles(&mut self, session: &Session) -> Result<(), Error> {
         for (profile_name, profile_session) in session.with_included()? {
-            let pipeline = Pipeline::of(&profile_session, &[])?;
+            let pipeline = Pipeline::resolve(&profile_session, &[])?;
 
             // Without this check, an included profile that names neither brokers nor addresses would stand for the default address.
             let is_included = profile_session.profile != session.profile;
@@ -162,7 +161,7 @@ impl Setup {
         if let Some(bootstrap) = &session.bootstrap {
             let is_address = bootstrap.contains("://");
             let address =
-                if is_address { addresses::parse(bootstrap)? } else { addresses::of_brokers(bootstrap)? };
+                if is_address { addresses::parse(bootstrap)? } else { addresses::from_brokers(bootstrap)? };
             named_addresses.push((None, address));
         }
 
@@ -199,7 +198,7 @@ impl Setup {
                 let only_group = address.path.first().cloned();
                 self.add_kafka(&pipeline.kafka_session(address), only_group)?;
             } else {
-                self.places.push(new_place(address.to_string(), System::of(address)?));
+                self.places.push(new_place(address.to_string(), System::for_address(address)?));
                 self.origins.push(Origin::Other { address: address.clone(), pipeline: pipeline_index });
             }
         }
@@ -349,7 +348,7 @@ impl Setup {
             session.lag_limits().inspect_err(|error| self.log.0.note(&error.to_string())).unwrap_or_default();
 
         if self.is_watching && is_profile {
-            Memory::keep(session, owner, limits)
+            Memory::load_and_keep_saving(session, owner, limits)
         } else {
             Memory::load(session, owner, limits)
         }
@@ -358,8 +357,8 @@ impl Setup {
     /// Returns the flags with which the command of a fix reaches this place.
     pub(super) fn fix_flags(&self, source: usize) -> FixFlags {
         match &self.origins[source] {
-            Origin::Kafka { session, .. } => FixFlags::of_cluster(session),
-            Origin::Other { pipeline, .. } => FixFlags::of_addresses(&self.pipelines[*pipeline]),
+            Origin::Kafka { session, .. } => FixFlags::for_cluster(session),
+            Origin::Other { pipeline, .. } => FixFlags::for_addresses(&self.pipelines[*pipeline]),
         }
     }
 

@@ -32,8 +32,8 @@ fn file_name(place: &Place, reader: Option<&str>, rule: &str) -> String {
 impl StoredMarks {
     pub(super) fn load(session: &Session) -> Self {
         let stored = Self {
-            acknowledgements: Files::of(session, "acknowledged"),
-            silences: Files::of(session, "silence"),
+            acknowledgements: Files::in_session(session, "acknowledged"),
+            silences: Files::in_session(session, "silence"),
             loaded: Mutex::default(),
         };
         stored.reload(|_| false);

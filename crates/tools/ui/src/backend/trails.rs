@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU64;
 
-use milepost_ops::monitor::{READERS_MAX, sums};
+use milepost_ops::monitor::{READERS_MAX, position_and_end_sums};
 
 use crate::model::{ReaderStatus, Sample, Statuses, Story};
 
@@ -119,7 +119,7 @@ impl Trail {
 
         // A reader that was read only in part has no sums, because a sum over some of its lanes would look like a jump.
         let is_complete = row.unknown.is_none();
-        let (position, end) = if is_complete { sums(&row.lanes) } else { (None, None) };
+        let (position, end) = if is_complete { position_and_end_sums(&row.lanes) } else { (None, None) };
         let lag = if is_complete { row.lag.amount() } else { None };
 
         // Growing by doubling would leave room for 64 dots.

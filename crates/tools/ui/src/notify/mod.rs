@@ -140,7 +140,7 @@ impl Webhooks {
         default_page_url: &str,
         log: &Log,
     ) -> Result<Notifications, Error> {
-        let files = Files::of(session, "notified")?;
+        let files = Files::in_session(session, "notified")?;
         let page_url = self.page_url.as_deref().unwrap_or(default_page_url);
 
         let mut routes = Vec::new();

@@ -18,8 +18,7 @@ impl Access {
     ///
     /// # Errors
     /// If the file is invalid.
-    #[deprecated(note = "RENAME with_users_file")]
-    pub fn of_file(path: &Path, source: Arc<dyn Source>, log: &Log) -> Result<Self, Error> {
+    pub fn with_users_file(path: &Path, source: Arc<dyn Source>, log: &Log) -> Result<Self, Error> {
         let users = settings::users(path)?;
         for (name, password) in &users {
             match password {

@@ -225,7 +225,7 @@ fn mistakes_in_roles_are_named() {
 #[test]
 fn only_the_passwords_below_the_mark_are_hashes() {
     let hash = bcrypt::hash_with_result("päss", 4).unwrap().format_for_version(bcrypt::Version::TwoY);
-    let read = |text: &str| in_file(text, |path, log| Access::of_file(path, counting(&[]), log));
+    let read = |text: &str| in_file(text, |path, log| Access::with_users_file(path, counting(&[]), log));
     let (Ok(Access::Login(log_in)), notes) = read(&format!(
         "old={hash}\r\nplain=x\r\n[hashed]\r\nann:{hash}\r\n\r\nzoë={hash}\r\nAnn Lee:{hash}\nCORP\\joe:{hash}"
     )) else {

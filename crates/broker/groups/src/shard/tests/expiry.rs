@@ -63,7 +63,7 @@ fn a_sweep_advances_even_if_a_group_takes_the_whole_budget_before_its_first_offs
     let now = later(8 * 86_400_000);
     for _step in 0..4 {
         let outcome =
-            driven.shard.on_deadline(now, ClockWatch::of_new_data(START).look(now), &mut Budget::new(1));
+            driven.shard.on_deadline(now, ClockWatch::for_new_data(START).look(now), &mut Budget::new(1));
         let _ = driven.apply(outcome);
     }
     assert_eq!(driven.shard.offset_count(), 0);

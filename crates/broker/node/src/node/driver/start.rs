@@ -12,7 +12,7 @@ use milepost_model::{Budget, KeyedHash, Now};
 use super::ending::end_ownership;
 use super::progress::{adjust_history, update_topic_logs};
 use crate::access::Authorizer;
-use crate::audit::witness::Audit;
+use crate::audit::writer::Audit;
 use crate::cluster::membership::Membership;
 use crate::cluster::placement::Placement;
 use crate::connections::table::Connections;

@@ -87,7 +87,7 @@ fn lane_columns<'a>() -> [Column<(&'a Reader, &'a Lane)>; 14] {
 }
 
 pub(in crate::commands::group) fn state(reader: &Reader) -> Cell {
-    if keeper::made(&reader.address).is_some() {
+    if keeper::creation_time(&reader.address).is_some() {
         Cell::toned("keeper", Tone::Warning)
     } else {
         reader.activity.name().into()
@@ -146,7 +146,7 @@ pub(in crate::commands::group) fn worst_status(reader: &Reader) -> Cell {
 
 /// Returns the worst among the statuses of lanes and the status of their reader.
 fn worst(lane_statuses: impl IntoIterator<Item = Cell>, reader: &Reader) -> Cell {
-    let trouble = System::of(&reader.address).ok().and_then(|system| (system.trouble)(reader));
+    let trouble = System::for_address(&reader.address).ok().and_then(|system| (system.trouble)(reader));
     let reader_status = trouble.map(|words| Cell::toned(words, Tone::Warning));
 
     // A bad status outranks a warning, a warning outranks any other text, and any text outranks a dash.

@@ -127,7 +127,7 @@ pub(super) fn run(watch: &Watch) -> Result<(), Failure> {
         };
         return readers::run(watch, &pipeline.with_timeout(STEP), shown);
     }
-    let cluster = session.connect_for_steps_of(STEP)?;
+    let cluster = session.connect_with_default_timeout(STEP)?;
     let scope = Scope { selection, topics: watch.topics.clone() };
     match watch.format {
         Format::Text => screen::run(watch, cluster, scope),

@@ -110,7 +110,7 @@ fn store_alone(
     address: &str,
     time: Duration,
 ) -> Result<Latencies, Box<dyn std::error::Error>> {
-    let mut environment = Environment::of_this_process();
+    let mut environment = Environment::from_process();
     environment.variables.extend(clusters.endpoint.clone().map(|endpoint| (ENDPOINT.to_owned(), endpoint)));
     let mut store = open_store(address, &environment)?.connect();
     let run = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();

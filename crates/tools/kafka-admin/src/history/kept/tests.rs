@@ -38,7 +38,7 @@ fn hours(folder: &Path, from: Option<i64>) -> Result<Vec<i64>, HistoryError> {
         from.map(|hour| at(hour).wall),
         &mut |_, chunk| {
             let hour = (ChunkHeader::verify(chunk)?.0.written.0 - at(0).wall.0) / HOUR_MS;
-            found.push(Damage::of_chunk(chunk).map_or(hour, |_| DAMAGE));
+            found.push(Damage::from_stand_in(chunk).map_or(hour, |_| DAMAGE));
             Ok(ControlFlow::Continue(()))
         },
     )?;
@@ -139,7 +139,7 @@ fn old_files_go_by_size_and_by_a_steady_clock() {
     write(folder.path(), 0..30);
     let (mut writer, _) = FolderWriter::open(folder.path(), Limits::default()).unwrap();
     let mut thin = |hour| {
-        let mut watch = ClockWatch::of_old_data(at(hour), Some(at(29).wall));
+        let mut watch = ClockWatch::for_existing_data(at(hour), Some(at(29).wall));
         writer.thin(watch.look(at(hour)).settled()).unwrap();
         assert_eq!(hours(folder.path(), None).unwrap()[0], if hour == 1000 { 0 } else { 4 });
         let wall = at(hour).wall.plus_ms(CLOCK_SETTLES_MS.cast_signed());

@@ -85,7 +85,7 @@ impl TopicLogs {
         let mut newest = None;
         self.read_from(tier, from, &mut |header, chunk| {
             // A stand-in chunk, which replaces a damaged part of the log, was never written and so does not count.
-            if Damage::of_chunk(chunk).is_none() {
+            if Damage::from_stand_in(chunk).is_none() {
                 newest = Some(header.written);
             }
             Ok(ControlFlow::Continue(()))

@@ -240,7 +240,7 @@ impl Session {
         Ok(Self {
             durable: DurableRecorder::new(cluster_id, recorder, writer),
             input,
-            clock: ClockWatch::of_old_data(now, kept::last_written(&*logs)),
+            clock: ClockWatch::for_existing_data(now, kept::last_written(&*logs)),
             thin_at: Instant::default(),
             has_caught_up: false,
             noted: BTreeSet::new(),

@@ -108,7 +108,7 @@ fn report(session: &Session, groups: &Groups, map: &NameMap) {
                 "{} {}: {}",
                 shown_name(group),
                 map.apply(partition),
-                Match::of(located.as_ref()).name()
+                Match::from_answer(located.as_ref()).name()
             );
             let Ok(located) = located else {
                 refused.push(format!("{row}, so the plan leaves it out"));

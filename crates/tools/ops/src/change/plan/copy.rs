@@ -35,14 +35,15 @@ pub(super) fn plan(
     options: &Options,
 ) -> Result<Prepared, Error> {
     // A target that stores offsets itself, such as a connector, is no Kafka group.
-    if let Some(to) = Pipeline::of(session, &names[1..])?
+    if let Some(to) = Pipeline::resolve(session, &names[1..])?
         && has_stored_offsets(&to.addresses[0])
     {
         return copy_reader::plan(session, &names[0], from_profile, &to, mapping, options);
     }
 
     options.check_for_groups()?;
-    let source_reader = Pipeline::of(session, &names)?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
+    let source_reader =
+        Pipeline::resolve(session, &names)?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
     // Beside an address, a plain name means a group in the same cluster. In a copy by record, that is probably a mistake.
     if matches!(mapping.places, Places::ByRecord(_))
         && source_reader.is_none()

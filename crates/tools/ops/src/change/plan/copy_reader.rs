@@ -28,7 +28,7 @@ pub(super) fn plan(
     ])?;
     let target = &to.addresses[0];
     check_one(target)?;
-    let system = System::of(target)?;
+    let system = System::for_address(target)?;
 
     let source_session = match from_profile {
         Some(profile) => {
@@ -37,10 +37,10 @@ pub(super) fn plan(
         None => session.clone(),
     };
     let is_same_system = |from: &Pipeline| system.schemes.contains(&from.addresses[0].scheme.as_str());
-    let Some(from) = Pipeline::of(&source_session, &[from.to_owned()])?.filter(is_same_system) else {
+    let Some(from) = Pipeline::resolve(&source_session, &[from.to_owned()])?.filter(is_same_system) else {
         return Err(Error::Usage(format!(
             "{target} takes offsets only from a reader of its own system; write the source as {}",
-            system.form(&target.scheme)
+            system.address_form(&target.scheme)
         )));
     };
     let source = read_source(&from, options)?;

@@ -44,7 +44,7 @@ pub(super) fn plan_offsets(
     deletion: Deletion,
     options: &Options,
 ) -> Result<Prepared, Error> {
-    if let Some(pipeline) = Pipeline::of(session, &[name.to_owned()])?
+    if let Some(pipeline) = Pipeline::resolve(session, &[name.to_owned()])?
         && has_stored_offsets(&pipeline.addresses[0])
     {
         select::refuse(&[

@@ -34,7 +34,7 @@ pub(super) fn pipeline(session: &Session, selection: &Selection) -> Result<Optio
         }
         // The profile has addresses, but none of Kafka, so the filters could only mean other systems.
         if session.bootstrap.is_none()
-            && let Some(from_profile) = Pipeline::of(session, &[])?
+            && let Some(from_profile) = Pipeline::resolve(session, &[])?
             && !from_profile.addresses.iter().any(is_kafka)
         {
             return Err(Error::Usage(
@@ -46,7 +46,7 @@ pub(super) fn pipeline(session: &Session, selection: &Selection) -> Result<Optio
         }
     }
 
-    let pipeline = Pipeline::of(session, &selection.names)?;
+    let pipeline = Pipeline::resolve(session, &selection.names)?;
     // A plain name that has led to addresses has got them from the profile.
     if pipeline.is_some()
         && selection.has_filters()
@@ -74,7 +74,7 @@ pub(super) fn readers(
 
     let wants_keepers = wants == Wants::Keepers;
     let is_chosen = |reader: &&Reader| {
-        let is_keeper = keeper::made(&reader.address).is_some();
+        let is_keeper = keeper::creation_time(&reader.address).is_some();
         selection.filter.takes_reader(reader) && is_keeper == wants_keepers
     };
     let mut chosen: Vec<&Reader> = poll.readers().map(|(_, reader)| reader).filter(is_chosen).collect();

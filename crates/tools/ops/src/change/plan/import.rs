@@ -97,7 +97,7 @@ fn by_group(file: OffsetFile, default_group: Option<&str>) -> Result<BTreeMap<St
                 let Some(place) = row.place else { continue };
                 let topic_id = place.topic_id();
                 let Some(committed) = place.committed.clone() else { continue };
-                let landmark = Landmark::of_place(&place, committed.offset);
+                let landmark = Landmark::from_snapshot(&place, committed.offset);
                 let source = Source { topic_id, marks: place.marks, ..Source::new(committed, landmark) };
                 groups.entry(row.group).or_default().insert(place.partition, source);
             }

@@ -25,7 +25,7 @@ use crate::{Error, Session, clock, targets};
 pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Result<Prepared, Error> {
     // The target is the last argument. If that is an address, the user has forgotten the target.
     let operands = [&reset.selection.names[..], std::slice::from_ref(&reset.target)].concat();
-    if is_address(&reset.target) && Pipeline::of(session, &operands)?.is_some() {
+    if is_address(&reset.target) && Pipeline::resolve(session, &operands)?.is_some() {
         return Err(Error::Usage(
             "no target after the address: add where the reader continues, such as earliest".to_owned(),
         ));
@@ -114,7 +114,7 @@ fn plan_for_groups(
 
     let mut cluster = session.connect()?;
     let (names, unlisted) = selection.names(session, &mut cluster)?;
-    let source = Source::of(session, &mut cluster, target, &names)?;
+    let source = Source::for_target(session, &mut cluster, target, &names)?;
     if let Some(source) = &source
         && !selection.is_one_name()
     {
@@ -232,7 +232,7 @@ pub(super) fn plan_create(
 
     let mut cluster = session.connect()?;
     let group = gather::group(&mut cluster, name)?;
-    let source = Source::of(session, &mut cluster, &target, std::slice::from_ref(name))?;
+    let source = Source::for_target(session, &mut cluster, &target, std::slice::from_ref(name))?;
     let wanted = Wanted { session, target: &target, source: source.as_ref(), topics: &options.topics };
     let (facts, destination) = wanted.named().facts(&mut cluster, &group)??;
     if let Some(late) = too_late(&group.group, &destination) {
@@ -240,7 +240,7 @@ pub(super) fn plan_create(
     }
 
     let plan = create::plan(&facts, &destination)?;
-    if plan.meant().is_empty() && matches!(target, Target::Position(_)) {
+    if plan.all_partitions().is_empty() && matches!(target, Target::Position(_)) {
         return Err(had_no_offsets(&group.group).into());
     }
     let change = GroupChange::new(session, cluster, vec![plan])?;

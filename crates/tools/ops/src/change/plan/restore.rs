@@ -26,7 +26,8 @@ pub(super) fn plan(
     options: &Options,
 ) -> Result<Prepared, Error> {
     let snapshot = session.store()?.load(name)?;
-    let has_addresses = names.iter().any(|name| is_address(name)) && Pipeline::of(session, names)?.is_some();
+    let has_addresses =
+        names.iter().any(|name| is_address(name)) && Pipeline::resolve(session, names)?.is_some();
     if snapshot.readers.is_empty() && !has_addresses {
         let change = plan_for_groups(session, &snapshot, names, options)?;
         return into_prepared(session, name, options, change);
@@ -60,7 +61,7 @@ fn with_named_brokers(
     let Some(brokers) = session.bootstrap.as_deref().filter(|text| !is_other_system(text)) else {
         return Ok(names.to_vec());
     };
-    let cluster = addresses::of_brokers(brokers)?;
+    let cluster = addresses::from_brokers(brokers)?;
     let groups: BTreeSet<&str> = snapshot
         .readers
         .iter()
@@ -167,7 +168,7 @@ pub(super) fn plan_for_groups(
         plans.push(plan);
     }
 
-    let touched: Vec<TopicPartition> = plans.iter().flat_map(OffsetPlan::meant).collect();
+    let touched: Vec<TopicPartition> = plans.iter().flat_map(OffsetPlan::all_partitions).collect();
     TopicFilter::check_used(&options.topics, &touched.iter().collect()).map_err(Error::Usage)?;
     GroupChange::new(session, cluster, plans)
 }

@@ -107,7 +107,7 @@ fn same_offsets(cluster: &mut Cluster, name: &str) -> Result<OffsetPlan, Error> 
     if let Some(reason) = group.unknown.clone().or(group.absence()) {
         return Err(reason.into());
     }
-    let presence = Presence::of(group.description.as_ref());
+    let presence = Presence::from_description(group.description.as_ref());
     match &presence {
         Presence::Members { .. } => {
             let message = format!(

@@ -53,7 +53,7 @@ pub(super) fn plan(
 
     // A `kafka://` address is treated like the name of a group.
     let pipeline =
-        Pipeline::of(session, &[name.to_owned()])?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
+        Pipeline::resolve(session, &[name.to_owned()])?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
     let is_nats =
         pipeline.as_ref().is_some_and(|pipeline| super::skip_message::is_nats(&pipeline.addresses[0]));
     if options.no_keeper && !is_nats {
@@ -246,7 +246,10 @@ fn describe(session: &Session, record: &Record<'_>) -> String {
     let mut decoder = Decoder::new(session);
     let mut show = |side: Side, bytes: Option<&[u8]>| {
         let decoded = decoder.decode(&record.partition.topic, side, bytes);
-        bytes.map_or_else(|| "null".to_owned(), |bytes| Content::new(bytes).with(&decoded).line(SHOWN_CHARS))
+        bytes.map_or_else(
+            || "null".to_owned(),
+            |bytes| Content::new(bytes).with_decoded(&decoded).line(SHOWN_CHARS),
+        )
     };
     let key = show(Side::Key, record.key);
     let value = show(Side::Value, record.value);

@@ -60,7 +60,7 @@ pub(super) fn plan(
     id: Option<EventId>,
     options: &Options,
 ) -> Result<Prepared, Error> {
-    if let Some(pipeline) = Pipeline::of(session, &[name.to_owned()])?
+    if let Some(pipeline) = Pipeline::resolve(session, &[name.to_owned()])?
         && !is_kafka(&pipeline.addresses[0])
     {
         return plan_for_reader(&pipeline, id, options);
@@ -176,14 +176,14 @@ fn plan_for_group(
     // Step 1: choose the event.
     let history = load_history(session, &mut cluster, name, id)?;
     let causes = Causes::read(session, &mut cluster, &history)?;
-    let is_ours = |event: &Event| event.is_own() || causes.of(event).is_some();
+    let is_ours = |event: &Event| event.is_own() || causes.operation_behind(event).is_some();
     let chosen = undo::choose(&history, name, id, &options.topics, is_ours);
     past::note_gap_after(session, &history, name, chosen.as_ref().ok().map(|event| event.time));
     // If the group itself cannot be read, that explains more than a missing event.
     let event = chosen.map_err(|why| group.unknown.clone().unwrap_or(why))?;
 
     // Step 2: ask the log of operations.
-    let cause = causes.of(event);
+    let cause = causes.operation_behind(event);
     if id.is_none() {
         refuse_if_history_lacks_last_change(session, &mut cluster, name, event, cause)?;
     }
@@ -236,7 +236,7 @@ fn load_history(
     group: &str,
     id: Option<EventId>,
 ) -> Result<History, Error> {
-    let found = past::load(session, cluster, &past::events_of(group));
+    let found = past::load(session, cluster, &past::want_events(group));
 
     // If there is no history, or it has only the start that a polling recorder has seen, a snapshot may still help the user.
     let lacks_events = match &found {
@@ -399,12 +399,12 @@ pub(super) fn plan_undelete(
 ) -> Result<Prepared, Error> {
     let (session, name) = &resolve_group(session, name)?;
     let mut cluster = session.connect()?;
-    let wanted = past::events_of(name);
+    let wanted = past::want_events(name);
     let found = past::load(session, &mut cluster, &wanted)?;
     past::require_last_event(&found, name)?;
     let group = gather::group_to_write(&mut cluster, name)??;
 
-    let mut removed = removed::of_group(&found.history, &group, &options.topics);
+    let mut removed = removed::removed_offsets(&found.history, &group, &options.topics);
     let name = shown_name(name);
     session.note_few(&removed.skipped);
     // The group has committed again since the removal, and has skipped records with that. Only an undo moves it back.

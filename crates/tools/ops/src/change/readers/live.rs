@@ -39,7 +39,9 @@ pub(super) fn fail_overwritten(planned: &mut Move, clusters: &BTreeMap<String, G
     let mut problems = Vec::new();
     for outcome in groups.outcomes(&groups.plans[index]) {
         let Err(reason) = &outcome.result else { continue };
-        let Some(result) = planned.results.get_mut(&logs::name(&outcome.partition)) else { continue };
+        let Some(result) = planned.results.get_mut(&logs::partition_lane_name(&outcome.partition)) else {
+            continue;
+        };
         // A lane whose read-back was not in order has failed before the watch.
         if result.read_back == ReadBack::Ok {
             *result = LaneResult { read_back: ReadBack::Elsewhere, found: None };

@@ -173,7 +173,7 @@ impl Steps for ReaderChange {
 
     fn clusters(&self) -> Vec<ClusterName> {
         let others = self.moves.iter().filter(|planned| matches!(planned.writer, Writer::Adapter(_)));
-        let mut clusters = ClusterName::of_addresses(others.map(|planned| &planned.reader.address));
+        let mut clusters = ClusterName::for_addresses(others.map(|planned| &planned.reader.address));
         clusters.extend(self.clusters.values().flat_map(Steps::clusters));
         clusters
     }
@@ -261,7 +261,7 @@ impl Steps for ReaderChange {
                 is_partial: planned.is_partial,
                 is_before_skip: planned.plan.skip.is_some(),
                 keeper: planned.keeper.clone(),
-                ..Saved::of(&planned.reader)
+                ..Saved::from_reader(&planned.reader)
             });
             targets.push(planned.plan.targets(&planned.reader));
         }

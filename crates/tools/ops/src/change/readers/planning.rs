@@ -17,7 +17,7 @@ use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::unread::only_back_note;
 use crate::change::{Options, kafka_view};
-use crate::pipeline::{Pipeline, waiting};
+use crate::pipeline::{Pipeline, run_until_stopped};
 use crate::select::Lanes;
 
 /// How the readers of a change were chosen. A reader that milepost can only read is an error if the user has named it, and is skipped
@@ -162,7 +162,8 @@ impl ReaderChange {
     ) -> Result<Result<Move, Problem>, Error> {
         let stop = &self.pipeline.session.stop;
         let mut adapter = self.pipeline.open(address).map_err(|problem| problem.about(address))?;
-        let (listing, mut adapter) = waiting(stop, move || (adapter.read(Effort::BeforeMove), adapter))?;
+        let (listing, mut adapter) =
+            run_until_stopped(stop, move || (adapter.read(Effort::BeforeMove), adapter))?;
         let mut reader = match only_reader(listing, address) {
             Ok(reader) => reader,
             Err(problem) => return Ok(Err(problem)),
@@ -170,7 +171,7 @@ impl ReaderChange {
         let mut is_partial = keep_chosen_lanes(&mut reader, &mut target, self.options.lanes(), choice)?;
 
         let only_back = self.options.only_back;
-        waiting(stop, move || {
+        run_until_stopped(stop, move || {
             target.check(&reader)?;
             let mut plan = plan_lanes(&mut *adapter, &reader, &target)?;
             // Only a first plan shows which lanes would skip records. The real one is then made without them.
@@ -237,7 +238,10 @@ impl ReaderChange {
         if left_count > 0 {
             is_partial = true;
             reader.lanes.retain(|lane| {
-                offsets.moves.iter().any(|planned| kafka::logs::name(&planned.partition) == lane.name)
+                offsets
+                    .moves
+                    .iter()
+                    .any(|planned| kafka::logs::partition_lane_name(&planned.partition) == lane.name)
             });
             notes.push(only_back_note(left_count, "partition"));
         }
@@ -303,7 +307,7 @@ fn remove_lanes_that_skip(reader: &mut Reader, plan: &Plan) -> Option<String> {
 /// Refuses an address that does not name exactly one reader, and that of a keeper.
 fn check_movable(address: &Address) -> Result<(), Error> {
     check_one(address)?;
-    if keeper::made(address).is_some() {
+    if keeper::creation_time(address).is_some() {
         return Err(Error::Usage(format!(
             "{address} is a keeper, and an undo depends on its position; `milepost group delete` releases it"
         )));

@@ -232,7 +232,7 @@ impl<'a> ReplayDriver<'a> {
         let group = &self.rewind.group;
         // The plan has already reported what the history lacks, so the notes of this load are dropped.
         let (quiet_session, _) = self.session.with_notes();
-        let found = past::load(&quiet_session, self.cluster, &past::events_of(group))?;
+        let found = past::load(&quiet_session, self.cluster, &past::want_events(group))?;
         if !found.is_current {
             return Err(moved_by_others(group, "the history is not current, so milepost cannot tell"));
         }

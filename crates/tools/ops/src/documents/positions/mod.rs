@@ -152,7 +152,7 @@ impl Reader {
             system,
             activity: reader.activity.name(),
             activity_detail,
-            is_keeper: keeper::made(&reader.address).is_some(),
+            is_keeper: keeper::creation_time(&reader.address).is_some(),
             lag: reader.lag().into_iter().map(Measure::from).collect(),
             lanes: reader.lanes.iter().map(Lane::from).collect(),
             native: reader.native.json(),

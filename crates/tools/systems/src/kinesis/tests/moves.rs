@@ -152,7 +152,7 @@ fn a_typed_place_must_be_a_message_of_one_shard() {
 fn a_restore_is_exact_or_says_what_is_not() {
     let fake = ten_records();
     fake.set(&shard(0), "checkpointSubSequenceNumber", json!({"N": "7"}));
-    let saved = Target::Saved(Saved::of(&reader(&fake)));
+    let saved = Target::Saved(Saved::from_reader(&reader(&fake)));
     assert_eq!(moved(&fake, &Target::Latest).undo, Undo::Exact);
     assert!(moved(&fake, &saved).notes.is_empty());
     assert_eq!(fake.state().rows[&shard(0)]["checkpointSubSequenceNumber"], json!({"N": "7"}));
@@ -179,7 +179,7 @@ fn a_checkpoint_of_another_stream_can_be_replaced() {
 #[test]
 fn no_move_goes_back_across_a_reshard() {
     let fake = ten_records();
-    let saved = Target::Saved(Saved::of(&reader(&fake)));
+    let saved = Target::Saved(Saved::from_reader(&reader(&fake)));
     fake.shard(1, Some(0), [2000, 1000]);
     let plan = moved(&fake, &Target::Latest);
     assert!(matches!(plan.undo, Undo::Partial(_)) && plan.notes[0].contains("no lease yet"), "{plan:?}");
