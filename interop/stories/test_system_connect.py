@@ -261,6 +261,47 @@ def undo_of_both_positions(cli: Cli, worker: Worker, database: Postgres) -> None
     debezium.stop()
 
 
+def only_a_snapshot(cli: Cli, worker: Worker, database: Postgres) -> None:
+    """The connector has an offset and no slot, and needs none."""
+    debezium = Debezium(worker, database, "once")
+    worker.call("PUT", f"{debezium.path}/config", debezium.config | {"snapshot.mode": "initial_only"})
+    debezium.resume()
+    assert debezium.rows(1) == [1]
+    assert findings(cli, f"{database.server}/once", debezium.address) == {}
+    debezium.stop()
+
+
+def partitions_and_schemas(cli: Cli, worker: Worker, database: Postgres) -> None:
+    """The publication lacks a new partition that the connector includes, and a table of a schema that it leaves out."""
+    debezium = Debezium(worker, database, "parts")
+    pipeline = (f"{database.server}/parts", debezium.address)
+    database.sql(
+        "create table events (number int primary key) partition by range (number)",
+        "create table events_1 partition of events for values from (0) to (10)",
+        "create schema archive",
+        "create table archive.records (number int)",
+        database="parts",
+    )
+    tables = {"publication.autocreate.mode": "filtered", "table.include.list": ".*[.]records,public[.]events_.*"}
+    worker.call("PUT", f"{debezium.path}/config", debezium.config | tables | {"schema.include.list": "public"})
+    debezium.resume()
+    assert debezium.rows(1) == [1]
+    debezium.insert(2)
+    assert debezium.rows(1) == [2]
+    assert "table-unpublished" not in findings(cli, *pipeline)
+
+    database.sql("create table events_2 partition of events for values from (10) to (20)", database="parts")
+    found = findings(cli, *pipeline)["table-unpublished"]
+    assert "includes public.events_2, which" in found["says"] and "replica identity" in found["fix"]
+    database.sql("alter publication dbz_publication add table events_2", "insert into events values (11)", database="parts")
+    debezium.topic, debezium.next = "parts.public.events_2", 0
+    assert debezium.rows(1) == [11]
+    debezium.stop()
+
+    worker.call("PUT", f"{debezium.path}/config", debezium.config | tables | {"schema.exclude.list": "archive"})
+    assert "table-unpublished" not in findings(cli, *pipeline)
+
+
 def offset_of_another_server(cli: Cli, debezium: Debezium) -> None:
     """The task runs, and drops the rows before its offset."""
     database, [stored] = debezium.database, debezium.offsets()
@@ -331,3 +372,5 @@ def test_debezium_with_two_positions_and_a_publication(cli: Cli, own_server: Mil
     cli.environment |= {"CONNECT_USER": USER, "CONNECT_PASSWORD": PASSWORD}
     with postgres() as database, Worker(tmp_path, own_server.bootstrap).running() as worker:
         undo_of_both_positions(cli, worker, database.start())
+        only_a_snapshot(cli, worker, database)
+        partitions_and_schemas(cli, worker, database)

@@ -1,8 +1,10 @@
 """Everyday outages of NATS and PostgreSQL. Each gets its finding, and the fix is judged by the records that the reader then gets."""
 
+import contextlib
 import json
 import re
 import shlex
+import threading
 import time
 from collections.abc import Iterator
 
@@ -54,14 +56,20 @@ def fill(js, subject):
     return stored
 
 
-@pytest.mark.parametrize("level", ["stream", "account", "server"])
-def test_an_abandoned_consumer_that_stops_the_producers(cli, tmp_path, level):
+@contextlib.contextmanager
+def small_storage(tmp_path, level):
+    """Yields a client and milepost's address for a server on which the account or the server itself may store 500 kB."""
     monitor = f"127.0.0.1:{free_port()}"
     account = {"accounts": {"A": {"jetstream": {"max_file": 500_000}, "users": [{"user": "a", "password": "a"}]}}, "no_auth_user": "a"}
     server_limit = {"http": monitor, "jetstream": {"store_dir": str(tmp_path / "store"), "max_file_store": 500_000}}
     settings = {"stream": {}, "account": account, "server": server_limit}[level]
     with Server(current(), tmp_path, **settings) as server, Client(server) as js:
-        address = js.address + (f"?monitor={monitor}" if level == "server" else "")
+        yield js, js.address + (f"?monitor={monitor}" if level == "server" else "")
+
+
+@pytest.mark.parametrize("level", ["stream", "account", "server"])
+def test_an_abandoned_consumer_that_stops_the_producers(cli, tmp_path, level):
+    with small_storage(tmp_path, level) as (js, address):
         js.stream("ORDERS", retention="interest", **({"max_bytes": 500_000, "discard": "new"} if level == "stream" else {}))
         healthy, abandoned, check = Consumer(js, "ORDERS"), Consumer(js, "ORDERS", "audit"), RecordCheck()
         check.wrote(healthy.publish(1))
@@ -103,6 +111,53 @@ def test_jobs_that_no_filter_takes(cli, js):
     assert "3 messages of the work queue, such as those of JOBS.b" in findings(cli, js.address)["jobs-untaken"]["says"]
     assert Consumer(js, "JOBS", "other", filter_subject="JOBS.b").consume(3) == untaken
     assert findings(cli, js.address) == {}
+
+
+@FULL
+def test_untaken_jobs_before_a_position_need_a_new_consumer(cli, js):
+    js.stream("JOBS", retention="workqueue")
+    worker = Consumer(js, "JOBS", filter_subject="JOBS.a")
+    worker.publish(6, "ba")
+    assert worker.consume(3) == [2, 4, 6]
+    fix = findings(cli, js.address)["jobs-untaken"]["fix"]
+    assert "create a consumer" in fix and "a wider filter does not deliver" in fix
+    assert Consumer(js, "JOBS", "other", filter_subject="JOBS.b").consume(3) == [1, 3, 5]
+    assert findings(cli, js.address) == {}
+
+
+@FULL
+@pytest.mark.parametrize("level", ["account", "server"])
+def test_a_stream_with_the_retention_limits_that_fills_the_storage(cli, tmp_path, level):
+    with small_storage(tmp_path, level) as (js, address):
+        js.stream("ORDERS")
+        consumer = Consumer(js, "ORDERS")
+        stored = fill(js, "ORDERS.a")
+        assert consumer.consume(len(stored)) == stored
+        found = findings(cli, address)["blocks-producers"]
+        assert found["severity"] == "critical" and f"the {level}'s max_file" in found["says"]
+        js.api("STREAM.PURGE.ORDERS")
+        assert consumer.publish(1) == consumer.consume(1) and findings(cli, address) == {}
+
+
+@FULL
+@pytest.mark.parametrize(("level", "max_bytes"), [("account", 480_000), ("server", 500_000)])
+def test_a_stream_that_discards_old_messages_blocks_nobody(cli, tmp_path, level, max_bytes):
+    with small_storage(tmp_path, level) as (js, address):
+        js.stream("ORDERS", max_bytes=max_bytes)
+        consumer = Consumer(js, "ORDERS")
+        for sequence in range(1, 61):
+            assert js.ask("ORDERS.a", "x" * 10_000)["seq"] == sequence and consumer.consume(1) == [sequence]
+        assert findings(cli, address) == {}
+
+
+@FULL
+def test_a_stream_with_room_for_small_messages_is_not_said_to_refuse_all(cli, js):
+    js.stream("FILES", max_bytes=100_000, discard="new")
+    consumer = Consumer(js, "FILES")
+    js.ask("FILES.a", "x" * 94_000)
+    says = findings(cli, js.address)["blocks-producers"]["says"]
+    assert "a message of average size does not fit" in says and "is reached" not in says
+    assert consumer.publish(1) == [2] and consumer.consume(2) == [1, 2]
 
 
 def test_a_mirror_whose_origin_was_created_again(cli, js):
@@ -320,6 +375,56 @@ def test_an_origin_that_is_ahead_of_the_restored_slot(cli, database):
     database.sql(statement, database="copy")
     assert findings(cli, database.server) == {}
     copy.check.judge(copy.catch_up, replays=frozenset({4}))
+
+
+@FULL
+@needs_postgres
+def test_an_undo_leaves_a_subscription_that_has_applied_more_than_it_confirmed(cli, database):
+    copy = Subscription(database)
+    unique = ("create unique index on records (number)", "insert into records values (4)")
+    database.sql(*unique, "alter subscription copy set (disable_on_error = true)", database="copy")
+    copy.insert(5)
+    # The subscription may confirm the rows 1 to 3 before it fails on row 4, so a copy keeps the slot's position before them.
+    database.sql("select pg_copy_logical_replication_slot('copy', 'unconfirmed')")
+    database.sql("alter subscription copy enable", database="copy")
+    wait_until(lambda: database.sql("select subenabled from pg_subscription") == "f" and database.slot("copy", "active") == "f")
+    database.sql("select pg_drop_replication_slot('copy')", "select pg_copy_logical_replication_slot('unconfirmed', 'copy')")
+    database.sql("select pg_drop_replication_slot('unconfirmed')")
+
+    peeked = cli.run("group", "peek", copy.address)
+    moved = cli.run("group", "reset", copy.address, "latest", "--yes")
+    assert all(ran.code == 0 and "may have applied the first" in ran.out + ran.err for ran in (peeked, moved)), (peeked, moved)
+    cli.run("group", "undo", copy.address, "--yes").ok()
+    found = findings(cli, database.server)["reader-ahead-of-slot"]
+    assert "if it has run since the move" in found["says"] and "if it has not run since the move, leave it" in found["fix"]
+    database.sql("delete from records where number = 4", database="copy")
+    assert sorted(copy.catch_up()) == [1, 2, 3, 4, 5, 6]
+
+
+@FULL
+@needs_postgres
+def test_a_move_to_the_end_of_a_busy_server(cli, database):
+    copy = Subscription(database)
+    copy.insert(2)
+    done = threading.Event()
+    writes = "do $$ begin for i in 1..200 loop insert into noise values (i); commit; perform pg_sleep(0.001); end loop; end $$"
+    database.sql("create table noise (number int)")
+
+    def write():
+        while not done.is_set():
+            database.sql(writes)
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        wait_until(lambda: database.sql("select count(*) from noise") != "0")
+        for flag in ["--dry-run"] * 5 + ["--yes"]:
+            cli.run("group", "reset", copy.address, "latest", flag).ok()
+        assert "beyond the end" in cli.run("group", "reset", copy.address, "FF/0", "--yes").err
+    finally:
+        done.set()
+        writer.join()
+    assert copy.catch_up() == [3]
 
 
 @needs_postgres

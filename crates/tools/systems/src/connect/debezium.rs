@@ -41,6 +41,12 @@ pub(super) struct Config {
     publication: Option<String>,
     #[serde(rename = "table.include.list")]
     included_tables: Option<String>,
+    #[serde(rename = "schema.include.list")]
+    included_schemas: Option<String>,
+    #[serde(rename = "schema.exclude.list")]
+    excluded_schemas: Option<String>,
+    #[serde(rename = "snapshot.mode")]
+    snapshot_mode: Option<String>,
 }
 
 /// A value is `None` if a config provider fills it in, because Connect shows only the placeholder.
@@ -65,6 +71,13 @@ pub(super) struct Source {
     /// Regular expressions, with commas between them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) included_tables: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) included_schemas: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) excluded_schemas: Option<String>,
+    /// Whether the connector only takes a snapshot, and so uses neither a slot nor a publication.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) never_streams: bool,
 }
 
 impl Debezium {
@@ -76,6 +89,12 @@ impl Debezium {
         // The characters of a URL with a login could bring a password along.
         let plain = |value: Option<&str>| {
             value.filter(|value| !value.contains(['{', '@', '?'])).map(|value| value.trim().to_owned())
+        };
+        // If a config provider hides any of the lists, it is unknown which tables the connector includes.
+        let lists = [&config.included_tables, &config.included_schemas, &config.excluded_schemas];
+        let has_hidden_list = lists.into_iter().flatten().any(|list| list.contains("${"));
+        let known_list = |list: &Option<String>| {
+            if has_hidden_list { None } else { list.clone().filter(|list| !list.trim().is_empty()) }
         };
         let postgres = is_postgres.then(|| Source {
             host: plain(config.host.as_deref()),
@@ -90,7 +109,13 @@ impl Debezium {
                 Some("pgoutput") => plain(config.publication.as_deref().or(Some("dbz_publication"))),
                 _ => None,
             },
-            included_tables: config.included_tables.clone().filter(|list| !list.contains("${")),
+            included_tables: known_list(&config.included_tables),
+            included_schemas: known_list(&config.included_schemas),
+            excluded_schemas: known_list(&config.excluded_schemas),
+            never_streams: config
+                .snapshot_mode
+                .as_deref()
+                .is_some_and(|mode| mode.trim().eq_ignore_ascii_case("initial_only")),
         });
         let topic_prefix = plain(config.topic_prefix.as_deref().or(config.server_name.as_deref()));
         (is_postgres || class.starts_with("io.debezium.")).then_some(Self { topic_prefix, postgres })

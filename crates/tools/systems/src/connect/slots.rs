@@ -83,7 +83,7 @@ pub(super) const TABLE_UNPUBLISHED: Rule = Rule {
         needs: None,
         finds: "with the `postgres://` address of its database in the same command: Debezium's `table.include.list` has a table that its publication lacks",
         why: "PostgreSQL sends no change of that table, while the task says RUNNING and the slot has no lag",
-        fix: "add the table with ALTER PUBLICATION, and take a snapshot of it for the changes until then",
+        fix: "add the table with ALTER PUBLICATION, and take a snapshot of it for the changes until then. First check that it has a primary key or a replica identity: without one, it refuses updates and deletes once it is published",
     },
     is_loss: false,
     check: |listing, survey| each_reader(listing, |reader| unpublished(reader, survey)),
@@ -120,12 +120,15 @@ pub(super) fn streaming(reader: &Reader, lane: &Lane) -> Option<(Source, Lsns)> 
     // With a hidden prefix, any of several partitions may be a leftover.
     let is_read = debezium.other_prefix(&json(&lane.name)?).is_none()
         && (debezium.topic_prefix.is_some() || reader.lanes.len() == 1);
-    debezium.postgres.zip(Lsns::of(&lane.position)).filter(|_| is_read)
+    debezium.postgres.filter(|source| !source.never_streams).zip(Lsns::of(&lane.position)).filter(|_| is_read)
 }
 
 /// The listings of the connector's server if there are any, and otherwise all that could show its slot.
 fn candidates<'a>(connector: &Address, source: &Source, survey: &Survey<'a>) -> Vec<Candidate<'a>> {
     let Some(slot) = &source.slot else { return Vec::new() };
+    if source.never_streams {
+        return Vec::new();
+    }
     let candidate = |listing: &'a Listing| {
         let database = source.database.as_deref().or_else(|| {
             let found = listing.readers.iter().find(|reader| reader.address.name() == slot);
@@ -261,7 +264,7 @@ pub(crate) fn is_overtaken(slots: &Listing, connectors: &Listing) -> bool {
 fn shared_slots(listing: &Listing) -> Vec<Hit> {
     let usage = |reader: &Reader| {
         let facts: Facts = reader.native.get()?;
-        let source = facts.debezium?.postgres?;
+        let source = facts.debezium?.postgres.filter(|source| !source.never_streams)?;
         Some(((normal(&source.host?), source.port?, source.slot?), facts.state.as_deref() == Some("RUNNING")))
     };
     let all = Vec::from_iter(listing.readers.iter().filter_map(|one| Some((&one.address, usage(one)?))));
@@ -305,6 +308,13 @@ fn unpublished(connector: &Reader, survey: &Survey<'_>) -> Option<Alarm> {
     let source = connector.native.get::<Facts>()?.debezium?.postgres?;
     let name = source.publication.as_ref()?;
     let included = table_patterns(source.included_tables.as_ref()?)?;
+    let included_schemas = table_patterns(source.included_schemas.as_deref().unwrap_or(".*"))?;
+    // An empty expression matches no name.
+    let excluded_schemas = table_patterns(source.excluded_schemas.as_deref().unwrap_or(""))?;
+    let is_included = |table: &str| {
+        let Some((schema, _)) = table.split_once('.') else { return false };
+        included.is_match(table) && included_schemas.is_match(schema) && !excluded_schemas.is_match(schema)
+    };
 
     // A connector creates its publication only at its first start.
     let candidates = candidates(&connector.address, &source, survey);
@@ -315,7 +325,7 @@ fn unpublished(connector: &Reader, survey: &Survey<'_>) -> Option<Alarm> {
         publication.name == *name && Some(publication.database.as_str()) == candidate.slot.part(0)
     })?;
 
-    let mut tables = publication.unpublished.iter().filter(|table| included.is_match(table));
+    let mut tables = publication.unpublished.iter().filter(|table| is_included(table));
     let first = tables.next()?;
     let others = match tables.count() {
         0 => String::new(),

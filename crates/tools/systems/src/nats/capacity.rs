@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::answers::{Consumer, Retention, Stream, limit};
 use super::api::Api;
+use super::limits;
 use super::reader::{Log, lag};
 use super::rules::Streams;
 use super::unread::hits;
@@ -81,6 +82,16 @@ impl Capacity {
 
     fn is_full(&self) -> bool {
         self.used.saturating_add(self.per_message) > self.limit
+    }
+
+    /// Describes a limit that is full. Smaller messages than the average one may still fit.
+    fn describe_full(&self) -> String {
+        let setting = &self.setting;
+        if self.used >= self.limit {
+            return format!("{setting} is reached, so the server refuses new messages");
+        }
+        let left = Measure::exact(self.limit - self.used, Unit::Bytes);
+        format!("{setting} leaves only {left}, so a message of average size does not fit")
     }
 
     fn blamed_divisor(&self) -> u64 {
@@ -162,14 +173,22 @@ impl Storage {
         let tier = self.account.tiers.get(&format!("R{replicas}"));
         // A tier counts each message once, and an account without tiers counts each replica.
         let account_copies = if tier.is_some() { 1 } else { replicas };
+        let account_per_message = average_bytes(stream).saturating_mul(account_copies);
+        // A stream that deletes its oldest messages to make room does not grow. An account still refuses a message that does not fit.
+        let server_per_message = if limits::is_full(stream) { 0 } else { average_bytes(stream) };
         let levels = [
-            (tier.unwrap_or(&self.account), account_copies, ACCOUNT_FILES, ACCOUNT_MEMORY),
-            (&self.server, 1, SERVER_FILES, SERVER_MEMORY),
+            (
+                tier.unwrap_or(&self.account),
+                account_copies,
+                account_per_message,
+                ACCOUNT_FILES,
+                ACCOUNT_MEMORY,
+            ),
+            (&self.server, 1, server_per_message, SERVER_FILES, SERVER_MEMORY),
         ];
 
         let mut all = Vec::new();
-        for (usage, copies, of_files, of_memory) in levels {
-            let per_message = average_bytes(stream).saturating_mul(copies);
+        for (usage, copies, per_message, of_files, of_memory) in levels {
             let capacity = if stream.config.storage == "memory" {
                 Capacity::new(of_memory, usage.limits.max_memory, usage.memory, per_message)
             } else {
@@ -199,7 +218,7 @@ pub(super) const BLOCKS_PRODUCERS: Rule = Rule {
         severity: Severity::Warning,
         exceptions: &[
             (Severity::Notice, "from 75% to 90%"),
-            (Severity::Critical, "if no further message fits"),
+            (Severity::Critical, "if a message of average size does not fit"),
         ],
         needs: None,
         finds: "a consumer's unread messages, or those that no consumer will take, fill a [limit at which the server refuses new ones](../systems/nats.md#limits-that-stop-the-producers)",
@@ -218,8 +237,7 @@ pub(super) const BLOCKS_PRODUCERS: Rule = Rule {
 
 /// Describes a stream that refuses new messages, if its consumers cannot make room.
 pub(super) fn why_full_without_lag(stream: &Stream, consumers: &[Consumer]) -> Option<String> {
-    let Capacity { setting, .. } = Capacity::nearest(stream).filter(Capacity::is_full)?;
-    let refuses = format!("{setting} is reached, so the server refuses new messages");
+    let refuses = Capacity::nearest(stream).filter(Capacity::is_full)?.describe_full();
     if stream.config.retention == Retention::Limits {
         return Some(format!("{refuses}; with the retention limits, reading makes no room"));
     }
@@ -228,7 +246,7 @@ pub(super) fn why_full_without_lag(stream: &Stream, consumers: &[Consumer]) -> O
         return None;
     }
     Some(format!(
-        "{refuses}; most of those that it has are in no consumer's lag, because they were given up, skipped or not taken"
+        "{refuses}; most of the stream's messages are in no consumer's lag, because they were given up, skipped or not taken"
     ))
 }
 
@@ -249,7 +267,7 @@ fn blocks_producers(lane: &Lane) -> Option<Alarm> {
     let fix = format!("let the consumer catch up, delete it if nobody needs it, or raise {setting}");
     let holds = format!("it holds {lag} of {}", lane.name);
     if capacity.is_full() {
-        let message = format!("{holds}, and {setting} is reached, so the server refuses new messages");
+        let message = format!("{holds}, and {}", capacity.describe_full());
         return Some(Alarm::by_hand(Severity::Critical, message, fix));
     }
     let severity = if capacity.percent() >= WARNING_PERCENT { Severity::Warning } else { Severity::Notice };

@@ -71,7 +71,7 @@ struct Look<'a> {
     listing: Listing,
     may_get_messages: bool,
     streams: Streams,
-    /// It is read for the first stream that keeps messages for its consumers.
+    /// It is read for the first stream that needs it.
     storage: Option<Storage>,
 }
 
@@ -87,7 +87,9 @@ impl Look<'_> {
             self.note_dropped(&stream, &consumers);
         }
         self.listing.missing.extend(missing);
-        if stream.config.retention != Retention::Limits && stream.state.messages > 0 {
+        // With the retention `limits`, no consumer has a margin at the storage's limit, so only the findings of a thorough look need it.
+        let needs_storage = stream.config.retention != Retention::Limits || self.effort == Effort::Thorough;
+        if needs_storage && stream.state.messages > 0 {
             let Self { api, context, listing, storage, .. } = self;
             let storage = storage
                 .get_or_insert_with(|| Storage::read(api, &listing.address, context, &mut listing.unseen));

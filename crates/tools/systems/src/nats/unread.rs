@@ -112,7 +112,7 @@ pub(super) const JOBS_UNTAKEN: Rule = Rule {
         needs: None,
         finds: "a work queue has jobs that the filter of no consumer takes",
         why: "these jobs are in no consumer's lag, and wait until a limit deletes them or stops the producers",
-        fix: "create a consumer for these subjects, or widen the filter of one",
+        fix: "create a consumer for these subjects; a wider filter does not deliver the jobs that its consumer has passed",
     },
     is_loss: false,
     check: |listing, _| {

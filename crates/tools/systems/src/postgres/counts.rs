@@ -5,6 +5,7 @@ use milepost_positions::{Problem, Reader, Target};
 use serde::Deserialize;
 
 use super::Lsn;
+use super::own_positions::{MAY_BE_APPLIED, may_have_own_position};
 use super::requests::Database;
 use super::slots::Slot;
 
@@ -31,7 +32,7 @@ pub(super) fn notes(database: &mut Database, reader: &Reader, target: &Target, t
     if from.distance(to).amount > WAL_BYTES_MAX {
         return vec!["the move passes too much WAL to count its transactions; `milepost group peek` shows the first ones".to_owned()];
     }
-    let mut notes = count(database, reader.address.name(), target, to).unwrap_or_else(|problem| {
+    let mut notes = count(database, reader, target, to).unwrap_or_else(|problem| {
         vec![format!("milepost could not count the transactions that the move passes: {problem}")]
     });
     if reader.native.get::<Slot>().is_some_and(|slot| slot.has_two_phase()) {
@@ -40,7 +41,8 @@ pub(super) fn notes(database: &mut Database, reader: &Reader, target: &Target, t
     notes
 }
 
-fn count(database: &mut Database, slot: &str, target: &Target, to: Lsn) -> Result<Vec<String>, Problem> {
+fn count(database: &mut Database, reader: &Reader, target: &Target, to: Lsn) -> Result<Vec<String>, Problem> {
+    let slot = reader.address.name();
     let passed = database.count(slot, to, CHANGES_MAX)?;
     let bound = if passed.is_cut { "at least " } else { "" };
     let mut notes = vec![match passed.transactions {
@@ -51,6 +53,9 @@ fn count(database: &mut Database, slot: &str, target: &Target, to: Lsn) -> Resul
             counted(passed.rows, "row")
         ),
     }];
+    if passed.transactions > 0 && may_have_own_position(reader) {
+        notes.push(MAY_BE_APPLIED.to_owned());
+    }
     if passed.messages > 0 {
         notes.push(format!(
             "it passes {bound}{} of pg_logical_emit_message",

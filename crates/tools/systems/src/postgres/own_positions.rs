@@ -11,6 +11,10 @@ use milepost_positions::{Address, Listing, Reader, keeper};
 
 use super::{Lsn, SYSTEM, ServerFacts, Slot};
 
+/// The note beside changes that are decoded from the slot's position, which can be behind the reader's own.
+pub(super) const MAY_BE_APPLIED: &str =
+    "the reader may have applied the first of these changes already, and not confirmed them to the slot";
+
 /// The own position of the reader of a slot.
 pub(crate) struct OwnPosition {
     pub(crate) slot: Address,
@@ -76,7 +80,7 @@ pub(super) const READER_AHEAD_OF_SLOT: Rule = Rule {
         needs: None,
         finds: "with the subscriber or the Connect cluster in the same command: an undo has taken the slot back, but not the [reader's own position](../systems/postgres.md#undo-a-move)",
         why: "the reader asks for the changes after its own position, so it skips the restored ones again",
-        fix: "set the reader's own position back before you start it",
+        fix: "only if the reader has run since the move, set its own position back before you start it",
     },
     is_loss: false,
     check: |listing, survey| {
@@ -91,10 +95,15 @@ fn ahead_of_restored_slot(slots: &Listing, own: &OwnPosition) -> Option<Hit> {
         return None;
     }
     let message = format!(
-        "the slot is back at {restored}, but {} is at {}, so it would skip the changes in between",
+        "the slot is back at {restored}, but {} is at {}; if it has run since the move, it would skip the changes in between",
         own.reader, own.lsn
     );
-    let alarm = Alarm::by_hand(Severity::Warning, message, (own.fix)(restored));
+    // A reader that applied changes before the move, and did not confirm them, looks the same. It must not get them again.
+    let fix = format!(
+        "if it has not run since the move, leave it, because it has these changes already. Only if it has run: {}",
+        (own.fix)(restored)
+    );
+    let alarm = Alarm::by_hand(Severity::Warning, message, fix);
     Some(Hit { address: own.slot.clone(), lane: None, alarm })
 }
 
@@ -149,6 +158,6 @@ fn reader_past<'a>(
 }
 
 /// Whether the slot has the plugin that subscriptions and Debezium use.
-fn may_have_own_position(slot: &Reader) -> bool {
+pub(super) fn may_have_own_position(slot: &Reader) -> bool {
     slot.native.get::<Slot>().is_some_and(|slot| slot.plugin.as_deref() == Some("pgoutput"))
 }

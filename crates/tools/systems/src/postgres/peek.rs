@@ -3,6 +3,7 @@
 use milepost_positions::{Excerpt, Problem, Progress, Reader, Record, Window};
 use serde::Deserialize;
 
+use super::own_positions::{MAY_BE_APPLIED, may_have_own_position};
 use super::requests::Database;
 use super::slots::{LANE, Slot};
 
@@ -39,6 +40,9 @@ pub(super) fn peek(database: &mut Database, reader: &Reader, window: Window) -> 
     let mut notes = Vec::new();
     if !changes.is_empty() {
         notes.push("these are the changes of all tables, also of those that the reader leaves out; the last transaction may have more".to_owned());
+        if may_have_own_position(reader) {
+            notes.push(MAY_BE_APPLIED.to_owned());
+        }
     }
     if reader.native.get::<Slot>().is_some_and(|slot| slot.has_two_phase()) {
         notes.push("the slot has two_phase, so the reader also gets prepared transactions, which milepost cannot show".to_owned());

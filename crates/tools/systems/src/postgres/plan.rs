@@ -25,9 +25,9 @@ pub(super) fn plan(look: &Look, reader: &Reader, target: &Target) -> Result<(Pla
     let (mut plan, way) = plan_slot(look, reader, target)?;
     // A reader stores its own position before it confirms it, so not even an unchanged slot proves that the reader has not run.
     if let Target::Saved(saved) = target
-        && let Ok(keeper) = keeper(look, reader, saved, destination(look, target)?)
+        && let Ok(keeper) = keeper(look, reader, saved, destination(look, reader, target)?)
     {
-        plan.notes.extend(advice(destination(look, target)?));
+        plan.notes.extend(advice(destination(look, reader, target)?));
         plan.keeper_stays =
             Some(format!("release it when the reader has got the changes; until then {}", cost(keeper)));
     }
@@ -52,7 +52,7 @@ fn cost(keeper: &Slot) -> String {
 }
 
 fn plan_slot(look: &Look, reader: &Reader, target: &Target) -> Result<(Plan, Way), Problem> {
-    let (to, slot) = (destination(look, target)?, look.slot(&reader.address));
+    let (to, slot) = (destination(look, reader, target)?, look.slot(&reader.address));
     let from = reader.lane(LANE).map_or(&Position::Never, |lane| &lane.position);
     let step = Step::new(LANE, from, Position::At(to.place()), Lsn::of(from).map(|from| from.distance(to)));
     if slot.is_some_and(|slot| slot.is_synced(&look.facts())) {
@@ -79,10 +79,16 @@ fn plan_slot(look: &Look, reader: &Reader, target: &Target) -> Result<(Plan, Way
     Ok((plan, Way::FromKeeper(keeper.slot_name.clone())))
 }
 
-fn destination(look: &Look, target: &Target) -> Result<Lsn, Problem> {
+/// Returns the end of the WAL as the reader's listing has it.
+fn listed_end(reader: &Reader) -> Option<Lsn> {
+    Lsn::parse(&reader.lane(LANE)?.end.get()?.text)
+}
+
+fn destination(look: &Look, reader: &Reader, target: &Target) -> Result<Lsn, Problem> {
     let invalid = |why: &str| Problem::invalid(format!("{why}; use latest, or an LSN such as 0/1BDE280"));
     match target {
-        Target::Latest => look.server.end.ok_or_else(|| {
+        // The plan is checked against the listing, and a busy server has written more since then.
+        Target::Latest => listed_end(reader).or(look.server.end).ok_or_else(|| {
             Problem::other(format!(
                 "the end of the WAL is unknown: {}; give an LSN such as 0/1BDE280",
                 look.why_no_end()

@@ -62,11 +62,16 @@ const ORIGINS: &str =
   from pg_subscription s join pg_database d on d.oid = s.subdbid
   join pg_replication_origin_status o on o.external_id = 'pg_' || s.oid";
 
-/// It has at most 100 publications, and 1,000 tables of each. A partition is published with its root, or by itself.
+/// It has at most 100 publications, and 1,000 tables of each. A partition is published by itself, or with one of its ancestors.
 const PUBLICATIONS: &str = "select coalesce(jsonb_agg(jsonb_build_object('name', p.pubname, 'database', current_database(),
     'unpublished', array(select n.nspname || '.' || c.relname from pg_class c join pg_namespace n on n.oid = c.relnamespace
-      where c.relkind = 'r' and c.relpersistence = 'p' and not c.relispartition and n.nspname !~ '^(pg_|information_schema$)'
-        and (n.nspname, c.relname) not in (select schemaname, tablename from pg_publication_tables t where t.pubname = p.pubname)
+      where c.relkind = 'r' and c.relpersistence = 'p' and n.nspname !~ '^(pg_|information_schema$)'
+        and c.oid not in (with recursive published(id) as (
+            select k.oid from pg_publication_tables t join pg_namespace s on s.nspname = t.schemaname
+              join pg_class k on k.relnamespace = s.oid and k.relname = t.tablename where t.pubname = p.pubname
+            union select k.oid from published join pg_inherits i on i.inhparent = published.id
+              join pg_class k on k.oid = i.inhrelid where k.relispartition)
+          select id from published)
       order by 1 limit 1000))), '[]')::text
   from (select pubname from pg_publication where not puballtables order by 1 limit 100) p";
 
