@@ -2,7 +2,6 @@
 
 use milepost_kafka_admin::counted;
 use milepost_positions::{Problem, Reader, Target};
-use serde::Deserialize;
 
 use super::Lsn;
 use super::own_positions::{MAY_BE_APPLIED, may_have_own_position};
@@ -13,46 +12,45 @@ use super::slots::Slot;
 const WAL_BYTES_MAX: u64 = 256 << 20;
 const CHANGES_MAX: u32 = 100_000;
 
-#[derive(Deserialize)]
-pub(super) struct Counts {
-    transactions: usize,
-    rows: usize,
-    truncations: usize,
-    /// The messages of `pg_logical_emit_message`, which an outbox uses in place of rows.
-    messages: usize,
-    /// Whether the count has ended at [`CHANGES_MAX`].
-    is_cut: bool,
-    /// The end of the last COMMIT.
-    last_commit: Option<u64>,
-}
-
-/// The notes of a plan that advances a slot to this LSN.
+/// Returns the notes that say what a move of the slot to `to` passes.
 pub(super) fn notes(database: &mut Database, reader: &Reader, target: &Target, to: Lsn) -> Vec<String> {
     let Some(from) = Lsn::of_reader(reader) else { return Vec::new() };
     if from.distance(to).amount > WAL_BYTES_MAX {
         return vec!["the move passes too much WAL to count its transactions; `milepost group peek` shows the first ones".to_owned()];
     }
-    let mut notes = count(database, reader, target, to).unwrap_or_else(|problem| {
-        vec![format!("milepost could not count the transactions that the move passes: {problem}")]
-    });
+
+    let mut notes = match count_passed(database, reader, target, to) {
+        Ok(notes) => notes,
+        Err(problem) => {
+            vec![format!("milepost could not count the transactions that the move passes: {problem}")]
+        }
+    };
     if reader.native.get::<Slot>().is_some_and(|slot| slot.has_two_phase()) {
         notes.push("the slot has two_phase, so the move can also pass prepared transactions, which milepost cannot count".to_owned());
     }
     notes
 }
 
-fn count(database: &mut Database, reader: &Reader, target: &Target, to: Lsn) -> Result<Vec<String>, Problem> {
+fn count_passed(
+    database: &mut Database,
+    reader: &Reader,
+    target: &Target,
+    to: Lsn,
+) -> Result<Vec<String>, Problem> {
     let slot = reader.address.name();
     let passed = database.count(slot, to, CHANGES_MAX)?;
     let bound = if passed.is_cut { "at least " } else { "" };
-    let mut notes = vec![match passed.transactions {
-        0 => "the move passes NO committed transaction with rows".to_owned(),
-        transactions => format!(
+
+    let mut notes = Vec::new();
+    if passed.transactions == 0 {
+        notes.push("the move passes NO committed transaction with rows".to_owned());
+    } else {
+        notes.push(format!(
             "the move passes {bound}{} with {}, in all tables of the database",
-            counted(transactions, "transaction"),
+            counted(passed.transactions, "transaction"),
             counted(passed.rows, "row")
-        ),
-    }];
+        ));
+    }
     if passed.transactions > 0 && may_have_own_position(reader) {
         notes.push(MAY_BE_APPLIED.to_owned());
     }
@@ -66,6 +64,8 @@ fn count(database: &mut Database, reader: &Reader, target: &Target, to: Lsn) -> 
         notes
             .push("it also passes a TRUNCATE, so the reader keeps the rows that this has removed".to_owned());
     }
+
+    // The rest is for a user who has copied an LSN from a log, and it needs a complete count.
     if passed.is_cut || !matches!(target, Target::Place(_)) {
         return Ok(notes);
     }

@@ -12,16 +12,21 @@ pub(crate) struct Lsn(pub(crate) u64);
 
 impl Lsn {
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let half = |text: &str| u32::from_str_radix(text, 16).ok().filter(|_| !text.starts_with('+'));
         let (high, low) = text.split_once('/')?;
-        Some(Self(u64::from(half(high)?) << 32 | u64::from(half(low)?)))
+        // Rust's parser accepts a plus sign, which an LSN never has.
+        if high.starts_with('+') || low.starts_with('+') {
+            return None;
+        }
+        let high = u32::from_str_radix(high, 16).ok()?;
+        let low = u32::from_str_radix(low, 16).ok()?;
+        Some(Self(u64::from(high) << 32 | u64::from(low)))
     }
 
     pub(crate) fn of(position: &Position) -> Option<Self> {
         Self::parse(&position.place()?.text)
     }
 
-    /// The position of a slot.
+    /// Returns the confirmed position of a slot, which is that of its only lane.
     pub(crate) fn of_reader(slot: &Reader) -> Option<Self> {
         Self::of(&slot.lanes.first()?.position)
     }

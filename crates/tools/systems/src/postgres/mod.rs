@@ -19,16 +19,16 @@ use milepost_positions::{
 };
 
 pub(crate) use lsn::Lsn;
-use options::Options;
+use options::SlotOptions;
 use plan::Way;
 #[cfg(feature = "connect")]
-pub(crate) use plan::advice;
+pub(crate) use plan::own_position_advice;
 use requests::Database;
 pub(crate) use slots::{ServerFacts, Slot};
 
 use crate::{Context, Moves, Opened, System};
 
-/// The first ones are libpq's. None of them is secret.
+/// The options of an address. All but [`ALIAS`] are libpq's, and none is secret.
 const OPTIONS: &[&str] = &[
     "sslmode",
     "sslrootcert",
@@ -72,7 +72,7 @@ fn open(address: &Address, context: &Context) -> Opened {
         #[cfg(feature = "connect")]
         offset_undo: None,
         way: None,
-        promises_options: false,
+        has_promised_options: false,
     }))
 }
 
@@ -86,13 +86,16 @@ struct Postgres {
     offset_undo: Option<crate::connect::related::OffsetUndo>,
     /// How the last plan gets to its target.
     way: Option<Way>,
-    /// Whether that plan has promised to restore `failover` and `two_phase`.
-    promises_options: bool,
+    /// Whether the last plan has promised to restore `failover` and `two_phase`.
+    has_promised_options: bool,
 }
 
 impl Adapter for Postgres {
     fn read(&mut self, effort: Effort) -> Result<Listing, Problem> {
-        let (mut look, mut refusal) = (self.database.look()?, None);
+        let mut look = self.database.look()?;
+
+        // The slots are still worth a listing if the server refuses to tell its statistics or publications.
+        let mut refusal = None;
         if effort != Effort::BeforeMove {
             match self.database.statistics(&look.server) {
                 Ok(statistics) => look.server.statistics = statistics,
@@ -106,8 +109,10 @@ impl Adapter for Postgres {
                 Err(problem) => refusal = Some(problem.about("the publications are unknown")),
             }
         }
-        // A recorder would take the end of a peek for the removal of a reader.
+
+        // A peek makes a temporary slot. A recorder would report its end as the removal of a reader.
         look.slots.retain(|slot| !(slot.temporary && slot.slot_name.starts_with(requests::PEEK_PREFIX)));
+
         let mut listing = slots::listing(&self.address, &look)?;
         listing.unseen.extend(refusal);
         Ok(listing)
@@ -115,9 +120,12 @@ impl Adapter for Postgres {
 
     fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
         let mut look = self.database.look()?;
-        if Options::wanted(&look, reader, target).command(reader.address.name()).is_some() {
-            look.replication_refusal = self.database.replication("IDENTIFY_SYSTEM").err();
+
+        // An undo needs a replication connection to set the slot's options. A harmless command tests whether the server allows one.
+        if SlotOptions::to_restore(&look, reader, target).command(reader.address.name()).is_some() {
+            look.replication_refusal = self.database.send_replication_command("IDENTIFY_SYSTEM").err();
         }
+
         let (mut plan, way) = plan::plan(&look, reader, target)?;
         if let Way::Advance(to) = way {
             plan.notes.splice(0..0, counts::notes(&mut self.database, reader, target, to));
@@ -126,16 +134,18 @@ impl Adapter for Postgres {
         let plan = {
             use crate::connect::related::{OffsetUndo, with_connectors};
 
-            // The slot itself may not exist before an undo.
+            // The listing covers the whole database, because the slot itself may not exist before an undo.
             let slots = slots::listing(&self.address.with_path(self.address.part(0)), &look)?;
             self.offset_undo = OffsetUndo::plan(&mut plan, &self.context, &reader.address, &slots)?;
-            match self.offset_undo {
-                Some(_) => plan,
-                None => with_connectors(plan, &self.context, &reader.address, &slots),
+            if self.offset_undo.is_some() {
+                plan
+            } else {
+                with_connectors(plan, &self.context, &reader.address, &slots)
             }
         };
+
         self.way = Some(way);
-        self.promises_options = look.replication_refusal.is_none();
+        self.has_promised_options = look.replication_refusal.is_none();
         Ok(plan)
     }
 
@@ -150,12 +160,16 @@ impl Adapter for Postgres {
     }
 
     fn keep(&mut self, reader: &Reader, _: &Plan, name: &str) -> Result<(), Problem> {
-        let copied = self.database.copy(reader.address.name(), name, None)?;
-        if Lsn::of_reader(reader) == Some(copied) {
+        let keeper_position = self.database.copy_slot(reader.address.name(), name, None)?;
+        if Lsn::of_reader(reader) == Some(keeper_position) {
             return Ok(());
         }
+
+        // The keeper is not at the position that the snapshot has saved, so an undo could not use it.
         self.database.drop_slot(name)?;
-        Err(Problem::other(format!("a program has just moved the slot to {copied}; stop it, and try again")))
+        Err(Problem::other(format!(
+            "a program has just moved the slot to {keeper_position}; stop it, and try again"
+        )))
     }
 
     fn apply(&mut self, reader: &Reader, target: &Target, _: &Plan) -> Result<(), Problem> {
@@ -168,7 +182,7 @@ impl Adapter for Postgres {
     }
 
     fn release(&mut self) -> Result<(), Problem> {
-        // PostgreSQL would also drop a slot of another database.
+        // PostgreSQL would also drop a slot of another database. Reading the address fails for such a slot.
         self.read(Effort::Routine)?;
         self.database.drop_slot(self.address.name())
     }
@@ -176,40 +190,57 @@ impl Adapter for Postgres {
 
 impl Postgres {
     fn move_slot(&mut self, reader: &Reader, target: &Target) -> Result<(), Problem> {
-        let slot = reader.address.name();
-        match self.way.take().ok_or_else(|| Problem::other("there is no plan"))? {
+        let way = self.way.take().ok_or_else(|| Problem::other("there is no plan"))?;
+        match way {
             Way::Stay => Ok(()),
-            Way::Advance(to) => self.database.advance(slot, to),
-            Way::FromKeeper(keeper) => {
-                // Nothing brings a dropped slot back, and the keeper may have become invalid during the question.
-                let look = self.database.look()?;
-                plan::plan(&look, reader, target)?;
-                let present = look.slot(&reader.address);
-                if present.is_some() {
-                    self.database.drop_slot(slot)?;
-                }
-                let plugin = present.and_then(|present| present.plugin.as_deref());
-                self.database.copy(&keeper, slot, plugin).map_err(|problem| {
-                    // Another undo would not know the plugin of the slot that is gone.
-                    let then = look.slot(&reader.address.sibling(&keeper)).and_then(|one| one.plugin.as_deref());
-                    let next = match plugin.filter(|plugin| Some(*plugin) != then) {
-                        Some(plugin) => format!(
-                            "run select pg_copy_logical_replication_slot('{keeper}', '{slot}', false, '{plugin}')"
-                        ),
-                        None => "run this command again".to_owned(),
-                    };
-                    let message = format!("the slot is dropped, but {keeper} still has its position; {next}: {problem}");
-                    Problem { message, ..problem }
-                })?;
-                let Some(command) = Options::wanted(&look, reader, target).command(slot) else {
-                    return Ok(());
-                };
-                self.database.replication(&command).map_err(|problem| {
-                    let cause = if self.promises_options { Cause::Incomplete } else { problem.cause };
-                    Problem { cause, ..problem }
-                        .about(format!("the slot lacks its options; {}", options::by_hand(&command)))
-                })
-            }
+            Way::Advance(to) => self.database.advance(reader.address.name(), to),
+            Way::FromKeeper(keeper) => self.replace_with_keeper(reader, target, &keeper),
         }
+    }
+
+    /// Takes a slot back: drops it, copies the keeper to its name, and sets the options that a copy lacks.
+    fn replace_with_keeper(&mut self, reader: &Reader, target: &Target, keeper: &str) -> Result<(), Problem> {
+        let name = reader.address.name();
+
+        // Nothing brings a dropped slot back. Planning again fails if the keeper became invalid while the user read the plan.
+        let look = self.database.look()?;
+        plan::plan(&look, reader, target)?;
+
+        let slot = look.slot(&reader.address);
+        if slot.is_some() {
+            self.database.drop_slot(name)?;
+        }
+
+        // The application may have created the slot again with another plugin, which the slot must keep.
+        let plugin = slot.and_then(|slot| slot.plugin.as_deref());
+        if let Err(problem) = self.database.copy_slot(keeper, name, plugin) {
+            let keeper_plugin =
+                look.slot(&reader.address.sibling(keeper)).and_then(|keeper| keeper.plugin.as_deref());
+            let remedy = match plugin {
+                // Another undo would not know the plugin of the slot that is gone.
+                Some(plugin) if keeper_plugin != Some(plugin) => {
+                    format!(
+                        "run select pg_copy_logical_replication_slot('{keeper}', '{name}', false, '{plugin}')"
+                    )
+                }
+                _ => "run this command again".to_owned(),
+            };
+            let message =
+                format!("the slot is dropped, but {keeper} still has its position; {remedy}: {problem}");
+            return Err(Problem { message, ..problem });
+        }
+
+        let Some(command) = SlotOptions::to_restore(&look, reader, target).command(name) else {
+            return Ok(());
+        };
+        if let Err(mut problem) = self.database.send_replication_command(&command) {
+            if self.has_promised_options {
+                problem.cause = Cause::Incomplete;
+            }
+            return Err(
+                problem.about(format!("the slot lacks its options; {}", options::manual_advice(&command)))
+            );
+        }
+        Ok(())
     }
 }

@@ -8,70 +8,96 @@ use super::slots::{Look, Slot};
 /// The first version whose `ALTER_REPLICATION_SLOT` sets `two_phase`. It sets `failover` wherever that exists.
 const ALTERS_TWO_PHASE_FROM_VERSION: u32 = 180_000;
 
-/// The options that a slot has.
+/// The options that are set on a slot.
 #[derive(Debug, Default)]
-pub(super) struct Options {
-    /// Those that the server can set on a slot that exists.
+pub(super) struct SlotOptions {
+    /// The names of the options that the server can set again on a copy.
     settable: Vec<&'static str>,
+    /// Whether the slot has `two_phase`, and the server is too old to set it again.
     has_fixed_two_phase: bool,
 }
 
-impl Options {
-    pub(super) fn of(slot: &Slot, version: u32) -> Self {
-        let (is_two_phase, is_settable) =
-            (slot.two_phase == Some(true), version >= ALTERS_TWO_PHASE_FROM_VERSION);
-        let all = [("two_phase", is_two_phase && is_settable), ("failover", slot.failover == Some(true))];
-        Self {
-            settable: all.into_iter().filter_map(|(name, is_set)| is_set.then_some(name)).collect(),
-            has_fixed_two_phase: is_two_phase && !is_settable,
+impl SlotOptions {
+    pub(super) fn from_slot(slot: &Slot, version: u32) -> Self {
+        let mut options = Self::default();
+        if slot.has_two_phase() {
+            if version >= ALTERS_TWO_PHASE_FROM_VERSION {
+                options.settable.push("two_phase");
+            } else {
+                options.has_fixed_two_phase = true;
+            }
         }
+        if slot.failover == Some(true) {
+            options.settable.push("failover");
+        }
+        options
     }
 
-    /// Those of the slot as it is now, or as it was saved if it is gone.
-    pub(super) fn wanted(look: &Look, reader: &Reader, target: &Target) -> Self {
-        let saved = match target {
+    /// Returns the options that the slot must have after an undo: its present ones, or its saved ones if the slot is gone.
+    pub(super) fn to_restore(look: &Look, reader: &Reader, target: &Target) -> Self {
+        let saved_slot = match target {
             Target::Saved(saved) => Slot::deserialize(&saved.native).ok(),
             _ => None,
         };
-        let slot = look.slot(&reader.address).or(saved.as_ref());
-        slot.map(|slot| Self::of(slot, look.server.version)).unwrap_or_default()
+        match look.slot(&reader.address).or(saved_slot.as_ref()) {
+            Some(slot) => Self::from_slot(slot, look.server.version),
+            None => Self::default(),
+        }
     }
 
-    /// The command that sets them. The name of a slot has only letters, digits and underscores.
+    /// Returns the command that sets the options, or `None` if there is nothing to set.
     pub(super) fn command(&self, slot: &str) -> Option<String> {
+        if self.settable.is_empty() {
+            return None;
+        }
         let options: Vec<String> = self.settable.iter().map(|name| format!("{name} true")).collect();
-        (!options.is_empty()).then(|| format!("ALTER_REPLICATION_SLOT \"{slot}\" ({})", options.join(", ")))
+        // The name needs no escaping, because the name of a slot has only letters, digits and underscores.
+        Some(format!("ALTER_REPLICATION_SLOT \"{slot}\" ({})", options.join(", ")))
     }
 
-    /// What an undo does not bring back.
-    pub(super) fn lost(&self, look: &Look) -> Vec<String> {
-        let fixed =
-            "the slot comes back without two_phase, which PostgreSQL can set again only since version 18";
-        let refused = look.replication_refusal.as_ref().filter(|_| !self.settable.is_empty()).map(|refusal| {
-            format!(
+    /// Describes the options that an undo cannot bring back.
+    pub(super) fn lost_by_undo(&self, look: &Look) -> Vec<String> {
+        let mut losses = Vec::new();
+        if self.has_fixed_two_phase {
+            losses.push(
+                "the slot comes back without two_phase, which PostgreSQL can set again only since version 18"
+                    .to_owned(),
+            );
+        }
+        if let Some(refusal) = &look.replication_refusal
+            && !self.settable.is_empty()
+        {
+            losses.push(format!(
                 "the slot comes back without {}, because the server refuses a replication connection: {refusal}",
                 self.settable.join(" and ")
-            )
-        });
-        self.has_fixed_two_phase.then(|| fixed.to_owned()).into_iter().chain(refused).collect()
+            ));
+        }
+        losses
     }
 
-    /// The notes of an undo.
-    pub(super) fn notes(&self, look: &Look, address: &Address) -> Vec<String> {
-        let setting = self.command(address.name()).map(|command| match look.replication_refusal {
-            Some(_) => by_hand(&command),
-            None => format!("a copy has no options, so milepost then runs {command}"),
-        });
-        let on_standby = self.settable.contains(&"failover").then(|| {
-            "a standby can keep its copy of the slot at the position of the move, and stop synchronizing slots until the reader has passed that; \
-             a failover before then skips the changes"
-                .to_owned()
-        });
-        self.lost(look).into_iter().chain(setting).chain(on_standby).collect()
+    /// Returns what the plan of an undo says about the options.
+    pub(super) fn undo_notes(&self, look: &Look, address: &Address) -> Vec<String> {
+        let mut notes = self.lost_by_undo(look);
+        if let Some(command) = self.command(address.name()) {
+            if look.replication_refusal.is_some() {
+                notes.push(manual_advice(&command));
+            } else {
+                notes.push(format!("a copy has no options, so milepost then runs {command}"));
+            }
+        }
+        if self.settable.contains(&"failover") {
+            notes.push(
+                "a standby can keep its copy of the slot at the position of the move, and stop synchronizing slots until the reader has passed that; \
+                 a failover before then skips the changes"
+                    .to_owned(),
+            );
+        }
+        notes
     }
 }
 
-pub(super) fn by_hand(command: &str) -> String {
+/// Tells the user how to run a command of the replication protocol that milepost cannot send.
+pub(super) fn manual_advice(command: &str) -> String {
     format!(
         "to set the options, connect psql to the slot's database with replication=database, and run {command}"
     )

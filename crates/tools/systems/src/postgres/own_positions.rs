@@ -21,7 +21,7 @@ pub(crate) struct OwnPosition {
     /// Such as "the subscription copy".
     pub(crate) reader: String,
     pub(crate) lsn: Lsn,
-    /// How to set it to the given LSN.
+    /// Returns the advice on how to set the position to the given LSN.
     pub(crate) fix: Box<dyn Fn(Lsn) -> String>,
 }
 
@@ -33,16 +33,18 @@ pub(super) fn set_origin_statement(subscription: &str, to: Lsn) -> String {
     )
 }
 
-/// The own positions that other listings of the command show for the slots in this one.
+/// Returns the own positions of the readers of these slots, as far as the listings of the command show them.
 fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
-    let mut all = Vec::new();
-    // Two addresses may show the same server.
-    let servers: BTreeMap<_, _> = survey
-        .listings_in(SYSTEM.name)
-        .filter_map(|listing| listing.native.get::<ServerFacts>())
-        .map(|facts| ((facts.host, facts.port), facts.server.statistics.subscriptions))
-        .collect();
-    let subscriptions: Vec<_> = servers.into_values().flatten().collect();
+    // Two addresses may show the same server, whose subscriptions must count only once.
+    let mut by_server = BTreeMap::new();
+    for listing in survey.of(SYSTEM.name) {
+        if let Some(facts) = listing.native.get::<ServerFacts>() {
+            by_server.insert((facts.host, facts.port), facts.server.statistics.subscriptions);
+        }
+    }
+    let subscriptions: Vec<_> = by_server.into_values().flatten().collect();
+
+    let mut positions = Vec::new();
     for subscription in &subscriptions {
         let Some(lsn) = subscription.origin else { continue };
 
@@ -50,26 +52,27 @@ fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
         if subscriptions.iter().filter(|other| other.slot == subscription.slot).count() > 1 {
             continue;
         }
-        let has_its_name = |slot: &&Reader| subscription.slot.as_deref() == Some(slot.address.name());
-        let Some(slot) = slots.readers.iter().find(has_its_name) else { continue };
+        let has_slot_name = |slot: &&Reader| subscription.slot.as_deref() == Some(slot.address.name());
+        let Some(slot) = slots.readers.iter().find(has_slot_name) else { continue };
+
         let name = subscription.name.clone();
         let fix = move |to| {
             format!("disable the subscription, and run in its database: {}", set_origin_statement(&name, to))
         };
         let reader = format!("the subscription {}", subscription.name);
-        all.push(OwnPosition { slot: slot.address.clone(), reader, lsn, fix: Box::new(fix) });
+        positions.push(OwnPosition { slot: slot.address.clone(), reader, lsn, fix: Box::new(fix) });
     }
     #[cfg(feature = "connect")]
-    all.extend(crate::connect::slots::own_positions(slots, survey));
-    all
+    positions.extend(crate::connect::slots::own_positions(slots, survey));
+    positions
 }
 
-/// The keepers in the database of a slot, with their positions. A keeper's name does not tell which slot it was made for.
-fn keepers_beside<'a>(slots: &'a Listing, slot: &'a Address) -> impl Iterator<Item = (&'a Reader, Lsn)> {
-    let is_keeper = |reader: &&Reader| {
-        keeper::creation_time(&reader.address).is_some() && reader.address.part(0) == slot.part(0)
-    };
-    slots.readers.iter().filter(is_keeper).filter_map(|keeper| Some((keeper, Lsn::of_reader(keeper)?)))
+/// Whether the database of a slot has a keeper at this LSN. A keeper's name does not tell which slot it was made for.
+fn has_keeper_at(slots: &Listing, slot: &Address, lsn: Lsn) -> bool {
+    slots.readers.iter().any(|other| {
+        let is_keeper = keeper::made(&other.address).is_some();
+        is_keeper && other.address.part(0) == slot.part(0) && Lsn::of_reader(other) == Some(lsn)
+    })
 }
 
 pub(super) const READER_AHEAD_OF_SLOT: Rule = Rule {
@@ -88,10 +91,11 @@ pub(super) const READER_AHEAD_OF_SLOT: Rule = Rule {
     },
 };
 
+/// Warns of a reader whose own position is ahead of its slot, if an undo has taken that slot back.
 fn ahead_of_restored_slot(slots: &Listing, own: &OwnPosition) -> Option<Hit> {
     // Any reader is a little ahead of its slot until it confirms. Only a slot that stands at a keeper has been taken back.
     let restored = Lsn::of_reader(slots.reader(&own.slot)?)?;
-    if own.lsn <= restored || !keepers_beside(slots, &own.slot).any(|(_, kept)| kept == restored) {
+    if own.lsn <= restored || !has_keeper_at(slots, &own.slot, restored) {
         return None;
     }
     let message = format!(
@@ -107,9 +111,10 @@ fn ahead_of_restored_slot(slots: &Listing, own: &OwnPosition) -> Option<Hit> {
     Some(Hit { address: own.slot.clone(), lane: None, alarm })
 }
 
-/// It does not advise to release a keeper that may have the last copy of changes.
+/// Unlike the shared rule, this one does not advise to release a keeper that may have the last copy of changes.
 pub(super) const FORGOTTEN_KEEPER: Rule = Rule { check: forgotten_keepers, ..shared::FORGOTTEN_KEEPER };
 
+/// Returns the hits of the shared rule, with another fix for each keeper that a reader may still need.
 fn forgotten_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let mut hits = (shared::FORGOTTEN_KEEPER.check)(listing, survey);
     if hits.is_empty() {
@@ -119,7 +124,7 @@ fn forgotten_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     for hit in &mut hits {
         let Some(keeper) = listing.reader(&hit.address) else { continue };
         let Some(kept) = Lsn::of_reader(keeper) else { continue };
-        if let Some(reader) = reader_past(listing, keeper, kept, &own_positions) {
+        if let Some(reader) = reader_past_keeper(listing, keeper, kept, &own_positions) {
             hit.alarm.fix = Fix::ByHand(format!(
                 "keep it unless you know that {reader} has got, or does not need, the changes that the move passed after {kept}: the keeper may have their last copy"
             ));
@@ -128,8 +133,8 @@ fn forgotten_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     hits
 }
 
-/// The reader whose own position is, or may be, past a keeper.
-fn reader_past<'a>(
+/// Names a reader whose own position is, or may be, past the keeper's position `kept`. Such a reader may lack changes that only the keeper has.
+fn reader_past_keeper<'a>(
     slots: &Listing,
     keeper: &Reader,
     kept: Lsn,

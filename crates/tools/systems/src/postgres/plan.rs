@@ -5,7 +5,7 @@ use milepost_positions::{
 };
 
 use super::Lsn;
-use super::options::Options;
+use super::options::SlotOptions;
 use super::own_positions::set_origin_statement;
 use super::slots::{LANE, Look, Slot};
 
@@ -21,21 +21,26 @@ pub(super) enum Way {
     FromKeeper(String),
 }
 
+/// Plans a move of a slot. A restore that has a usable keeper also gets advice about the reader's own position.
 pub(super) fn plan(look: &Look, reader: &Reader, target: &Target) -> Result<(Plan, Way), Problem> {
-    let (mut plan, way) = plan_slot(look, reader, target)?;
+    let to = destination(look, reader, target)?;
+    let (mut plan, way) = plan_slot(look, reader, target, to)?;
+
     // A reader stores its own position before it confirms it, so not even an unchanged slot proves that the reader has not run.
     if let Target::Saved(saved) = target
-        && let Ok(keeper) = keeper(look, reader, saved, destination(look, reader, target)?)
+        && let Ok(keeper) = usable_keeper(look, reader, saved, to)
     {
-        plan.notes.extend(advice(destination(look, reader, target)?));
-        plan.keeper_stays =
-            Some(format!("release it when the reader has got the changes; until then {}", cost(keeper)));
+        plan.notes.extend(own_position_advice(to));
+        plan.keeper_stays = Some(format!(
+            "release it when the reader has got the changes; until then {}",
+            keeper_cost(keeper)
+        ));
     }
     Ok((plan, way))
 }
 
-/// What else must go back with the slot.
-pub(crate) fn advice(to: Lsn) -> [String; 3] {
+/// Returns the notes that tell the user how to take the reader's own position back to `to`, together with the slot.
+pub(crate) fn own_position_advice(to: Lsn) -> [String; 3] {
     [
         "a subscription and Debezium also store a position of their own; if the reader has run since the move, it skips the same changes again".to_owned(),
         format!("in that case, set its position to {to} before you start it; it then gets all changes from there again, also those that it has"),
@@ -46,36 +51,49 @@ pub(crate) fn advice(to: Lsn) -> [String; 3] {
     ]
 }
 
-fn cost(keeper: &Slot) -> String {
-    let start = keeper.restart_lsn.map_or_else(String::new, |start| format!(" from {start} on"));
+/// Describes what a keeper costs the server. The slot is the keeper, or the slot of which the keeper will be a copy.
+fn keeper_cost(slot: &Slot) -> String {
+    let start = match slot.restart_lsn {
+        Some(start) => format!(" from {start} on"),
+        None => String::new(),
+    };
     format!("it takes a slot, and holds all WAL{start} and old rows of the catalogs")
 }
 
-fn plan_slot(look: &Look, reader: &Reader, target: &Target) -> Result<(Plan, Way), Problem> {
-    let (to, slot) = (destination(look, reader, target)?, look.slot(&reader.address));
-    let from = reader.lane(LANE).map_or(&Position::Never, |lane| &lane.position);
-    let step = Step::new(LANE, from, Position::At(to.place()), Lsn::of(from).map(|from| from.distance(to)));
+/// Plans how the slot itself gets to `to`: it stays, it advances, or its keeper replaces it.
+fn plan_slot(look: &Look, reader: &Reader, target: &Target, to: Lsn) -> Result<(Plan, Way), Problem> {
+    let slot = look.slot(&reader.address);
     if slot.is_some_and(|slot| slot.is_synced(&look.facts())) {
         return Err(Problem::other("this standby only has a copy of the slot; move it on the primary"));
     }
-    let obstacle = match (slot, slot.and_then(Slot::invalidity), step.effect) {
-        (None, ..) => "the slot does not exist, and a new one would start at the end".to_owned(),
-        (_, Some(why), _) => why,
-        (_, _, Effect::Nothing) => return Ok((Plan::new(vec![step], Undo::Exact), Way::Stay)),
-        (_, _, Effect::Replays(_)) => {
-            format!("the slot is at {from}, and PostgreSQL cannot move it back to {to}")
-        }
-        (Some(slot), _, Effect::Skips(_) | Effect::Changes) => {
-            return Ok((forward(look, slot, step)?, Way::Advance(to)));
-        }
+
+    let from = reader.lane(LANE).map_or(&Position::Never, |lane| &lane.position);
+    let distance = Lsn::of(from).map(|from| from.distance(to));
+    let step = Step::new(LANE, from, Position::At(to.place()), distance);
+
+    // A valid slot can stay or advance by itself. In all other cases, only a keeper gets it to the target.
+    let obstacle = match slot {
+        None => "the slot does not exist, and a new one would start at the end".to_owned(),
+        Some(slot) => match (slot.why_invalid(), step.effect) {
+            (Some(why), _) => why,
+            (None, Effect::Replays(_)) => {
+                format!("the slot is at {from}, and PostgreSQL cannot move it back to {to}")
+            }
+            (None, Effect::Nothing) => return Ok((Plan::new(vec![step], Undo::Exact), Way::Stay)),
+            (None, Effect::Skips(_) | Effect::Changes) => {
+                return Ok((plan_advance(look, slot, step)?, Way::Advance(to)));
+            }
+        },
     };
+
     let keeper = match target {
-        Target::Saved(saved) => keeper(look, reader, saved, to),
+        Target::Saved(saved) => usable_keeper(look, reader, saved, to),
         _ => Err("only the undo of a move can bring it back".to_owned()),
     };
     let keeper = keeper.map_err(|why| Problem::other(format!("{obstacle}; {why}")))?;
-    let mut plan = from_keeper(slot, keeper, step);
-    plan.notes.extend(Options::wanted(look, reader, target).notes(look, &reader.address));
+
+    let mut plan = plan_from_keeper(slot, keeper, step);
+    plan.notes.extend(SlotOptions::to_restore(look, reader, target).undo_notes(look, &reader.address));
     Ok((plan, Way::FromKeeper(keeper.slot_name.clone())))
 }
 
@@ -84,6 +102,7 @@ fn listed_end(reader: &Reader) -> Option<Lsn> {
     Lsn::parse(&reader.lane(LANE)?.end.get()?.text)
 }
 
+/// Returns the LSN that a target means.
 fn destination(look: &Look, reader: &Reader, target: &Target) -> Result<Lsn, Problem> {
     let invalid = |why: &str| Problem::invalid(format!("{why}; use latest, or an LSN such as 0/1BDE280"));
     match target {
@@ -107,84 +126,118 @@ fn destination(look: &Look, reader: &Reader, target: &Target) -> Result<Lsn, Pro
     }
 }
 
-fn forward(look: &Look, slot: &Slot, step: Step) -> Result<Plan, Problem> {
-    let (version, settings) = (look.server.version, &look.server.settings);
-    if version < ADVANCES_FROM_VERSION {
+/// Plans a move forward, with a keeper for its undo if the server can hold one.
+fn plan_advance(look: &Look, slot: &Slot, step: Step) -> Result<Plan, Problem> {
+    if look.server.version < ADVANCES_FROM_VERSION {
         return Err(Problem::other("PostgreSQL 10 cannot move a slot; that needs 11 or later"));
     }
+
+    // The server may delete the WAL that the slot has passed.
     let deletes = if let Effect::Skips(amount) = step.effect { amount } else { None };
     let mut plan = Plan::new(vec![Step { deletes, ..step }], Undo::Exact);
     plan.notes.push("a crash before the server's next checkpoint can take the slot back".to_owned());
-    let (free, margins) =
-        (settings.max_replication_slots.saturating_sub(look.slots.len()), look.margins(slot));
-    if version < COPIES_FROM_VERSION {
-        plan.undo = Undo::Impossible("PostgreSQL 11 cannot copy a slot".to_owned());
-    } else if free == 0 {
-        let count = settings.max_replication_slots;
-        plan.undo = Undo::Impossible(format!("max_replication_slots ({count}) leaves no slot for a keeper"));
-    } else if slot.safe_wal_size.is_some_and(|left| left <= 0) {
-        let why =
-            "the slot has reached max_slot_wal_keep_size, so the next checkpoint can invalidate a keeper";
-        plan.undo = Undo::Impossible(why.to_owned());
-    } else {
-        plan.keeper = Some(cost(slot));
-        let scope = format!("{}:{}", look.host.0, look.host.1);
-        plan.room = Some(Room { scope, setting: "max_replication_slots", free: free as u64 });
-        plan.limit_undo(
-            "it takes back only the slot; if a subscription or Debezium runs after the move, you must also set its own position back"
-                .to_owned(),
-        );
-        let options = Options::of(slot, version);
-        options.lost(look).into_iter().for_each(|lost| plan.limit_undo(lost));
-        if look.server.has_patroni {
-            plan.limit_undo(
-                "Patroni drops slots that it does not know, and so the keeper, unless its ignore_slots covers the logical slots of this database"
-                    .to_owned(),
-            );
-        }
-        if slot.failover == Some(true) {
-            plan.limit_undo("standbys get no copy of the keeper, so a failover ends the undo".to_owned());
-        }
-        for Margin { left, limit, setting, loses } in margins {
-            // The keeper is new, so its idle time starts at 0.
-            let left = if loses == Loss::Position { Measure::exact(limit, left.unit) } else { left };
-            plan.limit_undo(format!("{setting} ends the keeper, and with it the undo, after {left}"));
-        }
+
+    let free_slots = look.server.settings.max_replication_slots.saturating_sub(look.slots.len());
+    if let Some(why) = why_no_keeper(look, slot, free_slots) {
+        plan.undo = Undo::Impossible(why);
+        return Ok(plan);
     }
+
+    plan.keeper = Some(keeper_cost(slot));
+    let (host, port) = &look.host;
+    plan.room = Some(Room {
+        scope: format!("{host}:{port}"),
+        setting: "max_replication_slots",
+        free: free_slots as u64,
+    });
+    add_undo_limits(&mut plan, look, slot);
     Ok(plan)
 }
 
-/// The keeper of a snapshot, or why it is of no use.
-fn keeper<'a>(look: &'a Look, reader: &Reader, saved: &Saved, at: Lsn) -> Result<&'a Slot, String> {
-    let name = saved.keeper.as_ref().ok_or("no keeper has held the WAL since then")?;
-    let keeper =
-        look.slot(&reader.address.sibling(name)).ok_or_else(|| format!("its keeper {name} is gone"))?;
-    match keeper.invalidity() {
-        Some(why) => Err(why),
-        None if keeper.confirmed_flush_lsn != Some(at) => {
-            Err(format!("something has moved its keeper {name}"))
-        }
-        None => Ok(keeper),
+/// Returns why the server cannot make or hold a keeper for this slot, or `None` if it can.
+fn why_no_keeper(look: &Look, slot: &Slot, free_slots: usize) -> Option<String> {
+    if look.server.version < COPIES_FROM_VERSION {
+        return Some("PostgreSQL 11 cannot copy a slot".to_owned());
+    }
+    if free_slots == 0 {
+        let count = look.server.settings.max_replication_slots;
+        return Some(format!("max_replication_slots ({count}) leaves no slot for a keeper"));
+    }
+    if slot.safe_wal_size.is_some_and(|left| left <= 0) {
+        let why =
+            "the slot has reached max_slot_wal_keep_size, so the next checkpoint can invalidate a keeper";
+        return Some(why.to_owned());
+    }
+    None
+}
+
+/// Tells the plan what an undo from the keeper does not bring back, and what can end the keeper.
+fn add_undo_limits(plan: &mut Plan, look: &Look, slot: &Slot) {
+    plan.limit_undo(
+        "it takes back only the slot; if a subscription or Debezium runs after the move, you must also set its own position back"
+            .to_owned(),
+    );
+    for loss in SlotOptions::from_slot(slot, look.server.version).lost_by_undo(look) {
+        plan.limit_undo(loss);
+    }
+    if look.server.has_patroni {
+        plan.limit_undo(
+            "Patroni drops slots that it does not know, and so the keeper, unless its ignore_slots covers the logical slots of this database"
+                .to_owned(),
+        );
+    }
+    if slot.failover == Some(true) {
+        plan.limit_undo("standbys get no copy of the keeper, so a failover ends the undo".to_owned());
+    }
+    for Margin { left, limit, setting, loses } in look.margins(slot) {
+        // The keeper inherits the slot's margin of WAL. But it is new, so it has the whole limit of idle time left.
+        let left = if loses == Loss::Position { Measure::exact(limit, left.unit) } else { left };
+        plan.limit_undo(format!("{setting} ends the keeper, and with it the undo, after {left}"));
     }
 }
 
-fn from_keeper(slot: Option<&Slot>, keeper: &Slot, mut step: Step) -> Plan {
+/// Returns the keeper of a snapshot if it is still valid and at the saved position, and otherwise why it is of no use.
+fn usable_keeper<'a>(
+    look: &'a Look,
+    reader: &Reader,
+    saved: &Saved,
+    saved_lsn: Lsn,
+) -> Result<&'a Slot, String> {
+    let name = saved.keeper.as_ref().ok_or("no keeper has held the WAL since then")?;
+    let Some(keeper) = look.slot(&reader.address.sibling(name)) else {
+        return Err(format!("its keeper {name} is gone"));
+    };
+    if let Some(why) = keeper.why_invalid() {
+        return Err(why);
+    }
+    if keeper.confirmed_flush_lsn != Some(saved_lsn) {
+        return Err(format!("something has moved its keeper {name}"));
+    }
+    Ok(keeper)
+}
+
+/// Plans to create the slot as a copy of its keeper. `slot` is `None` if the slot does not exist.
+fn plan_from_keeper(slot: Option<&Slot>, keeper: &Slot, mut step: Step) -> Plan {
+    // An invalid slot must be replaced even if it is at the keeper's position.
     if step.effect == Effect::Nothing {
         step.effect = Effect::Changes;
     }
-    let (undo, verb) = match slot {
+
+    let (undo, action) = match slot {
         Some(_) => (Undo::Exact, "drops the slot, and creates it again"),
         None => (Undo::Partial("the new slot stays".to_owned()), "creates the slot"),
     };
     let mut plan = Plan::new(vec![step], undo);
-    plan.notes.push(format!("milepost {verb} as a copy of {}", keeper.slot_name));
-    match (slot.and_then(|slot| slot.plugin.as_ref()), &keeper.plugin) {
-        (Some(now), Some(then)) if now != then => {
+    plan.notes.push(format!("milepost {action} as a copy of {}", keeper.slot_name));
+
+    let slot_plugin = slot.and_then(|slot| slot.plugin.as_ref());
+    match (slot_plugin, &keeper.plugin) {
+        (Some(present), Some(old)) if present != old => {
             plan.notes
-                .push(format!("the slot keeps its plugin {now}, although it had {then} before the move"));
+                .push(format!("the slot keeps its plugin {present}, although it had {old} before the move"));
         }
-        (None, Some(then)) => {
-            plan.notes.push(format!("the slot gets the plugin {then}, which it had before the move"));
+        (None, Some(old)) => {
+            plan.notes.push(format!("the slot gets the plugin {old}, which it had before the move"));
         }
         _ => {}
     }

@@ -6,15 +6,14 @@ use milepost_positions::{Listing, Reader};
 use super::slots::Statistics;
 use super::{Lsn, SYSTEM, ServerFacts, Slot};
 
-/// Whether it is a slot for failover that somebody can still read.
+/// Whether the reader is a lasting, valid slot with the option `failover`.
 fn is_for_failover(reader: &Reader) -> bool {
-    reader
-        .native
-        .get::<Slot>()
-        .is_some_and(|slot| slot.failover == Some(true) && !slot.temporary && slot.invalidity().is_none())
+    let Some(slot) = reader.native.get::<Slot>() else { return false };
+    slot.failover == Some(true) && !slot.temporary && slot.why_invalid().is_none()
 }
 
-pub(super) fn primary(listing: &Listing) -> Option<ServerFacts> {
+/// Returns the facts of the listing's server if that is a primary.
+pub(super) fn primary_facts(listing: &Listing) -> Option<ServerFacts> {
     listing.native.get().filter(|facts: &ServerFacts| !facts.server.is_standby)
 }
 
@@ -22,8 +21,11 @@ fn statistics(listing: &Listing) -> Option<Statistics> {
     Some(listing.native.get::<ServerFacts>()?.server.statistics)
 }
 
+/// Returns the statistics of the same address in the previous look, if there was one.
 pub(super) fn earlier_statistics(listing: &Listing, survey: &Survey<'_>) -> Option<Statistics> {
-    statistics(survey.earlier?.1.iter().find(|then| then.address == listing.address)?)
+    let (_, earlier_listings) = survey.earlier?;
+    let earlier = earlier_listings.iter().find(|earlier| earlier.address == listing.address)?;
+    statistics(earlier)
 }
 
 pub(super) const MISSING_ON_STANDBY: Rule = Rule {
@@ -40,22 +42,33 @@ pub(super) const MISSING_ON_STANDBY: Rule = Rule {
     check: missing_on_standby,
 };
 
+/// Reports each slot for failover on a primary of which one of its standbys in the command has no usable copy.
 fn missing_on_standby(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
-    let Some(identifier) = primary(listing).and_then(|facts| facts.identifier) else { return Vec::new() };
-    let follows =
-        |facts: ServerFacts| facts.server.is_standby && facts.identifier.as_ref() == Some(&identifier);
-    let standbys = Vec::from_iter(
-        survey.listings_in(SYSTEM.name).filter(|other| other.native.get().is_some_and(follows)),
-    );
+    let Some(identifier) = primary_facts(listing).and_then(|facts| facts.identifier) else {
+        return Vec::new();
+    };
+
+    // A standby has the system identifier of its primary.
+    let is_its_standby = |other: &&Listing| {
+        let Some(facts) = other.native.get::<ServerFacts>() else { return false };
+        facts.server.is_standby && facts.identifier.as_ref() == Some(&identifier)
+    };
+    let standbys: Vec<&Listing> = survey.of(SYSTEM.name).filter(is_its_standby).collect();
+
     each_reader(listing, |reader| {
-        let standby = standbys.iter().find(|standby| {
-            let copy = standby.address.with_path(&reader.address.path);
-            copy.is_within(&standby.address) && !standby.reader(&copy).is_some_and(is_for_failover)
-        })?;
+        if !is_for_failover(reader) {
+            return None;
+        }
+        let standby = standbys.iter().find(|standby| lacks_copy(standby, reader))?;
         let message = format!("the standby {} has no usable copy of the slot", standby.address.server());
-        is_for_failover(reader)
-            .then(|| Alarm::by_hand(Severity::Notice, message, MISSING_ON_STANDBY.info.fix))
+        Some(Alarm::by_hand(Severity::Notice, message, MISSING_ON_STANDBY.info.fix))
     })
+}
+
+/// Whether a standby's listing shows that it has no usable copy of the slot. The listing of another database or slot shows nothing.
+fn lacks_copy(standby: &Listing, slot: &Reader) -> bool {
+    let copy = standby.address.with_path(&slot.address.path);
+    copy.is_within(&standby.address) && !standby.reader(&copy).is_some_and(is_for_failover)
 }
 
 pub(super) const WAITS_FOR_STANDBY: Rule = Rule {
@@ -70,25 +83,34 @@ pub(super) const WAITS_FOR_STANDBY: Rule = Rule {
     },
     is_loss: false,
     check: |listing, _| {
-        let Some(name) = primary(listing).and_then(absent_standby) else { return Vec::new() };
+        let Some(name) = primary_facts(listing).and_then(absent_standby) else { return Vec::new() };
         let message = format!("it waits for {name} of synchronized_standby_slots, which no standby reads");
         each_reader(listing, |reader| {
-            is_for_failover(reader)
-                .then(|| Alarm::by_hand(Severity::Warning, &message, WAITS_FOR_STANDBY.info.fix))
+            if !is_for_failover(reader) {
+                return None;
+            }
+            Some(Alarm::by_hand(Severity::Warning, &message, WAITS_FOR_STANDBY.info.fix))
         })
     },
 };
 
+/// Returns the first physical slot in `synchronized_standby_slots` that is missing, or that no standby reads.
 fn absent_standby(facts: ServerFacts) -> Option<String> {
-    // Only a plain list is known to need each of its slots.
-    let list = facts.server.synchronized_standby_slots.filter(|list| !list.contains('('))?;
-    let is_read =
-        |name: &str| facts.physical_slots.iter().any(|one| one.slot_name == name && one.active_pid.is_some());
+    let list = facts.server.synchronized_standby_slots?;
+    // Only a plain list is known to need each of its slots. A form such as `ANY 1 (a, b)` may not.
+    if list.contains('(') {
+        return None;
+    }
+
+    let is_read = |name: &str| {
+        facts.physical_slots.iter().any(|slot| slot.slot_name == name && slot.active_pid.is_some())
+    };
     let mut names = list.split(',').map(|name| name.trim().trim_matches('"').to_ascii_lowercase());
     names.find(|name| !name.is_empty() && !is_read(name))
 }
 
-/// The lag of a healthy slot grows with the writes to other databases, and a failing reader is seldom connected. So neither counts.
+/// Unlike the shared rule, this one goes by decoded transactions, and not by the lag or the connection. The lag of a healthy slot grows
+/// with the writes to other databases, and a failing reader is seldom connected.
 pub(super) const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
     info: RuleInfo {
         severity: Severity::Notice,
@@ -96,17 +118,24 @@ pub(super) const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
         ..shared::UNMOVED_BETWEEN_LOOKS.info
     },
     is_loss: false,
-    check: |listing, survey| {
-        let Some((then, now)) = earlier_statistics(listing, survey).zip(statistics(listing)) else {
-            return Vec::new();
-        };
-        each_reader(listing, |reader| {
-            let (name, lsn) = (reader.address.name(), Lsn::of_reader(reader)?);
-            let is_stuck = now.decoded.get(name)? > then.decoded.get(name)?
-                && Lsn::of_reader(survey.earlier(&reader.address)?)? == lsn;
-            let message =
-                format!("the slot has decoded transactions between the two looks, but stayed at {lsn}");
-            is_stuck.then(|| Alarm::by_hand(Severity::Notice, message, UNMOVED_BETWEEN_LOOKS.info.fix))
-        })
-    },
+    check: unmoved_slots,
 };
+
+/// Reports each slot that has decoded transactions since the previous look, but is still at the same position.
+fn unmoved_slots(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
+    let Some(earlier) = earlier_statistics(listing, survey) else { return Vec::new() };
+    let Some(present) = statistics(listing) else { return Vec::new() };
+
+    each_reader(listing, |reader| {
+        let name = reader.address.name();
+        let lsn = Lsn::of_reader(reader)?;
+        let earlier_lsn = Lsn::of_reader(survey.earlier(&reader.address)?)?;
+        let has_decoded = present.decoded.get(name)? > earlier.decoded.get(name)?;
+        if !has_decoded || lsn != earlier_lsn {
+            return None;
+        }
+
+        let message = format!("the slot has decoded transactions between the two looks, but stayed at {lsn}");
+        Some(Alarm::by_hand(Severity::Notice, message, UNMOVED_BETWEEN_LOOKS.info.fix))
+    })
+}

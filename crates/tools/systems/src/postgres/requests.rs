@@ -2,13 +2,12 @@
 
 use milepost_positions::{Address, Cause, Problem};
 use milepost_postgres::{OpenError, PostgresAccess, PostgresConnection, PostgresRefusal};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 
-use super::counts::Counts;
-use super::peek::Change;
 use super::slots::{Look, Publication, Server, Statistics};
 use super::{ALIAS, Lsn};
 use crate::Context;
@@ -62,7 +61,8 @@ const ORIGINS: &str =
   from pg_subscription s join pg_database d on d.oid = s.subdbid
   join pg_replication_origin_status o on o.external_id = 'pg_' || s.oid";
 
-/// It has at most 100 publications, and 1,000 tables of each. A partition is published by itself, or with one of its ancestors.
+/// Lists the tables that each publication lacks, for at most 100 publications and 1,000 tables of each.
+/// A partition is published by itself, or with one of its ancestors.
 const PUBLICATIONS: &str = "select coalesce(jsonb_agg(jsonb_build_object('name', p.pubname, 'database', current_database(),
     'unpublished', array(select n.nspname || '.' || c.relname from pg_class c join pg_namespace n on n.oid = c.relnamespace
       where c.relkind = 'r' and c.relpersistence = 'p' and n.nspname !~ '^(pg_|information_schema$)'
@@ -75,7 +75,8 @@ const PUBLICATIONS: &str = "select coalesce(jsonb_agg(jsonb_build_object('name',
       order by 1 limit 1000))), '[]')::text
   from (select pubname from pg_publication where not puballtables order by 1 limit 100) p";
 
-/// PostgreSQL checks the rights of all functions in a statement, also of those that it does not call.
+/// A primary and a standby have separate statements, because PostgreSQL checks the rights to all functions in a statement,
+/// also to those that it does not call.
 const END_OF_PRIMARY: &str = "select to_json(pg_current_wal_flush_lsn())::text";
 const END_OF_STANDBY: &str = "select coalesce(to_json(pg_last_wal_replay_lsn()), 'null')::text";
 
@@ -87,9 +88,10 @@ const COPY_WITH_PLUGIN: &str =
     "select to_json(lsn)::text from pg_copy_logical_replication_slot($1::name, $2::name, false, $3::name)";
 const DROP: &str = "select pg_drop_replication_slot($1::name)::text";
 
-/// It decodes a temporary copy, because a slot has one reader at a time, and its own plugin may write binary. After an error, the
-/// server drops the copy itself. The result has the first `$3` changes and the commits of their transactions; the limit of the
-/// function also counts BEGIN and COMMIT.
+/// Returns the first `$3` changes of the slot `$1`, and the commits of their transactions.
+///
+/// The statement decodes a temporary copy, because a slot has one reader at a time, and its own plugin may write binary. After an error,
+/// the server drops the copy itself. The limit of the decoding function is `3 * $3`, because it also counts BEGIN and COMMIT.
 const PEEK: &str = "with copied as materialized (
     select slot_name from pg_copy_logical_replication_slot($1::name, ($2 || pg_backend_pid())::name, true, 'test_decoding')),
   decoded as (
@@ -101,7 +103,7 @@ const PEEK: &str = "with copied as materialized (
     select coalesce(json_agg(json_build_object('lsn', lsn, 'xid', xid::text, 'data', data) order by ordinality), '[]')::text as answer
     from (table changes union all select * from decoded where is_commit and xid in (select xid from changes)) c)
   select answer || pg_drop_replication_slot(slot_name)::text from shown, copied";
-/// As [`PEEK`], for the transactions that commit before the LSN `$3`. It stops after the transaction with change number `$4`.
+/// Counts what commits before the LSN `$3`, on a temporary copy like [`PEEK`]. It stops after the transaction with change number `$4`.
 const COUNT: &str = "with copied as materialized (
     select slot_name from pg_copy_logical_replication_slot($1::name, ($2 || pg_backend_pid())::name, true, 'test_decoding')),
   counted as materialized (
@@ -112,29 +114,57 @@ const COUNT: &str = "with copied as materialized (
       'last_commit', max(lsn - '0/0') filter (where data like 'COMMIT %'))::text as answer
     from copied, pg_logical_slot_peek_changes(slot_name, $3::pg_lsn, $4::int, 'skip-empty-xacts', '1'))
   select answer || pg_drop_replication_slot(slot_name)::text from counted, copied";
-/// How the name of that copy begins.
+/// The beginning of the name of the temporary copies that [`PEEK`] and [`COUNT`] make.
 pub(super) const PEEK_PREFIX: &str = "milepost_peek_";
 
-/// The database of an address. A copy of a slot belongs to the database of the connection, so that must be the slot's own.
+/// A row of `test_decoding` in the answer to [`PEEK`].
+#[derive(Deserialize)]
+pub(super) struct Change {
+    pub(super) lsn: String,
+    pub(super) xid: String,
+    pub(super) data: String,
+}
+
+/// The answer to [`COUNT`].
+#[derive(Deserialize)]
+pub(super) struct Counts {
+    pub(super) transactions: usize,
+    pub(super) rows: usize,
+    pub(super) truncations: usize,
+    /// The messages of `pg_logical_emit_message`, which an outbox uses in place of rows.
+    pub(super) messages: usize,
+    /// Whether the count has stopped at its limit of changes.
+    pub(super) is_cut: bool,
+    /// The end of the last COMMIT.
+    pub(super) last_commit: Option<u64>,
+}
+
+/// The database of an address. A copy of a slot belongs to the database of the connection, so the connection must go to the slot's own.
 pub(super) struct Database {
     access: PostgresAccess,
     runtime: Runtime,
     connection: Option<PostgresConnection>,
     retries: Retries,
     /// Whether the last statement has lost its connection.
-    is_cut_off: bool,
+    has_lost_connection: bool,
 }
 
 impl Database {
+    /// Checks the address and the settings. The first statement connects.
     pub(super) fn new(address: &Address, context: &Context) -> Result<Self, Problem> {
-        let mut whole = address.with_path(address.part(0));
-        whole.options.remove(ALIAS);
-        for (name, value) in
-            context.settings.iter().filter(|(name, _)| *name != "user" || address.user.is_none())
-        {
-            whole.options.entry(name.clone()).or_insert_with(|| value.clone());
+        // libpq's form of an address has neither the slot nor the alias.
+        let mut url = address.with_path(address.part(0));
+        url.options.remove(ALIAS);
+
+        // The profile's settings fill in only what the address leaves open.
+        for (name, value) in &context.settings {
+            if name == "user" && address.user.is_some() {
+                continue;
+            }
+            url.options.entry(name.clone()).or_insert_with(|| value.clone());
         }
-        let access = PostgresAccess::new(&whole.to_string(), &context.variables, context.timeout);
+
+        let access = PostgresAccess::new(&url.to_string(), &context.variables, context.timeout);
         let access = access.map_err(|error| match error {
             OpenError::Setting { name, why } => Problem::invalid(format!("invalid setting {name}: {why}")),
             OpenError::Address(why) => Problem::invalid(format!("invalid address: {why}")),
@@ -142,118 +172,136 @@ impl Database {
         })?;
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))?;
-        Ok(Self { access, runtime, connection: None, retries: Retries::new(context), is_cut_off: false })
+        Ok(Self {
+            access,
+            runtime,
+            connection: None,
+            retries: Retries::new(context),
+            has_lost_connection: false,
+        })
     }
 
+    /// Reads the slots and the state of the server. It tries again if the connection breaks, but not if connecting fails.
     pub(super) fn look(&mut self) -> Result<Look, Problem> {
         self.retries.clone().run(|| {
             let look = self.look_once();
-            Attempt::again_if(look.is_err() && self.is_cut_off, look)
+            Attempt::again_if(look.is_err() && self.has_lost_connection, look)
         })
     }
 
     fn look_once(&mut self) -> Result<Look, Problem> {
-        // Between two looks, the server may have ended the connection.
+        // Between two looks, the server may have ended the connection. The first statement is then repeated on a new one.
         let was_connected = self.connection.is_some();
-        let version = match self.json::<u32>(VERSION, &[]) {
-            Err(_) if was_connected && self.connection.is_none() => self.json(VERSION, &[]),
-            version => version,
-        }?;
+        let mut version = self.query_json::<u32>(VERSION, &[]);
+        if version.is_err() && was_connected && self.connection.is_none() {
+            version = self.query_json(VERSION, &[]);
+        }
+        let version = version?;
         if version < VERSION_MIN {
-            let (major, minor) = (version / 10_000, version / 100 % 100);
+            let major = version / 10_000;
+            let minor = version / 100 % 100;
             return Err(Problem::other(format!(
                 "the server is PostgreSQL {major}.{minor}; milepost needs 10 or later"
             )));
         }
+
+        let slots = self.query_json(SLOTS, &[])?;
+        let mut server: Server = self.query_json(SERVER, &[])?;
+
         // The end is read after the slots, so that no reader seems to be beyond it.
-        let slots = self.json(SLOTS, &[])?;
-        let mut server: Server = self.json(SERVER, &[])?;
-        let end =
-            if_reached(self.json(if server.is_standby { END_OF_STANDBY } else { END_OF_PRIMARY }, &[]))?;
-        server.end = end.clone().ok().flatten();
+        let end_query = if server.is_standby { END_OF_STANDBY } else { END_OF_PRIMARY };
+        let mut end_refusal = None;
+        match fail_if_unreachable(self.query_json(end_query, &[]))? {
+            Ok(end) => server.end = end,
+            Err(refusal) => end_refusal = Some(refusal),
+        }
+
         let host = self.connection.as_ref().map(|connection| connection.host.clone()).unwrap_or_default();
-        let identifier = if_reached(self.text(IDENTIFIER, &[]))?;
-        Ok(Look { host, server, slots, identifier, end_refusal: end.err(), replication_refusal: None })
+        let identifier = fail_if_unreachable(self.query_text(IDENTIFIER, &[]))?;
+        Ok(Look { host, server, slots, identifier, end_refusal, replication_refusal: None })
     }
 
+    /// Reads the counters of slots and subscriptions, and the subscriptions' own positions if the role may see them.
     pub(super) fn statistics(&mut self, server: &Server) -> Result<Statistics, Problem> {
         if server.version < STATISTICS_SINCE {
             return Ok(Statistics::default());
         }
-        let mut statistics: Statistics = self.json(STATISTICS, &[])?;
-        if statistics.subscriptions.is_empty() || !self.json::<bool>(MAY_READ_ORIGINS, &[])? {
+        let mut statistics: Statistics = self.query_json(STATISTICS, &[])?;
+        if statistics.subscriptions.is_empty() || !self.query_json::<bool>(MAY_READ_ORIGINS, &[])? {
             return Ok(statistics);
         }
 
-        let origins: Vec<(String, String, Option<Lsn>)> = self.json(ORIGINS, &[])?;
+        let origins: Vec<(String, String, Option<Lsn>)> = self.query_json(ORIGINS, &[])?;
         for subscription in &mut statistics.subscriptions {
-            let own = origins
+            let row = origins
                 .iter()
                 .find(|(database, name, _)| *database == subscription.database && *name == subscription.name);
-            subscription.origin = own.and_then(|(.., origin)| *origin);
+            subscription.origin = row.and_then(|(_, _, origin)| *origin);
         }
         Ok(statistics)
     }
 
     pub(super) fn publications(&mut self) -> Result<Vec<Publication>, Problem> {
-        self.json(PUBLICATIONS, &[])
+        self.query_json(PUBLICATIONS, &[])
     }
 
     pub(super) fn count(&mut self, slot: &str, before: Lsn, changes_max: u32) -> Result<Counts, Problem> {
-        self.json(COUNT, &[slot, PEEK_PREFIX, &before.to_string(), &changes_max.to_string()])
-            .map_err(with_right)
+        self.query_json(COUNT, &[slot, PEEK_PREFIX, &before.to_string(), &changes_max.to_string()])
+            .map_err(with_needed_right)
     }
 
     pub(super) fn peek(&mut self, slot: &str, count: u32) -> Result<Vec<Change>, Problem> {
-        self.json(PEEK, &[slot, PEEK_PREFIX, &count.to_string()]).map_err(with_right)
+        self.query_json(PEEK, &[slot, PEEK_PREFIX, &count.to_string()]).map_err(with_needed_right)
     }
 
     pub(super) fn advance(&mut self, slot: &str, to: Lsn) -> Result<(), Problem> {
-        self.text(ADVANCE, &[slot, &to.to_string()]).map(drop).map_err(with_right)
+        self.query_text(ADVANCE, &[slot, &to.to_string()]).map(drop).map_err(with_needed_right)
     }
 
-    /// Returns the position of the copy.
-    pub(super) fn copy(&mut self, slot: &str, name: &str, plugin: Option<&str>) -> Result<Lsn, Problem> {
-        match plugin {
-            Some(plugin) => self.json(COPY_WITH_PLUGIN, &[slot, name, plugin]),
-            None => self.json(COPY, &[slot, name]),
-        }
-        .map_err(with_right)
+    /// Copies a slot, with another plugin if one is given. Returns the position of the copy.
+    pub(super) fn copy_slot(&mut self, slot: &str, name: &str, plugin: Option<&str>) -> Result<Lsn, Problem> {
+        let position = match plugin {
+            Some(plugin) => self.query_json(COPY_WITH_PLUGIN, &[slot, name, plugin]),
+            None => self.query_json(COPY, &[slot, name]),
+        };
+        position.map_err(with_needed_right)
     }
 
     pub(super) fn drop_slot(&mut self, slot: &str) -> Result<(), Problem> {
-        self.text(DROP, &[slot]).map(drop).map_err(with_right)
+        self.query_text(DROP, &[slot]).map(drop).map_err(with_needed_right)
     }
 
     /// Sends a command of the replication protocol, on a connection of its own.
-    pub(super) fn replication(&self, command: &str) -> Result<(), Problem> {
+    pub(super) fn send_replication_command(&self, command: &str) -> Result<(), Problem> {
         let send = async {
             let connection = self.access.connect_for_replication().await?;
             let answer = connection.answer(connection.client.batch_execute(command)).await;
             connection.close().await;
             answer
         };
-        self.runtime.block_on(send).map_err(problem)
+        self.runtime.block_on(send).map_err(refusal_problem)
     }
 
-    fn json<T: DeserializeOwned>(&mut self, sql: &str, values: &[&str]) -> Result<T, Problem> {
-        serde_json::from_str(&self.text(sql, values)?).map_err(|error| {
+    fn query_json<T: DeserializeOwned>(&mut self, sql: &str, values: &[&str]) -> Result<T, Problem> {
+        serde_json::from_str(&self.query_text(sql, values)?).map_err(|error| {
             Problem::other(format!("the server's answer is not that of PostgreSQL: {error}"))
         })
     }
 
-    /// The only value of the only row.
-    fn text(&mut self, sql: &str, values: &[&str]) -> Result<String, Problem> {
-        self.is_cut_off = false;
+    /// Runs a statement, and returns the only value of its only row. It connects if necessary, and closes a connection that has failed.
+    fn query_text(&mut self, sql: &str, values: &[&str]) -> Result<String, Problem> {
+        self.has_lost_connection = false;
         let connection = match self.connection.take() {
             Some(connection) => connection,
-            None => self.runtime.block_on(self.access.connect()).map_err(problem)?,
+            None => self.runtime.block_on(self.access.connect()).map_err(refusal_problem)?,
         };
+
         let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
         let request = async { connection.client.query_typed_one(sql, &values).await?.try_get(0) };
-        let answer = self.runtime.block_on(connection.answer(request)).map_err(problem);
-        self.is_cut_off = answer.as_ref().is_err_and(|problem| problem.cause == Cause::Unreachable);
-        if self.is_cut_off {
+        let answer = self.runtime.block_on(connection.answer(request)).map_err(refusal_problem);
+
+        self.has_lost_connection = answer.as_ref().is_err_and(|problem| problem.cause == Cause::Unreachable);
+        if self.has_lost_connection {
             self.runtime.block_on(connection.close());
         } else {
             self.connection = Some(connection);
@@ -270,8 +318,14 @@ impl Drop for Database {
     }
 }
 
-fn problem(PostgresRefusal { reason, code }: PostgresRefusal) -> Problem {
+fn refusal_problem(PostgresRefusal { reason, code }: PostgresRefusal) -> Problem {
+    // An error without an SQLSTATE does not come from the server.
     let Some(code) = code else { return Problem::unreachable(reason) };
+
+    // These are the classes of broken connections, and of servers that start, stop or end the session.
+    if code.code().starts_with("08") || code.code().starts_with("57P") {
+        return Problem::unreachable(reason);
+    }
     match code {
         SqlState::INVALID_PASSWORD => Problem::denied(format!(
             "{reason}; check the user, and the password in PGPASSWORD, ~/.pgpass or the profile"
@@ -281,21 +335,20 @@ fn problem(PostgresRefusal { reason, code }: PostgresRefusal) -> Problem {
         }
         SqlState::INVALID_CATALOG_NAME | SqlState::UNDEFINED_OBJECT => Problem::not_found(reason),
         SqlState::OBJECT_IN_USE => Problem::other(format!("{reason}; stop it first")),
-        // The classes of broken connections, and of servers that start, stop or end the session.
-        _ if code.code().starts_with("08") || code.code().starts_with("57P") => Problem::unreachable(reason),
         _ => Problem::other(reason),
     }
 }
 
-/// Separates a lost connection, which ends a look, from a refusal, which leaves one fact unknown.
-fn if_reached<T>(answer: Result<T, Problem>) -> Result<Result<T, Problem>, Problem> {
+/// Separates a lost connection (the outer error), which ends a look, from a refusal (the inner one), which leaves one fact unknown.
+fn fail_if_unreachable<T>(answer: Result<T, Problem>) -> Result<Result<T, Problem>, Problem> {
     match answer {
         Err(problem) if problem.cause == Cause::Unreachable => Err(problem),
         answer => Ok(answer),
     }
 }
 
-fn with_right(problem: Problem) -> Problem {
+/// Adds to a denial the right that all functions on slots need.
+fn with_needed_right(problem: Problem) -> Problem {
     match problem.cause {
         Cause::Denied => Problem::denied(format!("{problem}; use a role with the attribute REPLICATION")),
         _ => problem,

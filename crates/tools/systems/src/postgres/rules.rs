@@ -1,9 +1,9 @@
-//! The rules about slots. Those that compare a slot with Debezium's offset are in `connect`.
+//! The rules about slots. The rules that compare a slot with Debezium's offset are in `connect`.
 
 use milepost_positions::rules::{
     Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
 };
-use milepost_positions::{Activity, Listing, Loss, Measure, PositionStatus, Unit};
+use milepost_positions::{Activity, Lane, Listing, Loss, Measure, PositionStatus, Reader, Unit};
 
 use super::{SYSTEM, ServerFacts, Slot, own_positions, replication, subscriptions};
 
@@ -44,13 +44,16 @@ const POSITION_INVALID: Rule = Rule {
     ..shared::POSITION_INVALID
 };
 
+/// Reports the invalid logical slots, and also the invalid physical ones, which are no readers of the listing.
 fn invalid_slots(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let mut hits = (shared::POSITION_INVALID.check)(listing, survey);
     let Some(facts) = listing.native.get::<ServerFacts>() else { return hits };
-    if SYSTEM.names_one_reader(&listing.address) {
+
+    // A user who names one slot has not asked about the others.
+    if SYSTEM.names_one(&listing.address) {
         return hits;
     }
-    for why in facts.physical_slots.iter().filter_map(Slot::invalidity) {
+    for why in facts.physical_slots.iter().filter_map(Slot::why_invalid) {
         let fix = "drop the physical slot; if its standby cannot get the missing WAL from an archive, create both again from a new base backup";
         let alarm = Alarm::by_hand(Severity::Warning, why, fix);
         hits.push(Hit { address: listing.address.clone(), lane: None, alarm });
@@ -68,42 +71,58 @@ const HOLDS_STORAGE: Rule = Rule {
     ..shared::HOLDS_STORAGE
 };
 
-/// A reader that is connected but confirms nothing fills the disk too.
+/// Reports the slots that fill the disk: idle logical ones, those whose connected reader confirms nothing, and idle physical ones.
 fn holds_storage(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let mut hits = (shared::HOLDS_STORAGE.check)(listing, survey);
-    hits.extend(each_lane(listing, |reader, lane| {
-        let lag = lane.lag_in(Unit::Bytes).filter(|lag| lag.amount >= LAG_BYTES_WARNING)?;
-        let is_limited = lane.margins.iter().any(|margin| margin.loses == Loss::Records);
-        let earlier = survey.earlier(&reader.address).and_then(|earlier| earlier.lane(&lane.name));
-        let has_moved = earlier.is_some_and(|earlier| !earlier.position.is_same(&lane.position));
-        (matches!(reader.activity, Activity::Active(_)) && !is_limited && !has_moved).then(|| {
-            Alarm::by_hand(
-                Severity::Warning,
-                format!("its reader is connected, but has not confirmed the last {lag} of the WAL"),
-                "look at the reader's log; if its tables rarely change, turn its heartbeats on",
-            )
-        })
-    }));
-    let facts = listing.native.get::<ServerFacts>().filter(|_| !SYSTEM.names_one_reader(&listing.address));
-    let alarms =
-        facts.iter().flat_map(|facts| facts.physical_slots.iter().filter_map(|slot| physical(facts, slot)));
-    hits.extend(alarms.map(|alarm| Hit { address: listing.address.clone(), lane: None, alarm }));
+    hits.extend(each_lane(listing, |reader, lane| connected_but_behind(reader, lane, survey)));
+
+    // A user who names one slot has not asked about the others.
+    if SYSTEM.names_one(&listing.address) {
+        return hits;
+    }
+    let Some(facts) = listing.native.get::<ServerFacts>() else { return hits };
+    for slot in &facts.physical_slots {
+        if let Some(alarm) = idle_physical_slot(&facts, slot) {
+            hits.push(Hit { address: listing.address.clone(), lane: None, alarm });
+        }
+    }
     hits
 }
 
-fn physical(ServerFacts { server, .. }: &ServerFacts, slot: &Slot) -> Option<Alarm> {
-    let is_unlimited = server.settings.kept_bytes_max().is_none() && slot.invalidity().is_none();
-    let kept = server
-        .end?
-        .0
-        .checked_sub(slot.restart_lsn?.0)
-        .filter(|_| is_unlimited && slot.active_pid.is_none())?;
-    let (name, size) = (&slot.slot_name, Measure::exact(kept, Unit::Bytes));
+/// Warns of a reader that is connected, but far behind and not moving, if no limit bounds the WAL that its slot keeps.
+fn connected_but_behind(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+    let lag = lane.lag_in(Unit::Bytes)?;
+    if lag.amount < LAG_BYTES_WARNING || !matches!(reader.activity, Activity::Active(_)) {
+        return None;
+    }
+
+    let is_limited = lane.margins.iter().any(|margin| margin.loses == Loss::Records);
+    let earlier_lane = survey.earlier(&reader.address).and_then(|earlier| earlier.lane(&lane.name));
+    let has_moved = earlier_lane.is_some_and(|earlier| !earlier.position.is_same(&lane.position));
+    if is_limited || has_moved {
+        return None;
+    }
     Some(Alarm::by_hand(
-        shared::severity_of_kept(kept)?,
-        format!("nothing reads the physical slot {name}, and it holds {size} of the WAL"),
-        "start its standby, or drop the slot if nobody needs it",
+        Severity::Warning,
+        format!("its reader is connected, but has not confirmed the last {lag} of the WAL"),
+        "look at the reader's log; if its tables rarely change, turn its heartbeats on",
     ))
+}
+
+/// Reports a physical slot that nothing reads, if it keeps much WAL and no limit bounds that.
+fn idle_physical_slot(facts: &ServerFacts, slot: &Slot) -> Option<Alarm> {
+    let is_limited = facts.server.settings.kept_bytes_max().is_some();
+    if is_limited || slot.why_invalid().is_some() || slot.active_pid.is_some() {
+        return None;
+    }
+
+    let end = facts.server.end?;
+    let kept_bytes = end.0.checked_sub(slot.restart_lsn?.0)?;
+    let severity = shared::severity_of_kept(kept_bytes)?;
+    let size = Measure::exact(kept_bytes, Unit::Bytes);
+    let message =
+        format!("nothing reads the physical slot {}, and it holds {size} of the WAL", slot.slot_name);
+    Some(Alarm::by_hand(severity, message, "start its standby, or drop the slot if nobody needs it"))
 }
 
 const TRANSACTION_HOLDS_WAL: Rule = Rule {
@@ -117,17 +136,21 @@ const TRANSACTION_HOLDS_WAL: Rule = Rule {
         fix: "look for an old transaction in pg_stat_activity and pg_prepared_xacts",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |reader, lane| {
-            let before = lane.kept_bytes?.checked_sub(lane.lag_in(Unit::Bytes)?.amount)?;
-            (before >= LAG_BYTES_WARNING && matches!(reader.activity, Activity::Active(_))).then(|| {
-                let size = Measure::exact(before, Unit::Bytes);
-                let message = format!("it keeps {size} of the WAL that its reader has already confirmed");
-                Alarm::by_hand(Severity::Notice, message, TRANSACTION_HOLDS_WAL.info.fix)
-            })
-        })
-    },
+    check: |listing, _| each_lane(listing, keeps_confirmed_wal),
 };
+
+/// Reports a slot that is read, but keeps much WAL before its confirmed position. An old open transaction causes that.
+fn keeps_confirmed_wal(reader: &Reader, lane: &Lane) -> Option<Alarm> {
+    let lag_bytes = lane.lag_in(Unit::Bytes)?.amount;
+    let confirmed_bytes = lane.kept_bytes?.checked_sub(lag_bytes)?;
+    if confirmed_bytes < LAG_BYTES_WARNING || !matches!(reader.activity, Activity::Active(_)) {
+        return None;
+    }
+
+    let size = Measure::exact(confirmed_bytes, Unit::Bytes);
+    let message = format!("it keeps {size} of the WAL that its reader has already confirmed");
+    Some(Alarm::by_hand(Severity::Notice, message, TRANSACTION_HOLDS_WAL.info.fix))
+}
 
 const BLOCKS_VACUUM: Rule = Rule {
     info: RuleInfo {
@@ -140,16 +163,20 @@ const BLOCKS_VACUUM: Rule = Rule {
         fix: "let the reader catch up, or drop the slot if nobody needs it",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |reader, lane| {
-            let age = reader.native.get::<Slot>()?.catalog_xmin_age.filter(|age| *age >= XMIN_AGE_WARNING)?;
-            let message = format!("its catalog_xmin is {age} transactions old");
-            let fix = "let its reader catch up, or drop the slot if nobody needs it";
-            (!matches!(lane.standing, PositionStatus::Invalid(_)))
-                .then(|| Alarm::by_hand(Severity::Warning, message, fix))
-        })
-    },
+    check: |listing, _| each_lane(listing, blocks_vacuum),
 };
+
+fn blocks_vacuum(reader: &Reader, lane: &Lane) -> Option<Alarm> {
+    let age = reader.native.get::<Slot>()?.catalog_xmin_age?;
+    // An invalid slot has a finding of its own.
+    if age < XMIN_AGE_WARNING || matches!(lane.standing, PositionStatus::Invalid(_)) {
+        return None;
+    }
+
+    let message = format!("its catalog_xmin is {age} transactions old");
+    let fix = "let its reader catch up, or drop the slot if nobody needs it";
+    Some(Alarm::by_hand(Severity::Warning, message, fix))
+}
 
 const LOST_AT_FAILOVER: Rule = Rule {
     info: RuleInfo {
@@ -163,25 +190,34 @@ const LOST_AT_FAILOVER: Rule = Rule {
     },
     is_loss: false,
     check: |listing, _| {
-        let server = listing.native.get::<ServerFacts>().map(|facts| facts.server);
-        if server.is_none_or(|server| server.is_standby || server.standbys == 0) {
+        let Some(facts) = listing.native.get::<ServerFacts>() else { return Vec::new() };
+        if facts.server.is_standby || facts.server.standbys == 0 {
             return Vec::new();
         }
-        each_reader(listing, |reader| {
-            match reader.native.get::<Slot>().filter(|slot| !slot.temporary)?.failover {
-                Some(true) => None,
-                Some(false) => Some(Alarm::by_hand(
-                    Severity::Warning,
-                    "the server has a standby, but the slot has failover = false",
-                    "let the reader create the slot with failover, and set sync_replication_slots on the standby",
-                )),
-                // Tools outside the server may copy the slot, and there is no other way.
-                None => Some(Alarm::by_hand(
-                    Severity::Notice,
-                    "the server has a standby, and before version 17 PostgreSQL copies no logical slot there",
-                    "check that a tool such as Patroni or pg_failover_slots copies the slot",
-                )),
-            }
-        })
+        each_reader(listing, lost_at_failover)
     },
 };
+
+/// Reports a slot of a primary that PostgreSQL does not copy to the standbys.
+fn lost_at_failover(reader: &Reader) -> Option<Alarm> {
+    let slot = reader.native.get::<Slot>()?;
+    // A temporary slot ends with its session anyway.
+    if slot.temporary {
+        return None;
+    }
+
+    match slot.failover {
+        Some(true) => None,
+        Some(false) => Some(Alarm::by_hand(
+            Severity::Warning,
+            "the server has a standby, but the slot has failover = false",
+            "let the reader create the slot with failover, and set sync_replication_slots on the standby",
+        )),
+        // The server is too old for the option. Only a notice is right, because a tool that milepost cannot see may copy the slot.
+        None => Some(Alarm::by_hand(
+            Severity::Notice,
+            "the server has a standby, and before version 17 PostgreSQL copies no logical slot there",
+            "check that a tool such as Patroni or pg_failover_slots copies the slot",
+        )),
+    }
+}

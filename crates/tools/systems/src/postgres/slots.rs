@@ -13,15 +13,15 @@ use super::{Lsn, SYSTEM};
 /// The name of the only lane.
 pub(super) const LANE: &str = "wal";
 
-/// All that one look tells.
+/// The state of a server and its slots at one moment.
 #[derive(Debug)]
 pub(super) struct Look {
     /// The name and the port by which the server was reached.
     pub(super) host: (String, u16),
     pub(super) server: Server,
-    /// Those of all databases, and the physical ones.
+    /// The logical slots of all databases, and the physical slots.
     pub(super) slots: Vec<Slot>,
-    /// Some services refuse to tell it.
+    /// The server's system identifier. Some hosted services refuse to tell it.
     pub(super) identifier: Result<String, Problem>,
     /// Why the server did not tell the end of its WAL.
     pub(super) end_refusal: Option<Problem>,
@@ -31,20 +31,21 @@ pub(super) struct Look {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Server {
-    /// Such as 150018.
+    /// The version as a number, such as 150018 for 15.18.
     pub(super) version: u32,
     pub(super) is_standby: bool,
+    /// The end of the WAL: what a primary has flushed, or what a standby has replayed.
     pub(super) end: Option<Lsn>,
-    /// Those that are connected to it.
+    /// The number of standbys that are connected to the server.
     pub(super) standbys: u32,
     pub(super) settings: Settings,
-    /// Since version 17.
+    /// The setting of this name, which exists since version 17.
     pub(super) synchronized_standby_slots: Option<String>,
     #[serde(default)]
     pub(super) statistics: Statistics,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_patroni: bool,
-    /// Those of the connected database, if a Connect cluster may need them.
+    /// The publications of the connected database. They are read only if the command also has a Connect cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) publications: Vec<Publication>,
 }
@@ -54,7 +55,7 @@ pub(crate) struct Server {
 pub(super) struct Statistics {
     /// The transactions that each slot has decoded, with repetitions.
     pub(super) decoded: BTreeMap<String, u64>,
-    /// Those that write into this server.
+    /// The subscriptions that write into this server.
     pub(super) subscriptions: Vec<Subscription>,
 }
 
@@ -68,15 +69,15 @@ pub(super) struct Subscription {
     pub(super) is_enabled: bool,
     #[serde(default)]
     pub(super) disables_on_error: bool,
-    /// A table is not copied yet, and copying has had errors. Only the subscription's own database shows that.
+    /// Whether a table is not copied yet, and copying has had errors. Only the subscription's own database shows this.
     #[serde(default)]
     pub(super) is_copy_failing: bool,
     /// The tables that are not copied yet, or 0 while a worker copies one. Only the subscription's own database shows them.
     #[serde(default)]
     pub(super) tables_waiting: u64,
-    /// The name of its slot on the publisher.
+    /// The name of the subscription's slot on the publisher.
     pub(super) slot: Option<String>,
-    /// Its own position: it asks for the changes after this one. Only a superuser sees it by default.
+    /// The subscription's own position, after which it asks for changes. Only a superuser sees it by default.
     pub(super) origin: Option<Lsn>,
 }
 
@@ -85,11 +86,11 @@ pub(super) struct Subscription {
 pub(crate) struct Publication {
     pub(crate) name: String,
     pub(crate) database: String,
-    /// The first of the tables that it lacks, each with its schema.
+    /// The first 1,000 tables that the publication lacks, each as `schema.table`.
     pub(crate) unpublished: Vec<String>,
 }
 
-/// Older versions lack the last two.
+/// The server's limits for slots. A setting that its version lacks is `None`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Settings {
     pub(super) max_replication_slots: usize,
@@ -100,22 +101,26 @@ pub(super) struct Settings {
 }
 
 impl Settings {
+    /// Returns the most WAL that a slot may keep, or `None` if there is no limit.
     pub(super) fn kept_bytes_max(&self) -> Option<u64> {
-        u64::try_from(self.max_slot_wal_keep_size?).ok().map(|size| size.saturating_mul(1 << 20))
+        let mebibytes = u64::try_from(self.max_slot_wal_keep_size?).ok()?;
+        Some(mebibytes.saturating_mul(1 << 20))
     }
 
+    /// Returns the longest time that a slot may be idle, or `None` if there is no limit.
     pub(super) fn idle_ms_max(&self) -> Option<u64> {
-        self.idle_replication_slot_timeout.filter(|time| *time > 0).map(|time| time.saturating_mul(1000))
+        let seconds = self.idle_replication_slot_timeout.filter(|seconds| *seconds > 0)?;
+        Some(seconds.saturating_mul(1000))
     }
 }
 
-/// The own fields of a listing.
+/// The native fields of a listing.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ServerFacts {
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(super) server: Server,
-    /// A primary and its standbys have the same.
+    /// The system identifier, which a primary shares with its standbys.
     pub(super) identifier: Option<String>,
     pub(super) physical_slots: Vec<Slot>,
 }
@@ -126,26 +131,27 @@ impl ServerFacts {
         &self.server.publications
     }
 
+    /// Returns the end of the WAL, unless the server is a standby, which may be behind.
     pub(crate) fn end_of_primary(&self) -> Option<Lsn> {
-        self.server.end.filter(|_| !self.server.is_standby)
+        if self.server.is_standby { None } else { self.server.end }
     }
 }
 
-/// A row of `pg_replication_slots`, and the own fields of a reader. What a version lacks is `None`.
+/// A row of `pg_replication_slots`, and the native fields of a reader. A column that the server's version lacks is `None`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Slot {
     pub(super) slot_name: String,
-    /// A physical slot has none.
+    /// A physical slot has no database.
     pub(super) database: Option<String>,
     pub(super) plugin: Option<String>,
     pub(super) temporary: bool,
     pub(super) active_pid: Option<i32>,
     pub(super) application_name: Option<String>,
-    /// Only `pg_monitor` and the reader's own role see it.
+    /// The reader's address, which only `pg_monitor` and the reader's own role see.
     pub(super) client_addr: Option<String>,
     pub(super) confirmed_flush_lsn: Option<Lsn>,
     pub(super) restart_lsn: Option<Lsn>,
-    /// In transactions.
+    /// The age of the slot's `catalog_xmin`, in transactions.
     pub(super) catalog_xmin_age: Option<i64>,
     pub(super) wal_status: Option<String>,
     pub(super) safe_wal_size: Option<i64>,
@@ -163,21 +169,22 @@ impl Slot {
         self.two_phase == Some(true)
     }
 
-    /// Why nobody can read it any more.
-    pub(super) fn invalidity(&self) -> Option<String> {
-        let why = match (self.invalidation_reason.as_deref(), self.conflicting, self.wal_status.as_deref()) {
-            (Some("idle_timeout"), ..) => "nothing read it for longer than idle_replication_slot_timeout",
-            (Some("wal_removed"), ..) | (None, None | Some(false), Some("lost")) => {
-                "it needed more WAL than max_slot_wal_keep_size allows"
-            }
-            (Some(reason), ..) => reason,
-            (None, Some(true), _) => "it conflicts with the recovery of this standby",
-            (None, ..) => return None,
+    /// Returns why PostgreSQL has invalidated the slot, so that nobody can read it any more. A valid slot gives `None`.
+    pub(super) fn why_invalid(&self) -> Option<String> {
+        let wal_removed = "it needed more WAL than max_slot_wal_keep_size allows";
+        let why = match self.invalidation_reason.as_deref() {
+            Some("idle_timeout") => "nothing read it for longer than idle_replication_slot_timeout",
+            Some("wal_removed") => wal_removed,
+            Some(reason) => reason,
+            // Older versions have no column with the reason, so two other columns tell it.
+            None if self.conflicting == Some(true) => "it conflicts with the recovery of this standby",
+            None if self.wal_status.as_deref() == Some("lost") => wal_removed,
+            None => return None,
         };
         Some(format!("PostgreSQL has invalidated the slot {}: {why}", self.slot_name))
     }
 
-    /// Whether it is a standby's copy of a slot on the primary.
+    /// Whether the slot is a standby's copy of a slot on the primary.
     pub(crate) fn is_synced(&self, facts: &ServerFacts) -> bool {
         facts.server.is_standby && self.synced == Some(true)
     }
@@ -212,102 +219,127 @@ impl Look {
         self.end_refusal.as_ref().map_or("the standby has replayed nothing", |refusal| &refusal.message)
     }
 
+    /// Returns the only lane of a slot: its position, its lag, and its margins.
     fn lane(&self, slot: &Slot) -> Lane {
-        let (confirmed, end) = (slot.confirmed_flush_lsn, self.server.end);
-        let position = match confirmed {
+        let position = match slot.confirmed_flush_lsn {
             Some(confirmed) => Position::At(confirmed.place()),
             None => {
                 Position::Unknown("the slot is being created, and waits for open transactions".to_owned())
             }
         };
-        let mut lane = Lane {
-            source: self.identifier.clone().ok(),
-            end: end
-                .map_or_else(|| Known::Unknown(self.why_no_end().to_owned()), |end| Known::Is(end.place())),
-            ..Lane::new(LANE, position)
+        let mut lane = Lane::new(LANE, position);
+        lane.source = self.identifier.clone().ok();
+        lane.end = match self.server.end {
+            Some(end) => Known::Is(end.place()),
+            None => Known::Unknown(self.why_no_end().to_owned()),
         };
-        if let Some(why) = slot.invalidity() {
-            return Lane { standing: PositionStatus::Invalid(why), ..lane };
+
+        // An invalid slot keeps no WAL, and nobody can read its lag.
+        if let Some(why) = slot.why_invalid() {
+            lane.standing = PositionStatus::Invalid(why);
+            return lane;
         }
-        lane.kept_bytes = end.zip(slot.restart_lsn).map(|(end, restart)| end.0.saturating_sub(restart.0));
         lane.margins = self.margins(slot);
+
         let decoded = self.server.statistics.decoded.get(&slot.slot_name);
         let decoded = decoded.and_then(|count| i64::try_from(*count).ok());
         lane.offered_count = decoded;
         if slot.active_pid.is_some() {
-            // The WAL has the changes of all databases, and Debezium without heartbeats confirms only those that it gets.
+            // The lag need not be due: the WAL has the changes of all databases, and Debezium without heartbeats confirms only its own.
             lane.due = Due::Perhaps;
         } else {
             // A reader that fails is connected for moments only, but each attempt decodes the same transaction again.
             lane.failure_count = decoded;
         }
-        match confirmed.zip(end) {
-            Some((confirmed, end)) if confirmed <= end => {
-                (lane.standing, lane.lag) = (PositionStatus::Within, vec![confirmed.distance(end)]);
-            }
-            // A standby may get a position before it has replayed the WAL up to there.
-            Some(_) if !self.server.is_standby => lane.standing = PositionStatus::BeyondEnd,
-            _ => {}
+
+        let Some(end) = self.server.end else { return lane };
+        lane.kept_bytes = slot.restart_lsn.map(|restart| end.0.saturating_sub(restart.0));
+
+        let Some(confirmed) = slot.confirmed_flush_lsn else { return lane };
+        if confirmed <= end {
+            lane.standing = PositionStatus::Within;
+            lane.lag = vec![confirmed.distance(end)];
+        } else if !self.server.is_standby {
+            // On a standby this is no fault: it may get a position before it has replayed the WAL up to there.
+            lane.standing = PositionStatus::BeyondEnd;
         }
         lane
     }
 
+    /// Returns what is left until each of the server's limits invalidates the slot.
     pub(super) fn margins(&self, slot: &Slot) -> Vec<Margin> {
         let settings = &self.server.settings;
-        let size = slot.safe_wal_size.zip(settings.kept_bytes_max()).map(|(left, limit)| Margin {
-            loses: Loss::Records,
-            left: Measure::exact(u64::try_from(left).unwrap_or(0), Unit::Bytes),
-            limit,
-            setting: "max_slot_wal_keep_size",
-        });
-        let idle_ms = slot.inactive_ms.filter(|_| !slot.is_synced(&self.facts()));
-        let time = idle_ms.zip(settings.idle_ms_max()).map(|(idle_ms, limit)| Margin {
-            loses: Loss::Position,
-            // The next checkpoint applies the limit.
-            left: Measure::at_least(
-                limit.saturating_sub(u64::try_from(idle_ms).unwrap_or(0)),
-                Unit::Milliseconds,
-            ),
-            limit,
-            setting: "idle_replication_slot_timeout",
-        });
-        size.into_iter().chain(time).collect()
+        let mut margins = Vec::new();
+
+        if let Some(left) = slot.safe_wal_size
+            && let Some(limit) = settings.kept_bytes_max()
+        {
+            let left = Measure::exact(u64::try_from(left).unwrap_or(0), Unit::Bytes);
+            margins.push(Margin { loses: Loss::Records, left, limit, setting: "max_slot_wal_keep_size" });
+        }
+
+        // PostgreSQL does not apply the idle timeout to a standby's copy of a slot.
+        if let Some(idle_ms) = slot.inactive_ms
+            && let Some(limit) = settings.idle_ms_max()
+            && !slot.is_synced(&self.facts())
+        {
+            // The slot may last longer, because only the next checkpoint applies the limit.
+            let left_ms = limit.saturating_sub(u64::try_from(idle_ms).unwrap_or(0));
+            let left = Measure::at_least(left_ms, Unit::Milliseconds);
+            margins.push(Margin {
+                loses: Loss::Position,
+                left,
+                limit,
+                setting: "idle_replication_slot_timeout",
+            });
+        }
+        margins
     }
 
-    fn absence(&self, address: &Address) -> Problem {
+    /// Explains why an address names no logical slot.
+    fn missing_slot_problem(&self, address: &Address) -> Problem {
         let name = address.name();
-        match self.slots.iter().find(|slot| slot.slot_name == name).map(|slot| &slot.database) {
-            Some(Some(database)) => Problem::other(format!(
+        let Some(slot) = self.slots.iter().find(|slot| slot.slot_name == name) else {
+            return Problem::not_found(format!("there is no slot {name}"));
+        };
+        match &slot.database {
+            Some(database) => Problem::other(format!(
                 "the slot {name} belongs to the database {database}; use {}",
                 address.with_path([database, name])
             )),
-            Some(None) => {
-                Problem::other(format!("{name} is a physical slot; milepost reads only logical ones"))
-            }
-            None => Problem::not_found(format!("there is no slot {name}")),
+            None => Problem::other(format!("{name} is a physical slot; milepost reads only logical ones")),
         }
     }
 }
 
-/// The logical slots at or below an address.
+/// Returns the logical slots at or below an address.
 pub(super) fn listing(address: &Address, look: &Look) -> Result<Listing, Problem> {
-    let reader = |slot: &Slot| {
-        let its = address.with_path([slot.database.as_ref()?, &slot.slot_name]);
-        its.is_within(address).then(|| Reader {
-            address: its,
-            activity: slot.activity(),
-            lanes: vec![look.lane(slot)],
-            native: Native::from_facts(slot),
-        })
-    };
-    let mut listing = Listing::new(SYSTEM.name, address, look.slots.iter().filter_map(reader).collect());
-    if listing.readers.is_empty() && SYSTEM.names_one_reader(address) {
-        return Err(look.absence(address));
+    let mut readers = Vec::new();
+    for slot in &look.slots {
+        // A slot without a database is physical.
+        let Some(database) = &slot.database else { continue };
+        let slot_address = address.with_path([database, &slot.slot_name]);
+        if slot_address.is_within(address) {
+            readers.push(Reader {
+                address: slot_address,
+                activity: slot.activity(),
+                lanes: vec![look.lane(slot)],
+                native: Native::of(slot),
+            });
+        }
     }
-    listing.native = Native::from_facts(&look.facts());
-    let unknown = "the server's identifier is unknown, so a restore cannot tell it from another server";
-    listing.unseen.extend(look.identifier.clone().err().map(|problem| problem.about(unknown)));
-    let unknown = "the end of the WAL is unknown, and with it the lag";
-    listing.unseen.extend(look.end_refusal.clone().map(|problem| problem.about(unknown)));
+    if readers.is_empty() && SYSTEM.names_one(address) {
+        return Err(look.missing_slot_problem(address));
+    }
+
+    let mut listing = Listing::new(SYSTEM.name, address, readers);
+    listing.native = Native::of(&look.facts());
+    if let Err(problem) = &look.identifier {
+        let effect = "the server's identifier is unknown, so a restore cannot tell it from another server";
+        listing.unseen.push(problem.clone().about(effect));
+    }
+    if let Some(problem) = &look.end_refusal {
+        listing.unseen.push(problem.clone().about("the end of the WAL is unknown, and with it the lag"));
+    }
     Ok(listing)
 }

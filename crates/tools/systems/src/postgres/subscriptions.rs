@@ -3,7 +3,7 @@
 use milepost_positions::Listing;
 use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, Survey};
 
-use super::replication::{earlier_statistics, primary};
+use super::replication::{earlier_statistics, primary_facts};
 use super::slots::Subscription;
 use super::{SYSTEM, ServerFacts};
 
@@ -22,59 +22,63 @@ pub(super) const SUBSCRIPTION_FAILING: Rule = Rule {
     },
     is_loss: false,
     check: |listing, survey| {
-        let earlier = earlier_statistics(listing, survey).unwrap_or_default().subscriptions;
-        each_subscription(listing, |now| {
-            failing(now, earlier.iter().find(|then| then.name == now.name && then.database == now.database))
+        let earlier_subscriptions = earlier_statistics(listing, survey).unwrap_or_default().subscriptions;
+        each_subscription(listing, |subscription| {
+            let earlier = earlier_subscriptions.iter().find(|earlier| {
+                earlier.name == subscription.name && earlier.database == subscription.database
+            });
+            failing(subscription, earlier)
         })
     },
 };
 
-fn failing(now: &Subscription, earlier: Option<&Subscription>) -> Option<Alarm> {
-    let Subscription { name, errors, .. } = now;
+/// Reports a subscription that gets no rows. `earlier` is the same subscription in the previous look.
+///
+/// A single look mostly gives a notice, because the subscription may be just starting. The same trouble in two looks is a warning.
+fn failing(subscription: &Subscription, earlier: Option<&Subscription>) -> Option<Alarm> {
+    let Subscription { name, errors, is_enabled, has_worker, tables_waiting, .. } = subscription;
     let fix = SUBSCRIPTION_FAILING.info.fix;
-    let counted = |what: &str| format!("the subscription {name} {what}; its count of errors is {errors}");
-    if earlier.is_some_and(|then| then.errors < now.errors) && now.is_enabled {
-        return Some(Alarm::by_hand(Severity::Warning, counted("fails again and again"), fix));
+    let message =
+        |trouble: &str| format!("the subscription {name} {trouble}; its count of errors is {errors}");
+
+    if *is_enabled && earlier.is_some_and(|earlier| earlier.errors < *errors) {
+        return Some(Alarm::by_hand(Severity::Warning, message("fails again and again"), fix));
     }
-    // PostgreSQL counts no error if it lacks a free worker for the first copy of a table.
-    if now.has_worker
-        && now.tables_waiting > 0
-        && earlier.is_some_and(|then| then.has_worker && then.tables_waiting == now.tables_waiting)
-    {
-        return Some(Alarm::by_hand(
-            Severity::Warning,
-            counted("has tables to copy, but copied none in two looks"),
-            fix,
-        ));
-    }
-    if now.has_worker && (now.is_copy_failing || now.tables_waiting > 0) {
-        return Some(Alarm::by_hand(Severity::Notice, counted("has not copied all its tables yet"), fix));
-    }
-    if now.has_worker {
+
+    if *has_worker {
+        // PostgreSQL counts no error if it lacks a free worker for the first copy of a table.
+        let is_unchanged =
+            earlier.is_some_and(|earlier| earlier.has_worker && earlier.tables_waiting == *tables_waiting);
+        if *tables_waiting > 0 && is_unchanged {
+            let message = message("has tables to copy, but copied none in two looks");
+            return Some(Alarm::by_hand(Severity::Warning, message, fix));
+        }
+        if *tables_waiting > 0 || subscription.is_copy_failing {
+            return Some(Alarm::by_hand(Severity::Notice, message("has not copied all its tables yet"), fix));
+        }
         return None;
     }
 
     // PostgreSQL counts no error of connecting, such as a wrong password or a missing slot.
-    if now.is_enabled && earlier.is_some_and(|then| then.is_enabled && !then.has_worker) {
-        return Some(Alarm::by_hand(
-            Severity::Warning,
-            counted("is enabled, but had no worker in two looks"),
-            fix,
-        ));
+    if *is_enabled && earlier.is_some_and(|earlier| earlier.is_enabled && !earlier.has_worker) {
+        let message = message("is enabled, but had no worker in two looks");
+        return Some(Alarm::by_hand(Severity::Warning, message, fix));
     }
-    if !now.is_enabled && now.disables_on_error && now.errors > 0 {
+    if !is_enabled && subscription.disables_on_error && *errors > 0 {
         let fix = format!(
             "{fix}; then run ALTER SUBSCRIPTION with ENABLE. If you have disabled it yourself, clear its old errors with pg_stat_reset_subscription_stats"
         );
         return Some(Alarm::by_hand(
             Severity::Warning,
-            counted("is disabled, probably by disable_on_error"),
+            message("is disabled, probably by disable_on_error"),
             fix,
         ));
     }
-    if now.is_enabled || now.errors > 0 {
-        return Some(Alarm::by_hand(Severity::Notice, counted("does not run"), fix));
+    if *is_enabled || *errors > 0 {
+        return Some(Alarm::by_hand(Severity::Notice, message("does not run"), fix));
     }
+
+    // A subscription that is disabled without any error was stopped on purpose.
     None
 }
 
@@ -95,6 +99,7 @@ pub(super) const SLOT_MISSING: Rule = Rule {
     },
 };
 
+/// Warns of an enabled subscription without a worker whose slot is on none of the command's servers, if one of them could be its publisher.
 fn slot_missing(subscription: &Subscription, subscriber: &Listing, survey: &Survey<'_>) -> Option<Alarm> {
     if !subscription.is_enabled || subscription.has_worker {
         return None;
@@ -105,14 +110,16 @@ fn slot_missing(subscription: &Subscription, subscriber: &Listing, survey: &Surv
         return None;
     }
 
-    let own = subscriber.native.get::<ServerFacts>()?;
-    let is_other_server = |listing: &&Listing| {
-        let facts = primary(listing);
-        // The listing of one database lacks the slots of the others.
-        listing.address.part(0).is_none()
-            && facts.is_some_and(|facts| facts.host != own.host || facts.port != own.port)
+    let subscriber_facts = subscriber.native.get::<ServerFacts>()?;
+    let could_be_publisher = |listing: &&Listing| {
+        // The listing of one database lacks the slots of the others, so it cannot show that a slot is missing.
+        if listing.address.part(0).is_some() {
+            return false;
+        }
+        let Some(facts) = primary_facts(listing) else { return false };
+        facts.host != subscriber_facts.host || facts.port != subscriber_facts.port
     };
-    let publisher = survey.listings_in(SYSTEM.name).find(is_other_server)?;
+    let publisher = survey.of(SYSTEM.name).find(could_be_publisher)?;
     let message = format!(
         "if {} is the publisher of the subscription {}: its slot {slot} does not exist there",
         publisher.address, subscription.name
@@ -120,9 +127,11 @@ fn slot_missing(subscription: &Subscription, subscriber: &Listing, survey: &Surv
     Some(Alarm::by_hand(Severity::Warning, message, SLOT_MISSING.info.fix))
 }
 
-/// A standby has the subscriptions of its primary, but never runs them.
+/// Applies a check to each subscription within the listing's address.
 fn each_subscription(listing: &Listing, check: impl Fn(&Subscription) -> Option<Alarm>) -> Vec<Hit> {
-    let Some(facts) = primary(listing) else { return Vec::new() };
+    // A standby has the subscriptions of its primary, but never runs them.
+    let Some(facts) = primary_facts(listing) else { return Vec::new() };
+
     let mut hits = Vec::new();
     for subscription in &facts.server.statistics.subscriptions {
         let address = listing.address.with_path([&subscription.database]);

@@ -49,7 +49,8 @@ pub(crate) fn listing(address: &str, slots: &[Value]) -> Listing {
 
 fn billing(look: &Look) -> Reader {
     let address = Address::parse("postgres://db/shop/billing").unwrap();
-    slots::listing(&address, look).map_or_else(|_| Reader::absent(&address), |mut one| one.readers.remove(0))
+    slots::listing(&address, look)
+        .map_or_else(|_| Reader::absent(&address), |mut listing| listing.readers.remove(0))
 }
 
 fn planned(look: &Look, target: &Target) -> Result<(Plan, Way), Problem> {
@@ -68,7 +69,7 @@ fn found(server: &Value, slot: Value) -> Vec<(&'static str, Severity)> {
         .rules
         .iter()
         .flat_map(|rule| rule.find(&listings[0], &survey))
-        .map(|one| (one.rule, one.severity))
+        .map(|finding| (finding.rule, finding.severity))
         .collect()
 }
 
@@ -282,7 +283,7 @@ fn a_slot_for_failover_needs_its_standbys() {
         let both = [read("postgres://db", &primary).unwrap(), read("postgres://standby", &standby).unwrap()];
         let found =
             SYSTEM.rules.iter().flat_map(|rule| rule.find(&both[0], &Survey::new(Timestamp(0), &both)));
-        Vec::from_iter(found.map(|one| one.rule))
+        Vec::from_iter(found.map(|finding| finding.rule))
     };
     assert!(with(" One", std::slice::from_ref(&slot)).is_empty());
     assert_eq!(with("one, two", &[]), ["missing-on-standby", "waits-for-standby"]);

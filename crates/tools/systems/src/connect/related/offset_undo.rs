@@ -45,7 +45,7 @@ impl OffsetUndo {
                 "the offset of {address} must go back too, so stop it first: {how_to_stop}"
             )));
         }
-        let advice_by_hand = postgres::advice(restored);
+        let advice_by_hand = postgres::own_position_advice(restored);
         plan.notes.retain(|note| !advice_by_hand.contains(note));
         plan.notes.push(format!(
             "milepost also sets the offset of the connector {address} to {restored}, so it gets all changes from there again, also those that it has"

@@ -18,7 +18,7 @@ fn findings(of_stream: &Value, of_consumer: &Value) -> Vec<(&'static str, Severi
     let reader = read(of_stream, of_consumer);
     let listings = [Listing::new("nats", &reader.address.clone(), vec![reader])];
     let found = SYSTEM.rules.iter().flat_map(|rule| rule.find(&listings[0], &Survey::new(NOW, &listings)));
-    found.map(|one| (one.rule, one.severity)).collect()
+    found.map(|finding| (finding.rule, finding.severity)).collect()
 }
 
 #[test]
