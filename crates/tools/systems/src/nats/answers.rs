@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use milepost_model::Timestamp;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::capacity::Capacity;
 
@@ -22,22 +22,23 @@ impl TryFrom<String> for Time {
 }
 
 impl Time {
-    /// The milliseconds from then until `now`, or 0.
+    /// Returns the milliseconds from this time until `now`, or 0 if it is in the future.
     pub(super) fn age_ms(self, now: Timestamp) -> u64 {
         u64::try_from(now.0.saturating_sub(self.0.0)).unwrap_or(0)
     }
 }
 
-/// A limit, which is off at 0 and at -1.
+/// Returns the value of a limit, or `None` if the limit is off. The server writes that as 0 or -1.
 pub(super) fn limit(value: i64) -> Option<u64> {
     u64::try_from(value).ok().filter(|value| *value > 0)
 }
 
-/// A limit of time in milliseconds.
+/// Returns a limit of time in milliseconds, rounded up, or `None` if the limit is off.
 pub(super) fn limit_ms(ns: i64) -> Option<u64> {
     limit(ns).map(|ns| ns.div_ceil(1_000_000))
 }
 
+/// The field `error` of an answer.
 #[derive(Debug, Deserialize)]
 pub(super) struct Refusal {
     pub code: u16,
@@ -47,7 +48,7 @@ pub(super) struct Refusal {
     pub description: String,
 }
 
-/// What a list holds.
+/// An entry of a list: a stream or a consumer.
 pub(super) trait Named {
     fn name(&self) -> &str;
 }
@@ -57,7 +58,7 @@ pub(super) struct Page<T> {
     pub total: usize,
     #[serde(rename = "streams", alias = "consumers")]
     pub items: Option<Vec<T>>,
-    /// The names of those that are offline, or whose server did not answer.
+    /// The names of the entries that are offline, or whose server did not answer.
     #[serde(default)]
     pub missing: Vec<String>,
 }
@@ -72,19 +73,47 @@ pub(super) struct Stream {
     pub mirror: Option<Origin>,
     #[serde(default)]
     pub sources: Vec<Origin>,
-    /// The nearest limit of its account or server, if a look has added that.
+    /// The nearest limit of the stream's account or server. It is no part of the answer; a look adds it where it is needed.
     #[serde(skip)]
     pub storage: Option<Capacity>,
 }
 
-/// A stream from which another one copies its messages.
+impl Stream {
+    pub(super) fn average_bytes(&self) -> u64 {
+        self.state.bytes / self.state.messages.max(1)
+    }
+
+    pub(super) fn is_in_memory(&self) -> bool {
+        self.config.storage == "memory"
+    }
+}
+
+/// The bytes that an account or a server has stored in files and in memory, and its limits.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Usage {
+    pub storage: u64,
+    pub memory: u64,
+    pub limits: StorageLimits,
+    /// An account may have its limits for each number of replicas, under names such as `R3`.
+    pub tiers: BTreeMap<String, Self>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct StorageLimits {
+    pub max_storage: i64,
+    pub max_memory: i64,
+}
+
+/// A stream from which a mirror, or a stream with sources, copies its messages.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Origin {
     pub name: String,
-    /// Set if it is in another account or domain.
+    /// This is set if the origin is in another account or domain.
     pub external: Option<serde::de::IgnoredAny>,
-    /// The time since the copy has heard of it, or -1 if it never has.
+    /// The time since the copy has heard of the origin, or -1 if it never has.
     pub active: i64,
     pub error: Option<Refusal>,
 }
@@ -97,9 +126,9 @@ impl Named for Stream {
 
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct Cluster {
-    /// A single server has none.
+    /// The name of the cluster. A single server has none.
     pub name: Option<String>,
-    /// Those beside the leader.
+    /// The replicas other than the leader.
     #[serde(default)]
     pub replicas: Vec<Replica>,
 }
@@ -109,7 +138,7 @@ pub(super) struct Cluster {
 pub(super) struct Replica {
     pub name: String,
     pub offline: bool,
-    /// The time since the leader has heard of it.
+    /// The time since the leader has heard of the replica.
     pub active: i64,
 }
 
@@ -196,6 +225,7 @@ impl Named for Consumer {
     }
 }
 
+/// A place in a consumer's work, both as a number of deliveries (`consumer_seq`) and as a sequence of the stream.
 #[derive(Debug, Deserialize)]
 pub(super) struct Progress {
     pub consumer_seq: u64,
@@ -249,15 +279,18 @@ fn is_unset<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 impl Delivery {
-    /// The subjects that it reads; at least one.
+    /// Returns the subjects that the consumer reads. Without a filter that is `>`, which matches all.
     pub(super) fn filters(&self) -> Vec<&str> {
-        match (self.filter_subject.as_str(), self.filter_subjects.as_slice()) {
-            ("", []) => vec![">"],
-            ("", several) => several.iter().map(String::as_str).collect(),
-            (one, _) => vec![one],
+        if !self.filter_subject.is_empty() {
+            return vec![&self.filter_subject];
         }
+        if self.filter_subjects.is_empty() {
+            return vec![">"];
+        }
+        self.filter_subjects.iter().map(String::as_str).collect()
     }
 
+    /// Whether the consumer began with only the latest message of each subject.
     pub(super) fn leaves_out_superseded(&self) -> bool {
         self.deliver_policy == "last_per_subject"
     }
@@ -265,6 +298,16 @@ impl Delivery {
     pub(super) fn is_push(&self) -> bool {
         !self.deliver_subject.is_empty()
     }
+}
+
+/// Changes the JSON of a consumer's configuration, so that the consumer starts at the sequence `next`.
+pub(super) fn starting_at(mut config: Value, next: u64) -> Value {
+    if let Some(fields) = config.as_object_mut() {
+        fields.remove("opt_start_time");
+        fields.insert("deliver_policy".to_owned(), json!("by_start_sequence"));
+        fields.insert("opt_start_seq".to_owned(), json!(next));
+    }
+    config
 }
 
 /// A message without its content.

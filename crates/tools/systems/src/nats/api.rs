@@ -11,8 +11,7 @@ use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc;
 
-use super::answers::{Consumer, Message, Named, Page, Refusal, Stream, WholeMessage};
-use super::capacity::Usage;
+use super::answers::{Consumer, Message, Named, Page, Refusal, Stream, Usage, WholeMessage};
 use super::login;
 use crate::Context;
 use crate::retry::{Attempt, Retries};
@@ -39,9 +38,11 @@ pub(super) type Listed<T> = (Vec<T>, Vec<Problem>);
 
 pub(super) struct Api {
     client: Client,
+    /// The errors and disconnections that the server reports outside any answer.
     events: mpsc::Receiver<Event>,
-    /// It runs only during a request.
+    /// The runtime runs only during a request.
     runtime: Runtime,
+    /// The beginning of the subjects of JetStream's API, which may name a domain.
     prefix: String,
     timeout: Duration,
     retries: Retries,
@@ -62,14 +63,16 @@ impl Api {
             .enable_all()
             .build()
             .map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))?;
-        let hosts = address.hosts_with_ports(DEFAULT_PORT);
-        // The timeout of the library is for each host, and leaves out the search for its name.
+
+        // The library's timeout is for each host, and leaves out the search for its name. So the whole attempt gets a limit too.
+        let hosts = address.hosts_with(DEFAULT_PORT);
         let limit = context.timeout.saturating_mul(u32::try_from(hosts.len()).unwrap_or(u32::MAX));
         let connected =
             runtime.block_on(async { tokio::time::timeout(limit, options.connect(&hosts)).await });
         let client = match connected.unwrap_or_else(|_| Err(ConnectErrorKind::TimedOut.into())) {
             Ok(client) => client,
             Err(error) => {
+                // Dropping the runtime would wait for a search for a name that still runs.
                 runtime.shutdown_background();
                 return Err(connect_problem(&error, &address.hosts));
             }
@@ -86,15 +89,18 @@ impl Api {
         })
     }
 
-    fn exchange(&mut self, call: &str, body: &Value) -> Result<async_nats::Message, Problem> {
+    /// Sends a call such as `STREAM.LIST` to JetStream's API, and returns the raw answer.
+    fn send_call(&mut self, call: &str, body: &Value) -> Result<async_nats::Message, Problem> {
         let subject = format!("{}.{call}", self.prefix);
         let body = if body.is_null() { String::new() } else { body.to_string() };
         self.request(&subject, body)
     }
 
-    /// The server reports a missing right beside the request, which itself would only time out.
+    /// Sends a request, and waits for its answer or for an event, whichever comes first.
+    ///
+    /// The server reports a missing right only as an event. The request itself would just time out.
     fn request(&mut self, subject: &str, body: String) -> Result<async_nats::Message, Problem> {
-        let outcome = self.runtime.block_on(async {
+        let answer_or_event = self.runtime.block_on(async {
             let request = self.client.request(subject.to_owned(), body.into());
             tokio::select! {
                 biased;
@@ -102,36 +108,41 @@ impl Api {
                 answer = tokio::time::timeout(self.timeout, request) => Ok(answer),
             }
         });
-        match outcome {
-            Ok(Ok(Ok(answer))) => Ok(answer),
-            Ok(Ok(Err(error))) if error.kind() == RequestErrorKind::NoResponders => {
-                Err(Problem::other(format!(
-                    "nothing answers {subject}; check that the account has JetStream, and the option domain"
-                )))
-            }
-            Ok(Ok(Err(error))) => Err(Problem::unreachable(format!("{subject} failed: {error}"))),
-            Ok(Err(_)) => Err(Problem::unreachable(format!(
+        let answer_in_time = answer_or_event.map_err(|event| self.handle_event(subject, event))?;
+
+        let Ok(answer) = answer_in_time else {
+            return Err(Problem::unreachable(format!(
                 "no answer to {subject} within {:?}; check the option domain, and that the stream has a leader",
                 self.timeout
-            ))),
-            Err(Some(Event::ServerError(ServerError::Other(words))))
-                if words.starts_with("Permissions Violation") =>
-            {
-                let remedy = if words.contains("for Subscription") {
-                    "allow the user to subscribe to its inbox, or set inbox_prefix"
-                } else {
-                    "allow the user to publish to this subject"
-                };
-                Err(Problem::denied(format!("{words}; {remedy}")))
-            }
-            Err(event) => {
-                self.is_closed = true;
-                let why = event.unwrap_or(Event::Closed);
-                Err(Problem::unreachable(format!("the connection ended during {subject}: {why}")))
-            }
-        }
+            )));
+        };
+        answer.map_err(|error| match error.kind() {
+            RequestErrorKind::NoResponders => Problem::other(format!(
+                "nothing answers {subject}; check that the account has JetStream, and the option domain"
+            )),
+            _ => Problem::unreachable(format!("{subject} failed: {error}")),
+        })
     }
 
+    /// Returns the problem for an event that has ended a request. Any event but a denial means that the connection is closed.
+    fn handle_event(&mut self, subject: &str, event: Option<Event>) -> Problem {
+        if let Some(Event::ServerError(ServerError::Other(message))) = &event
+            && message.starts_with("Permissions Violation")
+        {
+            let remedy = if message.contains("for Subscription") {
+                "allow the user to subscribe to its inbox, or set inbox_prefix"
+            } else {
+                "allow the user to publish to this subject"
+            };
+            return Problem::denied(format!("{message}; {remedy}"));
+        }
+
+        self.is_closed = true;
+        let why = event.unwrap_or(Event::Closed);
+        Problem::unreachable(format!("the connection ended during {subject}: {why}"))
+    }
+
+    /// Makes a call, and repeats it while JetStream elects a leader. JetStream's refusal is the inner error, for callers that expect one.
     fn try_ask<T: DeserializeOwned>(
         &mut self,
         call: &str,
@@ -139,10 +150,9 @@ impl Api {
     ) -> Result<Result<T, Refusal>, Problem> {
         self.retries.clone().run(|| {
             let answer = self.ask_once(call, body);
-            Attempt::again_if(
-                matches!(&answer, Ok(Err(refusal)) if refusal.err_code == TEMPORARILY_UNAVAILABLE),
-                answer,
-            )
+            let is_electing =
+                matches!(&answer, Ok(Err(refusal)) if refusal.err_code == TEMPORARILY_UNAVAILABLE);
+            Attempt::again_if(is_electing, answer)
         })
     }
 
@@ -155,51 +165,75 @@ impl Api {
         struct Envelope {
             error: Option<Refusal>,
         }
-        let answer = self.exchange(call, body)?.payload;
+
+        let answer = self.send_call(call, body)?.payload;
         let malformed = |error| Problem::other(format!("the answer to {call} is not JetStream's: {error}"));
-        match serde_json::from_slice::<Envelope>(&answer).map_err(malformed)?.error {
-            Some(refusal) => Ok(Err(refusal)),
-            None => serde_json::from_slice(&answer).map(Ok).map_err(malformed),
+        let envelope: Envelope = serde_json::from_slice(&answer).map_err(malformed)?;
+        if let Some(refusal) = envelope.error {
+            return Ok(Err(refusal));
         }
+        let value = serde_json::from_slice(&answer).map_err(malformed)?;
+        Ok(Ok(value))
     }
 
+    /// Makes a call for which any refusal is a problem.
     fn ask<T: DeserializeOwned>(&mut self, call: &str, body: &Value) -> Result<T, Problem> {
-        self.try_ask(call, body)?.map_err(|refusal| refused(call, &refusal))
+        self.try_ask(call, body)?.map_err(|refusal| refusal_problem(call, &refusal))
     }
 
+    /// Reads all pages of a list of streams or consumers. The server sorts the list by name.
+    ///
+    /// Each page begins [`PAGE_OVERLAP`] entries before the end of the last one. If it still begins with a name that was not read yet,
+    /// more entries than that were deleted meanwhile, and some may have been passed over.
     fn list<T: DeserializeOwned + Named>(&mut self, call: &str) -> Result<Listed<T>, Problem> {
-        let (mut all, mut offline, mut problems) =
-            (BTreeMap::<String, T>::new(), BTreeSet::new(), Vec::new());
-        let (mut offset, mut overlaps, mut is_whole) = (0, false, false);
+        let mut entries = BTreeMap::<String, T>::new();
+        let mut offline = BTreeSet::new();
+        let mut offset = 0;
+        let mut expects_overlap = false;
+        let mut has_changed = false;
+        let mut is_complete = false;
+
         for _ in 0..PAGES_MAX {
             let page: Page<T> = self.ask(call, &json!({ "offset": offset }))?;
             let mut items = page.items.unwrap_or_default();
             // An offline consumer is among the missing, and also has an entry without a name or a position.
             items.retain(|item| !item.name().is_empty());
             let count = items.len() + page.missing.len();
-            let joins =
-                |first: &T| all.last_key_value().is_some_and(|(last, _)| first.name() <= last.as_str());
-            if overlaps && !items.first().is_some_and(joins) && problems.is_empty() {
-                problems
-                    .push(Problem::other(format!("the list of {call} changed while it was read; try again")));
+
+            let overlaps = match (items.first(), entries.last_key_value()) {
+                (Some(first), Some((last_read, _))) => first.name() <= last_read.as_str(),
+                _ => false,
+            };
+            if expects_overlap && !overlaps {
+                has_changed = true;
             }
-            all.extend(items.into_iter().map(|item| (item.name().to_owned(), item)));
+            entries.extend(items.into_iter().map(|item| (item.name().to_owned(), item)));
             offline.extend(page.missing);
-            is_whole = offset + count >= page.total;
-            if is_whole || count == 0 {
+
+            is_complete = offset + count >= page.total;
+            if is_complete || count == 0 {
                 break;
             }
-            overlaps = count > PAGE_OVERLAP;
-            offset += if overlaps { count - PAGE_OVERLAP } else { count };
+            // With a page that is no longer than the overlap, the offset would never advance.
+            expects_overlap = count > PAGE_OVERLAP;
+            offset += if expects_overlap { count - PAGE_OVERLAP } else { count };
         }
-        if !is_whole {
-            let words = format!("{call} has more than the {} entries that were read; name one", all.len());
-            problems.push(Problem::other(words));
+
+        let mut problems = Vec::new();
+        if has_changed {
+            problems.push(Problem::other(format!("the list of {call} changed while it was read; try again")));
         }
-        let unanswered =
-            |name: String| Problem::unreachable(format!("{call}: {name} is offline, or has no leader"));
-        problems.extend(offline.into_iter().filter(|name| !all.contains_key(name)).map(unanswered));
-        Ok((all.into_values().collect(), problems))
+        if !is_complete {
+            let message =
+                format!("{call} has more than the {} entries that were read; name one", entries.len());
+            problems.push(Problem::other(message));
+        }
+        for name in offline {
+            if !entries.contains_key(&name) {
+                problems.push(Problem::unreachable(format!("{call}: {name} is offline, or has no leader")));
+            }
+        }
+        Ok((entries.into_values().collect(), problems))
     }
 
     pub(super) fn streams(&mut self) -> Result<Listed<Stream>, Problem> {
@@ -214,7 +248,7 @@ impl Api {
         self.ask(&format!("STREAM.INFO.{stream}"), &Value::Null)
     }
 
-    /// The number of messages of each subject.
+    /// Returns the number of messages of each subject.
     pub(super) fn subjects(&mut self, stream: &str) -> Result<BTreeMap<String, u64>, Problem> {
         let stream: Stream =
             self.ask(&format!("STREAM.INFO.{stream}"), &json!({ "subjects_filter": ">" }))?;
@@ -229,7 +263,7 @@ impl Api {
         self.ask(&format!("CONSUMER.INFO.{stream}.{name}"), &Value::Null)
     }
 
-    /// The first message from `seq` on that one of the filters matches.
+    /// Returns the first message from `seq` on that one of the filters matches.
     pub(super) fn message(
         &mut self,
         stream: &str,
@@ -240,12 +274,15 @@ impl Api {
         struct Found {
             message: Message,
         }
-        let (call, mut found) = (format!("STREAM.MSG.GET.{stream}"), Vec::new());
+
+        // A request takes only one filter.
+        let call = format!("STREAM.MSG.GET.{stream}");
+        let mut found = Vec::new();
         for filter in filters {
             match self.try_ask::<Found>(&call, &json!({ "seq": seq, "next_by_subj": filter }))? {
-                Ok(one) => found.push(one.message),
+                Ok(answer) => found.push(answer.message),
                 Err(refusal) if refusal.err_code == NO_SUCH_MESSAGE => {}
-                Err(refusal) => return Err(refused(&call, &refusal)),
+                Err(refusal) => return Err(refusal_problem(&call, &refusal)),
             }
         }
         Ok(found.into_iter().min_by_key(|message| message.seq))
@@ -260,15 +297,18 @@ impl Api {
         match self.try_ask::<Found>(&call, &json!({ "seq": seq }))? {
             Ok(found) => Ok(Some(found.message)),
             Err(refusal) if refusal.err_code == NO_SUCH_MESSAGE => Ok(None),
-            Err(refusal) => Err(refused(&call, &refusal)),
+            Err(refusal) => Err(refusal_problem(&call, &refusal)),
         }
     }
 
     /// Ends the deliveries of a message, as the client that got it would.
     pub(super) fn terminate(&mut self, stream: &str, name: &str, seq: u64) -> Result<(), Problem> {
-        // The server looks the number of the delivery up itself, but with `ack_policy` all it ignores one that is not above the floor.
-        let delivery = self.consumer::<Consumer>(stream, name)?.ack_floor.consumer_seq.saturating_add(1);
-        self.request(&format!("$JS.ACK.{stream}.{name}.1.{seq}.{delivery}.0.0"), "+TERM".to_owned()).map(drop)
+        // The subject of an acknowledgement also names the number of the delivery. The server looks that up itself, but with the
+        // `ack_policy` all it ignores a number that is not above the floor.
+        let floor = self.consumer::<Consumer>(stream, name)?.ack_floor;
+        let delivery = floor.consumer_seq.saturating_add(1);
+        let subject = format!("$JS.ACK.{stream}.{name}.1.{seq}.{delivery}.0.0");
+        self.request(&subject, "+TERM".to_owned()).map(drop)
     }
 
     pub(super) fn reset(&mut self, stream: &str, name: &str, next: u64) -> Result<(), Problem> {
@@ -285,20 +325,21 @@ impl Api {
         self.ask::<IgnoredAny>(&format!("CONSUMER.CREATE.{stream}.{name}"), &body).map(drop)
     }
 
-    /// Creates a consumer and deletes it again. A work queue refuses the twin of a consumer, but only after its other checks.
-    pub(super) fn try_out(&mut self, stream: &str, name: &str, config: &Value) -> Result<(), Problem> {
+    /// Checks that the server accepts a configuration, by creating a consumer with it and deleting that again.
+    pub(super) fn try_config(&mut self, stream: &str, name: &str, config: &Value) -> Result<(), Problem> {
         let call = format!("CONSUMER.CREATE.{stream}.{name}");
         let body = json!({ "stream_name": stream, "action": "create", "config": config });
         match self.try_ask::<IgnoredAny>(&call, &body)? {
             Ok(_) => if_found(self.delete(stream, name)).map(drop),
+            // A work queue refuses a second consumer for the same subjects, but only after its other checks have passed.
             Err(refusal) if OVERLAPS_IN_WORK_QUEUE.contains(&refusal.err_code) => Ok(()),
-            Err(refusal) => Err(refused(&call, &refusal)),
+            Err(refusal) => Err(refusal_problem(&call, &refusal)),
         }
     }
 
-    /// Checks the right to create a consumer with an empty request, which a server answers with an error.
-    pub(super) fn may_create(&mut self, stream: &str, name: &str) -> Result<(), Problem> {
-        self.exchange(&format!("CONSUMER.CREATE.{stream}.{name}"), &Value::Null).map(drop)
+    /// Checks the right to create a consumer. It sends an empty request, which creates nothing; any answer shows the right.
+    pub(super) fn check_right_to_create(&mut self, stream: &str, name: &str) -> Result<(), Problem> {
+        self.send_call(&format!("CONSUMER.CREATE.{stream}.{name}"), &Value::Null).map(drop)
     }
 
     pub(super) fn delete(&mut self, stream: &str, name: &str) -> Result<(), Problem> {
@@ -306,7 +347,7 @@ impl Api {
     }
 }
 
-/// `None` if the stream or the consumer does not exist.
+/// Turns the problem that the stream or the consumer does not exist into `None`.
 pub(super) fn if_found<T>(answer: Result<T, Problem>) -> Result<Option<T>, Problem> {
     match answer {
         Err(problem) if problem.cause == Cause::NotFound => Ok(None),
@@ -314,7 +355,7 @@ pub(super) fn if_found<T>(answer: Result<T, Problem>) -> Result<Option<T>, Probl
     }
 }
 
-fn refused(call: &str, refusal: &Refusal) -> Problem {
+fn refusal_problem(call: &str, refusal: &Refusal) -> Problem {
     let Refusal { code, err_code, description } = refusal;
     let cause = match (*err_code, *code) {
         (NO_SUCH_CONSUMER | NO_SUCH_STREAM, _) => return Problem::not_found(description),
@@ -334,11 +375,11 @@ fn connect_problem(error: &ConnectError, hosts: &str) -> Problem {
             Problem::invalid("the seed in the file that nkey names is damaged")
         }
         _ => {
-            // The library goes on with the names of its own functions.
+            // The library's advice names its own functions, which mean nothing to a user.
             let error = error.to_string();
-            let words: Vec<&str> = error.split("; ").filter(|part| !part.contains("() ")).collect();
-            let words = if words.is_empty() { "it does not offer TLS".to_owned() } else { words.join("; ") };
-            Problem::unreachable(format!("cannot connect to {hosts}: {words}"))
+            let parts: Vec<&str> = error.split("; ").filter(|part| !part.contains("() ")).collect();
+            let why = if parts.is_empty() { "it does not offer TLS".to_owned() } else { parts.join("; ") };
+            Problem::unreachable(format!("cannot connect to {hosts}: {why}"))
         }
     }
 }

@@ -1,18 +1,21 @@
 //! The keepers of interest streams: where they start, what they cost, and when they can go.
 //!
-//! The server remembers the highest floor of each consumer, and a reset never lowers that. From time to time it cuts the stream up to the
-//! lowest of these floors. So after a move back, the consumer does not hold its own messages until it has reached its old position again.
+//! An interest stream deletes a message once all its consumers have acknowledged it. A keeper is a consumer that nobody reads, so the
+//! stream keeps all messages from the keeper's start on. A move forward needs one for its undo.
+//!
+//! A move back needs one too. The server remembers the highest floor of each consumer, and a reset never lowers that. From time to time it
+//! cuts the stream up to the lowest of these floors. So a consumer that goes back from 20 to 10 does not hold the messages 10 to 19. Its
+//! keeper gets a [`Mark`] with `until: 20`, and milepost does not release that keeper before the consumer is at 20 again.
 
 use milepost_positions::rules::{Fix, Hit, Rule, RuleInfo, Severity, Survey, shared};
-use milepost_positions::{Address, Listing, Measure, Plan, Problem, Reader, Room, Saved, Undo, Unit};
+use milepost_positions::{Address, Listing, Measure, Plan, Problem, Room, Saved, Undo, Unit};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::answers::{Consumer, Delivery, Named as _, Retention, Stream, limit, limit_ms};
+use super::answers::{Consumer, Delivery, Named as _, Retention, Stream, limit, limit_ms, starting_at};
 use super::api::{Api, if_found};
 use super::capacity::Capacity;
-use super::plan::starting_at;
-use super::reader::{Facts, Log, lag, next, next_of};
+use super::reader::{Facts, Log, lag, next_sequence, sequence_after};
 
 /// A keeper is a warning, and then critical, when a stream that refuses messages at its limit is this full.
 const FULL_PERCENT_WARNING: u64 = 75;
@@ -21,7 +24,7 @@ const FULL_PERCENT_CRITICAL: u64 = 90;
 const CONSUMER_KEY: &str = "milepost.consumer";
 const UNTIL_KEY: &str = "milepost.until";
 
-/// A keeper's metadata if a consumer that has moved back needs it.
+/// The note in a keeper's metadata that a consumer has moved back, and needs the keeper.
 pub(super) struct Mark {
     pub consumer: String,
     /// The next sequence of that consumer before the move.
@@ -29,21 +32,27 @@ pub(super) struct Mark {
 }
 
 impl Mark {
-    fn of(keeper: &Delivery) -> Option<Self> {
-        let text = |key: &str| keeper.others.get("metadata")?.get(key)?.as_str();
-        Some(Self { consumer: text(CONSUMER_KEY)?.to_owned(), until: text(UNTIL_KEY)?.parse().ok()? })
+    fn read(keeper: &Delivery) -> Option<Self> {
+        let metadata = keeper.others.get("metadata")?;
+        let consumer = metadata.get(CONSUMER_KEY)?.as_str()?.to_owned();
+        let until = metadata.get(UNTIL_KEY)?.as_str()?.parse().ok()?;
+        Some(Self { consumer, until })
     }
 
     pub(super) fn write(&self, config: &mut Value) {
         config["metadata"] = json!({ CONSUMER_KEY: self.consumer, UNTIL_KEY: self.until.to_string() });
     }
 
-    /// With a filter, the position stays behind while only other subjects follow.
+    /// Whether the consumer, whose next sequence is `next`, has acknowledged all its messages before the mark.
     fn is_passed(&self, next: u64, has_lag: bool, log: &Log) -> bool {
-        next >= self.until || (!has_lag && log.end() >= self.until)
+        if next >= self.until {
+            return true;
+        }
+        // With a filter, the position stays behind while only other subjects follow. Such a consumer is done when it has no lag.
+        !has_lag && log.end() >= self.until
     }
 
-    fn need(&self) -> String {
+    fn describe_need(&self) -> String {
         format!(
             "{} has moved back, and needs the keeper until it has acknowledged all messages before {}",
             self.consumer, self.until
@@ -51,165 +60,219 @@ impl Mark {
     }
 }
 
-/// The old and the new next sequence of a consumer that a reset takes back.
-fn way_back(plan: &Plan) -> Option<(u64, u64)> {
-    let step = plan.changes().next().filter(|_| plan.recreates.is_none())?;
-    next_of(&step.from).zip(next_of(&step.to)).filter(|(from, to)| to < from)
+/// If the plan resets the consumer to an earlier position, returns the next sequence before the move.
+fn moves_back_from(plan: &Plan) -> Option<u64> {
+    // The server remembers no higher floor of a consumer that is created again.
+    if plan.recreates.is_some() {
+        return None;
+    }
+    let step = plan.changes().next()?;
+    let from = sequence_after(&step.from)?;
+    let to = sequence_after(&step.to)?;
+    if to < from { Some(from) } else { None }
 }
 
-/// Whether the consumer does not hold its own messages after this plan.
-pub(super) fn is_exposed(log: &Log, plan: &Plan) -> bool {
-    log.retention == Retention::Interest && way_back(plan).is_some()
+/// Whether the consumer does not hold its own unread messages after this plan, so that the stream may delete them.
+pub(super) fn leaves_messages_unheld(log: &Log, plan: &Plan) -> bool {
+    log.retention == Retention::Interest && moves_back_from(plan).is_some()
 }
 
-pub(super) fn exposure(until: u64) -> String {
+pub(super) fn describe_unheld(until: u64) -> String {
     format!(
         "after a move back, the server can delete the messages before {until} unread, unless a keeper holds them"
     )
 }
 
-/// The given-up messages that a move leaves behind. The stream keeps them only while the consumer remembers them, and each move forgets them.
-pub(super) fn given_up(facts: &Facts, log: &Log, to: u64) -> Option<Measure> {
-    let most = facts.given_up_max().min(to.saturating_sub(log.start()));
-    (most > 0).then(|| Measure::at_most(most, Unit::Messages))
+/// Counts the given-up messages below `to`. The stream keeps them only while the consumer remembers them, and each move forgets them.
+pub(super) fn forgotten_given_up(facts: &Facts, log: &Log, to: u64) -> Option<Measure> {
+    let count_max = facts.given_up_max().min(to.saturating_sub(log.start()));
+    if count_max == 0 {
+        return None;
+    }
+    Some(Measure::at_most(count_max, Unit::Messages))
 }
 
-/// The first sequence that the keeper of a move holds. The server does not tell which messages were given up.
+/// Returns the first sequence that the keeper of a move must hold.
 pub(super) fn start(facts: &Facts, log: &Log, from: u64, to: u64) -> u64 {
-    if given_up(facts, log, to).is_some() { log.start() } else { from.min(to).max(log.start()) }
+    // The server does not tell which messages were given up, so the keeper must hold all.
+    if forgotten_given_up(facts, log, to).is_some() {
+        return log.start();
+    }
+    from.min(to).max(log.start())
 }
 
-pub(super) fn cost(log: &Log, start: u64) -> String {
-    let full = log.capacity.as_ref().map_or_else(String::new, |capacity| format!("; {}", fullness(capacity)));
-    format!("it holds the consumer's messages from {start} on, and all that arrive{full}")
+/// Describes what a keeper that starts at `start` costs.
+pub(super) fn describe_cost(log: &Log, start: u64) -> String {
+    let risk = match &log.capacity {
+        Some(capacity) => format!("; {}", describe_capacity(capacity)),
+        None => String::new(),
+    };
+    format!("it holds the consumer's messages from {start} on, and all that arrive{risk}")
 }
 
-fn fullness(Capacity { setting, limit, used, .. }: &Capacity) -> String {
+fn describe_capacity(Capacity { setting, limit, used, .. }: &Capacity) -> String {
     format!("producers fail when the stream reaches {setting} ({used} of {limit} are used)")
 }
 
-/// The configuration of a keeper for the messages of a consumer.
-pub(super) fn config(name: &str, of: &Delivery, next: u64) -> Value {
+/// Returns the configuration of a keeper that holds the messages of a consumer from `next` on.
+pub(super) fn config(name: &str, consumer: &Delivery, next: u64) -> Value {
     let config = Delivery {
         durable_name: name.to_owned(),
         ack_policy: "explicit".to_owned(),
-        filter_subject: of.filter_subject.clone(),
-        filter_subjects: of.filter_subjects.clone(),
+        filter_subject: consumer.filter_subject.clone(),
+        filter_subjects: consumer.filter_subjects.clone(),
         ..Delivery::default()
     };
     starting_at(json!(config), next)
 }
 
-/// Decides whether the keeper of restored positions stays. If it holds all that a move back needs, no second one is made.
-/// Returns whether the positions had a keeper that no longer exists.
+/// Adds the snapshot's keeper to the plan of a restore: whether it stays afterwards, and whether it makes a new keeper unnecessary.
+///
+/// `present` is the consumer, if it exists. Returns whether the snapshot had a keeper that no longer exists.
 pub(super) fn plan_saved(
     api: &mut Api,
     stream: &Stream,
-    now: Option<&Facts>,
+    present: Option<&Facts>,
     saved: &Saved,
     plan: &mut Plan,
 ) -> Result<bool, Problem> {
-    let (Some(name), Some(to)) = (&saved.keeper, plan.steps.first().and_then(|step| next_of(&step.to)))
-    else {
-        return Ok(false);
-    };
+    let Some(name) = &saved.keeper else { return Ok(false) };
+    let Some(to) = plan.steps.first().and_then(|step| sequence_after(&step.to)) else { return Ok(false) };
     let Some(keeper) = if_found(api.consumer::<Consumer>(stream.name(), name))? else { return Ok(true) };
-    let log = Log::of(stream, &keeper.config);
-    let first = next(&keeper).max(log.start());
-    let is_enough = |now: &Facts| {
-        first <= to && now.config.filters() == keeper.config.filters() && given_up(now, &log, to).is_none()
-    };
-    let mut until = Mark::of(&keeper.config).map(|mark| mark.until).filter(|until| *until > to);
-    if is_exposed(&log, plan) {
-        // It also stays beside a second keeper, because a move without a snapshot makes none.
-        until = until.max(way_back(plan).map(|(from, _)| from));
-        if now.is_some_and(is_enough) {
+    let log = Log::new(stream, &keeper.config);
+    let keeper_start = next_sequence(&keeper).max(log.start());
+
+    // The consumer may still need the keeper because of an earlier move back.
+    let mut needed_until = Mark::read(&keeper.config).map(|mark| mark.until).filter(|until| *until > to);
+    if log.retention == Retention::Interest
+        && let Some(from) = moves_back_from(plan)
+    {
+        // The old keeper stays even if a new one is planned, because a move without a snapshot makes none.
+        needed_until = Some(from.max(needed_until.unwrap_or(0)));
+
+        let holds_all = present.is_some_and(|facts| {
+            let has_same_filter = facts.config.filters() == keeper.config.filters();
+            keeper_start <= to && has_same_filter && forgotten_given_up(facts, &log, to).is_none()
+        });
+        if holds_all {
             plan.keeper = None;
         }
     }
-    let mut reasons = Vec::new();
-    reasons.extend(until.map(|until| format!("the consumer has acknowledged all messages before {until}")));
-    let then = Facts::deserialize(&saved.native).ok();
-    if let Some(ms) = now.or(then.as_ref()).and_then(|facts| limit_ms(facts.config.inactive_threshold)) {
-        reasons.push(format!(
+
+    // The keeper stays until each of these conditions is met.
+    let mut conditions = Vec::new();
+    if let Some(until) = needed_until {
+        conditions.push(format!("the consumer has acknowledged all messages before {until}"));
+    }
+    let saved_facts = Facts::deserialize(&saved.native).ok();
+    if let Some(facts) = present.or(saved_facts.as_ref())
+        && let Some(ms) = limit_ms(facts.config.inactive_threshold)
+    {
+        conditions.push(format!(
             "the consumer's clients run again (without them, inactive_threshold deletes it after {}, and its messages with it)",
             Measure::exact(ms, Unit::Milliseconds)
         ));
     }
-    if first < to && then.is_some_and(|then| then.given_up_max() > 0) {
-        reasons.push(format!("you no longer need the messages before {to} that the consumer had given up"));
+    if keeper_start < to && saved_facts.is_some_and(|facts| facts.given_up_max() > 0) {
+        conditions
+            .push(format!("you no longer need the messages before {to} that the consumer had given up"));
     }
-    if !reasons.is_empty() {
-        let expiry = expiry(stream).map_or_else(String::new, |words| format!("; {words}"));
+
+    if !conditions.is_empty() {
+        let expiry = describe_expiry(stream).map_or_else(String::new, |expiry| format!("; {expiry}"));
         plan.keeper_stays = Some(format!(
             "release it when {}; until then {}{expiry}",
-            reasons.join(", and "),
-            cost(&log, first)
+            conditions.join(", and "),
+            describe_cost(&log, keeper_start)
         ));
     }
     Ok(false)
 }
 
-/// Each consumer inherits the `inactive_threshold` of its stream, and nobody reads a keeper.
-fn expiry(stream: &Stream) -> Option<String> {
-    let span =
-        Measure::exact(limit_ms(stream.config.consumer_limits.inactive_threshold)?, Unit::Milliseconds);
+/// Describes when the server deletes a keeper by itself. Each consumer inherits its stream's `inactive_threshold`, and a keeper is idle.
+fn describe_expiry(stream: &Stream) -> Option<String> {
+    let threshold_ms = limit_ms(stream.config.consumer_limits.inactive_threshold)?;
+    let span = Measure::exact(threshold_ms, Unit::Milliseconds);
     Some(format!("the stream's consumer_limits delete the keeper after {span}, and the messages with it"))
 }
 
-/// Applies the limits of a stream to a plan that needs more consumers: a keeper, or the trial of a configuration.
-pub(super) fn fit(plan: &mut Plan, address: &Address, stream: &Stream) -> Result<(), Problem> {
-    if let Some(most) = limit(stream.config.max_consumers) {
-        let full = |what: &str| format!("max_consumers ({most}) leaves no room for {what}");
-        let is_tried = plan.recreates.is_some() && plan.steps.iter().any(|step| step.from.place().is_some());
-        let free = most.saturating_sub(stream.state.consumer_count).checked_sub(u64::from(is_tried));
-        let free = free.ok_or_else(|| {
-            Problem::other(format!("{}; raise it", full("a trial of the new configuration")))
-        })?;
-        match (plan.keeper.is_some() && free == 0, way_back(plan)) {
-            (true, Some((from, _))) => {
-                return Err(Problem::other(format!("{}, and {}; raise it", exposure(from), full("one"))));
+/// Applies the stream's limits for consumers to a plan that creates one: a keeper, or the trial of a configuration.
+pub(super) fn apply_consumer_limits(
+    plan: &mut Plan,
+    address: &Address,
+    stream: &Stream,
+) -> Result<(), Problem> {
+    if let Some(max_consumers) = limit(stream.config.max_consumers) {
+        let no_room_for = |what: &str| format!("max_consumers ({max_consumers}) leaves no room for {what}");
+        let mut free = max_consumers.saturating_sub(stream.state.consumer_count);
+
+        // Before milepost deletes a consumer, it tries the new configuration beside it.
+        let consumer_exists = plan.steps.iter().any(|step| step.from.place().is_some());
+        if plan.recreates.is_some() && consumer_exists {
+            if free == 0 {
+                return Err(Problem::other(format!(
+                    "{}; raise it",
+                    no_room_for("a trial of the new configuration")
+                )));
             }
-            (true, None) => (plan.keeper, plan.undo) = (None, Undo::Impossible(full("a keeper"))),
-            (false, _) => {
-                let scope = address.with_path([stream.name()]).to_string();
-                plan.room = Some(Room { scope, setting: "max_consumers", free });
+            free -= 1;
+        }
+
+        if plan.keeper.is_some() && free == 0 {
+            // Without its keeper, a move back could lose unread messages. A move forward loses only its undo.
+            if let Some(from) = moves_back_from(plan) {
+                return Err(Problem::other(format!(
+                    "{}, and {}; raise it",
+                    describe_unheld(from),
+                    no_room_for("one")
+                )));
             }
+            plan.keeper = None;
+            plan.undo = Undo::Impossible(no_room_for("a keeper"));
+        } else {
+            let scope = address.with_path([stream.name()]).to_string();
+            plan.room = Some(Room { scope, setting: "max_consumers", free });
         }
     }
-    if let Some(words) = expiry(stream).filter(|_| plan.keeper.is_some()) {
-        plan.limit_undo(words);
+
+    if plan.keeper.is_some()
+        && let Some(expiry) = describe_expiry(stream)
+    {
+        plan.limit_undo(expiry);
     }
     Ok(())
 }
 
-/// Marks a keeper that exists. An earlier mark may reach further.
-pub(super) fn mark(api: &mut Api, stream: &str, keeper: &str, mut mark: Mark) -> Result<(), Problem> {
-    let old = api.consumer::<Consumer>(stream, keeper)?.config;
-    mark.until = mark.until.max(Mark::of(&old).map_or(0, |old| old.until));
-    let mut config = json!(old);
+/// Marks a keeper that exists. If an earlier mark reaches further, its end stays.
+pub(super) fn add_mark(api: &mut Api, stream: &str, keeper: &str, mut mark: Mark) -> Result<(), Problem> {
+    let old_config = api.consumer::<Consumer>(stream, keeper)?.config;
+    if let Some(old_mark) = Mark::read(&old_config) {
+        mark.until = mark.until.max(old_mark.until);
+    }
+
+    let mut config = json!(old_config);
     mark.write(&mut config);
     api.update(stream, keeper, &config)
 }
 
+/// Deletes a keeper, unless a consumer that has moved back still needs it.
 pub(super) fn release(api: &mut Api, stream: &str, name: &str) -> Result<(), Problem> {
-    if let Some(mark) = Mark::of(&api.consumer::<Consumer>(stream, name)?.config)
+    let keeper = api.consumer::<Consumer>(stream, name)?;
+    if let Some(mark) = Mark::read(&keeper.config)
         && let Some(consumer) = if_found(api.consumer::<Consumer>(stream, &mark.consumer))?
-        && !mark.is_passed(
-            next(&consumer),
-            lag(&consumer) > 0,
-            &Log::of(&api.stream(stream)?, &consumer.config),
-        )
     {
-        return Err(Problem::other(format!(
-            "{}; let it read on, or risk those messages with `nats consumer rm`",
-            mark.need()
-        )));
+        let log = Log::new(&api.stream(stream)?, &consumer.config);
+        if !mark.is_passed(next_sequence(&consumer), lag(&consumer) > 0, &log) {
+            return Err(Problem::other(format!(
+                "{}; let it read on, or risk those messages with `nats consumer rm`",
+                mark.describe_need()
+            )));
+        }
     }
     api.delete(stream, name)
 }
 
-/// It also names a limit that stops the producers, and does not advise to release a keeper that is needed.
+/// Unlike the shared rule, this one names a limit that stops the producers, and does not advise to release a keeper that is needed.
 pub(super) const FORGOTTEN_KEEPER: Rule = Rule {
     info: RuleInfo {
         exceptions: &[
@@ -218,33 +281,39 @@ pub(super) const FORGOTTEN_KEEPER: Rule = Rule {
         ],
         ..shared::FORGOTTEN_KEEPER.info
     },
-    check: forgotten,
+    check: forgotten_keepers,
     ..shared::FORGOTTEN_KEEPER
 };
 
-fn forgotten(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
+/// Returns the hits of the shared rule, each with the limit that the keeper fills, and with another fix if a consumer still needs it.
+fn forgotten_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let mut hits = (shared::FORGOTTEN_KEEPER.check)(listing, survey);
     for Hit { address, alarm, .. } in &mut hits {
-        let facts =
-            |keeper: &Reader| keeper.native.get::<Facts>().zip(keeper.lanes.first()?.native.get::<Log>());
-        let Some((facts, log)) = listing.reader(address).and_then(facts) else { continue };
+        let Some(keeper) = listing.reader(address) else { continue };
+        let Some(facts) = keeper.native.get::<Facts>() else { continue };
+        let Some(log) = keeper.lanes.first().and_then(|lane| lane.native.get::<Log>()) else { continue };
+
         if let Some(capacity) = &log.capacity {
-            alarm.message = format!("{}; {}", alarm.message, fullness(capacity));
-            match capacity.percent() {
-                FULL_PERCENT_CRITICAL.. => alarm.severity = Severity::Critical,
-                FULL_PERCENT_WARNING.. => alarm.severity = Severity::Warning,
-                _ => {}
+            alarm.message = format!("{}; {}", alarm.message, describe_capacity(capacity));
+            if capacity.percent() >= FULL_PERCENT_CRITICAL {
+                alarm.severity = Severity::Critical;
+            } else if capacity.percent() >= FULL_PERCENT_WARNING {
+                alarm.severity = Severity::Warning;
             }
         }
-        let Some(mark) = Mark::of(&facts.config) else { continue };
-        let is_needed =
-            match listing.reader(&address.sibling(&mark.consumer)).and_then(|one| one.lanes.first()) {
-                Some(lane) => !mark.is_passed(next_of(&lane.position).unwrap_or(0), lane.has_lag(), &log),
-                // A look at the keeper alone does not show the consumer.
-                None => listing.address.is_same(address),
-            };
+
+        let Some(mark) = Mark::read(&facts.config) else { continue };
+        let consumer = listing.reader(&address.sibling(&mark.consumer));
+        let is_needed = match consumer.and_then(|consumer| consumer.lanes.first()) {
+            Some(lane) => !mark.is_passed(sequence_after(&lane.position).unwrap_or(0), lane.has_lag(), &log),
+            // A listing of only the keeper cannot show the consumer, which may still need it. In a wider listing, the consumer is gone.
+            None => listing.address.is_same(address),
+        };
         if is_needed {
-            alarm.fix = Fix::ByHand(format!("{}; then release it with `milepost group delete`", mark.need()));
+            alarm.fix = Fix::ByHand(format!(
+                "{}; then release it with `milepost group delete`",
+                mark.describe_need()
+            ));
         }
     }
     hits

@@ -1,11 +1,10 @@
-//! The limits at which a stream deletes messages. No keeper holds a message against them.
+//! The limits of a stream. At most of them it deletes messages, and no keeper holds a message against that. At the others it refuses new ones.
 
 use milepost_model::Timestamp;
-use milepost_positions::{Effect, Measure, Plan, Saved, Unit};
-use serde::Deserialize as _;
+use milepost_positions::{Effect, Measure, Plan, Unit};
 
-use super::answers::{Delivery, Retention, Stream, StreamConfig, Time, limit, limit_ms};
-use super::reader::{Log, next_of};
+use super::answers::{Retention, Stream, StreamConfig, Time, limit, limit_ms};
+use super::capacity::{Capacity, MAX_BYTES, MAX_MSGS, MAX_MSGS_PER_SUBJECT};
 
 /// A stream is about to delete for its size when less than this part is free.
 const FULL_DIVISOR: u64 = 10;
@@ -17,89 +16,124 @@ pub(super) fn keeps_latest(config: &StreamConfig) -> bool {
         || (config.max_msgs_per_subject == 1 && !config.discard_new_per_subject)
 }
 
-/// Whether newer values explain why its oldest messages are gone.
-pub(super) fn has_only_superseded(stream: &Stream, now: Timestamp) -> bool {
-    stream.config.name.starts_with("KV_") || (keeps_latest(&stream.config) && !may_have_cut(stream, now))
+/// Whether the stream's oldest messages are gone only because newer values have replaced them.
+pub(super) fn has_deleted_only_superseded(stream: &Stream, now: Timestamp) -> bool {
+    let is_bucket = stream.config.name.starts_with("KV_");
+    is_bucket || (keeps_latest(&stream.config) && !may_have_deleted_oldest(stream, now))
 }
 
-/// Whether the stream deletes its oldest messages to make room.
-pub(super) fn is_full(Stream { config, state, .. }: &Stream) -> bool {
-    // Large messages leave more than that part free.
-    let is_near = |most, used: u64| {
-        limit(most).is_some_and(|most| {
-            used >= most - most / FULL_DIVISOR || used.saturating_add(used / state.messages.max(1)) > most
-        })
+/// Whether the stream is so near `max_msgs` or `max_bytes` that it deletes its oldest messages to make room.
+pub(super) fn is_deleting_for_size(stream: &Stream) -> bool {
+    let Stream { config, state, .. } = stream;
+    // With `discard: new`, the stream refuses new messages instead.
+    if config.discard == "new" {
+        return false;
+    }
+
+    let is_near = |setting: i64, used: u64| {
+        let Some(max) = limit(setting) else { return false };
+        let is_nearly_used = used >= max - max / FULL_DIVISOR;
+        // A stream of large messages deletes while more than that part is free.
+        let per_message = used / state.messages.max(1);
+        is_nearly_used || used.saturating_add(per_message) > max
     };
-    config.discard != "new"
-        && (is_near(config.max_msgs, state.messages) || is_near(config.max_bytes, state.bytes))
+    is_near(config.max_msgs, state.messages) || is_near(config.max_bytes, state.bytes)
 }
 
 /// Whether a limit of age or size can have deleted a message by now.
-pub(super) fn may_have_cut(stream: &Stream, now: Timestamp) -> bool {
+pub(super) fn may_have_deleted_oldest(stream: &Stream, now: Timestamp) -> bool {
     let config = &stream.config;
-    let age_ms = Time::try_from(stream.created.clone()).map_or(u64::MAX, |created| created.age_ms(now));
-    // Acknowledgements may have emptied a stream that was full.
-    let was_full = config.retention != Retention::Limits
-        && config.discard != "new"
-        && (config.max_bytes > 0 || limit(config.max_msgs).is_some_and(|most| stream.state.last_seq > most));
-    is_full(stream) || was_full || limit_ms(config.max_age).is_some_and(|most| age_ms >= most)
+    if is_deleting_for_size(stream) {
+        return true;
+    }
+
+    // An interest stream or a work queue may have been at its limit, and have been emptied by acknowledgements since then.
+    if config.retention != Retention::Limits && config.discard != "new" {
+        let has_had_enough_messages = limit(config.max_msgs).is_some_and(|max| stream.state.last_seq > max);
+        if config.max_bytes > 0 || has_had_enough_messages {
+            return true;
+        }
+    }
+
+    let stream_age_ms =
+        Time::try_from(stream.created.clone()).map_or(u64::MAX, |created| created.age_ms(now));
+    limit_ms(config.max_age).is_some_and(|max_age_ms| stream_age_ms >= max_age_ms)
 }
 
-/// The most messages of one subject, if the stream deletes older ones that a consumer still needs.
-pub(super) fn per_subject(config: &StreamConfig) -> Option<u64> {
-    limit(config.max_msgs_per_subject).filter(|_| !config.discard_new_per_subject && !keeps_latest(config))
+/// Returns `max_msgs_per_subject`, if the stream then deletes older messages that a consumer still needs.
+pub(super) fn deleting_max_per_subject(config: &StreamConfig) -> Option<u64> {
+    if config.discard_new_per_subject || keeps_latest(config) {
+        return None;
+    }
+    limit(config.max_msgs_per_subject)
 }
 
-/// Those that delete in the middle of the stream.
-pub(super) fn making_gaps(config: &StreamConfig) -> Vec<String> {
-    let most = limit(config.max_msgs_per_subject).filter(|_| !config.discard_new_per_subject);
-    let limits = [
-        most.map(|most| format!("max_msgs_per_subject ({most})")),
-        config.allow_msg_ttl.then(|| "a message's TTL (allow_msg_ttl)".to_owned()),
-        config.allow_rollup_hdrs.then(|| "a rollup (allow_rollup_hdrs)".to_owned()),
-    ];
-    limits.into_iter().flatten().collect()
+/// Names the settings that delete messages in the middle of the stream.
+pub(super) fn gap_settings(config: &StreamConfig) -> Vec<String> {
+    let mut settings = Vec::new();
+    if let Some(max) = limit(config.max_msgs_per_subject)
+        && !config.discard_new_per_subject
+    {
+        settings.push(format!("max_msgs_per_subject ({max})"));
+    }
+    if config.allow_msg_ttl {
+        settings.push("a message's TTL (allow_msg_ttl)".to_owned());
+    }
+    if config.allow_rollup_hdrs {
+        settings.push("a rollup (allow_rollup_hdrs)".to_owned());
+    }
+    settings
 }
 
-/// Each of them with its value.
-fn deleting(config: &StreamConfig) -> Vec<String> {
-    let age =
-        limit_ms(config.max_age).map(|ms| format!("max_age ({})", Measure::exact(ms, Unit::Milliseconds)));
-    let sizes = [("max_msgs", config.max_msgs), ("max_bytes", config.max_bytes)]
-        .into_iter()
-        .filter(|_| config.discard != "new")
-        .filter_map(|(setting, most)| Some(format!("{setting} ({})", limit(most)?)));
-    age.into_iter().chain(sizes).chain(making_gaps(config)).collect()
+/// Names all settings that delete messages, each with its value.
+fn deleting_settings(config: &StreamConfig) -> Vec<String> {
+    let mut settings = Vec::new();
+    if let Some(ms) = limit_ms(config.max_age) {
+        settings.push(format!("max_age ({})", Measure::exact(ms, Unit::Milliseconds)));
+    }
+    if config.discard != "new" {
+        for (setting, value) in [(MAX_MSGS, config.max_msgs), (MAX_BYTES, config.max_bytes)] {
+            if let Some(max) = limit(value) {
+                settings.push(format!("{setting} ({max})"));
+            }
+        }
+    }
+    settings.extend(gap_settings(config));
+    settings
 }
 
-/// Names the limits that can delete the messages that a plan skips.
+/// Tells a plan that skips messages which limits can delete them before an undo.
 pub(super) fn limit_undo(plan: &mut Plan, stream: &Stream) {
-    let limits = deleting(&stream.config);
+    let limits = deleting_settings(&stream.config);
     if !limits.is_empty() && plan.changes().any(|step| matches!(step.effect, Effect::Skips(_))) {
         plan.limit_undo(format!("{} can delete the skipped messages before the undo", limits.join(" or ")));
     }
 }
 
-/// Notes the messages that may be missing after a restored position. The stream counts its gaps, but does not tell where they are.
-pub(super) fn note_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: bool) {
-    let (log, mut causes) = (Log::of(stream, &Delivery::default()), making_gaps(&stream.config));
-    if is_keeper_gone {
-        causes.push("the end of the keeper".to_owned());
+/// Returns the fullest of the limits at which the server refuses the stream's new messages: the stream's own, and that of its storage.
+pub(super) fn nearest_capacity(stream: &Stream) -> Option<Capacity> {
+    let Stream { config, state, storage, .. } = stream;
+    // A sealed stream refuses new messages on purpose.
+    if config.sealed {
+        return None;
     }
-    // Other streams have a gap for each message that all consumers have acknowledged.
-    if log.retention != Retention::Limits && causes.is_empty() {
-        return;
+
+    let mut capacities = Vec::from_iter(storage.clone());
+    if config.discard == "new" {
+        if let Some(max) = limit(config.max_msgs) {
+            capacities.push(Capacity::new(MAX_MSGS, max, state.messages, 1));
+        }
+        if let Some(max) = limit(config.max_bytes) {
+            capacities.push(Capacity::new(MAX_BYTES, max, state.bytes, stream.average_bytes()));
+        }
     }
-    let Some(to) = plan.changes().find_map(|step| next_of(&step.to)) else { return };
-    let then = saved.lanes.first().and_then(|lane| Log::deserialize(&lane.native).ok());
-    // The old gaps that must still lie after the oldest message.
-    let old = then.map_or(0, |then| then.gaps().saturating_sub(log.start().saturating_sub(then.start())));
-    let most = log.gaps().saturating_sub(old).min(log.end().saturating_sub(to));
-    if most > 0 {
-        let cause = if causes.is_empty() { "a deletion".to_owned() } else { causes.join(" or ") };
-        plan.notes.push(format!(
-            "{cause} has removed messages from the middle of the stream, so the consumer may miss {} from {to} on",
-            Measure::at_most(most, Unit::Messages)
-        ));
+    // The limit for each subject counts only with a single subject, because the server does not tell how the messages are spread.
+    if config.discard_new_per_subject
+        && state.num_subjects == 1
+        && config.retention != Retention::Limits
+        && let Some(max) = limit(config.max_msgs_per_subject)
+    {
+        capacities.push(Capacity::new(MAX_MSGS_PER_SUBJECT, max, state.messages, 1));
     }
+    capacities.into_iter().max_by_key(Capacity::percent)
 }

@@ -6,7 +6,7 @@ use milepost_positions::{Address, Problem};
 
 use crate::Context;
 
-/// Reads the files again, so that a new connection uses renewed credentials.
+/// Returns the options of a connection. It reads the files each time, so that a new connection uses renewed credentials.
 pub(super) fn options(address: &Address, context: &Context) -> Result<ConnectOptions, Problem> {
     // The login goes only to the servers that the user has named.
     let mut options = login(address, context)?
@@ -15,9 +15,12 @@ pub(super) fn options(address: &Address, context: &Context) -> Result<ConnectOpt
         .connection_timeout(context.timeout)
         .request_timeout(None);
     if let Some(prefix) = context.value(address, "inbox_prefix", None) {
-        prefix.split('.').try_for_each(|token| check_name("part of inbox_prefix", token))?;
+        for token in prefix.split('.') {
+            check_name("part of inbox_prefix", token)?;
+        }
         options = options.custom_inbox_prefix(prefix);
     }
+
     let is_tls_first = match context.value(address, "tls_first", None) {
         None | Some("false") => false,
         Some("true") => true,
@@ -33,46 +36,55 @@ pub(super) fn options(address: &Address, context: &Context) -> Result<ConnectOpt
     Ok(if is_tls_first { options.tls_first() } else { options })
 }
 
+/// Returns options with only the login: a file with credentials or a key, and a user with a password or a token.
 fn login(address: &Address, context: &Context) -> Result<ConnectOptions, Problem> {
-    // A variable for some other server must not join the login of a profile.
-    let is_named =
+    // If the address or the profile has a login, the environment's variables are probably for another server, and must not join it.
+    let has_own_login =
         ["creds", "nkey", "token", "user"].iter().any(|name| context.value(address, name, None).is_some());
-    let variable = |name| (!is_named).then_some(name);
-    let mut options = ConnectOptions::new();
-    let creds = context.file(address, "creds", variable("NATS_CREDS"))?;
-    match (creds, context.file(address, "nkey", variable("NATS_NKEY"))?) {
+    let variable = |name| if has_own_login { None } else { Some(name) };
+
+    let creds_file = context.file(address, "creds", variable("NATS_CREDS"))?;
+    let nkey_file = context.file(address, "nkey", variable("NATS_NKEY"))?;
+    let options = match (creds_file, nkey_file) {
         (Some(_), Some(_)) => return Err(Problem::invalid("both creds and nkey are set; keep one")),
-        (Some(creds), None) => {
-            // The library wants a line end after the last line.
-            options =
-                options.credentials(&format!("{}\n", String::from_utf8_lossy(&creds))).map_err(|_| {
-                    Problem::invalid(
-                        "the file that creds names has no user JWT with a valid seed; name a .creds file",
-                    )
-                })?;
-        }
-        (None, Some(file)) => {
-            let text = String::from_utf8_lossy(&file);
-            let seed = text.lines().map(str::trim).find(|line| line.starts_with("SU")).ok_or_else(|| {
-                Problem::invalid("the file that nkey names has no seed of a user; such a seed begins with SU")
-            })?;
-            options = options.nkey(seed.to_owned());
-        }
-        (None, None) => {}
-    }
+        (Some(file), None) => login_with_creds(&file)?,
+        (None, Some(file)) => login_with_nkey(&file)?,
+        (None, None) => ConnectOptions::new(),
+    };
+
     let user = context.value(address, "user", variable("NATS_USER"));
     let password = context.value(address, "password", Some("NATS_PASSWORD"));
-    Ok(match (user, password, context.value(address, "token", variable("NATS_TOKEN"))) {
-        (Some(user), Some(password), _) => options.user_and_password(user.to_owned(), password.to_owned()),
-        // The `nats` command line takes a user without a password for a token.
-        (_, _, Some(token)) | (Some(token), None, None) => options.token(token.to_owned()),
-        (None, _, None) => options,
+    if let (Some(user), Some(password)) = (user, password) {
+        return Ok(options.user_and_password(user.to_owned(), password.to_owned()));
+    }
+
+    // The `nats` command line takes a user without a password for a token.
+    match context.value(address, "token", variable("NATS_TOKEN")).or(user) {
+        Some(token) => Ok(options.token(token.to_owned())),
+        None => Ok(options),
+    }
+}
+
+fn login_with_creds(file: &[u8]) -> Result<ConnectOptions, Problem> {
+    // The library wants a line end after the last line.
+    let text = format!("{}\n", String::from_utf8_lossy(file));
+    ConnectOptions::new().credentials(&text).map_err(|_| {
+        Problem::invalid("the file that creds names has no user JWT with a valid seed; name a .creds file")
     })
+}
+
+fn login_with_nkey(file: &[u8]) -> Result<ConnectOptions, Problem> {
+    let text = String::from_utf8_lossy(file);
+    let seed = text.lines().map(str::trim).find(|line| line.starts_with("SU")).ok_or_else(|| {
+        Problem::invalid("the file that nkey names has no seed of a user; such a seed begins with SU")
+    })?;
+    Ok(ConnectOptions::new().nkey(seed.to_owned()))
 }
 
 /// Refuses a name that would change the subject that it is put into.
 pub(super) fn check_name(what: &str, name: &str) -> Result<(), Problem> {
-    let is_reserved = |one: char| one.is_whitespace() || one.is_control() || ".*>".contains(one);
+    let is_reserved =
+        |character: char| character.is_whitespace() || character.is_control() || ".*>".contains(character);
     if name.is_empty() || name.contains(is_reserved) {
         return Err(Problem::invalid(format!(
             "invalid {what} {name:?}: a name in NATS is not empty, and has no space, dot, * or >"

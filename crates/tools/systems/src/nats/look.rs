@@ -7,10 +7,10 @@ use milepost_positions::{Activity, Address, Cause, Effort, Listing, Native, Prob
 
 use super::answers::{Consumer, Message, Named, Retention, Stream};
 use super::api::Api;
-use super::capacity::{self, Storage};
-use super::reader::{self, covers, is_filtered, lag, next, oldest_if_unread};
+use super::reader::{self, covers, is_filtered, lag, next_sequence, oldest_if_unread};
 use super::rules::Streams;
-use super::{SYSTEM, limits, unread};
+use super::storage::Storage;
+use super::{SYSTEM, blocked_producers, limits, unread};
 use crate::Context;
 
 /// The most messages of one stream whose age is looked up, in a routine look and in any other.
@@ -21,6 +21,7 @@ const SILENT_STREAMS_MAX: usize = 3;
 /// Between two batches a client leaves no sign, so a consumer must be quiet for this long before a move.
 const QUIET_MS_MIN: u64 = 1000;
 
+/// Reads the consumers at or below an address. In a listing of all streams, a stream that fails is reported as missing.
 pub(super) fn read(
     api: &mut Api,
     address: &Address,
@@ -41,52 +42,64 @@ pub(super) fn read(
         streams: Streams::default(),
         storage: None,
     };
-    let mut silent = 0;
+
+    let mut silent_streams = 0;
     for stream in streams {
         let name = stream.name().to_owned();
-        if silent == SILENT_STREAMS_MAX {
-            let words = format!("{silent} streams did not answer, so those from {name} on were not read");
-            look.listing.missing.push(Problem::unreachable(words));
+        if silent_streams == SILENT_STREAMS_MAX {
+            let message =
+                format!("{silent_streams} streams did not answer, so those from {name} on were not read");
+            look.listing.missing.push(Problem::unreachable(message));
             break;
         }
-        match look.add(stream) {
-            Ok(()) => {}
-            Err(problem) if !address.path.is_empty() || look.api.is_closed => return Err(problem),
-            // It was deleted meanwhile.
-            Err(problem) if problem.cause == Cause::NotFound => {}
-            Err(problem) => {
-                silent += usize::from(problem.cause == Cause::Unreachable);
-                look.listing.missing.push(problem.about(format_args!("stream {name}")));
-            }
+
+        let Err(problem) = look.add_stream(stream) else { continue };
+        // Nothing else can be read if the address names only this stream, or if the connection has ended.
+        if !address.path.is_empty() || look.api.is_closed {
+            return Err(problem);
         }
+        // The stream was deleted after it was listed.
+        if problem.cause == Cause::NotFound {
+            continue;
+        }
+        if problem.cause == Cause::Unreachable {
+            silent_streams += 1;
+        }
+        look.listing.missing.push(problem.about(format_args!("stream {name}")));
     }
-    let native = Native::from_facts(&look.streams);
+
+    let native = Native::of(&look.streams);
     Ok(Listing { native, ..look.listing })
 }
 
+/// A listing that is being put together, stream by stream.
 struct Look<'a> {
     api: &'a mut Api,
     context: &'a Context,
     effort: Effort,
     listing: Listing,
+    /// This becomes false when a request for a message has gone unanswered.
     may_get_messages: bool,
     streams: Streams,
-    /// It is read for the first stream that needs it.
+    /// The usage of the account and the server, which is read when the first stream needs it.
     storage: Option<Storage>,
 }
 
 impl Look<'_> {
-    /// A start that was read before the positions, and an end that was read after them, never show a loss that is none.
-    fn add(&mut self, mut stream: Stream) -> Result<(), Problem> {
+    /// Reads the consumers of a stream, and adds them to the listing.
+    ///
+    /// The stream was read before its consumers. So a message that is deleted during the look never seems to be lost.
+    fn add_stream(&mut self, mut stream: Stream) -> Result<(), Problem> {
         let (consumers, missing) = match self.listing.address.part(1) {
             Some(name) => (vec![self.api.consumer(stream.name(), name)?], Vec::new()),
             None => self.api.consumers(stream.name())?,
         };
-        let has_all = missing.is_empty() && self.listing.address.part(1).is_none();
-        if has_all && stream.config.retention == Retention::Interest {
-            self.note_dropped(&stream, &consumers);
-        }
+        let has_all_consumers = missing.is_empty() && self.listing.address.part(1).is_none();
         self.listing.missing.extend(missing);
+        if has_all_consumers && stream.config.retention == Retention::Interest {
+            self.note_dropped_subjects(&stream, &consumers);
+        }
+
         // With the retention `limits`, no consumer has a margin at the storage's limit, so only the findings of a thorough look need it.
         let needs_storage = stream.config.retention != Retention::Limits || self.effort == Effort::Thorough;
         if needs_storage && stream.state.messages > 0 {
@@ -95,23 +108,29 @@ impl Look<'_> {
                 .get_or_insert_with(|| Storage::read(api, &listing.address, context, &mut listing.unseen));
             stream.storage = storage.nearest_for(&stream);
         }
-        if self.effort == Effort::Thorough
-            && let Err(problem) = self.note_unread(&stream, has_all.then_some(&consumers))
-        {
-            self.listing.unseen.push(problem.about(format_args!("stream {}", stream.name())));
+
+        if self.effort == Effort::Thorough {
+            let all_consumers = if has_all_consumers { Some(consumers.as_slice()) } else { None };
+            if let Err(problem) = self.note_stream_troubles(&stream, all_consumers) {
+                self.listing.unseen.push(problem.about(format_args!("stream {}", stream.name())));
+            }
         }
-        if consumers.iter().any(|one| one.delivered.stream_seq > stream.state.last_seq) {
-            let arrived =
-                self.api.stream(stream.name())?.state.last_seq.saturating_sub(stream.state.last_seq);
+
+        // A consumer may have got messages that arrived after the stream was read. Only a fresh end tells that from a position beyond it.
+        if consumers.iter().any(|consumer| consumer.delivered.stream_seq > stream.state.last_seq) {
+            let last_seq = self.api.stream(stream.name())?.state.last_seq;
+            let arrived = last_seq.saturating_sub(stream.state.last_seq);
             stream.state.last_seq += arrived;
             stream.state.messages = stream.state.messages.saturating_add(arrived);
         }
-        for (consumer, unread) in consumers.iter().zip(self.first_unread(&stream, &consumers)) {
+
+        let first_unread = self.first_unread_messages(&stream, &consumers);
+        for (consumer, unread) in consumers.iter().zip(first_unread) {
             let mut reader =
                 reader::reader(&self.listing.address, &stream, consumer, unread, self.context.now());
             if self.effort == Effort::BeforeMove
                 && reader.activity == Activity::SeemsIdle
-                && self.goes_on(&stream, consumer)?
+                && self.is_still_read(&stream, consumer)?
             {
                 reader.activity = Activity::Active("a client is reading it".to_owned());
             }
@@ -120,17 +139,24 @@ impl Look<'_> {
         Ok(())
     }
 
-    /// `consumers` are all of the stream, if they are known.
-    fn note_unread(&mut self, stream: &Stream, consumers: Option<&[Consumer]>) -> Result<(), Problem> {
+    /// Notes the troubles that no consumer's lag shows: a stopped mirror, a full stream, and jobs that no consumer takes.
+    ///
+    /// `consumers` is `None` unless all consumers of the stream are known.
+    fn note_stream_troubles(
+        &mut self,
+        stream: &Stream,
+        consumers: Option<&[Consumer]>,
+    ) -> Result<(), Problem> {
         let name = stream.name().to_owned();
-        if let Some(why) = unread::why_copy_stands(self.api, stream, self.context.now())? {
+        if let Some(why) = unread::why_copy_is_stopped(self.api, stream, self.context.now())? {
             self.streams.stopped_copies.push((name.clone(), why));
         }
 
         let Some(consumers) = consumers else { return Ok(()) };
-        if let Some(why) = capacity::why_full_without_lag(stream, consumers) {
+        if let Some(why) = blocked_producers::why_full_without_lag(stream, consumers) {
             self.streams.full.push((name.clone(), why));
         }
+
         if stream.config.retention != Retention::Workqueue {
             return Ok(());
         }
@@ -143,61 +169,101 @@ impl Look<'_> {
         Ok(())
     }
 
-    /// An interest stream drops what none of its consumers takes.
-    fn note_dropped(&mut self, stream: &Stream, consumers: &[Consumer]) {
-        let is_taken = |subject: &str| {
-            consumers.iter().flat_map(|one| one.config.filters()).any(|filter| covers(filter, subject))
-        };
+    /// Notes an interest stream with a subject that none of its consumers takes. The stream drops such messages at once.
+    fn note_dropped_subjects(&mut self, stream: &Stream, consumers: &[Consumer]) {
         if consumers.is_empty() {
             self.streams.interest_without_consumers.push(stream.name().to_owned());
-        } else if stream.config.subject_transform.is_none()
-            && let Some(subject) = stream.config.subjects.iter().find(|subject| !is_taken(subject))
-        {
+            return;
+        }
+        // After a transform, the stored subjects are not those of the configuration, so they cannot be compared with the filters.
+        if stream.config.subject_transform.is_some() {
+            return;
+        }
+
+        let is_taken = |subject: &str| {
+            consumers
+                .iter()
+                .flat_map(|consumer| consumer.config.filters())
+                .any(|filter| covers(filter, subject))
+        };
+        if let Some(subject) = stream.config.subjects.iter().find(|subject| !is_taken(subject)) {
             self.streams.uncovered_subjects.push((stream.name().to_owned(), subject.clone()));
         }
     }
 
-    fn goes_on(&mut self, stream: &Stream, consumer: &Consumer) -> Result<bool, Problem> {
-        let quiet_ms = reader::quiet_ms(consumer, self.context.now());
-        let Some(wait_ms) = quiet_ms.and_then(|ms| QUIET_MS_MIN.checked_sub(ms)) else { return Ok(false) };
-        std::thread::sleep(Duration::from_millis(wait_ms));
+    /// Finds out whether a consumer that was active a moment ago is only between two batches, by waiting and reading it again.
+    fn is_still_read(&mut self, stream: &Stream, consumer: &Consumer) -> Result<bool, Problem> {
+        let Some(quiet_ms) = reader::quiet_ms(consumer, self.context.now()) else { return Ok(false) };
+        if quiet_ms > QUIET_MS_MIN {
+            return Ok(false);
+        }
+
+        std::thread::sleep(Duration::from_millis(QUIET_MS_MIN - quiet_ms));
         let later: Consumer = self.api.consumer(stream.name(), consumer.name())?;
         Ok(later.num_waiting > 0 || later.delivered.consumer_seq != consumer.delivered.consumer_seq)
     }
 
-    /// The first unread message of each consumer. Those who are furthest behind get the requests.
-    fn first_unread(&mut self, stream: &Stream, consumers: &[Consumer]) -> Vec<Option<Message>> {
-        let mut found: Vec<_> = consumers.iter().map(|one| oldest_if_unread(stream, one)).collect();
-        let mut wanted: BTreeMap<(u64, Vec<&str>), Vec<usize>> = BTreeMap::new();
-        for (index, one) in consumers.iter().enumerate() {
-            // With a filter, only that message tells what an undo must bring back, and whether a gap matters.
-            let has_gap = next(one) < stream.state.first_seq && limits::is_full(stream);
-            let is_hidden =
-                (has_gap || self.effort == Effort::BeforeMove) && is_filtered(&stream.config, &one.config);
-            if (stream.config.max_age > 0 || is_hidden) && lag(one) > 0 && found[index].is_none() {
-                wanted.entry((next(one), one.config.filters())).or_default().push(index);
+    /// Whether the look has a use for the consumer's first unread message, which costs a request.
+    fn needs_first_unread(&self, stream: &Stream, consumer: &Consumer) -> bool {
+        if lag(consumer) == 0 {
+            return false;
+        }
+        // The message's time gives the margin of `max_age`.
+        if stream.config.max_age > 0 {
+            return true;
+        }
+
+        // With a filter, only that message tells what an undo must bring back, and whether deleted messages were the consumer's.
+        let is_behind_start =
+            next_sequence(consumer) < stream.state.first_seq && limits::is_deleting_for_size(stream);
+        is_filtered(&stream.config, &consumer.config)
+            && (is_behind_start || self.effort == Effort::BeforeMove)
+    }
+
+    /// Returns the first unread message of each consumer, or `None` where it is not needed or could not be looked up.
+    ///
+    /// The number of requests is limited, and the consumers that are furthest behind come first.
+    fn first_unread_messages(&mut self, stream: &Stream, consumers: &[Consumer]) -> Vec<Option<Message>> {
+        let mut messages: Vec<_> =
+            consumers.iter().map(|consumer| oldest_if_unread(stream, consumer)).collect();
+
+        // Consumers with the same next sequence and the same filters share a lookup. The values are their indexes.
+        let mut lookups: BTreeMap<(u64, Vec<&str>), Vec<usize>> = BTreeMap::new();
+        for (index, consumer) in consumers.iter().enumerate() {
+            if messages[index].is_none() && self.needs_first_unread(stream, consumer) {
+                lookups.entry((next_sequence(consumer), consumer.config.filters())).or_default().push(index);
             }
         }
-        let most = if self.effort == Effort::Routine { ROUTINE_LOOKUPS_MAX } else { THOROUGH_LOOKUPS_MAX };
-        let subject = format!("the margins in {}", stream.name());
-        if wanted.len() > most && self.effort != Effort::Routine {
-            let words =
-                format!("only the {most} oldest positions were looked up; name a consumer for its own");
-            self.listing.unseen.push(Problem::other(words).about(&subject));
+
+        let lookups_max =
+            if self.effort == Effort::Routine { ROUTINE_LOOKUPS_MAX } else { THOROUGH_LOOKUPS_MAX };
+        let unseen_part = format!("the margins in {}", stream.name());
+        if lookups.len() > lookups_max && self.effort != Effort::Routine {
+            let message = format!(
+                "only the {lookups_max} oldest positions were looked up; name a consumer for its own"
+            );
+            self.listing.unseen.push(Problem::other(message).about(&unseen_part));
         }
-        for ((next, filters), indexes) in
-            wanted.into_iter().take(if self.may_get_messages { most } else { 0 })
-        {
+        if !self.may_get_messages {
+            return messages;
+        }
+
+        for ((next, filters), indexes) in lookups.into_iter().take(lookups_max) {
             match self.api.message(stream.name(), next, &filters) {
-                Ok(message) => indexes.into_iter().for_each(|index| found[index] = message),
+                Ok(message) => {
+                    for index in indexes {
+                        messages[index] = message;
+                    }
+                }
                 Err(problem) => {
-                    // A right may be missing for one stream only, but each further timeout would delay the look.
+                    // After a denial the next stream is still tried, since a right may be missing for one stream only.
+                    // After a timeout it is not, because each further timeout would delay the look.
                     self.may_get_messages = problem.cause != Cause::Unreachable;
-                    self.listing.unseen.push(problem.about(&subject));
+                    self.listing.unseen.push(problem.about(&unseen_part));
                     break;
                 }
             }
         }
-        found
+        messages
     }
 }

@@ -2,6 +2,7 @@
 
 mod answers;
 mod api;
+mod blocked_producers;
 mod capacity;
 mod keepers;
 mod limits;
@@ -14,6 +15,7 @@ mod reader;
 mod rules;
 mod seek;
 mod skip;
+mod storage;
 #[cfg(test)]
 mod tests;
 mod unread;
@@ -27,7 +29,7 @@ use self::api::Api;
 use crate::retry::{Attempt, Retries};
 use crate::{Context, Moves, Opened, System};
 
-/// NATS's own scheme `tls` is missing, because Kafka's listeners are often called so.
+/// NATS's own scheme `tls` is not among the schemes, because Kafka's listeners often have that name.
 pub(crate) const SYSTEM: System = System {
     name: "nats",
     schemes: &["nats", "nats+tls"],
@@ -42,7 +44,7 @@ pub(crate) const SYSTEM: System = System {
         "key",
         "tls_first",
         "inbox_prefix",
-        capacity::MONITOR_OPTION,
+        storage::MONITOR_OPTION,
     ],
     settings: &[
         "user",
@@ -64,7 +66,7 @@ pub(crate) const SYSTEM: System = System {
         rules::UNMOVED_BETWEEN_LOOKS,
         shared::HOLDS_STORAGE,
         keepers::FORGOTTEN_KEEPER,
-        capacity::BLOCKS_PRODUCERS,
+        blocked_producers::BLOCKS_PRODUCERS,
         unread::MIRROR_STOPPED,
         unread::JOBS_UNTAKEN,
         rules::GIVES_UP_ON_RECORDS,
@@ -87,11 +89,16 @@ fn open(address: &Address, context: &Context) -> Opened {
     if address.hosts.is_empty() {
         return Err(Problem::invalid("the address has no server; write nats://HOST/STREAM/CONSUMER"));
     }
+
     let names =
         [("stream", address.part(0)), ("consumer", address.part(1)), ("domain", address.option("domain"))];
-    for (what, name) in names {
-        name.map_or(Ok(()), |name| login::check_name(what, name))?;
+    for (kind, name) in names {
+        if let Some(name) = name {
+            login::check_name(kind, name)?;
+        }
     }
+
+    // Invalid settings fail here, and not only at the first request.
     login::options(address, context)?;
     Ok(Box::new(Nats { address: address.clone(), context: context.clone(), api: None }))
 }
@@ -103,55 +110,66 @@ struct Nats {
 }
 
 impl Nats {
-    /// Keeps the connection unless the work fails.
-    fn connected<T>(&mut self, work: impl FnOnce(&mut Api) -> Result<T, Problem>) -> Result<T, Problem> {
-        let mut api = self.api.take().map_or_else(|| Api::connect(&self.address, &self.context), Ok)?;
+    /// Does some work on the last connection, or on a new one. The connection is kept for later unless the work fails.
+    fn with_api<T>(&mut self, work: impl FnOnce(&mut Api) -> Result<T, Problem>) -> Result<T, Problem> {
+        let mut api = match self.api.take() {
+            Some(api) => api,
+            None => Api::connect(&self.address, &self.context)?,
+        };
         let result = work(&mut api)?;
-        self.api = Some(api).filter(|api| !api.is_closed);
+        if !api.is_closed {
+            self.api = Some(api);
+        }
         Ok(result)
     }
 }
 
 impl Adapter for Nats {
     fn read(&mut self, effort: Effort) -> Result<Listing, Problem> {
-        let (address, context) = (self.address.clone(), self.context.clone());
-        // Nothing answers the server's pings between two looks, so it may have closed an older connection.
+        let address = self.address.clone();
+        let context = self.context.clone();
+
+        // Nothing answers the server's pings between two looks, so it may have closed the connection. The look is then repeated.
         Retries::new(&context).run(|| {
-            let mut is_closed = false;
-            let listing = self.connected(|api| {
-                look::read(api, &address, &context, effort).inspect_err(|_| is_closed = api.is_closed)
+            let mut has_lost_connection = false;
+            let listing = self.with_api(|api| {
+                let listing = look::read(api, &address, &context, effort);
+                has_lost_connection = listing.is_err() && api.is_closed;
+                listing
             });
-            Attempt::again_if(is_closed, listing)
+            Attempt::again_if(has_lost_connection, listing)
         })
     }
 
     fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
-        self.connected(|api| moves::plan(api, reader, target))
+        self.with_api(|api| moves::plan(api, reader, target))
     }
 
     fn peek(&mut self, reader: &Reader, window: Window) -> Result<Excerpt, Problem> {
-        self.connected(|api| peek::peek(api, reader, window))
+        self.with_api(|api| peek::peek(api, reader, window))
     }
 
     fn plan_skip(&mut self, reader: &Reader, offset: Option<&str>) -> Result<Plan, Problem> {
-        self.connected(|api| skip::plan(api, reader, offset))
+        self.with_api(|api| skip::plan(api, reader, offset))
     }
 
     fn keep(&mut self, reader: &Reader, plan: &Plan, name: &str) -> Result<(), Problem> {
-        self.connected(|api| moves::keep(api, reader, plan, name))
+        self.with_api(|api| moves::keep(api, reader, plan, name))
     }
 
     fn apply(&mut self, reader: &Reader, target: &Target, plan: &Plan) -> Result<(), Problem> {
-        if let Some(skip) = plan.skip.as_ref().filter(|skip| skip.method != SkipMethod::Move) {
-            return self.connected(|api| skip::apply(api, reader, skip));
+        if let Some(skip) = &plan.skip
+            && skip.method != SkipMethod::Move
+        {
+            return self.with_api(|api| skip::apply(api, reader, skip));
         }
         let now = self.context.now();
-        self.connected(|api| moves::apply(api, reader, target, plan, now))
+        self.with_api(|api| moves::apply(api, reader, target, plan, now))
     }
 
     fn release(&mut self) -> Result<(), Problem> {
         let address = self.address.clone();
-        let (stream, name) = moves::names(&address);
-        self.connected(|api| keepers::release(api, stream, name))
+        let (stream, name) = moves::stream_and_consumer(&address);
+        self.with_api(|api| keepers::release(api, stream, name))
     }
 }

@@ -1,90 +1,74 @@
 //! The requests that plan and make a move.
 
 use milepost_model::Timestamp;
-use milepost_positions::{Address, Plan, Position, Problem, Reader, Saved, Target, keeper};
+use milepost_positions::{Address, Measure, Plan, Position, Problem, Reader, Saved, Target, Unit, keeper};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::answers::{Consumer, Delivery, Retention, Time};
+use super::answers::{Consumer, Delivery, Retention, Stream, Time, starting_at};
 use super::api::Api;
 use super::keepers::{self, Mark};
 use super::plan::{self, Move};
-use super::reader::{Facts, Log, next_of};
+use super::reader::{ConsumerState, Facts, Log, sequence_after};
 use super::{limits, seek};
 
-/// The stream and the consumer that an address names.
-pub(super) fn names(address: &Address) -> (&str, &str) {
+/// Returns the names of the stream and of the consumer in an address.
+pub(super) fn stream_and_consumer(address: &Address) -> (&str, &str) {
     (address.part(0).unwrap_or_default(), address.name())
 }
 
-/// What a look has found: the consumer, its stream, and its next sequence.
-pub(super) fn found(reader: &Reader) -> Option<(Facts, Log, u64)> {
-    let lane = reader.lanes.first()?;
-    Some((reader.native.get()?, lane.native.get()?, next_of(&lane.position)?))
-}
-
-fn gone() -> Problem {
+fn missing_consumer() -> Problem {
     Problem::not_found("the consumer does not exist; let its application create it, stop that, and try again")
 }
 
+/// Returns the next sequence that a saved consumer had in this stream.
 fn saved_next(saved: &Saved, stream: &str) -> Result<u64, Problem> {
-    saved.lane(stream).and_then(|lane| next_of(&lane.position)).ok_or_else(|| {
+    saved.lane(stream).and_then(|lane| sequence_after(&lane.position)).ok_or_else(|| {
         Problem::other(format!(
             "the consumer had no position in {stream} then, and milepost deletes no consumer"
         ))
     })
 }
 
-/// The consumer as it was saved. A history has only positions.
+/// Returns the consumer as a snapshot has saved it. Other targets give `None`, also a history, which has only positions.
 fn saved_facts(target: &Target) -> Option<Facts> {
     let Target::Saved(saved) = target else { return None };
     Facts::deserialize(&saved.native).ok()
 }
 
+/// Plans to move a consumer, or to create it again from a snapshot if it is gone.
 pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
-    let (stream, _) = names(&reader.address);
+    let (stream, _) = stream_and_consumer(&reader.address);
     if let Some(Position::Unknown(why)) = reader.lanes.first().map(|lane| &lane.position) {
         return Err(Problem::other(format!("the position is unknown, so a move could not be undone: {why}")));
     }
+
+    // These notes are about the target, and come after all others.
     let mut notes = Vec::new();
-    let mut plan = match found(reader) {
-        Some((facts, log, from)) => {
-            let asked = resolve(api, stream, (&facts.config, &log, from), target, &mut notes)?;
-            let is_restore = matches!(target, Target::Saved(saved) if !saved.is_before_skip);
-            let to = if is_restore && asked == from { from } else { existing(&log, asked, &mut notes) };
-            let lowest = lowest(api, stream, &facts.config, &log)?;
-            Move { stream, log: &log, facts: &facts, from, to, lowest, is_restore }.plan()?
-        }
-        None => {
-            let (Target::Saved(saved), Some(facts)) = (target, saved_facts(target)) else {
-                return Err(gone());
-            };
-            let now = api.stream(stream)?;
-            let (log, next) = (Log::of(&now, &facts.config), saved_next(saved, stream)?);
-            // The shared checks of the source and the end need a lane.
-            if saved.lane(stream).is_some_and(|lane| lane.source.as_ref() != Some(&now.created))
-                || next > log.end()
-            {
-                return Err(Problem::other(format!(
-                    "{stream} was replaced or cut short since the position was saved, so the position would mean other messages"
-                )));
-            }
-            plan::creation(stream, &log, &facts.config, existing(&log, next, &mut notes))?
-        }
+    let mut plan = match ConsumerState::from_reader(reader) {
+        Some(state) => plan_existing(api, stream, &state, target, &mut notes)?,
+        None => plan_missing(api, stream, target, &mut notes)?,
     };
-    let now = api.stream(stream)?;
+
+    let stream_info = api.stream(stream)?;
     if let Target::Saved(saved) = target {
-        let is_keeper_gone = keepers::plan_saved(api, &now, reader.native.get().as_ref(), saved, &mut plan)?;
-        limits::note_gaps(&mut plan, &now, saved, is_keeper_gone);
+        let facts = reader.native.get::<Facts>();
+        let is_keeper_gone = keepers::plan_saved(api, &stream_info, facts.as_ref(), saved, &mut plan)?;
+        note_gaps(&mut plan, &stream_info, saved, is_keeper_gone);
     }
     if plan.keeper.is_some() || plan.recreates.is_some() {
-        keepers::fit(&mut plan, &reader.address, &now)?;
+        keepers::apply_consumer_limits(&mut plan, &reader.address, &stream_info)?;
     }
-    // With a filter, the position can be far before the consumer's first message.
-    plan.restores_all = limits::making_gaps(&now.config).is_empty()
-        && saved_facts(target).is_some_and(|then| then.unread_from >= now.state.first_seq.max(1));
-    limits::limit_undo(&mut plan, &now);
-    if saved_facts(target).is_some_and(|then| then.done_above_floor_max > 0) && !plan.is_noop() {
+    limits::limit_undo(&mut plan, &stream_info);
+
+    // With a filter, a saved position can be far before the consumer's first unread message. The restore is complete if the stream
+    // still has that message, even if it no longer reaches back to the position.
+    let saved_facts = saved_facts(target);
+    let oldest = stream_info.state.first_seq.max(1);
+    let has_first_unread = saved_facts.as_ref().is_some_and(|saved| saved.unread_from >= oldest);
+    plan.restores_all = has_first_unread && limits::gap_settings(&stream_info.config).is_empty();
+
+    if saved_facts.is_some_and(|saved| saved.done_above_floor_max > 0) && !plan.is_noop() {
         notes.push(
             "messages that were acknowledged above the saved floor come again, if they exist".to_owned(),
         );
@@ -93,8 +77,53 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
     Ok(plan)
 }
 
-/// A position before the oldest message would look like a loss.
-fn existing(log: &Log, next: u64, notes: &mut Vec<String>) -> u64 {
+/// Plans the move of a consumer that exists.
+fn plan_existing(
+    api: &mut Api,
+    stream: &str,
+    state: &ConsumerState,
+    target: &Target,
+    notes: &mut Vec<String>,
+) -> Result<Plan, Problem> {
+    let ConsumerState { facts, log, next: from } = state;
+    let asked = resolve_target(api, stream, state, target, notes)?;
+
+    // A restore of the present position changes nothing, even if that position is before the oldest message.
+    let is_restore = matches!(target, Target::Saved(saved) if !saved.is_before_skip);
+    let to = if is_restore && asked == *from { asked } else { raise_to_oldest(log, asked, notes) };
+
+    let lowest = lowest_reset(api, stream, &facts.config, log)?;
+    Move { stream, log, facts, from: *from, to, lowest, is_restore }.plan()
+}
+
+/// Plans to create a consumer that is gone. Only a snapshot has the configuration for that.
+fn plan_missing(
+    api: &mut Api,
+    stream: &str,
+    target: &Target,
+    notes: &mut Vec<String>,
+) -> Result<Plan, Problem> {
+    let Target::Saved(saved) = target else { return Err(missing_consumer()) };
+    let facts = saved_facts(target).ok_or_else(missing_consumer)?;
+    let stream_info = api.stream(stream)?;
+    let log = Log::new(&stream_info, &facts.config);
+    let next = saved_next(saved, stream)?;
+
+    // The checks that all systems share need a lane, which a missing consumer lacks. So they are made here.
+    let is_replaced =
+        saved.lane(stream).is_some_and(|lane| lane.source.as_ref() != Some(&stream_info.created));
+    if is_replaced || next > log.end() {
+        return Err(Problem::other(format!(
+            "{stream} was replaced or cut short since the position was saved, so the position would mean other messages"
+        )));
+    }
+
+    let to = raise_to_oldest(&log, next, notes);
+    plan::plan_creation(stream, &log, &facts.config, to)
+}
+
+/// Raises a sequence to that of the oldest message, with a note. A position before the oldest message would look like a loss.
+fn raise_to_oldest(log: &Log, next: u64, notes: &mut Vec<String>) -> u64 {
     if next < log.start() {
         notes.push(format!(
             "the messages before {} are gone, so the consumer goes on there and not at {next}",
@@ -104,13 +133,47 @@ fn existing(log: &Log, next: u64, notes: &mut Vec<String>) -> u64 {
     next.max(log.start())
 }
 
-fn resolve(
+/// Notes the messages that may be missing after a restored position. The stream counts its gaps, but does not tell where they are.
+fn note_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: bool) {
+    let log = Log::new(stream, &Delivery::default());
+    let mut causes = limits::gap_settings(&stream.config);
+    if is_keeper_gone {
+        causes.push("the end of the keeper".to_owned());
+    }
+    // An interest stream or a work queue has a harmless gap for each message that all consumers have acknowledged.
+    if log.retention != Retention::Limits && causes.is_empty() {
+        return;
+    }
+    let Some(to) = plan.changes().find_map(|step| sequence_after(&step.to)) else { return };
+
+    // The gaps that the stream had at the snapshot are no new loss. Each sequence that it has cut off since may have been one of them.
+    let mut old_gaps = 0;
+    if let Some(saved_log) = saved.lanes.first().and_then(|lane| Log::deserialize(&lane.native).ok()) {
+        let cut_off = log.start().saturating_sub(saved_log.start());
+        old_gaps = saved_log.gaps().saturating_sub(cut_off);
+    }
+    let new_gaps = log.gaps().saturating_sub(old_gaps);
+    let missed_max = new_gaps.min(log.end().saturating_sub(to));
+    if missed_max == 0 {
+        return;
+    }
+
+    let cause = if causes.is_empty() { "a deletion".to_owned() } else { causes.join(" or ") };
+    plan.notes.push(format!(
+        "{cause} has removed messages from the middle of the stream, so the consumer may miss {} from {to} on",
+        Measure::at_most(missed_max, Unit::Messages)
+    ));
+}
+
+/// Returns the sequence of the next message that a target means.
+fn resolve_target(
     api: &mut Api,
     stream: &str,
-    (config, log, from): (&Delivery, &Log, u64),
+    state: &ConsumerState,
     target: &Target,
     notes: &mut Vec<String>,
 ) -> Result<u64, Problem> {
+    let log = &state.log;
     match target {
         Target::Earliest => Ok(log.start()),
         Target::Latest => Ok(log.end()),
@@ -129,40 +192,57 @@ fn resolve(
             Ok(to)
         }
         Target::Shift(count) => {
-            let filters = config.filters();
-            let to = seek::shifted(log, from, *count, &mut |seq| api.message(stream, seq, &filters))?;
-            let (edge, word) = if *count < 0 { (log.start(), "earliest") } else { (log.end(), "latest") };
-            if to.is_none() {
-                notes.push(format!(
-                    "the stream has fewer than {} messages that way; using {word}",
-                    count.unsigned_abs()
-                ));
+            let filters = state.facts.config.filters();
+            let shifted =
+                seek::shifted(log, state.next, *count, &mut |seq| api.message(stream, seq, &filters))?;
+            if let Some(to) = shifted {
+                return Ok(to);
             }
-            Ok(to.unwrap_or(edge))
+
+            let (edge, edge_name) =
+                if *count < 0 { (log.start(), "earliest") } else { (log.end(), "latest") };
+            notes.push(format!(
+                "the stream has fewer than {} messages that way; using {edge_name}",
+                count.unsigned_abs()
+            ));
+            Ok(edge)
         }
         Target::File(_) => Err(Problem::invalid("NATS has no file of positions; give a sequence or a time")),
         Target::Saved(saved) => saved_next(saved, stream),
     }
 }
 
-/// The lowest sequence to which the server resets this consumer.
-pub(super) fn lowest(api: &mut Api, stream: &str, config: &Delivery, log: &Log) -> Result<u64, Problem> {
-    match Time::try_from(config.opt_start_time.clone()) {
-        Ok(time) if log.has_reset() => seek::since(log, time.0, &mut |seq| api.message(stream, seq, &[">"])),
-        _ => Ok(config.opt_start_seq),
+/// Returns the lowest sequence to which the server resets this consumer: the start time or start sequence in its configuration.
+pub(super) fn lowest_reset(
+    api: &mut Api,
+    stream: &str,
+    config: &Delivery,
+    log: &Log,
+) -> Result<u64, Problem> {
+    // A server that cannot reset at all is spared the search.
+    if let Ok(start_time) = Time::try_from(config.opt_start_time.clone())
+        && log.has_reset()
+    {
+        return seek::since(log, start_time.0, &mut |seq| api.message(stream, seq, &[">"]));
     }
+    Ok(config.opt_start_seq)
 }
 
+/// Creates the keeper of a plan: a consumer that nobody reads, so that the interest stream keeps the messages for it.
 pub(super) fn keep(api: &mut Api, reader: &Reader, plan: &Plan, name: &str) -> Result<(), Problem> {
-    let ((facts, log, from), (stream, consumer)) = (found(reader).ok_or_else(gone)?, names(&reader.address));
-    let to = plan.changes().find_map(|step| next_of(&step.to)).unwrap_or(from);
+    let ConsumerState { facts, log, next: from } =
+        ConsumerState::from_reader(reader).ok_or_else(missing_consumer)?;
+    let (stream, consumer) = stream_and_consumer(&reader.address);
+    let to = plan.changes().find_map(|step| sequence_after(&step.to)).unwrap_or(from);
+
     let mut config = keepers::config(name, &facts.config, keepers::start(&facts, &log, from, to));
-    if keepers::is_exposed(&log, plan) {
+    if keepers::leaves_messages_unheld(&log, plan) {
         Mark { consumer: consumer.to_owned(), until: from }.write(&mut config);
     }
     api.create(stream, name, &config)
 }
 
+/// Carries out a plan: it creates a missing consumer, or deletes and creates one that cannot be reset, or resets it.
 pub(super) fn apply(
     api: &mut Api,
     reader: &Reader,
@@ -170,75 +250,94 @@ pub(super) fn apply(
     plan: &Plan,
     now: Timestamp,
 ) -> Result<(), Problem> {
-    let (stream, name) = names(&reader.address);
-    let Some(to) = plan.changes().find_map(|step| next_of(&step.to)) else { return Ok(()) };
-    match found(reader) {
-        Some((_, log, from)) if plan.recreates.is_none() => {
-            if let (Target::Saved(Saved { keeper: Some(keeper), .. }), Some(_)) = (target, &plan.keeper_stays)
-                && keepers::is_exposed(&log, plan)
-            {
-                keepers::mark(api, stream, keeper, Mark { consumer: name.to_owned(), until: from })?;
-            }
-            api.reset(stream, name, to)
-        }
-        // The trial consumer takes the highest index, so that its name differs from those of the command's keepers.
-        Some((_, log, _)) => {
-            recreate(api, (stream, name), &keeper::name(now, usize::from(u16::MAX)), &log, to)
-        }
-        None => {
-            let config = saved_facts(target).ok_or_else(gone)?.config;
-            let log = Log::of(&api.stream(stream)?, &config);
-            create(api, (stream, name), &config, &log, to)
-        }
+    let (stream, name) = stream_and_consumer(&reader.address);
+    let Some(to) = plan.changes().find_map(|step| sequence_after(&step.to)) else { return Ok(()) };
+
+    let Some(ConsumerState { log, next: from, .. }) = ConsumerState::from_reader(reader) else {
+        let config = saved_facts(target).ok_or_else(missing_consumer)?.config;
+        let log = Log::new(&api.stream(stream)?, &config);
+        return create(api, stream, name, &config, &log, to);
+    };
+
+    if plan.recreates.is_some() {
+        // The temporary consumer takes the highest index, so that its name differs from those of the command's keepers.
+        let temporary_name = keeper::name(now, usize::from(u16::MAX));
+        return recreate(api, stream, name, &temporary_name, &log, to);
     }
+
+    // An undo that goes back relies on the snapshot's keeper. The mark stops a release of that keeper until the consumer has caught up.
+    if let Target::Saved(Saved { keeper: Some(keeper), .. }) = target
+        && plan.keeper_stays.is_some()
+        && keepers::leaves_messages_unheld(&log, plan)
+    {
+        keepers::add_mark(api, stream, keeper, Mark { consumer: name.to_owned(), until: from })?;
+    }
+    api.reset(stream, name, to)
 }
 
-/// No signal interrupts it. `spare` names the consumers that exist only meanwhile.
+/// Deletes a consumer, and creates it again at `to`. No signal interrupts these steps.
+///
+/// `temporary_name` is first used for a trial of the new configuration, and then for a keeper.
 fn recreate(
     api: &mut Api,
-    (stream, name): (&str, &str),
-    spare: &str,
+    stream: &str,
+    name: &str,
+    temporary_name: &str,
     log: &Log,
     to: u64,
 ) -> Result<(), Problem> {
     let config = api.consumer::<Consumer>(stream, name)?.config;
-    api.may_create(stream, name)?;
-    api.try_out(stream, spare, &new_config(spare, &config, log, to)).map_err(|problem| {
-        problem.about("the consumer stays as it is, because a trial of its new configuration failed")
-    })?;
+
+    // The consumer is deleted only once it is known that it can be created again.
+    api.check_right_to_create(stream, name)?;
+    api.try_config(stream, temporary_name, &new_config(temporary_name, &config, log, to)).map_err(
+        |problem| {
+            problem.about("the consumer stays as it is, because a trial of its new configuration failed")
+        },
+    )?;
+
     let replace = |api: &mut Api| {
         api.delete(stream, name)?;
-        create(api, (stream, name), &config, log, to).map_err(|problem| {
+        create(api, stream, name, &config, log, to).map_err(|problem| {
             problem.about("the consumer was deleted, and a restore of its snapshot creates it again")
         })
     };
     if log.retention != Retention::Interest {
         return replace(api);
     }
-    // While the consumer is gone, the stream would delete its messages.
-    api.create(stream, spare, &keepers::config(spare, &config, to))?;
-    replace(api).and_then(|()| api.delete(stream, spare)).map_err(|problem| Problem {
-        message: format!("{problem}; the keeper {spare} still holds the messages"),
+
+    // While the consumer is gone, an interest stream would delete its messages. A keeper holds them for that moment.
+    api.create(stream, temporary_name, &keepers::config(temporary_name, &config, to))?;
+    replace(api).and_then(|()| api.delete(stream, temporary_name)).map_err(|problem| Problem {
+        message: format!("{problem}; the keeper {temporary_name} still holds the messages"),
         ..problem
     })
 }
 
+/// Returns the old configuration under this name, with another start policy if the old one cannot reach `to`.
 fn new_config(name: &str, old: &Delivery, log: &Log, to: u64) -> Value {
     let mut config = json!(old);
     config["name"] = json!(name);
     if !old.durable_name.is_empty() {
         config["durable_name"] = json!(name);
     }
-    if plan::keeps_policy(old, log, to) { config } else { plan::starting_at(config, to) }
+    if plan::keeps_policy(old, log, to) { config } else { starting_at(config, to) }
 }
 
+/// Creates a consumer with its old configuration, so that its next message is `to`.
 fn create(
     api: &mut Api,
-    (stream, name): (&str, &str),
+    stream: &str,
+    name: &str,
     old: &Delivery,
     log: &Log,
     to: u64,
 ) -> Result<(), Problem> {
     api.create(stream, name, &new_config(name, old, log, to))?;
-    if plan::keeps_policy(old, log, to) && to > log.start() { api.reset(stream, name, to) } else { Ok(()) }
+
+    // A consumer that keeps the start policy `all` begins at the oldest message, and needs a reset to get further.
+    if plan::keeps_policy(old, log, to) && to > log.start() {
+        api.reset(stream, name, to)?;
+    }
+    Ok(())
 }

@@ -5,41 +5,54 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use milepost_positions::{Excerpt, Measure, Position, Problem, Progress, Reader, Record, Unit, Window};
 
 use super::api::Api;
-use super::reader::{Facts, Log};
+use super::reader::{ConsumerState, Facts};
 use super::{moves, seek};
 
-/// The consumer, its stream, and its next sequence.
-pub(super) fn known(reader: &Reader) -> Result<(Facts, Log, u64), Problem> {
-    moves::found(reader).ok_or_else(|| match reader.lanes.first().map(|lane| &lane.position) {
-        Some(Position::Unknown(why)) => Problem::other(format!("the position is unknown: {why}")),
-        _ => Problem::not_found("the consumer does not exist"),
-    })
+/// Returns the state of a consumer, and fails if the consumer does not exist or its position is unknown.
+pub(super) fn required_state(reader: &Reader) -> Result<ConsumerState, Problem> {
+    if let Some(state) = ConsumerState::from_reader(reader) {
+        return Ok(state);
+    }
+    match reader.lanes.first().map(|lane| &lane.position) {
+        Some(Position::Unknown(why)) => Err(Problem::other(format!("the position is unknown: {why}"))),
+        _ => Err(Problem::not_found("the consumer does not exist")),
+    }
 }
 
+/// Returns the consumer's messages around its position: up to `window.before` below it, and up to `window.after` from it on.
 pub(super) fn peek(api: &mut Api, reader: &Reader, window: Window) -> Result<Excerpt, Problem> {
-    let ((facts, log, next), (stream, _)) = (known(reader)?, moves::names(&reader.address));
+    let ConsumerState { facts, log, next } = required_state(reader)?;
+    let (stream, _) = moves::stream_and_consumer(&reader.address);
     let filters = facts.config.filters();
-    let back =
+
+    // If the stream has fewer messages before the position than were asked for, the excerpt begins with the oldest.
+    let first =
         seek::shifted(&log, next, -i64::from(window.before), &mut |seq| api.message(stream, seq, &filters))?;
-    let (mut from, mut unread, mut excerpt) = (back.unwrap_or(log.start()), 0, Excerpt::default());
+    let mut from = first.unwrap_or(log.start());
+
+    let mut excerpt = Excerpt::default();
+    let mut shown_after = 0;
     for _ in 0..window.before.saturating_add(window.after) {
-        let Some(seq) = api.message(stream, from, &filters)?.map(|message| message.seq) else { break };
-        let progress = match unread {
-            _ if seq < next => Progress::Read,
-            _ if unread == window.after => break,
-            0 => Progress::Next,
-            _ if seq > facts.delivered => Progress::Ahead,
-            _ if facts.num_ack_pending == 1 => Progress::Read,
-            _ => Progress::Delivered,
-        };
-        excerpt.records.extend(record(api, stream, seq, progress)?);
-        (from, unread) = (seq.saturating_add(1), unread + u32::from(seq >= next));
+        let Some(message) = api.message(stream, from, &filters)? else { break };
+
+        let mut progress = Progress::Read;
+        if message.seq >= next {
+            if shown_after == window.after {
+                break;
+            }
+            progress =
+                if shown_after == 0 { Progress::Next } else { progress_after_next(&facts, message.seq) };
+            shown_after += 1;
+        }
+        excerpt.records.extend(record(api, stream, message.seq, progress)?);
+        from = message.seq.saturating_add(1);
     }
+
     let has_read = excerpt.records.iter().any(|record| record.progress == Progress::Read);
     if has_read && facts.given_up_max() > 0 {
-        let most = Measure::at_most(facts.given_up_max(), Unit::Messages);
+        let given_up = Measure::at_most(facts.given_up_max(), Unit::Messages);
         excerpt.notes.push(format!(
-            "the consumer has given up on {most} after max_deliver attempts; the server does not tell which, so they appear as read"
+            "the consumer has given up on {given_up} after max_deliver attempts; the server does not tell which, so they appear as read"
         ));
     }
     if facts.config.leaves_out_superseded() {
@@ -48,7 +61,20 @@ pub(super) fn peek(api: &mut Api, reader: &Reader, window: Window) -> Result<Exc
     Ok(excerpt)
 }
 
-/// `None` if the stream no longer has it.
+/// Returns how far the consumer is with a message that comes after its first unfinished one.
+fn progress_after_next(facts: &Facts, seq: u64) -> Progress {
+    if seq > facts.delivered {
+        Progress::Ahead
+    } else if facts.num_ack_pending == 1 {
+        // The only open message is the first unfinished one, so all later ones that were delivered are done.
+        Progress::Read
+    } else {
+        // The server does not tell which of the delivered messages are still open.
+        Progress::Delivered
+    }
+}
+
+/// Reads one message with its content. Returns `None` if the stream no longer has the message.
 pub(super) fn record(
     api: &mut Api,
     stream: &str,
@@ -61,11 +87,16 @@ pub(super) fn record(
             Problem::other(format!("the server sent message {seq} in invalid base64: {error}"))
         })
     };
-    // The first line has the version of the protocol.
-    let headers = (String::from_utf8_lossy(&decoded(&message.hdrs)?).lines().skip(1))
-        .filter_map(|line| line.split_once(':'))
-        .map(|(name, value)| (name.to_owned(), value.trim_start().to_owned()))
-        .collect();
+
+    let header_bytes = decoded(&message.hdrs)?;
+    let mut headers = Vec::new();
+    // The first line is no header; it has the version of the protocol.
+    for line in String::from_utf8_lossy(&header_bytes).lines().skip(1) {
+        if let Some((name, value)) = line.split_once(':') {
+            headers.push((name.to_owned(), value.trim_start().to_owned()));
+        }
+    }
+
     Ok(Some(Record {
         lane: stream.to_owned(),
         offset: seq.to_string(),

@@ -1,4 +1,15 @@
 //! A stream and one of its consumers as a reader with one lane.
+//!
+//! The server numbers the messages of a stream (`stream_seq`), and the deliveries of each consumer (`consumer_seq`). A consumer's *floor*
+//! is the message up to which all are acknowledged. Above the floor, a delivered message is *open* or, if it is acknowledged too, *done*.
+//!
+//! ```text
+//! sequence   1 2 3   4     5 6   7     8 9 10   11 ... 20
+//!            floor   open  done  open  done     undelivered
+//! ```
+//!
+//! This consumer has `ack_floor` 3, `delivered` 10, `num_ack_pending` 2 and `num_pending` 10. Its position is "after 3", its next sequence
+//! is 4, its lag is 12, and 5 messages are done above its floor. The server tells only these numbers, and not which messages are open.
 
 use milepost_model::Timestamp;
 use milepost_positions::{
@@ -15,7 +26,7 @@ use super::limits;
 
 /// A client counts as working on open messages for `ack_wait`, but no longer than this.
 const WORKING_MS_MAX: u64 = 30_000;
-/// A replica answers its leader every second. After a crash, the server takes minutes to call it offline.
+/// A replica counts as offline after this silence. It answers its leader every second, but the server takes minutes to notice a crash.
 const SILENT_MS_MAX: u64 = 30_000;
 /// The first version with `CONSUMER.RESET`.
 const RESET_SINCE: (u32, u32) = (2, 14);
@@ -28,58 +39,81 @@ pub(super) struct Facts {
     pub num_pending: u64,
     pub num_ack_pending: u64,
     pub num_redelivered: u64,
-    /// The most messages above the floor that are done.
+    /// The most messages above the floor that can be done.
     pub done_above_floor_max: u64,
     /// The time of the last acknowledgement that the server remembers, or else of the creation.
     pub acknowledged_ms: i64,
     pub config: Delivery,
-    /// None of its unread messages has a lower sequence.
+    /// None of the consumer's unread messages has a lower sequence than this.
     #[serde(default)]
     pub unread_from: u64,
-    /// The most undelivered messages that a limit has deleted.
+    /// The most undelivered messages that a limit can have deleted.
     #[serde(default)]
     pub deleted_unread_max: u64,
     pub pause_remaining_ms: Option<u64>,
     #[serde(default)]
     pub offline_replicas: Vec<String>,
-    /// The settings with which its position is less safe than the stream's messages.
+    /// The settings with which the consumer's position is less safe than the stream's messages.
     #[serde(default)]
     pub weaker_settings: Vec<String>,
 }
 
 impl Facts {
-    fn of(stream: &Stream, log: &Log, consumer: &Consumer, unread: Option<Message>, now: Timestamp) -> Self {
-        let Consumer { ack_floor, delivered, num_ack_pending, .. } = consumer;
-        let mut span = (delivered.stream_seq.saturating_add(1)).saturating_sub(next(consumer));
-        if ack_floor.stream_seq > 0 || has_own_start(&consumer.config) {
-            span = span.min(delivered.consumer_seq.saturating_sub(ack_floor.consumer_seq));
-        }
+    /// `unread` is the first message that is not done, if it is known.
+    fn new(stream: &Stream, log: &Log, consumer: &Consumer, unread: Option<Message>, now: Timestamp) -> Self {
+        let unread_from = match unread {
+            Some(message) => message.seq,
+            None if lag(consumer) == 0 => log.end(),
+            None => log.start(),
+        };
         Self {
-            ack_floor: ack_floor.stream_seq,
-            delivered: delivered.stream_seq,
+            ack_floor: consumer.ack_floor.stream_seq,
+            delivered: consumer.delivered.stream_seq,
             num_pending: consumer.num_pending,
-            num_ack_pending: *num_ack_pending,
+            num_ack_pending: consumer.num_ack_pending,
             num_redelivered: consumer.num_redelivered,
-            done_above_floor_max: span.saturating_sub(*num_ack_pending),
-            acknowledged_ms: ack_floor.last_active.unwrap_or(consumer.created).0.0,
+            done_above_floor_max: done_above_floor_max(consumer),
+            acknowledged_ms: consumer.ack_floor.last_active.unwrap_or(consumer.created).0.0,
             config: consumer.config.clone(),
-            unread_from: unread
-                .map_or(if lag(consumer) == 0 { log.end() } else { log.start() }, |one| one.seq),
+            unread_from,
             deleted_unread_max: deleted_unread_max(stream, log, consumer, now),
             pause_remaining_ms: limit_ms(consumer.pause_remaining),
-            offline_replicas: (consumer.cluster.replicas.iter())
-                .filter(|one| one.offline || limit_ms(one.active) > Some(SILENT_MS_MAX))
-                .map(|one| one.name.clone())
-                .collect(),
+            offline_replicas: offline_replicas(consumer),
             weaker_settings: weaker_settings(&stream.config, &consumer.config),
         }
     }
 
-    /// The most messages that it has given up. The server counts them together with the open ones that it has delivered again.
+    /// Returns the most messages that the consumer can have given up after `max_deliver` attempts.
     pub(super) fn given_up_max(&self) -> u64 {
-        let gives_up = self.config.max_deliver > 0 || self.num_redelivered > self.num_ack_pending;
-        if gives_up { self.num_redelivered } else { 0 }
+        // `num_redelivered` counts the given-up messages together with the open ones that were delivered again.
+        // If it exceeds all open ones, some were given up, whatever `max_deliver` is by now.
+        let may_have_given_up = self.config.max_deliver > 0 || self.num_redelivered > self.num_ack_pending;
+        if may_have_given_up { self.num_redelivered } else { 0 }
     }
+}
+
+/// Returns the most messages above the floor that can be done: all that were delivered there, less the open ones.
+fn done_above_floor_max(consumer: &Consumer) -> u64 {
+    let Consumer { ack_floor, delivered, .. } = consumer;
+    let mut above_floor = delivered.stream_seq.saturating_add(1).saturating_sub(next_sequence(consumer));
+
+    // A filter, or a start after the oldest message, leaves out some of these sequences. The deliveries are a second bound.
+    if ack_floor.stream_seq > 0 || has_untold_start(&consumer.config) {
+        let deliveries = delivered.consumer_seq.saturating_sub(ack_floor.consumer_seq);
+        above_floor = above_floor.min(deliveries);
+    }
+    above_floor.saturating_sub(consumer.num_ack_pending)
+}
+
+fn offline_replicas(consumer: &Consumer) -> Vec<String> {
+    let mut names = Vec::new();
+    for replica in &consumer.cluster.replicas {
+        let is_silent = limit_ms(replica.active).is_some_and(|silent_ms| silent_ms > SILENT_MS_MAX);
+        if replica.offline || is_silent {
+            names.push(replica.name.clone());
+        }
+    }
+    names
 }
 
 /// The native fields of a lane: the stream, as one consumer sees it.
@@ -100,7 +134,7 @@ pub(super) struct Log {
 }
 
 impl Log {
-    pub(super) fn of(stream: &Stream, config: &Delivery) -> Self {
+    pub(super) fn new(stream: &Stream, config: &Delivery) -> Self {
         Self {
             first_seq: stream.state.first_seq,
             last_seq: stream.state.last_seq,
@@ -109,88 +143,134 @@ impl Log {
             is_filtered: is_filtered(&stream.config, config),
             is_clustered: stream.cluster.name.is_some(),
             server_version: stream.config.metadata.get("_nats.ver").cloned(),
-            capacity: Capacity::nearest(stream),
+            capacity: limits::nearest_capacity(stream),
         }
     }
 
-    /// The sequence of the oldest message, or the end.
+    /// Returns the sequence of the oldest message, or the end if the stream is empty.
     pub(super) fn start(&self) -> u64 {
         self.first_seq.clamp(1, self.end())
     }
 
-    /// The sequence of the next message that arrives.
+    /// Returns the sequence of the next message that arrives.
     pub(super) fn end(&self) -> u64 {
         self.last_seq.saturating_add(1)
     }
 
-    /// The number of deleted messages between the two.
+    /// Returns the number of deleted messages between the start and the end.
     pub(super) fn gaps(&self) -> u64 {
         (self.end() - self.start()).saturating_sub(self.messages)
     }
 
-    /// Whether each sequence between the two is a message for the consumer.
+    /// Whether each sequence between the start and the end is a message for the consumer.
     pub(super) fn is_dense(&self) -> bool {
         !self.is_filtered && self.gaps() == 0
     }
 
+    /// Whether the stream's server can reset a consumer.
     pub(super) fn has_reset(&self) -> bool {
-        let mut numbers =
-            self.server_version.iter().flat_map(|text| text.split('.')).map(|part| part.parse().ok());
-        numbers.next().flatten().zip(numbers.next().flatten()).is_some_and(|version| version >= RESET_SINCE)
-    }
-}
-
-/// Clients set the stream's own subject as a filter, which leaves nothing out.
-pub(super) fn is_filtered(stream: &StreamConfig, config: &Delivery) -> bool {
-    let filters = config.filters();
-    let has_other_subjects =
-        stream.subjects.is_empty() || stream.sources.is_some() || stream.subject_transform.is_some();
-    let is_read = |subject: &String| filters.iter().any(|filter| covers(filter, subject));
-    !filters.contains(&">") && (has_other_subjects || !stream.subjects.iter().all(is_read))
-}
-
-/// Whether a filter matches all that a subject with wildcards matches.
-pub(super) fn covers(filter: &str, subject: &str) -> bool {
-    let mut tokens = subject.split('.');
-    for wanted in filter.split('.') {
-        match (wanted, tokens.next()) {
-            (">", Some(_)) => return true,
-            (_, None | Some(">")) => return false,
-            (wanted, Some(token)) if wanted != "*" && wanted != token => return false,
-            _ => {}
+        let Some(version) = &self.server_version else { return false };
+        let mut numbers = version.split('.').map(str::parse::<u32>);
+        match (numbers.next(), numbers.next()) {
+            (Some(Ok(major)), Some(Ok(minor))) => (major, minor) >= RESET_SINCE,
+            _ => false,
         }
     }
-    tokens.next().is_none()
 }
 
-/// The sequence at which a consumer goes on. Old servers show the floor 0 until the first acknowledgement, wherever it started.
-pub(super) fn next(consumer: &Consumer) -> u64 {
-    match consumer.num_ack_pending {
-        0 => consumer.delivered.stream_seq.saturating_add(1),
-        _ => consumer.ack_floor.stream_seq.saturating_add(1).max(consumer.config.opt_start_seq),
+/// What a look has found about a consumer that exists and has a known position.
+pub(super) struct ConsumerState {
+    pub facts: Facts,
+    pub log: Log,
+    /// The sequence at which the consumer goes on.
+    pub next: u64,
+}
+
+impl ConsumerState {
+    pub(super) fn from_reader(reader: &Reader) -> Option<Self> {
+        let lane = reader.lanes.first()?;
+        Some(Self {
+            facts: reader.native.get()?,
+            log: lane.native.get()?,
+            next: sequence_after(&lane.position)?,
+        })
     }
 }
 
-/// Whether the server has chosen its first message, and does not tell which.
-fn has_own_start(config: &Delivery) -> bool {
+/// Whether the consumer's filters may leave out some messages of the stream.
+pub(super) fn is_filtered(stream: &StreamConfig, config: &Delivery) -> bool {
+    let filters = config.filters();
+    if filters.contains(&">") {
+        return false;
+    }
+    // A mirror, sources and a transform bring subjects that the stream's configuration does not list.
+    if stream.subjects.is_empty() || stream.sources.is_some() || stream.subject_transform.is_some() {
+        return true;
+    }
+    // Clients often set the stream's own subject as a filter, which leaves nothing out.
+    let is_read = |subject: &String| filters.iter().any(|filter| covers(filter, subject));
+    !stream.subjects.iter().all(is_read)
+}
+
+/// Whether a filter matches all that a subject with wildcards matches. `*` stands for one token, and `>` for all remaining ones.
+pub(super) fn covers(filter: &str, subject: &str) -> bool {
+    let mut subject_tokens = subject.split('.');
+    for filter_token in filter.split('.') {
+        let Some(subject_token) = subject_tokens.next() else { return false };
+        if filter_token == ">" {
+            return true;
+        }
+        // Only `>` covers `>`.
+        if subject_token == ">" {
+            return false;
+        }
+        if filter_token != "*" && filter_token != subject_token {
+            return false;
+        }
+    }
+    subject_tokens.next().is_none()
+}
+
+/// Returns the sequence at which a consumer goes on.
+pub(super) fn next_sequence(consumer: &Consumer) -> u64 {
+    if consumer.num_ack_pending == 0 {
+        return consumer.delivered.stream_seq.saturating_add(1);
+    }
+    // Old servers show the floor 0 until the first acknowledgement, even if the consumer was configured to start later.
+    consumer.ack_floor.stream_seq.saturating_add(1).max(consumer.config.opt_start_seq)
+}
+
+/// Whether the server has chosen the consumer's first message, as with the policy `new` or `last`, and does not tell which.
+fn has_untold_start(config: &Delivery) -> bool {
     !["all", "by_start_sequence"].contains(&config.deliver_policy.as_str())
 }
 
-/// While its first message is open, an old server or a new leader shows the floor 0 for a consumer that began later.
+/// Returns the consumer's position, which is normally its floor.
+///
+/// While its first message is open, an old server or a new leader shows the floor 0, also for a consumer that began later in the stream.
+/// The position must then be worked out from the deliveries, or it is unknown.
 fn position(stream: &Stream, log: &Log, consumer: &Consumer) -> Position {
     let Consumer { config, delivered, num_ack_pending: open, .. } = consumer;
+    let at_floor = Position::At(place_before(next_sequence(consumer)));
+    if *open == 0 || consumer.ack_floor.stream_seq > 0 || !has_untold_start(config) {
+        return at_floor;
+    }
+
+    // The floor 0 is also right if the consumer began before the oldest message was written.
     let began = match config.deliver_policy.as_str() {
         "new" => Some(consumer.created),
         _ => Time::try_from(config.opt_start_time.clone()).ok(),
     };
-    let is_from_oldest = began.is_some_and(|began| began.0 < stream.state.first_ts.0);
-    if *open == 0 || consumer.ack_floor.stream_seq > 0 || !has_own_start(config) || is_from_oldest {
-        return Position::At(before(next(consumer)));
+    if began.is_some_and(|began| began.0 < stream.state.first_ts.0) {
+        return at_floor;
     }
-    let first = delivered.stream_seq.saturating_add(1).saturating_sub(*open);
+
+    // The first open message is at this sequence or before. It is exactly there if each delivery so far was another message, is
+    // still open, and followed the last one without a gap; or if the stream has nothing older.
+    let first_open = delivered.stream_seq.saturating_add(1).saturating_sub(*open);
     let is_unbroken = log.is_dense() && !config.leaves_out_superseded() && *open == delivered.consumer_seq;
-    if is_unbroken || first <= log.start() {
-        return Position::At(before(first.max(1)));
+    if is_unbroken || first_open <= log.start() {
+        return Position::At(place_before(first_open.max(1)));
     }
     Position::Unknown(format!(
         "the server does not tell where a consumer with deliver_policy {} began until its first message is acknowledged or terminated",
@@ -198,39 +278,41 @@ fn position(stream: &Stream, log: &Log, consumer: &Consumer) -> Position {
     ))
 }
 
-/// The place before this sequence, written as a floor.
-pub(super) fn before(next: u64) -> Place {
+/// Returns the place before a sequence. It is written as a floor, so the place before 4 is "after 3".
+pub(super) fn place_before(next: u64) -> Place {
     Place::new(next.saturating_sub(1).to_string(), Side::After, [next])
 }
 
-/// The inverse of [`before`].
-pub(super) fn next_of(position: &Position) -> Option<u64> {
+/// Returns the sequence that follows a position. This is the inverse of [`place_before`].
+pub(super) fn sequence_after(position: &Position) -> Option<u64> {
     position.place()?.text.parse::<u64>().ok()?.checked_add(1)
 }
 
+/// Returns the number of the consumer's undelivered and open messages.
 pub(super) fn lag(consumer: &Consumer) -> u64 {
     consumer.num_pending.saturating_add(consumer.num_ack_pending)
 }
 
-/// The milliseconds since the last delivery or acknowledgement that the server remembers.
+/// Returns the milliseconds since the last delivery or acknowledgement that the server remembers.
 pub(super) fn quiet_ms(consumer: &Consumer, now: Timestamp) -> Option<u64> {
-    let now = consumer.ts.map_or(now, |ts| ts.0);
+    let now = consumer.ts.map_or(now, |server_time| server_time.0);
     let times = [consumer.delivered.last_active, consumer.ack_floor.last_active];
     times.into_iter().flatten().map(|time| time.age_ms(now)).min()
 }
 
-/// The first unread message, if it is the oldest of the stream.
+/// Returns the stream's oldest message if that is the consumer's first unread one. Its time is then known without a request.
 pub(super) fn oldest_if_unread(stream: &Stream, consumer: &Consumer) -> Option<Message> {
-    // The consumer is read after its stream, and may have a message that arrived in between. An empty stream's time is not that one's.
+    // The consumer is read after its stream, so it may have a message although the stream was empty. `first_ts` is not that message's time.
     if stream.state.messages == 0 {
         return None;
     }
-    let is_oldest =
-        next(consumer) <= stream.state.first_seq && !is_filtered(&stream.config, &consumer.config);
-    is_oldest.then_some(Message { seq: stream.state.first_seq, time: stream.state.first_ts })
+    if next_sequence(consumer) > stream.state.first_seq || is_filtered(&stream.config, &consumer.config) {
+        return None;
+    }
+    Some(Message { seq: stream.state.first_seq, time: stream.state.first_ts })
 }
 
-/// `unread` is the first message that is not done, if it is known.
+/// Turns a consumer into a reader. `unread` is its first message that is not done, if that is known.
 pub(super) fn reader(
     address: &Address,
     stream: &Stream,
@@ -238,112 +320,168 @@ pub(super) fn reader(
     unread: Option<Message>,
     now: Timestamp,
 ) -> Reader {
-    let (log, lag) = (Log::of(stream, &consumer.config), lag(consumer));
-    let now = consumer.ts.map_or(now, |ts| ts.0);
+    // The times in the answers are the server's, so its clock is used if it tells the time.
+    let now = consumer.ts.map_or(now, |server_time| server_time.0);
+    let log = Log::new(stream, &consumer.config);
+    let facts = Facts::new(stream, &log, consumer, unread, now);
     let activity = activity(consumer, now);
-    let mut margins = if lag == 0 { Vec::new() } else { record_margins(stream, &log, consumer, unread, now) };
-    margins.extend(expiry(consumer, now).filter(|_| !matches!(activity, Activity::Active(_))));
-    if lag > 0 && log.retention != Retention::Limits {
+    let lag = lag(consumer);
+    let keeps_for_consumers = log.retention != Retention::Limits;
+
+    let mut margins = Vec::new();
+    if lag > 0 {
+        margins = record_margins(stream, &log, consumer, unread, now);
+    }
+    if !matches!(activity, Activity::Active(_)) {
+        margins.extend(inactivity_margin(consumer, now));
+    }
+    if lag > 0 && keeps_for_consumers {
         margins.extend(log.capacity.as_ref().and_then(Capacity::margin));
     }
-    let keeps_all = log.retention != Retention::Limits && lag >= log.messages;
-    let facts = Facts::of(stream, &log, consumer, unread, now);
-    let needs_each =
-        log.is_dense() && !limits::keeps_latest(&stream.config) && !consumer.config.leaves_out_superseded();
-    let delivered = Delivered { last: consumer.delivered.stream_seq, count: consumer.delivered.consumer_seq };
+    let has_unknown_age = stream.config.max_age > 0 && unread.is_none();
+    let has_unknown_margin = lag > 0 && (has_unknown_age || may_fill_a_subject(stream, consumer));
+
+    // Deliveries can be compared with sequences only for a consumer that is meant to get each sequence.
+    let mut delivered = None;
+    if log.is_dense() && !limits::keeps_latest(&stream.config) && !consumer.config.leaves_out_superseded() {
+        delivered =
+            Some(Delivered { last: consumer.delivered.stream_seq, count: consumer.delivered.consumer_seq });
+    }
+
+    // The server tells only the size of the whole stream, so the bytes are known only for a consumer that holds all messages.
+    let kept_bytes = if keeps_for_consumers && lag >= log.messages { Some(stream.state.bytes) } else { None };
+
     let lane = Lane {
         source: Some(stream.created.clone()),
         holes: Holes::Open(consumer.num_ack_pending),
         start: Known::Is(Place::new(log.start().to_string(), Side::Before, [log.start()])),
-        end: Known::Is(before(log.end())),
-        standing: standing(limits::has_only_superseded(stream, now), &log, &facts, &margins),
+        end: Known::Is(place_before(log.end())),
+        standing: position_status(stream, &log, &facts, &margins, now),
         tally: Some(tally(&stream.config, &log, consumer)),
-        delivered: needs_each.then_some(delivered),
+        delivered,
         lag: vec![Measure::exact(lag, Unit::Messages)],
         due: if facts.pause_remaining_ms.is_some() { Due::Later } else { Due::Now },
         failure_count: Some(repeated_deliveries(consumer)),
         margins,
-        has_unknown_margin: lag > 0
-            && ((stream.config.max_age > 0 && unread.is_none()) || may_fill_a_subject(stream, consumer)),
-        kept_bytes: keeps_all.then_some(stream.state.bytes),
-        native: Native::from_facts(&log),
+        has_unknown_margin,
+        kept_bytes,
+        native: Native::of(&log),
         ..Lane::new(stream.name(), position(stream, &log, consumer))
     };
     let address = address.with_path([stream.name(), consumer.name()]);
     Reader { address, activity, lanes: vec![lane], native: Native::from_facts(&facts) }
 }
 
-/// It rises only by a repeated delivery. It falls by each message that a filter leaves out.
+/// Returns a counter that rises only when a message is delivered again. Its value means nothing, because it also falls by each message
+/// that a filter leaves out.
 fn repeated_deliveries(consumer: &Consumer) -> i64 {
     consumer.delivered.consumer_seq.wrapping_sub(consumer.delivered.stream_seq).cast_signed()
 }
 
+/// Returns whether a client reads the consumer, as far as the server shows that.
 fn activity(consumer: &Consumer, now: Timestamp) -> Activity {
-    let working_ms = limit_ms(consumer.config.ack_wait).unwrap_or(0).min(WORKING_MS_MAX);
     if consumer.push_bound {
-        Activity::Active(format!("a client subscribes to {}", consumer.config.deliver_subject))
-    } else if consumer.config.is_push() {
-        Activity::Idle
-    } else if consumer.num_waiting > 0 {
-        Activity::Active("a client waits for messages".to_owned())
-    } else if consumer.num_ack_pending > 0 && quiet_ms(consumer, now).is_some_and(|ms| ms < working_ms) {
-        let span = Measure::exact(working_ms, Unit::Milliseconds);
-        Activity::Active(format!("a client has worked on its open messages within the last {span}"))
-    } else {
-        Activity::SeemsIdle
+        return Activity::Active(format!("a client subscribes to {}", consumer.config.deliver_subject));
     }
+    if consumer.config.is_push() {
+        return Activity::Idle;
+    }
+    if consumer.num_waiting > 0 {
+        return Activity::Active("a client waits for messages".to_owned());
+    }
+
+    let working_ms = limit_ms(consumer.config.ack_wait).unwrap_or(0).min(WORKING_MS_MAX);
+    if consumer.num_ack_pending > 0 && quiet_ms(consumer, now).is_some_and(|ms| ms < working_ms) {
+        let span = Measure::exact(working_ms, Unit::Milliseconds);
+        return Activity::Active(format!("a client has worked on its open messages within the last {span}"));
+    }
+
+    // A client that pulls leaves no sign between two batches.
+    Activity::SeemsIdle
 }
 
-/// The server closes an open message when it deletes it, so only undelivered ones leave a trace.
-fn standing(has_only_superseded: bool, log: &Log, facts: &Facts, margins: &[Margin]) -> PositionStatus {
-    let undelivered = facts.delivered.saturating_add(1);
-    if undelivered > log.end().max(facts.config.opt_start_seq) {
+/// Judges whether the consumer is beyond the stream's end, or has lost messages before its start.
+///
+/// It goes by the last delivery and not by the floor: the server closes an open message when it deletes it, which leaves no trace.
+fn position_status(
+    stream: &Stream,
+    log: &Log,
+    facts: &Facts,
+    margins: &[Margin],
+    now: Timestamp,
+) -> PositionStatus {
+    // A consumer may be configured to start beyond the end.
+    let first_undelivered = facts.delivered.saturating_add(1);
+    if first_undelivered > log.end().max(facts.config.opt_start_seq) {
         return PositionStatus::BeyondEnd;
     }
-    match log.start().saturating_sub(undelivered) {
-        0 => PositionStatus::Within,
-        lost if !log.is_filtered && !has_only_superseded => {
-            PositionStatus::BelowStart(Some(Measure::exact(lost, Unit::Messages)))
-        }
-        _ if facts.deleted_unread_max == 0 => PositionStatus::Within,
-        // The gap may have had only other subjects or old values. That is unlikely if the limit is about to take an unread message.
-        lost if margins.iter().any(|margin| margin.loses == Loss::Records && margin.is_small()) => {
-            PositionStatus::BelowStart(Some(Measure::at_most(lost, Unit::Messages)))
-        }
-        _ => PositionStatus::Unchecked,
+
+    let missing = log.start().saturating_sub(first_undelivered);
+    if missing == 0 {
+        return PositionStatus::Within;
     }
+    if !log.is_filtered && !limits::has_deleted_only_superseded(stream, now) {
+        return PositionStatus::BelowStart(Some(Measure::exact(missing, Unit::Messages)));
+    }
+
+    // The missing sequences may have had only other subjects or old values.
+    if facts.deleted_unread_max == 0 {
+        return PositionStatus::Within;
+    }
+    // That is unlikely if a limit is about to delete one of the consumer's unread messages.
+    if margins.iter().any(|margin| margin.loses == Loss::Records && margin.is_small()) {
+        return PositionStatus::BelowStart(Some(Measure::at_most(missing, Unit::Messages)));
+    }
+    PositionStatus::Unchecked
 }
 
+/// Returns the most messages that the stream's limits can have deleted before they were delivered to the consumer.
 fn deleted_unread_max(stream: &Stream, log: &Log, consumer: &Consumer, now: Timestamp) -> u64 {
-    // With a filter, the position stays while only other subjects arrive.
-    if (consumer.num_waiting > 0 || consumer.push_bound) && consumer.num_pending == 0 {
+    // A connected client with nothing pending keeps up. Its position may still be far behind, if only other subjects have arrived.
+    let is_connected = consumer.num_waiting > 0 || consumer.push_bound;
+    if is_connected && consumer.num_pending == 0 {
         return 0;
     }
-    let undelivered = consumer.delivered.stream_seq.saturating_add(1);
-    let makes_gaps = !limits::keeps_latest(&stream.config) && !limits::making_gaps(&stream.config).is_empty();
-    let mut most = 0;
-    // No acknowledgement deletes from such a stream, and its limit may have been raised since.
-    let was_cut = log.retention == Retention::Limits && !limits::keeps_latest(&stream.config);
-    if was_cut || makes_gaps || limits::may_have_cut(stream, now) {
-        most += log.start().saturating_sub(undelivered);
+
+    let first_undelivered = consumer.delivered.stream_seq.saturating_add(1);
+    let keeps_latest = limits::keeps_latest(&stream.config);
+    let makes_gaps = !keeps_latest && !limits::gap_settings(&stream.config).is_empty();
+    let mut deleted_max = 0;
+
+    // First count the sequences before the oldest message. With the retention `limits`, no acknowledgement can have deleted them, so
+    // they count even if the stream is far from its limits, which may have been raised since.
+    let deletes_only_by_limits = log.retention == Retention::Limits && !keeps_latest;
+    if deletes_only_by_limits || makes_gaps || limits::may_have_deleted_oldest(stream, now) {
+        deleted_max += log.start().saturating_sub(first_undelivered);
     }
+
+    // Then count the gaps ahead: the sequences that are not pending. That works only for a consumer that gets each message.
     if makes_gaps && !log.is_filtered && !consumer.config.leaves_out_superseded() {
-        let ahead = log.end().saturating_sub(undelivered.max(log.start()));
-        most += ahead.saturating_sub(consumer.num_pending).min(log.gaps());
+        let sequences_ahead = log.end().saturating_sub(first_undelivered.max(log.start()));
+        deleted_max += sequences_ahead.saturating_sub(consumer.num_pending).min(log.gaps());
     }
-    most
+    deleted_max
 }
 
+/// Names the settings with which a durable consumer's position is less safe than the stream's messages.
 fn weaker_settings(stream: &StreamConfig, config: &Delivery) -> Vec<String> {
+    let mut settings = Vec::new();
+    if config.durable_name.is_empty() {
+        return settings;
+    }
+
     let replicas = config.others.get("num_replicas").and_then(serde_json::Value::as_u64);
+    if replicas == Some(1) && stream.num_replicas > 1 {
+        settings.push("num_replicas 1".to_owned());
+    }
     let is_in_memory = config.others.get("mem_storage").is_some_and(|is_set| is_set == true);
-    let settings = [
-        replicas.filter(|count| *count == 1 && stream.num_replicas > 1).map(|_| "num_replicas 1".to_owned()),
-        (is_in_memory && stream.storage == "file").then(|| "mem_storage".to_owned()),
-    ];
-    settings.into_iter().flatten().filter(|_| !config.durable_name.is_empty()).collect()
+    if is_in_memory && stream.storage == "file" {
+        settings.push("mem_storage".to_owned());
+    }
+    settings
 }
 
+/// Returns the counts from which a recorder can tell that the consumer has passed messages without getting them.
 fn tally(stream: &StreamConfig, log: &Log, consumer: &Consumer) -> Tally {
     let config = &consumer.config;
     // With the other policies, an application goes on at a position that it has stored itself, or wants only the latest values.
@@ -354,12 +492,13 @@ fn tally(stream: &StreamConfig, log: &Log, consumer: &Consumer) -> Tally {
         && log.retention != Retention::Workqueue;
     Tally {
         created_ms: consumer.created.0.0,
-        deliveries: needs_all.then_some(consumer.delivered.consumer_seq),
+        deliveries: if needs_all { Some(consumer.delivered.consumer_seq) } else { None },
         filter: config.filters().join(" "),
         is_dense: log.is_dense(),
     }
 }
 
+/// Returns what is left until each limit of the stream deletes the consumer's first unread message, `unread`.
 fn record_margins(
     stream: &Stream,
     log: &Log,
@@ -367,59 +506,90 @@ fn record_margins(
     unread: Option<Message>,
     now: Timestamp,
 ) -> Vec<Margin> {
-    let (config, mut margins) = (&stream.config, Vec::new());
-    let mut add = |setting, left, limit| margins.push(Margin { loses: Loss::Records, left, limit, setting });
-    if let Some((max_ms, unread)) = limit_ms(config.max_age).zip(unread) {
-        add(
-            "max_age",
-            Measure::exact(max_ms.saturating_sub(unread.time.age_ms(now)), Unit::Milliseconds),
-            max_ms,
-        );
+    let config = &stream.config;
+    let margin = |setting, left, limit| Margin { loses: Loss::Records, left, limit, setting };
+    let mut margins = Vec::new();
+
+    if let Some(max_ms) = limit_ms(config.max_age)
+        && let Some(unread) = unread
+    {
+        let left_ms = max_ms.saturating_sub(unread.time.age_ms(now));
+        margins.push(margin("max_age", Measure::exact(left_ms, Unit::Milliseconds), max_ms));
     }
-    if let Some(max) = limits::per_subject(config).filter(|_| reads_one_subject(stream, consumer)) {
-        add("max_msgs_per_subject", Measure::exact(max.saturating_sub(lag(consumer)), Unit::Messages), max);
+    if let Some(max) = limits::deleting_max_per_subject(config)
+        && reads_one_subject(stream, consumer)
+    {
+        let left = Measure::exact(max.saturating_sub(lag(consumer)), Unit::Messages);
+        margins.push(margin("max_msgs_per_subject", left, max));
     }
+
+    // The limits of size delete messages only with `discard: old`.
     if config.discard != "old" {
         return margins;
     }
-    // The stream deletes the oldest first, so all messages from the first unread one on count.
-    let first =
-        unread.map(|unread| unread.seq).or((!log.is_filtered).then(|| next(consumer).max(log.start())));
-    let from_first = first.map_or(0, |first| log.end().saturating_sub(first).saturating_sub(log.gaps()));
-    let kept = from_first.max(lag(consumer));
+
+    // The stream deletes the oldest first, so all messages from the first unread one on must fit, also those of other subjects.
+    let first_unread = match unread {
+        Some(message) => Some(message.seq),
+        None if log.is_filtered => None,
+        None => Some(next_sequence(consumer).max(log.start())),
+    };
+    let from_first_unread =
+        first_unread.map_or(0, |first| log.end().saturating_sub(first).saturating_sub(log.gaps()));
+    let must_fit = from_first_unread.max(lag(consumer));
+
     if let Some(max) = limit(config.max_msgs) {
-        let measure = if first.is_some() && log.gaps() == 0 { Measure::exact } else { Measure::at_most };
-        add("max_msgs", measure(max.saturating_sub(kept), Unit::Messages), max);
+        let left = max.saturating_sub(must_fit);
+        let is_exact = first_unread.is_some() && log.gaps() == 0;
+        let left = if is_exact {
+            Measure::exact(left, Unit::Messages)
+        } else {
+            Measure::at_most(left, Unit::Messages)
+        };
+        margins.push(margin("max_msgs", left, max));
     }
     if let Some(max) = limit(config.max_bytes) {
-        let left = if first == Some(log.start()) {
+        let left = if first_unread == Some(log.start()) {
             Measure::exact(max.saturating_sub(stream.state.bytes), Unit::Bytes)
         } else {
-            // The server tells only the size of all messages together.
-            let part = (kept as f64 / log.messages.max(1) as f64).min(1.0);
-            Measure::about(max.saturating_sub((stream.state.bytes as f64 * part) as u64), Unit::Bytes)
+            // The server tells only the size of all messages together, so a part of them is estimated by its count.
+            let share = (must_fit as f64 / log.messages.max(1) as f64).min(1.0);
+            let bytes = (stream.state.bytes as f64 * share) as u64;
+            Measure::about(max.saturating_sub(bytes), Unit::Bytes)
         };
-        add("max_bytes", left, max);
+        margins.push(margin("max_bytes", left, max));
     }
     margins
 }
 
+/// Whether all of the consumer's messages have the same subject.
 fn reads_one_subject(stream: &Stream, consumer: &Consumer) -> bool {
-    let is_literal = |filter: &str| filter.split('.').all(|token| !["*", ">"].contains(&token));
-    stream.state.num_subjects == 1 || matches!(consumer.config.filters()[..], [filter] if is_literal(filter))
+    if stream.state.num_subjects == 1 {
+        return true;
+    }
+    let [filter] = consumer.config.filters()[..] else { return false };
+    let has_wildcard = filter.split('.').any(|token| token == "*" || token == ">");
+    !has_wildcard
 }
 
-/// The server does not tell how the lag is spread over the subjects. With this much, one may soon be at its limit.
+/// Whether one of the consumer's several subjects may soon be at `max_msgs_per_subject`.
+///
+/// The server does not tell how the lag is spread over the subjects, so a whole lag of half the limit is enough.
 fn may_fill_a_subject(stream: &Stream, consumer: &Consumer) -> bool {
-    limits::per_subject(&stream.config).is_some_and(|max| lag(consumer) >= max.div_ceil(2))
-        && !reads_one_subject(stream, consumer)
+    let Some(max) = limits::deleting_max_per_subject(&stream.config) else { return false };
+    lag(consumer) >= max.div_ceil(2) && !reads_one_subject(stream, consumer)
 }
 
-/// A request that finds no message also counts as activity, but leaves no trace: a consumer that has outlived its limit gets those.
-fn expiry(consumer: &Consumer, now: Timestamp) -> Option<Margin> {
-    let limit =
-        limit_ms(consumer.config.inactive_threshold).filter(|_| !consumer.config.durable_name.is_empty())?;
-    let left = limit.checked_sub(quiet_ms(consumer, now).unwrap_or_else(|| consumer.created.age_ms(now)))?;
-    let left = Measure::at_least(left, Unit::Milliseconds);
+/// Returns the time that is left until `inactive_threshold` deletes a durable consumer.
+fn inactivity_margin(consumer: &Consumer, now: Timestamp) -> Option<Margin> {
+    if consumer.config.durable_name.is_empty() {
+        return None;
+    }
+    let limit = limit_ms(consumer.config.inactive_threshold)?;
+    let quiet_ms = quiet_ms(consumer, now).unwrap_or_else(|| consumer.created.age_ms(now));
+
+    // A request that finds no message also counts as activity, but leaves no trace. So the time is a lower bound, and a consumer that
+    // has outlived its limit must be getting such requests, and has no margin.
+    let left = Measure::at_least(limit.checked_sub(quiet_ms)?, Unit::Milliseconds);
     Some(Margin { loses: Loss::Position, left, limit, setting: "inactive_threshold" })
 }

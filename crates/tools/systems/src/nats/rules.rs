@@ -1,29 +1,45 @@
 //! The rules that only NATS has.
 
 use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, each_lane, each_reader, shared};
-use milepost_positions::{Measure, PositionStatus, Unit};
+use milepost_positions::{Lane, Listing, Measure, PositionStatus, Reader, Unit};
 use serde::{Deserialize, Serialize};
 
 use super::answers::limit;
 use super::reader::Facts;
 
-/// The native fields of a listing.
+/// The native fields of a listing: the troubles of whole streams. Unless a field says otherwise, a pair is a stream's name and a message.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Streams {
     pub interest_without_consumers: Vec<String>,
     /// Interest streams, each with a subject of which no filter takes all.
     pub uncovered_subjects: Vec<(String, String)>,
-    /// Each of these lists has streams, with what is wrong in words.
+    /// Mirrors, and streams with sources, that get no messages from an origin.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stopped_copies: Vec<(String, String)>,
+    /// Work queues with jobs that the filters of their consumers leave out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untaken_jobs: Vec<(String, String)>,
     /// Streams that refuse new messages, although no consumer holds most of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub full: Vec<(String, String)>,
-    /// Workers may create their consumer only while they run.
+    /// Work queues with jobs and no consumer. That can be normal, because workers may create their consumer only while they run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs_without_consumers: Vec<(String, String)>,
+}
+
+/// Turns one of the lists of [`Streams`], with a message for each stream, into hits.
+pub(super) fn stream_hits(
+    listing: &Listing,
+    streams: Vec<(String, String)>,
+    severity: Severity,
+    fix: &str,
+) -> Vec<Hit> {
+    let hit = |(stream, message)| Hit {
+        address: listing.address.with_path([stream]),
+        lane: None,
+        alarm: Alarm::by_hand(severity, message, fix),
+    };
+    streams.into_iter().map(hit).collect()
 }
 
 pub(super) const GIVES_UP_ON_RECORDS: Rule = Rule {
@@ -40,29 +56,29 @@ pub(super) const GIVES_UP_ON_RECORDS: Rule = Rule {
     check: |listing, _| each_reader(listing, |reader| gives_up(&reader.native.get()?)),
 };
 
+/// Reports a consumer with `max_deliver`: as a warning if it has certainly given up on a message, and otherwise as a notice.
 fn gives_up(facts: &Facts) -> Option<Alarm> {
-    // Ordered consumers have max_deliver 1, and acknowledge nothing.
-    let most = limit(facts.config.max_deliver).filter(|_| facts.config.ack_policy != "none")?;
+    // Ordered consumers have max_deliver 1, but acknowledge nothing, and so give up on nothing.
+    if facts.config.ack_policy == "none" {
+        return None;
+    }
+    let max_deliver = limit(facts.config.max_deliver)?;
     let fix = "handle the advisories $JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.>, or set max_deliver to -1";
-    // A message that was delivered again stays in that count until it is acknowledged.
-    Some(match facts.num_redelivered.saturating_sub(facts.num_ack_pending) {
-        given_up @ 1.. if facts.config.ack_policy == "explicit" => {
-            let given_up = Measure::at_least(given_up, Unit::Messages);
-            Alarm::by_hand(
-                Severity::Warning,
-                format!("it has given up on {given_up}, because max_deliver is {most}"),
-                fix,
-            )
-        }
-        _ => Alarm::by_hand(
-            Severity::Notice,
-            format!("max_deliver is {most}, so it gives up on a message that keeps failing"),
-            fix,
-        ),
-    })
+
+    // A message that was delivered again stays in `num_redelivered` until it is acknowledged. If it is not open, it was given up.
+    let given_up = facts.num_redelivered.saturating_sub(facts.num_ack_pending);
+    if given_up > 0 && facts.config.ack_policy == "explicit" {
+        let given_up = Measure::at_least(given_up, Unit::Messages);
+        let message = format!("it has given up on {given_up}, because max_deliver is {max_deliver}");
+        return Some(Alarm::by_hand(Severity::Warning, message, fix));
+    }
+
+    let message = format!("max_deliver is {max_deliver}, so it gives up on a message that keeps failing");
+    Some(Alarm::by_hand(Severity::Notice, message, fix))
 }
 
-/// A busy consumer is often at its limit, and one that acknowledges in batches waits there. `stuck` reports one that never goes on.
+/// This is only a notice, because a busy consumer is often at its limit, and one that acknowledges in batches waits there.
+/// The rule `stuck` reports a consumer that never goes on.
 pub(super) const TOO_MANY_OPEN: Rule = Rule {
     info: RuleInfo {
         id: "too-many-open",
@@ -74,22 +90,22 @@ pub(super) const TOO_MANY_OPEN: Rule = Rule {
         fix: "find out why the client does not acknowledge them, or raise `max_ack_pending`",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_reader(listing, |reader| {
-            let facts: Facts = reader.native.get()?;
-            let most = limit(facts.config.max_ack_pending)
-                .filter(|most| facts.num_ack_pending >= *most && facts.num_pending > 0)?;
-            let waiting = Measure::exact(facts.num_pending, Unit::Messages);
-            Some(Alarm::by_hand(
-                Severity::Notice,
-                format!(
-                    "the open messages have reached max_ack_pending ({most}), which holds back {waiting}"
-                ),
-                "find out why the client does not acknowledge them, or raise max_ack_pending",
-            ))
-        })
-    },
+    check: |listing, _| each_reader(listing, |reader| too_many_open(&reader.native.get()?)),
 };
+
+fn too_many_open(facts: &Facts) -> Option<Alarm> {
+    let max_open = limit(facts.config.max_ack_pending)?;
+    if facts.num_ack_pending < max_open || facts.num_pending == 0 {
+        return None;
+    }
+
+    let waiting = Measure::exact(facts.num_pending, Unit::Messages);
+    Some(Alarm::by_hand(
+        Severity::Notice,
+        format!("the open messages have reached max_ack_pending ({max_open}), which holds back {waiting}"),
+        "find out why the client does not acknowledge them, or raise max_ack_pending",
+    ))
+}
 
 pub(super) const NOBODY_KEEPS_RECORDS: Rule = Rule {
     info: RuleInfo {
@@ -112,13 +128,8 @@ pub(super) const NOBODY_KEEPS_RECORDS: Rule = Rule {
             address: listing.address.with_path([stream]),
             lane: None,
         };
-        listing
-            .native
-            .get()
-            .into_iter()
-            .flat_map(|all: Streams| all.interest_without_consumers)
-            .map(hit)
-            .collect()
+        let streams: Streams = listing.native.get().unwrap_or_default();
+        streams.interest_without_consumers.into_iter().map(hit).collect()
     },
 };
 
@@ -139,7 +150,8 @@ pub(super) const SUBJECTS_UNREAD: Rule = Rule {
             let alarm = Alarm::by_hand(Severity::Notice, message, SUBJECTS_UNREAD.info.fix);
             Hit { address: listing.address.with_path([stream]), lane: None, alarm }
         };
-        listing.native.get().into_iter().flat_map(|all: Streams| all.uncovered_subjects).map(hit).collect()
+        let streams: Streams = listing.native.get().unwrap_or_default();
+        streams.uncovered_subjects.into_iter().map(hit).collect()
     },
 };
 
@@ -154,17 +166,20 @@ pub(super) const UNREAD_GAP: Rule = Rule {
         fix: "if the consumer needs every message, check what it has missed, and raise the stream's limits",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |reader, lane| {
-            let most = reader.native.get::<Facts>()?.deleted_unread_max;
-            (most > 0 && !matches!(lane.standing, PositionStatus::BelowStart(_))).then(|| {
-                let most = Measure::at_most(most, Unit::Messages);
-                let message = format!("the limits of {} may have deleted {most} unread", lane.name);
-                Alarm::by_hand(Severity::Notice, message, UNREAD_GAP.info.fix)
-            })
-        })
-    },
+    check: |listing, _| each_lane(listing, unread_gap),
 };
+
+fn unread_gap(reader: &Reader, lane: &Lane) -> Option<Alarm> {
+    let deleted_max = reader.native.get::<Facts>()?.deleted_unread_max;
+    // A position below the start has a stronger finding of its own.
+    if deleted_max == 0 || matches!(lane.standing, PositionStatus::BelowStart(_)) {
+        return None;
+    }
+
+    let deleted = Measure::at_most(deleted_max, Unit::Messages);
+    let message = format!("the limits of {} may have deleted {deleted} unread", lane.name);
+    Some(Alarm::by_hand(Severity::Notice, message, UNREAD_GAP.info.fix))
+}
 
 pub(super) const READER_PAUSED: Rule = Rule {
     info: RuleInfo {
@@ -177,28 +192,38 @@ pub(super) const READER_PAUSED: Rule = Rule {
         fix: "end the pause with `nats consumer resume`",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |reader, lane| {
-            let left_ms = reader.native.get::<Facts>()?.pause_remaining_ms.filter(|_| lane.has_lag())?;
-            let loses = lane.margins.iter().any(|one| one.setting == "max_age" && one.left.amount < left_ms);
-            let (severity, effect) = if loses {
-                (Severity::Warning, "; max_age deletes unread messages before that")
-            } else {
-                (Severity::Notice, "")
-            };
-            let (left, lag) = (Measure::exact(left_ms, Unit::Milliseconds), lane.lag.first()?);
-            let message = format!("it is paused for another {left}, with a lag of {lag}{effect}");
-            Some(Alarm::by_hand(severity, message, READER_PAUSED.info.fix))
-        })
-    },
+    check: |listing, _| each_lane(listing, paused_with_lag),
 };
 
-/// A pause has its own finding.
+/// Reports a paused consumer with waiting messages: as a warning if `max_age` deletes one of them before the pause ends.
+fn paused_with_lag(reader: &Reader, lane: &Lane) -> Option<Alarm> {
+    let pause_ms = reader.native.get::<Facts>()?.pause_remaining_ms?;
+    if !lane.has_lag() {
+        return None;
+    }
+
+    let expires_during_pause =
+        lane.margins.iter().any(|margin| margin.setting == "max_age" && margin.left.amount < pause_ms);
+    let (severity, effect) = if expires_during_pause {
+        (Severity::Warning, "; max_age deletes unread messages before that")
+    } else {
+        (Severity::Notice, "")
+    };
+
+    let pause = Measure::exact(pause_ms, Unit::Milliseconds);
+    let lag = lane.lag.first()?;
+    let message = format!("it is paused for another {pause}, with a lag of {lag}{effect}");
+    Some(Alarm::by_hand(severity, message, READER_PAUSED.info.fix))
+}
+
+/// This is the shared rule without the paused consumers, which have a finding of their own.
 pub(super) const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
     check: |listing, survey| {
         each_lane(listing, |reader, lane| {
-            let alarm = shared::check_unmoved(reader, lane, survey)?;
-            reader.native.get::<Facts>()?.pause_remaining_ms.is_none().then_some(alarm)
+            if reader.native.get::<Facts>()?.pause_remaining_ms.is_some() {
+                return None;
+            }
+            shared::unmoved(reader, lane, survey)
         })
     },
     ..shared::UNMOVED_BETWEEN_LOOKS
@@ -218,8 +243,11 @@ pub(super) const REPLICA_OFFLINE: Rule = Rule {
     check: |listing, _| {
         each_reader(listing, |reader| {
             let names = reader.native.get::<Facts>()?.offline_replicas;
+            if names.is_empty() {
+                return None;
+            }
             let message = format!("its replica is offline on {}", names.join(", "));
-            (!names.is_empty()).then(|| Alarm::by_hand(Severity::Warning, message, REPLICA_OFFLINE.info.fix))
+            Some(Alarm::by_hand(Severity::Warning, message, REPLICA_OFFLINE.info.fix))
         })
     },
 };
@@ -238,10 +266,12 @@ pub(super) const STORE_UNPROTECTED: Rule = Rule {
     check: |listing, _| {
         each_reader(listing, |reader| {
             let settings = reader.native.get::<Facts>()?.weaker_settings;
+            if settings.is_empty() {
+                return None;
+            }
             let message =
                 format!("with {}, its position is less safe than the stream", settings.join(" and "));
-            (!settings.is_empty())
-                .then(|| Alarm::by_hand(Severity::Notice, message, STORE_UNPROTECTED.info.fix))
+            Some(Alarm::by_hand(Severity::Notice, message, STORE_UNPROTECTED.info.fix))
         })
     },
 };

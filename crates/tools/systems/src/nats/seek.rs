@@ -9,15 +9,17 @@ use super::reader::Log;
 /// The most messages that a shift counts one by one.
 pub(super) const COUNTED_MAX: usize = 10_000;
 
-/// Gives the first message from a sequence on.
+/// A function that returns the first message from a sequence on.
 pub(super) type Lookup<'a> = dyn FnMut(u64) -> Result<Option<Message>, Problem> + 'a;
 
-/// The first sequence of this time or later. It bisects, because old servers cannot search by time.
+/// Returns the first sequence of this time or later. It bisects, because old servers cannot search by time.
 pub(super) fn since(log: &Log, time: Timestamp, lookup: &mut Lookup<'_>) -> Result<u64, Problem> {
-    let (mut low, mut high) = (log.start(), log.end());
+    let mut low = log.start();
+    let mut high = log.end();
     while low < high {
         let middle = low + (high - low) / 2;
         match lookup(middle)? {
+            // After a gap, the message lies beyond `middle`, and the search goes on after it.
             Some(message) if message.time.0 < time => low = message.seq.clamp(middle, high - 1) + 1,
             _ => high = middle,
         }
@@ -25,51 +27,68 @@ pub(super) fn since(log: &Log, time: Timestamp, lookup: &mut Lookup<'_>) -> Resu
     Ok(low)
 }
 
-/// The sequence that is `count` of the consumer's messages away from `next`. `None` if the stream does not have that many.
+/// Returns the sequence that is `count` of the consumer's messages away from `next`, or `None` if the stream does not have that many.
 pub(super) fn shifted(
     log: &Log,
     next: u64,
     count: i64,
     lookup: &mut Lookup<'_>,
 ) -> Result<Option<u64>, Problem> {
-    let (start, end) = (log.start(), log.end());
+    let start = log.start();
+    let end = log.end();
     let next = next.clamp(start, end);
+
+    // Without a filter or a gap, each sequence is one message, and nothing needs to be looked up.
     if log.is_dense() || count == 0 {
         return Ok(next.checked_add_signed(count).filter(|to| (start..=end).contains(to)));
     }
-    let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
-    let mut counter = Counter { lookup, left: COUNTED_MAX };
+
+    let mut wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
+    let mut counter = Counter { lookup, lookups_left: COUNTED_MAX };
     if count > 0 {
-        return Ok(counter.between(next, end, wanted)?.get(wanted - 1).map(|last| last + 1));
+        let passed = counter.sequences_between(next, end, wanted)?;
+        return Ok(passed.get(wanted - 1).map(|last| last + 1));
     }
-    // A stream can only be searched forwards, so it is searched in growing windows.
-    let (mut until, mut width, mut wanted) = (next, count.unsigned_abs(), wanted);
+
+    // A stream can only be searched forwards. So a shift back searches windows before `next`, each twice as wide as the last.
+    let mut until = next;
+    let mut width = count.unsigned_abs();
     while until > start {
         let from = until.saturating_sub(width).max(start);
-        let found = counter.between(from, until, usize::MAX)?;
-        if let Some(index) = found.len().checked_sub(wanted) {
-            return Ok(Some(found[index]));
+        let found = counter.sequences_between(from, until, usize::MAX)?;
+        if found.len() >= wanted {
+            return Ok(Some(found[found.len() - wanted]));
         }
-        (until, width, wanted) = (from, width.saturating_mul(2), wanted - found.len());
+        wanted -= found.len();
+        until = from;
+        width = width.saturating_mul(2);
     }
     Ok(None)
 }
 
+/// Finds messages one by one, and fails after [`COUNTED_MAX`] lookups.
 struct Counter<'a, 'b> {
     lookup: &'a mut Lookup<'b>,
-    left: usize,
+    lookups_left: usize,
 }
 
 impl Counter<'_, '_> {
-    /// The sequences of the first messages in `from..until`.
-    fn between(&mut self, mut from: u64, until: u64, most: usize) -> Result<Vec<u64>, Problem> {
+    /// Returns the sequences of the first `count_max` messages in `from..until`.
+    fn sequences_between(
+        &mut self,
+        mut from: u64,
+        until: u64,
+        count_max: usize,
+    ) -> Result<Vec<u64>, Problem> {
         let mut found = Vec::new();
-        while from < until && found.len() < most {
-            self.left = self.left.checked_sub(1).ok_or_else(|| {
-                Problem::other(format!(
+        while from < until && found.len() < count_max {
+            if self.lookups_left == 0 {
+                return Err(Problem::other(format!(
                     "with a filter or deleted messages, a shift counts at most {COUNTED_MAX} messages; give a sequence or a time"
-                ))
-            })?;
+                )));
+            }
+            self.lookups_left -= 1;
+
             let Some(message) = (self.lookup)(from)?.filter(|message| message.seq < until) else { break };
             found.push(message.seq);
             from = message.seq + 1;

@@ -1,21 +1,21 @@
-//! Messages that no consumer of a listing stands for: those of a mirror's origin, and jobs that no filter takes.
+//! Messages that are in no consumer's lag, although they wait: those of a mirror's origin, and jobs that no filter takes.
 
 use milepost_model::Timestamp;
-use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity};
-use milepost_positions::{Listing, Measure, Problem, Unit};
+use milepost_positions::rules::{Rule, RuleInfo, Severity};
+use milepost_positions::{Measure, Problem, Unit};
 
 use super::answers::{Consumer, Named as _, Origin, Stream, Time, limit_ms};
 use super::api::{Api, if_found};
 use super::reader::{covers, lag};
-use super::rules::Streams;
+use super::rules::{Streams, stream_hits};
 
-/// An origin sends a heartbeat every second, and a copy tries again within about ten.
+/// A copy counts as stopped after this silence. An origin sends a heartbeat every second, and a copy tries again within about ten.
 const SILENT_MS_MAX: u64 = 60_000;
 /// The most subjects of a work queue whose jobs are counted. The answer lists each one.
 const SUBJECTS_MAX: u64 = 10_000;
 
-/// Why a mirror, or a stream with sources, gets no messages from one of its origins.
-pub(super) fn why_copy_stands(
+/// Returns why a mirror, or a stream with sources, gets no messages from one of its origins.
+pub(super) fn why_copy_is_stopped(
     api: &mut Api,
     stream: &Stream,
     now: Timestamp,
@@ -27,16 +27,18 @@ pub(super) fn why_copy_stands(
         }
     }
 
-    // A mirror keeps the sequences of its origin. If that begins again at 1, the mirror waits without an error.
+    // A mirror keeps the sequences of its origin. If the origin begins again at 1, the mirror waits without an error.
+    // milepost can check that only for an origin in the same account and domain.
     let Some(Origin { name, external: None, .. }) = &stream.mirror else { return Ok(None) };
     let Some(origin) = if_found(api.stream(name))? else {
         return Ok(Some(format!("its origin {name} does not exist")));
     };
     let copied = stream.state.last_seq;
     let end = origin.state.last_seq;
-    // A mirror may also be configured to start beyond the end.
-    let is_newer = Time::try_from(origin.created).is_ok_and(|created| created.age_ms(now) < age_ms);
-    if end >= copied || !is_newer {
+
+    // A mirror may also be configured to start beyond the end, so only an origin that is younger than the mirror counts.
+    let is_origin_younger = Time::try_from(origin.created).is_ok_and(|created| created.age_ms(now) < age_ms);
+    if end >= copied || !is_origin_younger {
         return Ok(None);
     }
     Ok(Some(format!(
@@ -44,14 +46,20 @@ pub(super) fn why_copy_stands(
     )))
 }
 
+/// Describes an origin that the copy cannot read, or has not heard of for too long.
 fn why_silent(origin: &Origin, stream_age_ms: u64) -> Option<String> {
     let name = &origin.name;
     if let Some(error) = &origin.error {
         return Some(format!("it cannot read its origin {name}: {}", error.description));
     }
+
+    // A negative time means that the copy has not heard of its origin since it was created.
     let silent_ms = if origin.active < 0 { stream_age_ms } else { limit_ms(origin.active)? };
+    if silent_ms <= SILENT_MS_MAX {
+        return None;
+    }
     let span = Measure::exact(silent_ms, Unit::Milliseconds);
-    (silent_ms > SILENT_MS_MAX).then(|| format!("it has not heard of its origin {name} for {span}"))
+    Some(format!("it has not heard of its origin {name} for {span}"))
 }
 
 /// Describes the jobs of a work queue that the filter of none of its consumers takes.
@@ -63,10 +71,13 @@ pub(super) fn untaken_jobs(
     let is_taken = |subject: &str| {
         consumers.iter().flat_map(|consumer| consumer.config.filters()).any(|filter| covers(filter, subject))
     };
-    let has_spare_jobs = stream.state.messages > consumers.iter().map(lag).sum();
-    if !has_spare_jobs || is_taken(">") {
+
+    // The request for the subjects is needless if each job is in some lag, or if a consumer takes all subjects.
+    let has_jobs_outside_lag = stream.state.messages > consumers.iter().map(lag).sum();
+    if !has_jobs_outside_lag || is_taken(">") {
         return Ok(None);
     }
+
     let has_schedules = stream.config.allow_msg_schedules;
     if consumers.is_empty() && !has_schedules {
         let jobs = Measure::exact(stream.state.messages, Unit::Messages);
@@ -100,7 +111,7 @@ pub(super) const MIRROR_STOPPED: Rule = Rule {
     is_loss: false,
     check: |listing, _| {
         let streams: Streams = listing.native.get().unwrap_or_default();
-        hits(listing, streams.stopped_copies, Severity::Warning, MIRROR_STOPPED.info.fix)
+        stream_hits(listing, streams.stopped_copies, Severity::Warning, MIRROR_STOPPED.info.fix)
     },
 };
 
@@ -117,23 +128,9 @@ pub(super) const JOBS_UNTAKEN: Rule = Rule {
     is_loss: false,
     check: |listing, _| {
         let streams: Streams = listing.native.get().unwrap_or_default();
-        let mut all = hits(listing, streams.untaken_jobs, Severity::Warning, JOBS_UNTAKEN.info.fix);
-        all.extend(hits(listing, streams.jobs_without_consumers, Severity::Notice, JOBS_UNTAKEN.info.fix));
-        all
+        let fix = JOBS_UNTAKEN.info.fix;
+        let mut hits = stream_hits(listing, streams.untaken_jobs, Severity::Warning, fix);
+        hits.extend(stream_hits(listing, streams.jobs_without_consumers, Severity::Notice, fix));
+        hits
     },
 };
-
-/// `found` has the names of streams, each with a message.
-pub(super) fn hits(
-    listing: &Listing,
-    found: Vec<(String, String)>,
-    severity: Severity,
-    fix: &str,
-) -> Vec<Hit> {
-    let hit = |(stream, message)| Hit {
-        address: listing.address.with_path([stream]),
-        lane: None,
-        alarm: Alarm::by_hand(severity, message, fix),
-    };
-    found.into_iter().map(hit).collect()
-}

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::super::answers::{Message, Time};
 use super::super::plan::Move;
-use super::super::reader::{Facts, Log, next_of};
+use super::super::reader::{Facts, Log, sequence_after};
 use super::super::{keepers, seek};
 use super::readers::read;
 use super::{SECOND_NS, done};
@@ -14,7 +14,7 @@ use super::{SECOND_NS, done};
 fn planned(of_stream: &Value, of_consumer: &Value, to: u64) -> Result<Plan, Problem> {
     let reader = read(of_stream, of_consumer);
     let (facts, log): (Facts, Log) = (reader.native.get().unwrap(), reader.lanes[0].native.get().unwrap());
-    let (from, lowest) = (next_of(&reader.lanes[0].position).unwrap(), facts.config.opt_start_seq);
+    let (from, lowest) = (sequence_after(&reader.lanes[0].position).unwrap(), facts.config.opt_start_seq);
     Move { stream: "A", log: &log, facts: &facts, from, to, lowest, is_restore: false }.plan()
 }
 
@@ -75,7 +75,8 @@ fn a_plan_heeds_the_limits_of_the_stream() {
         let stream = json!({ "config": super::merged(json!({ "retention": "interest" }), &config), "state": { "consumer_count": 1 } });
         let mut plan = planned(&stream, &done(3, &json!({ "config": { "deliver_policy": policy } })), to)?;
         let stream = serde_json::from_value(super::stream(&stream)).unwrap();
-        keepers::fit(&mut plan, &Address::parse("nats://h/A/c").unwrap(), &stream).map(|()| plan)
+        keepers::apply_consumer_limits(&mut plan, &Address::parse("nats://h/A/c").unwrap(), &stream)
+            .map(|()| plan)
     };
     let most = |count: u64| json!({ "max_consumers": count });
     assert_eq!(fitted(most(2), "all", 8).unwrap().room.unwrap().free, 1);

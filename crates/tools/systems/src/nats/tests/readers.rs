@@ -69,8 +69,8 @@ fn a_keeper_gets_urgent_before_it_stops_the_producers() {
         let stream = json!({ "config": { "retention": "interest", "discard": "new", "max_msgs": most } });
         findings(&stream, &done(0, &json!({ "name": milepost_positions::keeper::name(NOW, 0) })))
     };
-    let expected =
-        [Severity::Notice, Severity::Warning, Severity::Critical].map(|one| vec![("forgotten-keeper", one)]);
+    let expected = [Severity::Notice, Severity::Warning, Severity::Critical]
+        .map(|severity| vec![("forgotten-keeper", severity)]);
     assert_eq!([27, 26, 22].map(with), expected);
 }
 

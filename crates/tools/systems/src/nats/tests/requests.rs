@@ -14,9 +14,10 @@ use crate::retry::tests::without_retries;
 
 /// The page at the asked offset of the consumers with these numbers. Each is at its own position.
 fn page(numbers: std::ops::Range<u64>, body: &Value) -> Reply {
-    let one = |number| consumer(&done(number, &json!({ "name": format!("c{number:04}"), "num_pending": 1 })));
+    let entry =
+        |number| consumer(&done(number, &json!({ "name": format!("c{number:04}"), "num_pending": 1 })));
     let offset = usize::try_from(body["offset"].as_u64().unwrap()).unwrap();
-    let consumers: Vec<Value> = numbers.clone().skip(offset).take(256).map(one).collect();
+    let consumers: Vec<Value> = numbers.clone().skip(offset).take(256).map(entry).collect();
     Reply::Json(json!({ "total": numbers.count(), "consumers": consumers }))
 }
 
