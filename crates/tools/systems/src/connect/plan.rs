@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use milepost_positions::{Cause, Lane, Place, Plan, Position, Problem, Reader, Saved, Step, Target, Undo};
 use serde_json::{Map, Value, json};
 
-use super::connectors::{self, Entry, Facts, OffsetList, Offsets};
+use super::connectors::Facts;
 use super::debezium::Source;
+use super::offsets::{Entry, OffsetList, Offsets, parse_json};
 
 const UNDO: &str =
     "the offsets come back, but only the connector knows whether its source still has the records";
@@ -15,7 +16,7 @@ const FORM: &str = r#"{"offsets": [{"partition": {…}, "offset": {…}}]}"#;
 /// The new position of each partition.
 type Wanted = BTreeMap<String, Position>;
 
-/// The facts of a connector that exists. Connect changes the offsets of no other.
+/// Returns the facts of a connector, and fails if it does not exist. Connect changes only the offsets of an existing connector.
 pub(super) fn movable(reader: &Reader) -> Result<Facts, Problem> {
     reader.native.get::<Facts>().filter(|facts| !facts.is_orphan).ok_or_else(|| Problem {
         cause: Cause::ReadOnly,
@@ -24,13 +25,16 @@ pub(super) fn movable(reader: &Reader) -> Result<Facts, Problem> {
     })
 }
 
-/// The plan of a restore that changes nothing, and so needs no connector.
+/// Returns the plan of a restore if it changes nothing, and so needs no connector. Any other move gives `None`.
 pub(super) fn already_restored(reader: &Reader, target: &Target) -> Result<Option<Plan>, Problem> {
-    let Target::Saved(_) = target else { return Ok(None) };
-    Ok(Some(plan(reader, &Facts::default(), &Offsets::new(), target)?).filter(Plan::is_noop))
+    if !matches!(target, Target::Saved(_)) {
+        return Ok(None);
+    }
+    let plan = plan(reader, &Facts::default(), &Offsets::new(), target)?;
+    Ok(if plan.is_noop() { Some(plan) } else { None })
 }
 
-/// `stored` has all offsets of the connector, and the reader those that the user chose.
+/// Plans to write the offsets of a snapshot or a file. `stored` has all offsets of the connector, and the reader those that the user chose.
 pub(super) fn plan(
     reader: &Reader,
     facts: &Facts,
@@ -39,8 +43,8 @@ pub(super) fn plan(
 ) -> Result<Plan, Problem> {
     let mut plan = Plan::new(Vec::new(), Undo::Partial(UNDO.to_owned()));
     let wanted = match target {
-        Target::Saved(saved) => of_saved(reader, saved),
-        Target::File(text) => of_file(text, facts, stored, &mut plan.notes)?,
+        Target::Saved(saved) => wanted_by_snapshot(reader, saved),
+        Target::File(text) => wanted_by_file(text, facts, stored, &mut plan.notes)?,
         _ => {
             return Err(Problem::invalid(format!(
                 "only the connector knows what its offsets mean; use file:PATH with {FORM}, snapshot:NAME or position@TIME, \
@@ -48,9 +52,11 @@ pub(super) fn plan(
             )));
         }
     };
+
     for (partition, to) in wanted {
         let from = match reader.lane(&partition) {
             Some(lane) => &lane.position,
+            // The connector has this partition, but the user has not chosen it.
             None if stored.contains_key(&partition) => continue,
             None => &Position::Never,
         };
@@ -62,7 +68,7 @@ pub(super) fn plan(
     Ok(plan)
 }
 
-/// Deletes the offsets of the reader's lanes.
+/// Plans to delete the offsets of the reader's lanes.
 pub(super) fn deletion(reader: &Reader, facts: &Facts) -> Plan {
     let steps = reader.lanes.iter().map(|lane| Step::new(&lane.name, &lane.position, Position::Never, None));
     let mut plan = Plan::new(steps.collect(), Undo::Partial(UNDO.to_owned()));
@@ -77,7 +83,7 @@ pub(super) fn deletion(reader: &Reader, facts: &Facts) -> Plan {
     plan
 }
 
-/// Writes the offsets of `source`, with the checks of a file. The reader has all of its lanes.
+/// Plans to give the reader the offsets of `source`, with the same checks as for a file. The reader must have all of its lanes.
 pub(super) fn copy(reader: &Reader, facts: &Facts, source: &Reader) -> Result<Plan, Problem> {
     let mut plan = Plan::new(Vec::new(), Undo::Partial(UNDO.to_owned()));
     let offset_of = |lane: &Lane| Some((lane.name.clone(), lane.position.place()?.text.clone()));
@@ -93,7 +99,7 @@ pub(super) fn copy(reader: &Reader, facts: &Facts, source: &Reader) -> Result<Pl
                 "Debezium finds its offset by topic.prefix; set that to {prefix}, or choose other partitions with --lane"
             )));
         }
-        // Its notes are about slips of the hand, and a connector has written this offset.
+        // The notes of the check are dropped. They are about slips of the hand, and a connector has written this offset.
         check(&entry, facts, &stored).map_err(refuse)?;
 
         let from = reader.lane(&lane.name).map_or(&Position::Never, |lane| &lane.position);
@@ -103,7 +109,7 @@ pub(super) fn copy(reader: &Reader, facts: &Facts, source: &Reader) -> Result<Pl
     Ok(plan)
 }
 
-/// Why the connector may not go on where the source has stopped.
+/// Returns the reasons why the connector may not go on where the source has stopped.
 fn copy_notes(facts: &Facts, source: &Facts) -> Vec<String> {
     let mut notes = Vec::new();
     if let (Some(class), Some(source_class)) = (&facts.class, &source.class)
@@ -112,7 +118,7 @@ fn copy_notes(facts: &Facts, source: &Facts) -> Vec<String> {
         notes.push(format!("the offsets are those of {source_class}, and {class} may ignore them or fail"));
     }
 
-    let note = match (facts.slot(), source.slot()) {
+    let note = match (facts.postgres_source(), source.postgres_source()) {
         (None, _) => "the connector uses an offset only if its settings lead to exactly that partition",
         (Some(slot), Some(source_slot)) if is_same_slot(slot, source_slot) => {
             "both connectors name the same slot, so only one of them can run"
@@ -125,36 +131,53 @@ fn copy_notes(facts: &Facts, source: &Facts) -> Vec<String> {
     notes
 }
 
-/// Connect also accepts a class without its package, and without the last word.
+/// Returns the shortest name of a class. Connect also accepts a class without its package, and without the last word.
 fn short_class(class: &str) -> &str {
     class.rsplit('.').next().unwrap_or(class).trim_end_matches("Connector")
 }
 
-/// `false` if a config provider hides a part.
+/// Whether two connectors certainly name the same slot. That is unknown if a config provider hides a part.
 fn is_same_slot(first: &Source, second: &Source) -> bool {
     let is_known = first.host.is_some() && first.port.is_some() && first.slot.is_some();
     is_known && first.host == second.host && first.port == second.port && first.slot == second.slot
 }
 
-/// Connect merges, so a partition that is younger than the snapshot must be deleted.
-fn of_saved(reader: &Reader, saved: &Saved) -> Wanted {
-    let younger =
-        reader.lanes.iter().filter(|_| !saved.is_partial).map(|lane| (lane.name.clone(), Position::Never));
-    younger.chain(saved.lanes.iter().map(|lane| (lane.name.clone(), lane.position.clone()))).collect()
+/// Returns the positions that a restore must write.
+fn wanted_by_snapshot(reader: &Reader, saved: &Saved) -> Wanted {
+    let mut wanted = Wanted::new();
+
+    // Connect keeps the offsets that a request does not name. So the restore of a whole snapshot must delete the partitions that it lacks.
+    if !saved.is_partial {
+        for lane in &reader.lanes {
+            wanted.insert(lane.name.clone(), Position::Never);
+        }
+    }
+    for lane in &saved.lanes {
+        wanted.insert(lane.name.clone(), lane.position.clone());
+    }
+    wanted
 }
 
-fn of_file(text: &str, facts: &Facts, stored: &Offsets, notes: &mut Vec<String>) -> Result<Wanted, Problem> {
+/// Parses and checks a file of offsets, and returns its positions.
+fn wanted_by_file(
+    text: &str,
+    facts: &Facts,
+    stored: &Offsets,
+    notes: &mut Vec<String>,
+) -> Result<Wanted, Problem> {
     let list: OffsetList = serde_json::from_str(text)
         .map_err(|error| Problem::invalid(format!("invalid file of offsets: {error}; expected {FORM}")))?;
     if list.offsets.is_empty() {
         return Err(Problem::invalid(format!("the file has no offsets; expected {FORM}")));
     }
+
     let mut wanted = Wanted::new();
     for entry in &list.offsets {
         let name = entry.partition.to_string();
         let invalid =
             |why: String| Problem::invalid(format!("invalid offset for the partition {name}: {why}"));
         notes.extend(check(entry, facts, stored).map_err(invalid)?);
+
         let to = match &entry.offset {
             Value::Null => Position::Never,
             offset => Position::At(Place::opaque(offset.to_string())),
@@ -166,62 +189,92 @@ fn of_file(text: &str, facts: &Facts, stored: &Offsets, notes: &mut Vec<String>)
     Ok(wanted)
 }
 
-/// Compares an entry with what the connector itself has written. Returns notes about differences that may be meant.
+/// Compares an entry with what the connector itself has written.
+///
+/// A difference that must be a mistake is an error. The differences that may be meant are returned as notes.
 fn check(entry: &Entry, facts: &Facts, stored: &Offsets) -> Result<Vec<String>, String> {
-    let (name, mut notes) = (entry.partition.to_string(), Vec::new());
-    let known =
-        |text: &String| connectors::json(text).and_then(|json| json.as_object().cloned()).unwrap_or_default();
-    let current = stored.get(&name);
+    let name = entry.partition.to_string();
+    let present = stored.get(&name);
+
+    // A null offset deletes the present one.
     if entry.offset.is_null() {
-        return current
-            .map(|_| notes)
-            .ok_or_else(|| "the connector has no such partition to delete".to_owned());
+        if present.is_none() {
+            return Err("the connector has no such partition to delete".to_owned());
+        }
+        return Ok(Vec::new());
     }
-    let offset = flat(&entry.offset)?;
+
+    let offset = flat_object(&entry.offset)?;
     if let Some(debezium) = &facts.debezium {
         debezium.check(&entry.partition, offset)?;
     }
-    if current.is_none() {
-        let partition = flat(&entry.partition)?;
-        let is_alike =
-            |other: &Map<_, _>| other.keys().eq(partition.keys()) && other_type(partition, other).is_none();
-        match stored.keys().next() {
-            Some(example) if !stored.keys().map(known).any(|other| is_alike(&other)) => {
-                return Err(format!("the connector's partitions have other fields, as in {example}"));
-            }
-            _ => notes
-                .push(format!("{name} is new, and has no effect unless the connector asks for exactly that")),
+
+    // Other partitions may have offsets of other kinds, so an offset is compared only with that of its own partition.
+    if let Some(present) = present {
+        return compare_offsets(&name, offset, present);
+    }
+    check_new_partition(flat_object(&entry.partition)?, stored)?;
+    Ok(vec![format!("{name} is new, and has no effect unless the connector asks for exactly that")])
+}
+
+/// Fails if the connector has partitions, and none of them has the same fields and types as the new one.
+fn check_new_partition(partition: &Map<String, Value>, stored: &Offsets) -> Result<(), String> {
+    let Some(example) = stored.keys().next() else { return Ok(()) };
+    for name in stored.keys() {
+        let other = parse_object(name);
+        if other.keys().eq(partition.keys()) && field_with_other_type(partition, &other).is_none() {
+            return Ok(());
         }
     }
-    // Other partitions may have offsets of other kinds, so only a partition's own offset can refuse one.
-    let Some(current) = current else { return Ok(notes) };
-    let old = known(current);
-    if let Some(field) = other_type(offset, &old) {
+    Err(format!("the connector's partitions have other fields, as in {example}"))
+}
+
+/// Compares a new offset with the present one of its partition. Returns notes about the fields that it adds or drops.
+fn compare_offsets(
+    partition: &str,
+    offset: &Map<String, Value>,
+    present: &str,
+) -> Result<Vec<String>, String> {
+    let old = parse_object(present);
+    if let Some(field) = field_with_other_type(offset, &old) {
         return Err(format!(
             "{field} is {}, but the connector writes {}",
-            kind(&offset[field]),
-            kind(&old[field])
+            type_name(&offset[field]),
+            type_name(&old[field])
         ));
     }
     if !old.is_empty() && !offset.keys().any(|field| old.contains_key(field)) {
-        return Err(format!("it has none of the fields that the connector writes, as in {current}"));
+        return Err(format!("it has none of the fields that the connector writes, as in {present}"));
     }
-    for (one, other, verb) in [(offset, &old, "adds"), (&old, offset, "drops")] {
-        let fields: Vec<&str> =
-            one.keys().filter(|field| !other.contains_key(*field)).map(String::as_str).collect();
-        notes.extend(
-            (!fields.is_empty()).then(|| format!("the offset for {name} {verb} {}", fields.join(", "))),
-        );
+
+    let mut notes = Vec::new();
+    for (verb, fields) in [("adds", fields_only_in(offset, &old)), ("drops", fields_only_in(&old, offset))] {
+        if !fields.is_empty() {
+            notes.push(format!("the offset for {partition} {verb} {}", fields.join(", ")));
+        }
     }
     Ok(notes)
 }
 
-/// Connect stores only objects of texts, booleans and numbers of 64 bits.
-fn flat(value: &Value) -> Result<&Map<String, Value>, String> {
+/// Returns the names of the fields that `object` has and `other` lacks.
+fn fields_only_in<'a>(object: &'a Map<String, Value>, other: &Map<String, Value>) -> Vec<&'a str> {
+    object.keys().filter(|field| !other.contains_key(*field)).map(String::as_str).collect()
+}
+
+/// Parses a stored partition or offset. Anything but a JSON object has no fields.
+fn parse_object(text: &str) -> Map<String, Value> {
+    match parse_json(text) {
+        Some(Value::Object(fields)) => fields,
+        _ => Map::new(),
+    }
+}
+
+/// Returns the fields of a value that Connect can store: an object of texts, booleans and numbers of 64 bits.
+fn flat_object(value: &Value) -> Result<&Map<String, Value>, String> {
     let fields = value.as_object().ok_or_else(|| format!("{value} is not a JSON object"))?;
     for (field, value) in fields {
         if value.is_array() || value.is_object() {
-            return Err(format!("{field} is {}; use a text, a number or a boolean", kind(value)));
+            return Err(format!("{field} is {}; use a text, a number or a boolean", type_name(value)));
         }
         if !value.is_i64() && value.as_f64().is_some_and(|number| number.abs() >= i64::MAX as f64) {
             return Err(format!("{field} does not fit 64 bits with a sign"));
@@ -230,15 +283,18 @@ fn flat(value: &Value) -> Result<&Map<String, Value>, String> {
     Ok(fields)
 }
 
-/// A field that both have, with values of different types.
-fn other_type<'a>(one: &'a Map<String, Value>, other: &Map<String, Value>) -> Option<&'a String> {
-    let differs = |new: &Value, old: &Value| !new.is_null() && !old.is_null() && kind(new) != kind(old);
-    one.iter()
-        .find(|(field, new)| other.get(*field).is_some_and(|old| differs(new, old)))
-        .map(|(field, _)| field)
+/// Returns the first field that both objects have with values of different types. A null fits any type.
+fn field_with_other_type<'a>(new: &'a Map<String, Value>, old: &Map<String, Value>) -> Option<&'a String> {
+    for (field, new_value) in new {
+        let Some(old_value) = old.get(field) else { continue };
+        if !new_value.is_null() && !old_value.is_null() && type_name(new_value) != type_name(old_value) {
+            return Some(field);
+        }
+    }
+    None
 }
 
-fn kind(value: &Value) -> &'static str {
+fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
         Value::Bool(_) => "a boolean",
@@ -250,14 +306,19 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-/// The body of the one request that writes all steps.
+/// Returns the body of the one request that writes all steps.
 pub(super) fn request(plan: &Plan) -> Result<Value, Problem> {
     let offsets = plan.changes().map(|step| entry(&step.lane, &step.to)).collect::<Result<_, _>>()?;
     Ok(json!(OffsetList { offsets }))
 }
 
+/// Turns a lane and its position into Connect's form. A position without a place becomes a null offset, which deletes.
 fn entry(lane: &str, position: &Position) -> Result<Entry, Problem> {
-    let offset = position.place().map_or(Some(Value::Null), |place| connectors::json(&place.text));
-    let entry = connectors::json(lane).zip(offset).map(|(partition, offset)| Entry { partition, offset });
-    entry.ok_or_else(|| Problem::other(format!("the saved position in {lane} is not an offset of Connect")))
+    let invalid = || Problem::other(format!("the saved position in {lane} is not an offset of Connect"));
+    let partition = parse_json(lane).ok_or_else(invalid)?;
+    let offset = match position.place() {
+        Some(place) => parse_json(&place.text).ok_or_else(invalid)?,
+        None => Value::Null,
+    };
+    Ok(Entry { partition, offset })
 }

@@ -1,9 +1,11 @@
 //! The rules about connectors and their offsets topic.
 
 use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, each_lane, each_reader};
-use milepost_positions::{Address, Listing};
+use milepost_positions::{Address, Lane, Listing, Reader};
 
-use super::connectors::{ClusterFacts, Facts, Failure, json, url};
+use super::ClusterFacts;
+use super::connectors::{Facts, Failure, url};
+use super::offsets::parse_json;
 use super::topic::TopicFacts;
 
 pub(super) const ALL: &[Rule] = &[
@@ -32,28 +34,37 @@ const TASK_FAILED: Rule = Rule {
         fix: "read the trace at `GET /connectors/NAME/status`, then restart the failed tasks",
     },
     is_loss: false,
-    check: |listing, _| {
-        let mut hits =
-            each_reader(listing, |reader| failed(&reader.address, &reader.native.get::<Facts>()?.failures));
-        for (name, failures) in
-            listing.native.get().into_iter().flat_map(|all: ClusterFacts| all.failures_of_sinks)
-        {
-            let address = listing.address.with_path([name]);
-            hits.extend(failed(&address, &failures).map(|alarm| Hit { address, lane: None, alarm }));
-        }
-        hits
-    },
+    check: |listing, _| failed_connectors(listing),
 };
 
-fn failed(connector: &Address, failures: &[Failure]) -> Option<Alarm> {
-    let (who, exception) = failures.first().map(|first| (first.who(), &first.exception))?;
-    let what = exception.as_ref().map_or_else(String::new, |exception| format!(" with {exception}"));
-    let more =
+/// Reports the failed sources, which are the listing's readers, and then the failed sinks, which are among its native fields.
+fn failed_connectors(listing: &Listing) -> Vec<Hit> {
+    let mut hits = each_reader(listing, |reader| {
+        failure_alarm(&reader.address, &reader.native.get::<Facts>()?.failures)
+    });
+
+    let Some(cluster) = listing.native.get::<ClusterFacts>() else { return hits };
+    for (name, failures) in cluster.failures_of_sinks {
+        let address = listing.address.with_path([name]);
+        if let Some(alarm) = failure_alarm(&address, &failures) {
+            hits.push(Hit { address, lane: None, alarm });
+        }
+    }
+    hits
+}
+
+/// Describes the first failure of a connector, if it has any.
+fn failure_alarm(connector: &Address, failures: &[Failure]) -> Option<Alarm> {
+    let first = failures.first()?;
+    let exception = first.exception.as_ref().map_or_else(String::new, |class| format!(" with {class}"));
+    let count =
         if failures.len() > 1 { format!(" (one of {} failures)", failures.len()) } else { String::new() };
+    let message = format!("{} failed{exception}{count}", first.subject());
+
     let url = url(connector);
     let fix =
         format!("read the trace at {url}/status, then POST {url}/restart?includeTasks=true&onlyFailed=true");
-    Some(Alarm::by_hand(Severity::Warning, format!("{who} failed{what}{more}"), fix))
+    Some(Alarm::by_hand(Severity::Warning, message, fix))
 }
 
 const ORPHANED_OFFSETS: Rule = Rule {
@@ -69,7 +80,9 @@ const ORPHANED_OFFSETS: Rule = Rule {
     is_loss: false,
     check: |listing, _| {
         each_reader(listing, |reader| {
-            reader.native.get::<Facts>().filter(|facts| facts.is_orphan)?;
+            if !reader.native.get::<Facts>()?.is_orphan {
+                return None;
+            }
             let fix = r#"to remove them, create the connector with "initial_state": "STOPPED", then run `milepost group delete-offsets` with this address"#;
             Some(Alarm::by_hand(
                 Severity::Notice,
@@ -91,25 +104,29 @@ const PARTITION_RENAMED: Rule = Rule {
         fix: "set `topic.prefix` back, or write the offset for the new prefix with a file; once that has one, delete the old offset",
     },
     is_loss: false,
-    check: |listing, _| {
-        each_lane(listing, |reader, lane| {
-            let (debezium, partition) = (reader.native.get::<Facts>()?.debezium?, json(&lane.name)?);
-            let (old, new) = (debezium.other_prefix(&partition)?, debezium.topic_prefix.as_ref()?);
-            let has_started =
-                reader.lanes.iter().filter_map(|lane| json(&lane.name)).any(|other| other["server"] == **new);
-            let message = format!("the offset belongs to the prefix {old}, but topic.prefix is {new}");
-            Some(if has_started {
-                Alarm::by_hand(Severity::Notice, message, "delete it with a file that has null as its offset")
-            } else {
-                Alarm::by_hand(
-                    Severity::Warning,
-                    message,
-                    "set topic.prefix back, or write the offset for the new prefix with a file",
-                )
-            })
-        })
-    },
+    check: |listing, _| each_lane(listing, offset_for_old_prefix),
 };
+
+/// Reports an offset of Debezium whose partition names another `topic.prefix` than the connector has.
+fn offset_for_old_prefix(reader: &Reader, lane: &Lane) -> Option<Alarm> {
+    let debezium = reader.native.get::<Facts>()?.debezium?;
+    let partition = parse_json(&lane.name)?;
+    let old = debezium.other_prefix(&partition)?;
+    let new = debezium.topic_prefix.as_ref()?;
+    let message = format!("the offset belongs to the prefix {old}, but topic.prefix is {new}");
+
+    // Once the connector has an offset for its new prefix, the old offset is only a leftover.
+    let mut partitions = reader.lanes.iter().filter_map(|lane| parse_json(&lane.name));
+    if partitions.any(|partition| partition["server"] == **new) {
+        return Some(Alarm::by_hand(
+            Severity::Notice,
+            message,
+            "delete it with a file that has null as its offset",
+        ));
+    }
+    let fix = "set topic.prefix back, or write the offset for the new prefix with a file";
+    Some(Alarm::by_hand(Severity::Warning, message, fix))
+}
 
 const NOT_COMPACTED: Rule = Rule {
     info: RuleInfo {
@@ -123,12 +140,10 @@ const NOT_COMPACTED: Rule = Rule {
     },
     is_loss: false,
     check: |listing, _| {
-        of_topic(listing, |TopicFacts { topic, cleanup_policy, .. }| {
+        check_topic(listing, |TopicFacts { topic, cleanup_policy, .. }| {
             let policy = cleanup_policy.as_ref().filter(|policy| *policy != "compact")?;
-            let (message, fix) = (
-                format!("{topic} has cleanup.policy={policy}"),
-                format!("set cleanup.policy=compact for {topic}"),
-            );
+            let message = format!("{topic} has cleanup.policy={policy}");
+            let fix = format!("set cleanup.policy=compact for {topic}");
             Some(Alarm::by_hand(Severity::Critical, message, fix))
         })
     },
@@ -146,9 +161,9 @@ const BELOW_MIN_IN_SYNC: Rule = Rule {
     },
     is_loss: false,
     check: |listing, _| {
-        of_topic(listing, |facts| {
+        check_topic(listing, |facts| {
             let min = facts.min_in_sync?;
-            let message = partitions(
+            let message = describe_bad_partitions(
                 facts,
                 |_, in_sync| in_sync < min,
                 "have fewer in-sync replicas than min.insync.replicas",
@@ -170,8 +185,12 @@ const UNDER_REPLICATED: Rule = Rule {
     },
     is_loss: false,
     check: |listing, _| {
-        of_topic(listing, |facts| {
-            let message = partitions(facts, |all, in_sync| in_sync < all, "are under-replicated")?;
+        check_topic(listing, |facts| {
+            let message = describe_bad_partitions(
+                facts,
+                |replicas, in_sync| in_sync < replicas,
+                "are under-replicated",
+            )?;
             Some(Alarm::by_hand(Severity::Warning, message, "start the missing brokers"))
         })
     },
@@ -189,20 +208,33 @@ const ONE_REPLICA: Rule = Rule {
     },
     is_loss: false,
     check: |listing, _| {
-        of_topic(listing, |facts| {
-            let message = partitions(facts, |all, _| all == 1 && facts.brokers > 1, "have only one replica")?;
+        check_topic(listing, |facts| {
+            let message = describe_bad_partitions(
+                facts,
+                |replicas, _| replicas == 1 && facts.brokers > 1,
+                "have only one replica",
+            )?;
             Some(Alarm::by_hand(Severity::Warning, message, "add replicas with kafka-reassign-partitions"))
         })
     },
 };
 
-fn of_topic(listing: &Listing, check: impl Fn(&TopicFacts) -> Option<Alarm>) -> Vec<Hit> {
-    let alarm = listing.native.get::<TopicFacts>().and_then(|facts| check(&facts));
-    Vec::from_iter(alarm.map(|alarm| Hit { address: listing.address.clone(), lane: None, alarm }))
+/// Applies a check to the offsets topic, if the listing has its facts.
+fn check_topic(listing: &Listing, check: impl Fn(&TopicFacts) -> Option<Alarm>) -> Vec<Hit> {
+    let Some(facts) = listing.native.get::<TopicFacts>() else { return Vec::new() };
+    let Some(alarm) = check(&facts) else { return Vec::new() };
+    vec![Hit { address: listing.address.clone(), lane: None, alarm }]
 }
 
-/// A sentence about the partitions whose numbers of replicas and of in-sync replicas are bad, if there are any.
-fn partitions(facts: &TopicFacts, is_bad: impl Fn(usize, usize) -> bool, what: &str) -> Option<String> {
-    let count = facts.replicas.iter().filter(|(all, in_sync)| is_bad(*all, *in_sync)).count();
-    (count > 0).then(|| format!("{count} of {} partitions of {} {what}", facts.replicas.len(), facts.topic))
+/// Returns a sentence that counts the bad partitions, if there are any. `is_bad` gets the numbers of replicas and of in-sync replicas.
+fn describe_bad_partitions(
+    facts: &TopicFacts,
+    is_bad: impl Fn(usize, usize) -> bool,
+    trouble: &str,
+) -> Option<String> {
+    let count = facts.replicas.iter().filter(|(replicas, in_sync)| is_bad(*replicas, *in_sync)).count();
+    if count == 0 {
+        return None;
+    }
+    Some(format!("{count} of {} partitions of {} {trouble}", facts.replicas.len(), facts.topic))
 }

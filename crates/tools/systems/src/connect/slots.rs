@@ -3,8 +3,6 @@
 //! A worker may know a database by another name than the user does, and two servers may have slots and databases of the same names.
 //! So only equal hosts give a critical finding.
 
-use std::net::IpAddr;
-
 use milepost_model::Timestamp;
 use milepost_positions::rules::{
     Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
@@ -13,8 +11,10 @@ use milepost_positions::{Activity, Address, Lane, Listing, Reader};
 use regex::RegexSet;
 
 use super::SYSTEM;
-use super::connectors::{Facts, json};
+use super::connectors::Facts;
 use super::debezium::{Lsns, Source};
+use super::offsets::parse_json;
+use super::servers::{if_same_server, is_same_server, normalize_host};
 use crate::postgres::own_positions::OwnPosition;
 use crate::postgres::{self, Lsn, ServerFacts, Slot};
 
@@ -32,7 +32,7 @@ pub(super) const SLOT_AHEAD_OF_READER: Rule = Rule {
         fix: "if milepost moved the slot, undo that; otherwise take a new snapshot of the connector's tables",
     },
     is_loss: true,
-    check: |listing, survey| each_lane(listing, |reader, lane| ahead(reader, lane, survey)),
+    check: |listing, survey| each_lane(listing, |reader, lane| slot_ahead(reader, lane, survey)),
 };
 
 pub(super) const SLOT_MISSING: Rule = Rule {
@@ -46,7 +46,7 @@ pub(super) const SLOT_MISSING: Rule = Rule {
         fix: "delete the connector's offset, and take a new snapshot of its tables",
     },
     is_loss: true,
-    check: |listing, survey| each_lane(listing, |reader, lane| missing(reader, lane, survey)),
+    check: |listing, survey| each_lane(listing, |reader, lane| slot_missing(reader, lane, survey)),
 };
 
 pub(super) const BEYOND_LOG_END: Rule = Rule {
@@ -58,7 +58,7 @@ pub(super) const BEYOND_LOG_END: Rule = Rule {
         ..shared::BEYOND_LOG_END.info
     },
     is_loss: true,
-    check: |listing, survey| each_lane(listing, |reader, lane| beyond_end(reader, lane, survey)),
+    check: |listing, survey| each_lane(listing, |reader, lane| offset_beyond_end(reader, lane, survey)),
 };
 
 pub(super) const SLOT_SHARED: Rule = Rule {
@@ -86,10 +86,10 @@ pub(super) const TABLE_UNPUBLISHED: Rule = Rule {
         fix: "add the table with ALTER PUBLICATION, and take a snapshot of it for the changes until then. First check that it has a primary key or a replica identity: without one, it refuses updates and deletes once it is published",
     },
     is_loss: false,
-    check: |listing, survey| each_reader(listing, |reader| unpublished(reader, survey)),
+    check: |listing, survey| each_reader(listing, |reader| unpublished_tables(reader, survey)),
 };
 
-/// It examines a listing of slots.
+/// Unlike the other rules here, this one examines a listing of slots.
 pub(crate) const UNUSED_SLOT: Rule = Rule {
     info: RuleInfo {
         id: "unused-slot",
@@ -101,201 +101,234 @@ pub(crate) const UNUSED_SLOT: Rule = Rule {
         fix: "if no other program needs the slot, drop it with `pg_drop_replication_slot`",
     },
     is_loss: false,
-    check: unused,
+    check: unused_slots,
 };
 
 const RESNAPSHOT: &str = "take a new snapshot of the connector's tables";
 
-/// A listing of slots that may have the connector's.
+/// A listing of a PostgreSQL server that may have a connector's slot.
 struct Candidate<'a> {
     listing: &'a Listing,
-    /// The address that the slot would have.
+    /// The address that the slot would have in this listing.
     slot: Address,
+    /// Whether the listing is certainly that of the connector's server.
     is_certain: bool,
 }
 
-/// The source and the LSNs of the lane that a Debezium connector for PostgreSQL reads.
-pub(super) fn streaming(reader: &Reader, lane: &Lane) -> Option<(Source, Lsns)> {
-    let debezium = reader.native.get::<Facts>()?.debezium?;
-    // With a hidden prefix, any of several partitions may be a leftover.
-    let is_read = debezium.other_prefix(&json(&lane.name)?).is_none()
-        && (debezium.topic_prefix.is_some() || reader.lanes.len() == 1);
-    debezium.postgres.filter(|source| !source.never_streams).zip(Lsns::of(&lane.position)).filter(|_| is_read)
+impl Candidate<'_> {
+    /// Returns the slot, if the listing has it.
+    fn slot_reader(&self) -> Option<&Reader> {
+        self.listing.reader(&self.slot)
+    }
+
+    /// Whether the listing shows that its server has the connector's database: its address or one of its slots names it.
+    fn has_database(&self) -> bool {
+        let database = self.slot.part(0);
+        self.listing.address.part(0) == database
+            || self.listing.readers.iter().any(|slot| slot.address.part(0) == database)
+    }
+
+    /// Returns the condition with which the message of a finding begins. It is empty if the server is certain.
+    fn condition(&self, source: &Source) -> String {
+        if self.is_certain { String::new() } else { if_same_server(source, &self.listing.address) }
+    }
 }
 
-/// The listings of the connector's server if there are any, and otherwise all that could show its slot.
+/// Returns the settings of a connector that is Debezium for PostgreSQL.
+fn postgres_source(connector: &Reader) -> Option<Source> {
+    connector.native.get::<Facts>()?.debezium?.postgres
+}
+
+/// Returns a connector's source and LSNs, if the connector is Debezium for PostgreSQL and streams from the offset in this lane.
+pub(super) fn streaming_position(connector: &Reader, lane: &Lane) -> Option<(Source, Lsns)> {
+    let debezium = connector.native.get::<Facts>()?.debezium?;
+
+    // An offset for another prefix is a leftover. If the prefix is hidden, any of several offsets may be one.
+    if debezium.other_prefix(&parse_json(&lane.name)?).is_some() {
+        return None;
+    }
+    if debezium.topic_prefix.is_none() && connector.lanes.len() != 1 {
+        return None;
+    }
+
+    let source = debezium.postgres?;
+    if source.never_streams {
+        return None;
+    }
+    Some((source, Lsns::from_position(&lane.position)?))
+}
+
+/// Returns the listings in the command that could show the connector's slot. If some are certainly of its server, only these count.
 fn candidates<'a>(connector: &Address, source: &Source, survey: &Survey<'a>) -> Vec<Candidate<'a>> {
-    let Some(slot) = &source.slot else { return Vec::new() };
+    let Some(slot_name) = &source.slot else { return Vec::new() };
     if source.never_streams {
         return Vec::new();
     }
-    let candidate = |listing: &'a Listing| {
+
+    let mut candidates = Vec::new();
+    for listing in survey.of(postgres::SYSTEM.name) {
+        // If a config provider hides the database, a slot of the right name tells it.
         let database = source.database.as_deref().or_else(|| {
-            let found = listing.readers.iter().find(|reader| reader.address.name() == slot);
-            found?.address.part(0)
-        })?;
-        let slot = listing.address.with_path([database, slot]);
-        Some(Candidate { listing, slot, is_certain: is_same_server(connector, source, listing) })
-    };
-    let mut all: Vec<Candidate<'a>> =
-        survey.listings_in(postgres::SYSTEM.name).filter_map(candidate).collect();
-    let has_certain = all.iter().any(|one| one.is_certain);
-    all.retain(|one| one.is_certain == has_certain && one.slot.is_within(&one.listing.address));
-    all
-}
+            let slot = listing.readers.iter().find(|slot| slot.address.name() == slot_name)?;
+            slot.address.part(0)
+        });
+        let Some(database) = database else { continue };
 
-pub(super) fn is_same_server(connector: &Address, source: &Source, slots: &Listing) -> bool {
-    let (Some(host), Some(port)) = (source.host.as_deref().map(normal), source.port) else { return false };
-    let aliases = Address {
-        hosts: slots.address.option(postgres::ALIAS).unwrap_or_default().to_owned(),
-        ..connector.clone()
-    };
-    if names(&aliases).contains(&(host.clone(), port)) {
-        return true;
+        let slot = listing.address.with_path([database, slot_name]);
+        candidates.push(Candidate { listing, slot, is_certain: is_same_server(connector, source, listing) });
     }
-    // The worker's localhost is the machine that the user knows by the worker's name.
-    let host = match &names(connector)[..] {
-        [(worker, _)] if host == LOCALHOST => worker.clone(),
-        _ if host == LOCALHOST => return false,
-        _ => host,
-    };
-    slots
-        .native
-        .get::<ServerFacts>()
-        .is_some_and(|server| (normal(&server.host), server.port) == (host, port))
-}
 
-const LOCALHOST: &str = "localhost";
-
-fn normal(host: &str) -> String {
-    let host = host.trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase();
-    match host.parse::<IpAddr>() {
-        Ok(address) if address.is_loopback() => LOCALHOST.to_owned(),
-        Ok(address) => address.to_string(),
-        Err(_) => host,
+    if candidates.iter().any(|candidate| candidate.is_certain) {
+        candidates.retain(|candidate| candidate.is_certain);
     }
+    // The listing of another database or another slot says nothing about this slot.
+    candidates.retain(|candidate| candidate.slot.is_within(&candidate.listing.address));
+    candidates
 }
 
-/// The hosts of an address, with PostgreSQL's port where they have none.
-fn names(address: &Address) -> Vec<(String, u16)> {
-    let split = |host: &String| {
-        host.rsplit_once(':').and_then(|(name, port)| Some((normal(name), port.parse().ok()?)))
-    };
-    address.hosts_with_ports(5432).iter().filter_map(split).collect()
-}
+/// Reports a slot that has passed its connector's offset. The changes in between never reach Kafka.
+fn slot_ahead(connector: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+    let (source, lsns) = streaming_position(connector, lane)?;
+    let offset = Lsn(lsns.highest);
+    let is_stopped =
+        connector.activity == Activity::Idle || connector.native.get::<Facts>()?.has_only_failed_tasks();
 
-/// The condition of a finding from an uncertain match.
-fn doubt(source: &Source, candidate: &Candidate<'_>) -> String {
-    if candidate.is_certain { String::new() } else { if_same_server(source, &candidate.listing.address) }
-}
-
-/// The beginning of a sentence that holds only if the connector reads from the server of this address.
-pub(super) fn if_same_server(source: &Source, address: &Address) -> String {
-    let server = address.server();
-    match source.host.as_ref().zip(source.port) {
-        Some((host, port)) => {
-            format!(
-                "if the connector's {host}:{port} is {server} (say so with ?{}={host}:{port}): ",
-                postgres::ALIAS
-            )
-        }
-        None => format!("if the connector reads from {server}: "),
+    // If one of several slots fits the offset, it is probably the connector's. So only the lowest slot counts.
+    let candidates = candidates(&connector.address, &source, survey);
+    let (candidate, confirmed) = candidates
+        .iter()
+        .filter_map(|candidate| Some((candidate, Lsn::from_slot(candidate.slot_reader()?)?)))
+        .min_by_key(|(_, confirmed)| *confirmed)?;
+    if confirmed <= offset {
+        return None;
     }
-}
 
-fn ahead(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
-    let (source, lsns) = streaming(reader, lane)?;
-    let (offset, is_stopped) = (
-        Lsn(lsns.highest),
-        reader.activity == Activity::Idle || reader.native.get::<Facts>()?.has_only_failed_tasks(),
-    );
-    let candidates = candidates(&reader.address, &source, survey);
-    let slots =
-        candidates.iter().filter_map(|one| Some((one, Lsn::of_reader(one.listing.reader(&one.slot)?)?)));
-    // If one of several slots fits the offset, it is probably the connector's.
-    let (candidate, confirmed) =
-        slots.min_by_key(|(_, confirmed)| *confirmed).filter(|(_, confirmed)| *confirmed > offset)?;
-    // A running connector may have confirmed between the looks at the two systems, but not between two rounds of looks.
-    let earlier = survey.earlier(&candidate.slot).and_then(Lsn::of_reader);
+    // A running connector may have stored and confirmed more between the look at Connect and the look at PostgreSQL.
+    // That does not explain a slot that had passed this offset already in the previous round of looks.
+    let earlier = survey.earlier(&candidate.slot).and_then(Lsn::from_slot);
     if !is_stopped && earlier.is_some_and(|earlier| earlier <= offset) {
         return None;
     }
-    let harmless = match (source.driver_confirms, is_stopped) {
-        (true, _) => {
-            "; with lsn.flush.mode=connector_and_driver, that is harmless unless something else moved the slot"
-        }
-        (false, false) => "; the connector is not stopped, so its offset may only be late",
-        (false, true) => "",
+
+    let excuse = if source.driver_confirms {
+        "; with lsn.flush.mode=connector_and_driver, that is harmless unless something else moved the slot"
+    } else if !is_stopped {
+        "; the connector is not stopped, so its offset may only be late"
+    } else {
+        ""
     };
     let severity =
-        if candidate.is_certain && harmless.is_empty() { Severity::Critical } else { Severity::Warning };
+        if candidate.is_certain && excuse.is_empty() { Severity::Critical } else { Severity::Warning };
     let message = format!(
-        "{}the slot {} is at {confirmed}, {} ahead of the connector's offset ({offset}){harmless}",
-        doubt(&source, candidate),
+        "{}the slot {} is at {confirmed}, {} ahead of the connector's offset ({offset}){excuse}",
+        candidate.condition(&source),
         candidate.slot.name(),
         confirmed.distance(offset),
     );
-    Some(Alarm::by_hand(
-        severity,
-        message,
-        format!("if milepost moved the slot, undo that; otherwise {RESNAPSHOT}"),
-    ))
+    let fix = format!("if milepost moved the slot, undo that; otherwise {RESNAPSHOT}");
+    Some(Alarm::by_hand(severity, message, fix))
 }
 
-fn beyond_end(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
-    let (source, lsns) = streaming(reader, lane)?;
-    let (offset, candidates) = (Lsn(lsns.highest), candidates(&reader.address, &source, survey));
+/// Reports an offset that is beyond the end of the WAL on each primary that has the connector's slot.
+fn offset_beyond_end(connector: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+    let (source, lsns) = streaming_position(connector, lane)?;
+    let offset = Lsn(lsns.highest);
+
+    // If the offset fits one of several servers, that is probably the connector's. So only the longest WAL counts.
+    let candidates = candidates(&connector.address, &source, survey);
     let (candidate, end) = candidates
         .iter()
-        .filter(|one| one.listing.reader(&one.slot).is_some())
-        .filter_map(|one| Some((one, one.listing.native.get::<ServerFacts>()?.end_of_primary()?)))
-        .max_by_key(|(_, end)| *end)
-        .filter(|(_, end)| *end < offset)?;
-    let message =
-        format!("{}the connector's offset is {offset}, but the WAL ends at {end}", doubt(&source, candidate));
+        .filter(|candidate| candidate.slot_reader().is_some())
+        .filter_map(|candidate| {
+            Some((candidate, candidate.listing.native.get::<ServerFacts>()?.end_of_primary()?))
+        })
+        .max_by_key(|(_, end)| *end)?;
+    if offset <= end {
+        return None;
+    }
+
+    let message = format!(
+        "{}the connector's offset is {offset}, but the WAL ends at {end}",
+        candidate.condition(&source)
+    );
     let severity = if candidate.is_certain { Severity::Critical } else { Severity::Notice };
     Some(Alarm::by_hand(severity, message, BEYOND_LOG_END.info.fix))
 }
 
+/// Whether a connector's offset is beyond the end of the WAL in the listing `slots`, which may then just be too old.
 pub(crate) fn is_overtaken(slots: &Listing, connectors: &Listing) -> bool {
-    !(BEYOND_LOG_END.check)(connectors, &Survey::new(Timestamp(0), std::slice::from_ref(slots))).is_empty()
+    // The rule does not use the time.
+    let survey = Survey::new(Timestamp(0), std::slice::from_ref(slots));
+    !(BEYOND_LOG_END.check)(connectors, &survey).is_empty()
 }
 
+/// The slot that a connector names.
+struct SlotUse<'a> {
+    connector: &'a Address,
+    host: String,
+    port: u16,
+    slot: String,
+    is_running: bool,
+}
+
+impl<'a> SlotUse<'a> {
+    /// Returns `None` if the connector uses no slot, or a config provider hides which.
+    fn from_connector(connector: &'a Reader) -> Option<Self> {
+        let facts: Facts = connector.native.get()?;
+        let source = facts.debezium?.postgres?;
+        if source.never_streams {
+            return None;
+        }
+        Some(Self {
+            connector: &connector.address,
+            host: normalize_host(&source.host?),
+            port: source.port?,
+            slot: source.slot?,
+            is_running: facts.state.as_deref() == Some("RUNNING"),
+        })
+    }
+
+    fn has_same_slot(&self, other: &Self) -> bool {
+        self.host == other.host && self.port == other.port && self.slot == other.slot
+    }
+}
+
+/// Reports each connector that names the same slot as another one.
 fn shared_slots(listing: &Listing) -> Vec<Hit> {
-    let usage = |reader: &Reader| {
-        let facts: Facts = reader.native.get()?;
-        let source = facts.debezium?.postgres.filter(|source| !source.never_streams)?;
-        Some(((normal(&source.host?), source.port?, source.slot?), facts.state.as_deref() == Some("RUNNING")))
-    };
-    let all = Vec::from_iter(listing.readers.iter().filter_map(|one| Some((&one.address, usage(one)?))));
-    each_reader(listing, |reader| {
-        let (slot, runs) = usage(reader)?;
-        let others = all.iter().filter(|(other, (its, _))| *its == slot && **other != reader.address);
-        let (other, (_, other_runs)) = others.max_by_key(|(_, (_, runs))| *runs)?;
-        // A connector that replaces a stopped one takes its slot over.
-        let severity = if runs && *other_runs { Severity::Warning } else { Severity::Notice };
-        let message = format!("the connector {} also uses the slot {}", other.name(), slot.2);
+    let uses: Vec<_> = listing.readers.iter().filter_map(SlotUse::from_connector).collect();
+    each_reader(listing, |connector| {
+        let own = SlotUse::from_connector(connector)?;
+
+        // Of several other connectors, the finding names a running one.
+        let others =
+            uses.iter().filter(|other| other.has_same_slot(&own) && other.connector != own.connector);
+        let other = others.max_by_key(|other| other.is_running)?;
+
+        // It is normal that a connector takes over the slot of a stopped one that it replaces.
+        let severity = if own.is_running && other.is_running { Severity::Warning } else { Severity::Notice };
+        let message = format!("the connector {} also uses the slot {}", other.connector.name(), own.slot);
         Some(Alarm::by_hand(severity, message, SLOT_SHARED.info.fix))
     })
 }
 
-fn missing(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
-    let (source, lsns) = streaming(reader, lane)?;
-    let candidates = candidates(&reader.address, &source, survey);
-    if candidates.iter().any(|one| one.listing.reader(&one.slot).is_some() || !one.listing.missing.is_empty())
-    {
+/// Reports a connector that has an offset, although no listing that could show its slot has it.
+fn slot_missing(connector: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+    let (source, lsns) = streaming_position(connector, lane)?;
+    let candidates = candidates(&connector.address, &source, survey);
+
+    // An incomplete listing may lack just this slot.
+    let may_exist = |candidate: &Candidate<'_>| {
+        candidate.slot_reader().is_some() || !candidate.listing.missing.is_empty()
+    };
+    if candidates.iter().any(may_exist) {
         return None;
     }
-    // Another server's name is worth a word only if that server has the database.
-    let has_database = |one: &&Candidate<'_>| {
-        let mut addresses =
-            one.listing.readers.iter().map(|slot| &slot.address).chain([&one.listing.address]);
-        addresses.any(|address| address.part(0) == one.slot.part(0))
-    };
-    let candidate = candidates.iter().find(|one| one.is_certain || has_database(one))?;
+
+    // A server with another name than the connector's is worth a notice only if it has the connector's database.
+    let candidate = candidates.iter().find(|candidate| candidate.is_certain || candidate.has_database())?;
     let message = format!(
         "{}the connector's offset is {}, but the database {} has no slot {}",
-        doubt(&source, candidate),
+        candidate.condition(&source),
         Lsn(lsns.highest),
         candidate.slot.part(0)?,
         candidate.slot.name()
@@ -304,22 +337,25 @@ fn missing(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
     Some(Alarm::by_hand(severity, message, format!("delete the connector's offset, and {RESNAPSHOT}")))
 }
 
-fn unpublished(connector: &Reader, survey: &Survey<'_>) -> Option<Alarm> {
-    let source = connector.native.get::<Facts>()?.debezium?.postgres?;
+/// Reports the tables that a connector's lists include, and that its publication lacks.
+fn unpublished_tables(connector: &Reader, survey: &Survey<'_>) -> Option<Alarm> {
+    let source = postgres_source(connector)?;
     let name = source.publication.as_ref()?;
-    let included = table_patterns(source.included_tables.as_ref()?)?;
-    let included_schemas = table_patterns(source.included_schemas.as_deref().unwrap_or(".*"))?;
+
+    let included_tables = parse_patterns(source.included_tables.as_ref()?)?;
+    let included_schemas = parse_patterns(source.included_schemas.as_deref().unwrap_or(".*"))?;
     // An empty expression matches no name.
-    let excluded_schemas = table_patterns(source.excluded_schemas.as_deref().unwrap_or(""))?;
+    let excluded_schemas = parse_patterns(source.excluded_schemas.as_deref().unwrap_or(""))?;
     let is_included = |table: &str| {
         let Some((schema, _)) = table.split_once('.') else { return false };
-        included.is_match(table) && included_schemas.is_match(schema) && !excluded_schemas.is_match(schema)
+        included_tables.is_match(table)
+            && included_schemas.is_match(schema)
+            && !excluded_schemas.is_match(schema)
     };
 
-    // A connector creates its publication only at its first start.
+    // A connector sets up its publication only at its first start. Its slot shows that it has started.
     let candidates = candidates(&connector.address, &source, survey);
-    let candidate =
-        candidates.iter().find(|candidate| candidate.listing.reader(&candidate.slot).is_some())?;
+    let candidate = candidates.iter().find(|candidate| candidate.slot_reader().is_some())?;
     let facts = candidate.listing.native.get::<ServerFacts>()?;
     let publication = facts.publications().iter().find(|publication| {
         publication.name == *name && Some(publication.database.as_str()) == candidate.slot.part(0)
@@ -333,22 +369,26 @@ fn unpublished(connector: &Reader, survey: &Survey<'_>) -> Option<Alarm> {
     };
     let message = format!(
         "{}the connector includes {first}{others}, which its publication {name} lacks",
-        doubt(&source, candidate)
+        candidate.condition(&source)
     );
     let severity = if candidate.is_certain { Severity::Warning } else { Severity::Notice };
     Some(Alarm::by_hand(severity, message, TABLE_UNPUBLISHED.info.fix))
 }
 
-/// Debezium matches each expression with a whole name, in any case. `None` if one uses a feature that only Java has.
-fn table_patterns(list: &str) -> Option<RegexSet> {
+/// Parses one of Debezium's lists of regular expressions. Each must match a whole name, in upper or lower case.
+///
+/// Returns `None` if an expression uses a feature that only Java has.
+fn parse_patterns(list: &str) -> Option<RegexSet> {
     RegexSet::new(list.split(',').map(|pattern| format!("(?i)^(?:{})$", pattern.trim()))).ok()
 }
 
-/// The offsets of the connectors that may read the slots of this listing.
+/// Returns the offsets of the connectors that may read the slots of this listing.
 pub(crate) fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
-    let mut all = Vec::new();
-    for connector in survey.listings_in(SYSTEM.name).flat_map(|listing| &listing.readers) {
-        let Some((source, lsns)) = connector.lanes.iter().find_map(|lane| streaming(connector, lane)) else {
+    let mut positions = Vec::new();
+    for connector in survey.of(SYSTEM.name).flat_map(|listing| &listing.readers) {
+        let Some((source, lsns)) =
+            connector.lanes.iter().find_map(|lane| streaming_position(connector, lane))
+        else {
             continue;
         };
         let candidates = candidates(&connector.address, &source, survey);
@@ -357,34 +397,50 @@ pub(crate) fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosi
         else {
             continue;
         };
+
         let fix = "stop the connector, and run the `group snapshot restore` that the move has printed, with a profile that has both systems";
-        all.push(OwnPosition {
+        positions.push(OwnPosition {
             slot: candidate.slot,
             reader: format!("the connector {}", connector.address.name()),
             lsn: Lsn(lsns.highest),
             fix: Box::new(|_| fix.to_owned()),
         });
     }
-    all
+    positions
 }
 
-/// Any connector that could mean a slot counts as its user, whatever its host.
-fn unused(slots: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
-    let clusters = || survey.listings_in(SYSTEM.name);
-    let is_whole =
-        clusters().any(|one| one.address.path.is_empty()) && clusters().all(|one| one.missing.is_empty());
-    let Some(server) = slots.native.get::<ServerFacts>().filter(|_| is_whole) else { return Vec::new() };
-    let source = |connector: &Reader| connector.native.get::<Facts>()?.debezium?.postgres;
-    let sources: Vec<Source> = clusters().flat_map(|one| &one.readers).filter_map(source).collect();
+/// Reports the idle slots that no connector names.
+fn unused_slots(slots: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
+    // Only the complete listing of a whole Connect cluster can show that no connector names a slot.
+    let clusters: Vec<&Listing> = survey.of(SYSTEM.name).collect();
+    let has_whole_cluster = clusters.iter().any(|cluster| cluster.address.path.is_empty());
+    if !has_whole_cluster || clusters.iter().any(|cluster| !cluster.missing.is_empty()) {
+        return Vec::new();
+    }
+    let Some(server) = slots.native.get::<ServerFacts>() else { return Vec::new() };
+    let sources: Vec<Source> =
+        clusters.iter().flat_map(|cluster| &cluster.readers).filter_map(postgres_source).collect();
+
     each_reader(slots, |slot| {
-        let may_be =
-            |named: &Option<String>, index| named.is_none() || named.as_deref() == slot.address.part(index);
-        let is_used = slot.activity != Activity::Idle
-            || slot.native.get::<Slot>()?.is_synced(&server)
-            || sources.iter().any(|source| may_be(&source.database, 0) && may_be(&source.slot, 1));
+        // A standby's copy of a slot is idle as long as the server is a standby.
+        if slot.activity != Activity::Idle || slot.native.get::<Slot>()?.is_synced(&server) {
+            return None;
+        }
+        if sources.iter().any(|source| could_name(source, &slot.address)) {
+            return None;
+        }
         let fix = "if no other program needs it, drop it with pg_drop_replication_slot";
-        (!is_used).then(|| {
-            Alarm::by_hand(Severity::Notice, "nothing reads it now, and no Debezium connector names it", fix)
-        })
+        Some(Alarm::by_hand(
+            Severity::Notice,
+            "nothing reads it now, and no Debezium connector names it",
+            fix,
+        ))
     })
+}
+
+/// Whether a connector could mean this slot, whatever its host. A name that a config provider hides could be any.
+fn could_name(source: &Source, slot: &Address) -> bool {
+    let fits_database = source.database.is_none() || source.database.as_deref() == slot.part(0);
+    let fits_slot = source.slot.is_none() || source.slot.as_deref() == slot.part(1);
+    fits_database && fits_slot
 }

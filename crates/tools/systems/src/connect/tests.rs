@@ -176,11 +176,11 @@ fn an_unsafe_offsets_topic_is_found() {
 #[test]
 fn the_topic_has_the_last_offset_of_each_partition() {
     let mut stored = Stored::default();
-    stored.take(br#"["a",{"y":1,"x":2}]"#, Some(br#"{"n":1}"#));
-    stored.take(br#"["a",{"x":2,"y":1}]"#, Some(br#"{"n":9223372036854775807}"#));
-    stored.take(br#"["b",{}]"#, Some(b"{}"));
-    stored.take(br#"["b",{}]"#, None);
-    stored.take(b"no JSON", Some(b"{}"));
+    stored.apply_record(br#"["a",{"y":1,"x":2}]"#, Some(br#"{"n":1}"#));
+    stored.apply_record(br#"["a",{"x":2,"y":1}]"#, Some(br#"{"n":9223372036854775807}"#));
+    stored.apply_record(br#"["b",{}]"#, Some(b"{}"));
+    stored.apply_record(br#"["b",{}]"#, None);
+    stored.apply_record(b"no JSON", Some(b"{}"));
     assert_eq!(
         json!(stored.by_connector),
         json!({"a": {r#"{"x":2,"y":1}"#: r#"{"n":9223372036854775807}"#}})

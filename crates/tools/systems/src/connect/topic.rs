@@ -10,7 +10,7 @@ use milepost_positions::{Address, Problem};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::connectors::Offsets;
+use super::offsets::Offsets;
 use super::requests::Worker;
 use crate::Context;
 use crate::kafka::problem;
@@ -21,7 +21,7 @@ pub(super) const DEFAULT_NAME: &str = "connect-offsets";
 const STORED_BYTES_MAX: usize = 64 << 20;
 const POLL_WAIT: Duration = Duration::from_millis(200);
 
-/// The own fields of a thorough listing.
+/// The topic's replicas and settings, which a thorough listing has among its native fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct TopicFacts {
     pub(super) topic: String,
@@ -36,18 +36,24 @@ pub(super) struct TopicFacts {
 #[derive(Default)]
 pub(super) struct Stored {
     pub(super) by_connector: BTreeMap<String, Offsets>,
+    /// The size of all names, partitions and offsets in `by_connector`.
     bytes: usize,
 }
 
 impl Stored {
-    /// The key is `[CONNECTOR, PARTITION]`. Like Connect, this skips any other record.
-    pub(super) fn take(&mut self, key: &[u8], value: Option<&[u8]>) {
+    /// Applies a record of the topic. Its key is `[CONNECTOR, PARTITION]`, and its value is the offset, or null for a deletion.
+    pub(super) fn apply_record(&mut self, key: &[u8], value: Option<&[u8]>) {
+        // Like Connect, this skips a record of any other form.
         let Ok((name, partition)) = serde_json::from_slice::<(String, Value)>(key) else { return };
         let Ok(offset) = serde_json::from_slice::<Value>(value.unwrap_or(b"null")) else { return };
         let partition = partition.to_string();
         let key_bytes = name.len() + partition.len();
+
         let offsets = self.by_connector.entry(name.clone()).or_default();
-        self.bytes -= offsets.remove(&partition).map_or(0, |old| key_bytes + old.len());
+        if let Some(old_offset) = offsets.remove(&partition) {
+            self.bytes -= key_bytes + old_offset.len();
+        }
+
         if !offset.is_null() {
             let offset = offset.to_string();
             self.bytes += key_bytes + offset.len();
@@ -58,13 +64,15 @@ impl Stored {
     }
 }
 
-/// Each look reads only the records since the last one.
+/// A reader of the topic. It remembers what it has read, so that each look reads only the records since the last one.
 pub(super) struct Topic {
     address: Address,
     context: Context,
     cluster: Option<Cluster>,
     facts: TopicFacts,
+    /// The topic's id at the last read, which changes if the topic is created again.
     id: Option<TopicId>,
+    /// The next offset to read in each partition.
     next: BTreeMap<TopicPartition, Offset>,
     stored: Stored,
     has_shown_offsets: bool,
@@ -85,36 +93,52 @@ impl Topic {
         }
     }
 
+    /// Whether an earlier look has read the topic to its end.
     pub(super) const fn was_read(&self) -> bool {
         self.has_shown_offsets
     }
 
     /// Whether the user has named a Kafka cluster, or asks for the topic.
     pub(super) fn is_wanted(&mut self) -> Result<bool, Problem> {
-        if self.cluster.is_none() {
-            self.cluster = self.context.kafka(&self.address)?;
-        }
+        self.open_cluster()?;
         Ok(self.cluster.is_some() || self.address.option("topic").is_some())
     }
 
-    /// The offsets of all connectors, by their names.
+    /// Opens the Kafka cluster that the user has named, if there is one and it is not open yet.
+    fn open_cluster(&mut self) -> Result<(), Problem> {
+        if self.cluster.is_none() {
+            self.cluster = self.context.kafka(&self.address)?;
+        }
+        Ok(())
+    }
+
+    /// Reads the topic to its end, and returns the offsets of all connectors by their names.
     pub(super) fn read(&mut self, worker: &Worker) -> Result<&BTreeMap<String, Offsets>, Problem> {
-        self.is_wanted()?;
-        let unnamed = || Problem::other("no Kafka cluster is named; add ?bootstrap=HOST:PORT to the address");
-        let mut cluster = self.cluster.take().ok_or_else(unnamed)?;
-        let read = self.find_ends(&mut cluster, worker).and_then(|ends| self.read_to(&mut cluster, &ends));
+        self.open_cluster()?;
+        let Some(mut cluster) = self.cluster.take() else {
+            return Err(Problem::other("no Kafka cluster is named; add ?bootstrap=HOST:PORT to the address"));
+        };
+
+        // The cluster is put back for the next look, even if this one fails.
+        let result =
+            self.prepare_read(&mut cluster, worker).and_then(|ends| self.read_to(&mut cluster, &ends));
         self.cluster = Some(cluster);
-        read?;
+        result?;
+
         self.has_shown_offsets = true;
         Ok(&self.stored.by_connector)
     }
 
-    /// The facts of the last read, and why its settings are missing.
+    /// Returns the facts of the last read together with the topic's settings, or with the problem why the settings are missing.
     pub(super) fn facts(&mut self) -> (TopicFacts, Option<Problem>) {
         let mut facts = self.facts.clone();
         let Some(cluster) = &mut self.cluster else { return (facts, None) };
-        let settings = topics::settings_of_topics(cluster, &[&facts.topic]);
-        match settings.and_then(|mut all| all.remove(&facts.topic).unwrap_or_else(|| Ok(BTreeMap::new()))) {
+
+        // Both the whole request and its part for the topic can fail.
+        let by_topic = topics::settings_of_topics(cluster, &[&facts.topic]);
+        let settings = by_topic
+            .and_then(|mut by_topic| by_topic.remove(&facts.topic).unwrap_or_else(|| Ok(BTreeMap::new())));
+        match settings {
             Ok(mut settings) => {
                 facts.cleanup_policy = settings.remove("cleanup.policy");
                 facts.min_in_sync = settings.get("min.insync.replicas").and_then(|count| count.parse().ok());
@@ -124,51 +148,70 @@ impl Topic {
         }
     }
 
-    fn find_ends(
+    /// Checks that this is the workers' cluster, notes the topic's replicas, and sets where the read begins. Returns the partitions' ends.
+    fn prepare_read(
         &mut self,
         cluster: &mut Cluster,
         worker: &Worker,
     ) -> Result<BTreeMap<TopicPartition, Offset>, Problem> {
         let name = self.facts.topic.clone();
         let metadata = cluster.metadata(Some(&[&name])).map_err(problem)?;
-        if let Some((theirs, ours)) = worker.about()?.kafka_cluster_id.zip(metadata.cluster_id.clone())
-            && theirs != ours
+        if let Some(workers_id) = worker.about()?.kafka_cluster_id
+            && let Some(named_id) = &metadata.cluster_id
+            && workers_id != *named_id
         {
             return Err(Problem::other(format!(
-                "the workers use the Kafka cluster {theirs}, not {ours}; name theirs with ?bootstrap=HOST:PORT"
+                "the workers use the Kafka cluster {workers_id}, not {named_id}; name theirs with ?bootstrap=HOST:PORT"
             )));
         }
+
         let topic = metadata.topic(&name).filter(|topic| !topic.partitions.is_empty()).ok_or_else(|| {
             Problem::other(format!(
                 "the topic {name} does not exist, or the login may not see it; name the workers' offset.storage.topic with ?topic="
             ))
         })?;
         self.facts.brokers = metadata.brokers.len();
-        self.facts.replicas =
-            topic.partitions.iter().map(|one| (one.replicas.len(), one.in_sync.len())).collect();
-        let partitions =
-            Vec::from_iter(topic.partitions.iter().map(|one| TopicPartition::new(&*name, one.index)));
+        self.facts.replicas = topic
+            .partitions
+            .iter()
+            .map(|partition| (partition.replicas.len(), partition.in_sync.len()))
+            .collect();
+
+        let partitions: Vec<_> =
+            topic.partitions.iter().map(|partition| TopicPartition::new(&*name, partition.index)).collect();
         let bounds = offsets::ends(cluster, &partitions).map_err(problem)?;
-        let is_past_end =
-            |(one, next): (&TopicPartition, &Offset)| bounds.get(one).is_none_or(|(_, end)| next > end);
-        if self.id != topic.id || self.next.iter().any(is_past_end) {
-            (self.id, self.next, self.stored) = (topic.id, BTreeMap::new(), Stored::default());
+
+        // What was read earlier no longer holds if the topic was created again, or a partition was cut short.
+        let was_cut_short =
+            self.next.iter().any(|(partition, next)| bounds.get(partition).is_none_or(|(_, end)| next > end));
+        if self.id != topic.id || was_cut_short {
+            self.id = topic.id;
+            self.next = BTreeMap::new();
+            self.stored = Stored::default();
         }
-        for (one, (start, _)) in &bounds {
-            self.next.entry(one.clone()).or_insert(*start);
+
+        let mut ends = BTreeMap::new();
+        for (partition, (start, end)) in bounds {
+            self.next.entry(partition.clone()).or_insert(start);
+            ends.insert(partition, end);
         }
-        Ok(bounds.into_iter().map(|(one, (_, end))| (one, end)).collect())
+        Ok(ends)
     }
 
+    /// Applies the new records up to these ends, within the timeout and the limit on memory.
     fn read_to(
         &mut self,
         cluster: &mut Cluster,
         ends: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), Problem> {
         let mut reader = Reader::new(cluster.options(), Isolation::ReadCommitted);
-        let behind = self.next.iter().filter(|(one, next)| ends.get(*one).is_some_and(|end| *next < end));
-        reader.assign(behind.map(|(one, next)| (one.clone(), *next)));
-        let (begun, name, limit) = (Instant::now(), &self.facts.topic, self.context.timeout);
+        let behind =
+            self.next.iter().filter(|(partition, next)| ends.get(*partition).is_some_and(|end| *next < end));
+        reader.assign(behind.map(|(partition, next)| (partition.clone(), *next)));
+
+        let name = &self.facts.topic;
+        let timeout = self.context.timeout;
+        let begun = Instant::now();
         loop {
             if self.stored.bytes > STORED_BYTES_MAX {
                 return Err(Problem::other(format!(
@@ -178,17 +221,18 @@ impl Topic {
             if reader.has_reached(ends) {
                 return Ok(());
             }
-            if begun.elapsed() > limit {
+            if begun.elapsed() > timeout {
                 return Err(Problem::unreachable(format!(
-                    "the topic {name} was not read within {limit:?}; raise --timeout, or end its open transaction"
+                    "the topic {name} was not read within {timeout:?}; raise --timeout, or end its open transaction"
                 )));
             }
+
             for fetched in reader.poll(cluster, POLL_WAIT).map_err(problem)?.fetched {
-                let taken = fetched.each(|record| {
-                    self.stored.take(record.key.unwrap_or_default(), record.value);
+                let applied = fetched.each(|record| {
+                    self.stored.apply_record(record.key.unwrap_or_default(), record.value);
                     Ok::<_, ClientError>(ControlFlow::Continue(()))
                 });
-                taken.map(drop).map_err(problem)?;
+                applied.map(drop).map_err(problem)?;
                 self.next.insert(fetched.partition().clone(), fetched.next_offset());
             }
         }

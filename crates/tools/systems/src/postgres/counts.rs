@@ -14,7 +14,7 @@ const CHANGES_MAX: u32 = 100_000;
 
 /// Returns the notes that say what a move of the slot to `to` passes.
 pub(super) fn notes(database: &mut Database, reader: &Reader, target: &Target, to: Lsn) -> Vec<String> {
-    let Some(from) = Lsn::of_reader(reader) else { return Vec::new() };
+    let Some(from) = Lsn::from_slot(reader) else { return Vec::new() };
     if from.distance(to).amount > WAL_BYTES_MAX {
         return vec!["the move passes too much WAL to count its transactions; `milepost group peek` shows the first ones".to_owned()];
     }

@@ -22,13 +22,13 @@ impl Lsn {
         Some(Self(u64::from(high) << 32 | u64::from(low)))
     }
 
-    pub(crate) fn of(position: &Position) -> Option<Self> {
+    pub(crate) fn from_position(position: &Position) -> Option<Self> {
         Self::parse(&position.place()?.text)
     }
 
     /// Returns the confirmed position of a slot, which is that of its only lane.
-    pub(crate) fn of_reader(slot: &Reader) -> Option<Self> {
-        Self::of(&slot.lanes.first()?.position)
+    pub(crate) fn from_slot(slot: &Reader) -> Option<Self> {
+        Self::from_position(&slot.lanes.first()?.position)
     }
 
     pub(crate) fn place(self) -> Place {

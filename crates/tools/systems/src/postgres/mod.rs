@@ -161,7 +161,7 @@ impl Adapter for Postgres {
 
     fn keep(&mut self, reader: &Reader, _: &Plan, name: &str) -> Result<(), Problem> {
         let keeper_position = self.database.copy_slot(reader.address.name(), name, None)?;
-        if Lsn::of_reader(reader) == Some(keeper_position) {
+        if Lsn::from_slot(reader) == Some(keeper_position) {
             return Ok(());
         }
 

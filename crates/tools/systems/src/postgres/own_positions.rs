@@ -71,7 +71,7 @@ fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
 fn has_keeper_at(slots: &Listing, slot: &Address, lsn: Lsn) -> bool {
     slots.readers.iter().any(|other| {
         let is_keeper = keeper::made(&other.address).is_some();
-        is_keeper && other.address.part(0) == slot.part(0) && Lsn::of_reader(other) == Some(lsn)
+        is_keeper && other.address.part(0) == slot.part(0) && Lsn::from_slot(other) == Some(lsn)
     })
 }
 
@@ -94,7 +94,7 @@ pub(super) const READER_AHEAD_OF_SLOT: Rule = Rule {
 /// Warns of a reader whose own position is ahead of its slot, if an undo has taken that slot back.
 fn ahead_of_restored_slot(slots: &Listing, own: &OwnPosition) -> Option<Hit> {
     // Any reader is a little ahead of its slot until it confirms. Only a slot that stands at a keeper has been taken back.
-    let restored = Lsn::of_reader(slots.reader(&own.slot)?)?;
+    let restored = Lsn::from_slot(slots.reader(&own.slot)?)?;
     if own.lsn <= restored || !has_keeper_at(slots, &own.slot, restored) {
         return None;
     }
@@ -123,7 +123,7 @@ fn forgotten_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let own_positions = own_positions(listing, survey);
     for hit in &mut hits {
         let Some(keeper) = listing.reader(&hit.address) else { continue };
-        let Some(kept) = Lsn::of_reader(keeper) else { continue };
+        let Some(kept) = Lsn::from_slot(keeper) else { continue };
         if let Some(reader) = reader_past_keeper(listing, keeper, kept, &own_positions) {
             hit.alarm.fix = Fix::ByHand(format!(
                 "keep it unless you know that {reader} has got, or does not need, the changes that the move passed after {kept}: the keeper may have their last copy"

@@ -68,7 +68,7 @@ fn plan_slot(look: &Look, reader: &Reader, target: &Target, to: Lsn) -> Result<(
     }
 
     let from = reader.lane(LANE).map_or(&Position::Never, |lane| &lane.position);
-    let distance = Lsn::of(from).map(|from| from.distance(to));
+    let distance = Lsn::from_position(from).map(|from| from.distance(to));
     let step = Step::new(LANE, from, Position::At(to.place()), distance);
 
     // A valid slot can stay or advance by itself. In all other cases, only a keeper gets it to the target.
@@ -118,7 +118,7 @@ fn destination(look: &Look, reader: &Reader, target: &Target) -> Result<Lsn, Pro
         Target::Shift(_) => Err(invalid("PostgreSQL does not count the changes in a slot")),
         Target::Since(_) => Err(invalid("PostgreSQL cannot find the LSN of a time")),
         Target::File(_) => Err(invalid("a slot takes no file")),
-        Target::Saved(saved) => saved.lane(LANE).and_then(|lane| Lsn::of(&lane.position)).ok_or_else(|| {
+        Target::Saved(saved) => saved.lane(LANE).and_then(|lane| Lsn::from_position(&lane.position)).ok_or_else(|| {
             Problem::other(
                 "the slot did not exist then; milepost does not drop it, but pg_drop_replication_slot does",
             )

@@ -128,8 +128,8 @@ fn unmoved_slots(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
 
     each_reader(listing, |reader| {
         let name = reader.address.name();
-        let lsn = Lsn::of_reader(reader)?;
-        let earlier_lsn = Lsn::of_reader(survey.earlier(&reader.address)?)?;
+        let lsn = Lsn::from_slot(reader)?;
+        let earlier_lsn = Lsn::from_slot(survey.earlier(&reader.address)?)?;
         let has_decoded = present.decoded.get(name)? > earlier.decoded.get(name)?;
         if !has_decoded || lsn != earlier_lsn {
             return None;

@@ -15,16 +15,17 @@ pub(crate) use offset_undo::OffsetUndo;
 use super::SYSTEM;
 use super::connectors::Facts;
 use super::debezium::{self, Lsns, Source};
-use super::slots::{if_same_server, is_same_server};
+use super::servers::{if_same_server, is_same_server};
 use crate::{Context, System, postgres};
 
-fn related<'a>(context: &'a Context, system: &'a System) -> impl Iterator<Item = &'a Address> {
+/// Returns the addresses of one system that the profile or the command line has.
+fn related_addresses<'a>(context: &'a Context, system: &'a System) -> impl Iterator<Item = &'a Address> {
     context.related.iter().filter(|address| system.schemes.contains(&address.scheme.as_str()))
 }
 
 /// Whether the profile or the command line has a Connect cluster.
 pub(crate) fn has_connect(context: &Context) -> bool {
-    related(context, &SYSTEM).next().is_some()
+    related_addresses(context, &SYSTEM).next().is_some()
 }
 
 fn read(context: &Context, address: &Address) -> Result<Listing, Problem> {
@@ -32,7 +33,7 @@ fn read(context: &Context, address: &Address) -> Result<Listing, Problem> {
     listing.map_err(|problem| problem.about(address))
 }
 
-/// [`debezium::limit`] with the slot on a related server. If none shows the slot, the plan or its refusal says why.
+/// Applies [`debezium::limit`] with the slot on a related server. If no such server shows the slot, the plan or its refusal says why.
 pub(super) fn limit(
     plan: &mut Plan,
     context: &Context,
@@ -41,13 +42,15 @@ pub(super) fn limit(
     is_saved: bool,
 ) -> Result<(), Problem> {
     // Deleting the offset is the remedy for a lost slot, so it must not need one.
-    let writes_lsn = plan.changes().any(|step| Lsns::of(&step.to).is_some());
-    if !writes_lsn || related(context, &postgres::SYSTEM).next().is_none() {
+    let writes_lsn = plan.changes().any(|step| Lsns::from_position(&step.to).is_some());
+    if !writes_lsn || related_addresses(context, &postgres::SYSTEM).next().is_none() {
         return debezium::limit(plan, None, is_saved);
     }
+
     match find_slot(context, connector, source) {
         Ok((slot, listing)) => {
-            debezium::limit(plan, Some(&debezium::range(&slot, listing.reader(&slot))?), is_saved)
+            let range = debezium::slot_range(&slot, listing.reader(&slot))?;
+            debezium::limit(plan, Some(&range), is_saved)
         }
         Err(why) => {
             let note = format!("milepost could not check the connector's slot: {why}");
@@ -59,17 +62,24 @@ pub(super) fn limit(
     }
 }
 
-/// The address of the connector's slot and the listing that must have it, or why they are unknown.
+/// Returns the address of the connector's slot and the listing that must have it, or why no related server is known to be the connector's.
 fn find_slot(context: &Context, connector: &Address, source: &Source) -> Result<(Address, Listing), String> {
     let Source { host: Some(host), port: Some(port), database: Some(database), slot: Some(slot), .. } =
         source
     else {
         return Err("a config provider hides its server, database or name".to_owned());
     };
-    // An address without a database shows the slots of all, and its login may not enter the connector's.
-    let with_slot = |address: &Address| address.with_path(address.part(0).map(|_| database));
+
+    // An address with a database is read with the connector's database instead. An address without one stays as it is: it shows the
+    // slots of all databases, and its login may not be allowed into the connector's.
+    let mut addresses = BTreeSet::new();
+    for address in related_addresses(context, &postgres::SYSTEM) {
+        let path = if address.part(0).is_some() { Some(database) } else { None };
+        addresses.insert(address.with_path(path));
+    }
+
     let mut reasons = Vec::new();
-    for address in related(context, &postgres::SYSTEM).map(with_slot).collect::<BTreeSet<_>>() {
+    for address in addresses {
         match read(context, &address) {
             Ok(listing) if is_same_server(connector, source, &listing) => {
                 return Ok((address.with_path([database, slot]), listing));
@@ -85,7 +95,7 @@ fn find_slot(context: &Context, connector: &Address, source: &Source) -> Result<
     Err(reasons.join("; "))
 }
 
-/// Names the connectors that use a slot in its plan. `slots` is a listing of the slot's server.
+/// Adds to the plan for a slot a note about each connector that uses the slot. `slots` is a listing of the slot's server.
 pub(crate) fn with_connectors(mut plan: Plan, context: &Context, slot: &Address, slots: &Listing) -> Plan {
     if plan.is_noop() {
         return plan;
@@ -98,40 +108,56 @@ pub(crate) fn with_connectors(mut plan: Plan, context: &Context, slot: &Address,
     };
     let unchecked =
         |problem: Problem| format!("milepost could not check whether a connector uses this slot: {problem}");
-    let (mut notes, mut seen) = (BTreeSet::new(), Vec::<&Address>::new());
-    for address in related(context, &SYSTEM) {
-        if seen.iter().any(|wider| address.is_within(wider)) {
+
+    let mut notes = BTreeSet::new();
+    let mut read_addresses: Vec<&Address> = Vec::new();
+    for address in related_addresses(context, &SYSTEM) {
+        // The command may name both a cluster and one of its connectors.
+        if read_addresses.iter().any(|wider| address.is_within(wider)) {
             continue;
         }
-        seen.push(address);
-        match read(context, address) {
-            Ok(Listing { readers, missing, .. }) => {
-                let users = readers.iter().filter_map(|connector| usage(context, connector, slot, slots));
-                notes.extend(users.map(|user| format!("{user}; {effect}")));
-                notes.extend(missing.into_iter().map(|problem| unchecked(problem.about(address))));
+        read_addresses.push(address);
+
+        let listing = match read(context, address) {
+            Ok(listing) => listing,
+            Err(problem) => {
+                notes.insert(unchecked(problem));
+                continue;
             }
-            Err(problem) => notes.extend([unchecked(problem)]),
+        };
+        for connector in &listing.readers {
+            if let Some(usage) = describe_usage(context, connector, slot, slots) {
+                notes.insert(format!("{usage}; {effect}"));
+            }
+        }
+        for problem in listing.missing {
+            notes.insert(unchecked(problem.about(address)));
         }
     }
     plan.notes.extend(notes);
     plan
 }
 
-/// The sentence that a connector uses the slot, with its conditions. `None` if it does not.
-fn usage(context: &Context, connector: &Reader, slot: &Address, slots: &Listing) -> Option<String> {
+/// Returns the sentence that a connector uses the slot, with any doubts about that. Returns `None` if it names another slot, or none.
+fn describe_usage(context: &Context, connector: &Reader, slot: &Address, slots: &Listing) -> Option<String> {
     let source = connector.native.get::<Facts>()?.debezium?.postgres?;
-    let names = [source.database.as_ref(), source.slot.as_ref()];
-    if names.iter().zip(&slot.path).any(|(named, own)| named.is_some_and(|named| named != own)) {
-        return None;
+
+    // The path of a slot is its database and its name. A part that a config provider hides could be either.
+    let connector_path = [source.database.as_ref(), source.slot.as_ref()];
+    for (connector_part, slot_part) in connector_path.iter().zip(&slot.path) {
+        if connector_part.is_some_and(|connector_part| connector_part != slot_part) {
+            return None;
+        }
     }
+
     let is_certain = is_on_server(context, connector, &source, slot, slots);
-    let doubt = if is_certain { String::new() } else { if_same_server(&source, slot) };
-    let uses = if names.contains(&None) {
+    let condition = if is_certain { String::new() } else { if_same_server(&source, slot) };
+    let uses = if connector_path.contains(&None) {
         "may use this slot (a config provider hides its own)"
     } else {
         "uses this slot"
     };
-    Some(format!("{doubt}the connector {} {uses}", connector.address))
+    Some(format!("{condition}the connector {} {uses}", connector.address))
 }
 
 /// Whether a connector certainly reads from the server of this slot. `slots` is a listing of that server.
@@ -142,12 +168,16 @@ fn is_on_server(
     slot: &Address,
     slots: &Listing,
 ) -> bool {
-    // The profile may have an alias for this server that the command line lacks.
-    let is_this_server = |other: &&Address| {
-        let options = ["host", "hostaddr", "port", "service"];
+    // These options of libpq can lead an address to another server than its host.
+    let options = ["host", "hostaddr", "port", "service"];
+    let is_slots_server = |other: &&Address| {
         other.server() == slot.server() && options.iter().all(|name| other.option(name) == slot.option(name))
     };
-    related(context, &postgres::SYSTEM).filter(is_this_server).chain([slot]).any(|address| {
-        is_same_server(&connector.address, source, &Listing { address: address.clone(), ..slots.clone() })
+
+    // The profile may have an alias for this server that the slot's own address lacks. So each address of the server is tried.
+    let mut addresses = related_addresses(context, &postgres::SYSTEM).filter(is_slots_server).chain([slot]);
+    addresses.any(|address| {
+        let listing = Listing { address: address.clone(), ..slots.clone() };
+        is_same_server(&connector.address, source, &listing)
     })
 }

@@ -6,10 +6,11 @@ use milepost_positions::{
 };
 use serde_json::json;
 
-use super::{is_on_server, read, related};
+use super::{is_on_server, read, related_addresses};
 use crate::Context;
-use crate::connect::slots::streaming;
-use crate::connect::{SYSTEM, connectors};
+use crate::connect::SYSTEM;
+use crate::connect::offsets::parse_json;
+use crate::connect::slots::streaming_position;
 use crate::postgres::{self, Lsn};
 
 /// The change of one connector's offset.
@@ -26,14 +27,16 @@ impl OffsetUndo {
         slot: &Address,
         slots: &Listing,
     ) -> Result<Option<Self>, Problem> {
-        // Only a keeper can have brought changes back.
+        // Only the restore from a keeper brings changes back, and only such a plan has a keeper that stays.
         if plan.keeper_stays.is_none() || plan.changes().any(|step| matches!(step.effect, Effect::Skips(_))) {
             return Ok(None);
         }
-        let Some(restored) = plan.steps.first().and_then(|step| Lsn::of(&step.to)) else { return Ok(None) };
+        let Some(restored) = plan.steps.first().and_then(|step| Lsn::from_position(&step.to)) else {
+            return Ok(None);
+        };
 
-        // The plan has its own note about a Connect cluster that cannot be read.
-        let listings = related(context, &SYSTEM).filter_map(|address| read(context, address).ok());
+        // A Connect cluster that cannot be read is passed over here; `with_connectors` then adds a note about it.
+        let listings = related_addresses(context, &SYSTEM).filter_map(|address| read(context, address).ok());
         let mut connectors = listings.flat_map(|listing| listing.readers);
         let found =
             connectors.find_map(|connector| Self::for_connector(context, connector, slot, slots, restored));
@@ -45,19 +48,23 @@ impl OffsetUndo {
                 "the offset of {address} must go back too, so stop it first: {how_to_stop}"
             )));
         }
+
+        // The user need not set the offset by hand, so the advice about that goes.
         let advice_by_hand = postgres::own_position_advice(restored);
         plan.notes.retain(|note| !advice_by_hand.contains(note));
         plan.notes.push(format!(
             "milepost also sets the offset of the connector {address} to {restored}, so it gets all changes from there again, also those that it has"
         ));
         plan.limit_undo(format!("it does not restore the connector's present offset, {}", undo.step.from));
-        // The slot may be back already, after an undo that did not know the connector.
+
+        // The slot may be back already, after an undo that did not know the connector. The plan must still count as a change.
         for step in plan.steps.iter_mut().filter(|step| step.effect == Effect::Nothing) {
             step.effect = Effect::Replays(None);
         }
         Ok(Some(undo))
     }
 
+    /// Returns the change that takes this connector's offset back to `restored`, if it certainly reads the slot and is ahead of it.
     fn for_connector(
         context: &Context,
         connector: Reader,
@@ -66,10 +73,9 @@ impl OffsetUndo {
         restored: Lsn,
     ) -> Option<Self> {
         let (lane, (source, lsns)) =
-            connector.lanes.iter().find_map(|lane| Some((lane, streaming(&connector, lane)?)))?;
-        let has_its_names =
-            source.database.as_deref() == slot.part(0) && source.slot.as_deref() == slot.part(1);
-        if !has_its_names
+            connector.lanes.iter().find_map(|lane| Some((lane, streaming_position(&connector, lane)?)))?;
+        let names_slot = source.database.as_deref() == slot.part(0) && source.slot.as_deref() == slot.part(1);
+        if !names_slot
             || lsns.highest <= restored.0
             || !is_on_server(context, &connector, &source, slot, slots)
         {
@@ -78,7 +84,7 @@ impl OffsetUndo {
 
         // An offset names an event that is done, and the first restored row may begin exactly at the slot's position.
         let done = restored.0.saturating_sub(1);
-        let mut offset = connectors::json(&lane.position.place()?.text)?;
+        let mut offset = parse_json(&lane.position.place()?.text)?;
         let fields = offset.as_object_mut()?;
         fields.insert("lsn".to_owned(), json!(done));
         fields.insert("lsn_proc".to_owned(), json!(done));
@@ -89,6 +95,7 @@ impl OffsetUndo {
         Some(Self { connector, step })
     }
 
+    /// Writes the offset. The slot has been restored before, so a failure leaves the undo incomplete.
     pub(crate) fn apply(self, context: &Context) -> Result<(), Problem> {
         self.write(context).map_err(|problem| Problem {
             cause: Cause::Incomplete,
@@ -99,9 +106,11 @@ impl OffsetUndo {
         })
     }
 
+    /// Writes the offset, and reads it back.
     fn write(&self, context: &Context) -> Result<(), Problem> {
         let mut adapter = (context.open)(&self.connector.address)?;
         let plan = Plan::new(vec![self.step.clone()], Undo::Exact);
+        // Connect's adapter writes the steps of the plan, and ignores the target.
         adapter.apply(&self.connector, &Target::File(String::new()), &plan)?;
 
         let listing = adapter.read(Effort::Routine)?;
