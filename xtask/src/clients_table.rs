@@ -53,7 +53,9 @@ pub(crate) fn check(workspace: &Workspace) -> Result<(), TaskError> {
     if present != wanted {
         println!("the table of clients in docs/compatibility.md should read:\n{wanted}");
     }
-    untrue.iter().for_each(|line| println!("the table of APIs in docs/compatibility.md is wrong: {line}"));
+    for line in untrue.iter() {
+        println!("the table of APIs in docs/compatibility.md is wrong: {line}");
+    }
     Err(TaskError::Unexpected(
         "docs/compatibility.md differs from the results of the stories; run: cargo xtask clients-table --write".to_owned(),
     ))

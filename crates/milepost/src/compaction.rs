@@ -30,7 +30,9 @@ impl Compacting {
     /// Requests the cleaning of all these logs.
     pub(crate) fn begin(call: Call, logs: &mut LogSet, ids: Vec<TopicPartition>, now: Now) -> Self {
         let bytes_before = size_bytes(logs, &ids);
-        ids.iter().for_each(|id| logs.request_cleaning(*id, now));
+        for id in ids.iter() {
+            logs.request_cleaning(*id, now);
+        }
         Self { call, logs: ids, bytes_before }
     }
 

@@ -99,11 +99,8 @@ impl Export<'_> {
             objects.clone().flatten().map(|piece| (&piece.file, piece)).collect();
         let total_files = manifest.files().all().len() + 1;
         let bytes = self.written.iter().map(|piece| piece.length).sum();
-        let mut progress = Copied {
-            files: manifest.files().all().len() - last_of_file.len(),
-            total_files: total_files,
-            bytes,
-        };
+        let mut progress =
+            Copied { files: manifest.files().all().len() - last_of_file.len(), total_files, bytes };
         let mut result = Ok(());
         for pieces in objects {
             let key = keys::part(pieces[0].object);

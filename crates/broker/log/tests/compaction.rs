@@ -493,8 +493,12 @@ fn a_pass_waits_for_the_removal_of_files_with_the_same_names() {
     fill(&mut set);
     // The files of many deleted partitions are removed first, one at each poll.
     let deleted: Vec<_> = (2..=250).map(|number| create(&mut set, number, config())).collect();
-    deleted.iter().for_each(|id| _ = put(&mut set, *id, 100, "key", Some("value")));
-    deleted.iter().for_each(|id| set.delete_partition(*id));
+    for id in deleted.iter() {
+        _ = put(&mut set, *id, 100, "key", Some("value"))
+    }
+    for id in deleted.iter() {
+        set.delete_partition(*id);
+    }
     let try_to_clean = |set: &mut LogSet| {
         set.request_cleaning(id, now(200));
         for _ in 0..100 {

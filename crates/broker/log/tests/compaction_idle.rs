@@ -133,7 +133,9 @@ fn skipping_keeps_the_same_values_and_removes_no_tombstone_or_marker_sooner() {
             [LogKind::Internal, LogKind::User].map(|kind| log_with_idle_keys(&mut set, kind, segment_bytes));
         for at_ms in (1..80).map(|number| number * PAUSE_MS) {
             (0..=rng.below(5)).for_each(|_| append(&mut set, ids, at_ms, &mut rng));
-            ids.iter().for_each(|_| clean(&mut set, at_ms));
+            for _ in ids.iter() {
+                clean(&mut set, at_ms);
+            }
             let [[values, others], [all_values, needed]] = ids.map(|id| offsets(&mut set, id));
             assert_eq!(values, all_values, "seed {seed} at {at_ms} ms");
             assert!(others.is_superset(&needed), "seed {seed} at {at_ms} ms: {others:?}, {needed:?}");

@@ -24,7 +24,9 @@ fn roomy() -> PartitionConfig {
 /// A log with these batches, of which a cleaning is requested.
 fn dirty(set: &mut LogSet, number: u8, batches: &[Vec<u8>]) -> TopicPartition {
     let id = create(set, number, roomy());
-    batches.iter().for_each(|batch| _ = append(set, id, batch).expect("appends"));
+    for batch in batches.iter() {
+        _ = append(set, id, batch).expect("appends")
+    }
     set.request_cleaning(id, now(1));
     settle(set, now(1));
     id
@@ -117,7 +119,9 @@ fn an_internal_log_is_cleaned_while_a_users_log_waits_for_its_job() {
     let job = job_number(&mut set, 0);
     assert!(!set.clean_briefly(now(1), STEP_BYTES), "the cleaner does not spin");
     set.create_partition(internal, "internal-0", LogKind::Internal, config()).unwrap();
-    ["old", "new"].into_iter().for_each(|value| _ = put(&mut set, internal, 1, "key", Some(value)));
+    for value in ["old", "new"] {
+        _ = put(&mut set, internal, 1, "key", Some(value))
+    }
     set.request_cleaning(internal, now(1));
     settle(&mut set, now(1));
     assert!(set.clean_briefly(now(1), STEP_BYTES), "the other pass has begun");

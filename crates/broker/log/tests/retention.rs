@@ -146,7 +146,9 @@ fn each_poll_checks_some_logs() {
     let (mut set, _) = open_with(&MemoryDisk::new(), settings());
     let config = PartitionConfig { retention_ms: Some(1000), ..config() };
     let ids: Vec<_> = (0..200).map(|number| create(&mut set, number, config.clone())).collect();
-    ids.iter().for_each(|id| _ = append(&mut set, *id, &batch_at(START_MS, &[VALUE])).unwrap());
+    for id in ids.iter() {
+        _ = append(&mut set, *id, &batch_at(START_MS, &[VALUE])).unwrap()
+    }
     settle(&mut set, now(1));
     let at = now(60_000);
     let checked = |set: &LogSet| ids.iter().filter(|id| start(set, **id) == 1).count();

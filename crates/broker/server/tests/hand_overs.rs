@@ -33,7 +33,9 @@ fn join(store: &SimulatedStore, name: &'static str, cache_folder: PathBuf, threa
             "milepost.store.write.interval.ms=0",
             &threads,
         ];
-        flags.iter().for_each(|flag| loader.flag(flag).unwrap());
+        for flag in flags.iter() {
+            loader.flag(flag).unwrap();
+        }
         let mut settings = loader.finish().unwrap();
         let mut bound = Bound::listen(&settings.listeners).unwrap();
         settings.listeners = bound.listeners().to_vec();

@@ -39,7 +39,9 @@ fn serve_at(disk: &MemoryDisk, threads: usize, flags: &'static [&str]) -> (Vec<L
         let mut loader = Loader::default();
         loader.flag("offsets.topic.num.partitions=2").expect("a known setting");
         loader.flag(&format!("milepost.network.threads={threads}")).expect("a known setting");
-        flags.iter().for_each(|flag| loader.flag(flag).expect("a known setting"));
+        for flag in flags.iter() {
+            loader.flag(flag).expect("a known setting");
+        }
         let mut settings = loader.finish().expect("settings that fit");
         let bound = Bound::listen(&settings.listeners).expect("free ports");
         settings.listeners = bound.listeners().to_vec();
@@ -239,7 +241,9 @@ fn large_compressed_batches_keep_their_place(other: &mut Connection) {
     let bomb = batch(Codec::Zstd, &vec![b'x'; 4 << 20]);
     assert!(bomb.len() < 10_000);
     let sent = [&large, &small, &unreadable, &bomb, &small];
-    sent.iter().for_each(|batch| _ = other.send(9, &produce_request("large", batch)));
+    for batch in sent.iter() {
+        _ = other.send(9, &produce_request("large", batch))
+    }
     let answers = sent.map(|_| {
         let frame = other.receive().expect("an answer");
         let answer = &read::<ProduceResponse<'_>>(&frame, 9).1.responses[0].partition_responses[0];

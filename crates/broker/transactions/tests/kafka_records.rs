@@ -67,7 +67,9 @@ fn normalised(key: &[u8], value: &[u8], ids: i64) -> Vec<u8> {
     }
     for topics in read.partitions.iter_mut() {
         topics.sort_by_key(|topic| topic.topic);
-        topics.iter_mut().for_each(|topic| topic.partitions.sort_unstable());
+        for topic in topics.iter_mut() {
+            topic.partitions.sort_unstable();
+        }
     }
     read.last_update_timestamp = Timestamp(0);
     read.start_timestamp = read.start_timestamp.map(|_| Timestamp(0));

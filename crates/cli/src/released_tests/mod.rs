@@ -61,7 +61,9 @@ fn add_command(name: &str, command: &Command, today: &mut Facts) {
 #[test]
 fn commands_and_flags_stay() {
     let mut today = Facts::new();
-    help_tests::commands().iter().for_each(|(name, command)| add_command(name, command, &mut today));
+    for (name, command) in help_tests::commands().iter() {
+        add_command(name, command, &mut today);
+    }
     let of_others = sources::literals(&["crates/cli/src/other_tools/table.rs"], "--?[A-Za-z][A-Za-z-]*");
     today.extend(of_others.into_iter().map(|flag| (format!("of other tools: {flag}"), Vec::new())));
     check("commands.txt", &today);

@@ -241,7 +241,9 @@ fn half_a_backup_is_not_sound_and_no_server_starts_with_it() {
         (Some("milepost.contents"), "backup-incomplete"),
         (Some("milepost.format"), "other-format"),
     ] {
-        missing.into_iter().for_each(|name| std::fs::remove_file(folder.join("copy").join(name)).unwrap());
+        for name in missing {
+            std::fs::remove_file(folder.join("copy").join(name)).unwrap();
+        }
         let checked = run("check copy --format csv");
         assert!(checked.code == 1 && checked.stdout.contains(rule), "{checked:?}");
         assert!(!checked.stdout.contains("torn-tail"), "{checked:?}");

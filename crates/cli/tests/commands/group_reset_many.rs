@@ -59,7 +59,9 @@ fn each_topic_must_be_used_by_a_selected_group() {
 fn skipped_groups_are_reported_with_the_reason_in_a_few_lines() {
     let server = server();
     let names: Vec<String> = (0..8).map(|number| format!("g{number}")).collect();
-    names.iter().for_each(|name| commit(&server, name, &[(0, 4, None, "")]));
+    for name in names.iter() {
+        commit(&server, name, &[(0, 4, None, "")]);
+    }
     let path = server.folder.path().join("x.csv");
     std::fs::write(&path, "g0,t,0,2\n").unwrap();
     let file = format!("file:{}", path.display());
@@ -75,7 +77,9 @@ fn skipped_groups_are_reported_with_the_reason_in_a_few_lines() {
 #[test]
 fn a_file_without_group_names_works_for_one_group_only() {
     let server = server();
-    ["a1", "a2", "b"].iter().for_each(|group| commit(&server, group, &[(0, 4, None, "")]));
+    for group in ["a1", "a2", "b"].iter() {
+        commit(&server, group, &[(0, 4, None, "")]);
+    }
     let path = server.folder.path().join("o.csv");
     let file = format!("file:{}", path.display());
     for text in ["t,0,2\n", "t 0 2\n", "TOPIC,PARTITION,OFFSET\nt,0,2\n"] {

@@ -90,7 +90,9 @@ fn the_log_of_offsets_fills_a_gap() {
     let mut rig = after_lack_of_memory();
     let reader = |rig: &mut Rig| {
         let mut reader = Reader::new(Query::default());
-        std::mem::take(&mut rig.stored).iter().for_each(|chunk| reader.take(&chunk.bytes).unwrap());
+        for chunk in std::mem::take(&mut rig.stored).iter() {
+            reader.take(&chunk.bytes).unwrap();
+        }
         reader
     };
     let mut kept = reader(&mut rig);

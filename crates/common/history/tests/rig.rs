@@ -296,7 +296,9 @@ impl Rig {
 
 pub(crate) fn read(chunks: &[Chunk]) -> History {
     let mut reader = Reader::new(Query::default());
-    chunks.iter().for_each(|chunk| reader.take(&chunk.bytes).unwrap());
+    for chunk in chunks.iter() {
+        reader.take(&chunk.bytes).unwrap();
+    }
     reader.finish()
 }
 

@@ -15,7 +15,9 @@ pub(crate) const TARGET: Target = Target {
 fn parse(input: &[u8]) {
     if let Ok(certificates) = authorities(input, "") {
         assert!(!certificates.is_empty());
-        certificates.iter().for_each(|certificate| _ = Validity::from_certificate(certificate));
+        for certificate in certificates.iter() {
+            _ = Validity::from_certificate(certificate)
+        }
     }
     if let Ok(found) = identities(input, Passwords::default()) {
         assert!(!found.is_empty() && found.iter().all(|(chain, _)| !chain.is_empty()));

@@ -12,7 +12,9 @@ pub(crate) fn subscription(topics: &[&str], owned: Option<&[&str]>, rack_id: Opt
     };
     let mut bytes = vec![0, version];
     put_length(&mut bytes, topics.len());
-    topics.iter().for_each(|topic| put_string(&mut bytes, topic));
+    for topic in topics.iter() {
+        put_string(&mut bytes, topic);
+    }
     bytes.extend((-1_i32).to_be_bytes());
     if version >= 1 {
         let owned = by_topic(owned.unwrap_or_default());

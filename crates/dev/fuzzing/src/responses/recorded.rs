@@ -193,14 +193,18 @@ impl Server {
         let (sender, works) = channel::<Work>();
         std::thread::spawn(move || {
             let mut server = Self::new();
-            works.into_iter().for_each(|work| work(&mut server));
+            for work in works {
+                work(&mut server);
+            }
         });
         sender
     }
 
     fn new() -> Self {
         let mut loader = Loader::default();
-        SETTINGS.iter().for_each(|setting| loader.flag(setting).expect("the setting is valid"));
+        for setting in SETTINGS.iter() {
+            loader.flag(setting).expect("the setting is valid");
+        }
         let settings = loader.finish().expect("the settings are valid");
         let (logs, now) =
             (log_settings(&settings), Now { monotonic: Instant(0), wall: Timestamp(1_750_000_000_000) });

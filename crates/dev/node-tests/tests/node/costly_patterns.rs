@@ -149,7 +149,9 @@ fn the_heartbeat_of_a_client_that_left_has_no_effect() {
     let mut broker = start();
     let clients = ["g", "h"].map(|group_id| subscribe(&mut broker, group_id, "m", COSTLY));
     let job = take_job(&mut broker);
-    clients.into_iter().for_each(|client| broker.disconnect(client));
+    for client in clients {
+        broker.disconnect(client);
+    }
     finish(&mut broker, job);
     assert!(!take_turn(&mut broker));
     assert_eq!(group_count(&mut broker), 0);

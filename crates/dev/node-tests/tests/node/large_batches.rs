@@ -230,7 +230,9 @@ fn produce_and_leave(acks: i16, takes_checks_first: bool) -> Result<i64, ErrorCo
     let mut checks = if takes_checks_first { broker.take_checks() } else { Vec::new() };
     broker.disconnect(client);
     checks.extend(broker.take_checks());
-    checks.into_iter().for_each(|checks| broker.finish_job(run(checks)));
+    for checks in checks {
+        broker.finish_job(run(checks));
+    }
     broker.produce("t", 0, &batch(&["next"]))
 }
 

@@ -34,7 +34,9 @@ fn filled(mut broker: Broker, names: &[String]) -> Broker {
     broker.create_topic("t", 1);
     let client = broker.main();
     for some in names.chunks(100) {
-        some.iter().for_each(|name| broker.send(client, 8, &commit(name, 1)));
+        for name in some.iter() {
+            broker.send(client, 8, &commit(name, 1));
+        }
         broker.settle();
         while broker.answer(client).is_some() {}
     }

@@ -26,7 +26,9 @@ fn with_topic() -> Broker {
 /// New clients that have each sent the request.
 fn senders<'a, R: Request<'a>>(broker: &mut Broker, count: usize, version: i16, request: &R) -> Vec<Client> {
     let clients: Vec<_> = (0..count).map(|_| broker.connect()).collect();
-    clients.iter().for_each(|client| broker.send(*client, version, request));
+    for client in clients.iter() {
+        broker.send(*client, version, request);
+    }
     clients
 }
 

@@ -169,7 +169,9 @@ fn existing_groups_can_grow_until_the_reserve_is_used() {
     log_of(|| {
         let (mut broker, mut residents) = Residents::arrive(SMALLEST);
         let small: Vec<_> = (0..10).map(|number| format!("small-{number}")).collect();
-        small.iter().for_each(|id| drop(commit(&mut broker, id, WIDE, "")));
+        for id in small.iter() {
+            drop(commit(&mut broker, id, WIDE, ""));
+        }
         fill(&mut broker);
         assert_eq!(beat(&mut broker, 1, &joining("modern", "restarted", "wide")).0, OK);
         assert_eq!(join_code(&mut broker, &join("small-0", "")), ErrorCode::MemberIdRequired);

@@ -43,9 +43,13 @@ fn exhausted_with_margin<T>(
         broker.create_topic("wide", WIDE);
         let residents = arrive(&mut broker);
         let groups: Vec<_> = (0..40).map(|number| format!("filler-{number}")).collect();
-        groups.iter().for_each(|id| drop(commit(&mut broker, id, WIDE, "")));
+        for id in groups.iter() {
+            drop(commit(&mut broker, id, WIDE, ""));
+        }
         let metadata = "m".repeat(4_000);
-        groups.iter().for_each(|id| drop(commit(&mut broker, id, WIDE, &metadata)));
+        for id in groups.iter() {
+            drop(commit(&mut broker, id, WIDE, &metadata));
+        }
         assert_eq!(broker.counters().room, Room::Exhausted);
         let before = used_bytes(&mut broker);
         then(&mut broker, residents);

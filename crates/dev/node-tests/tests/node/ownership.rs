@@ -300,12 +300,16 @@ fn take_over_under_load(seed: u64) {
             floor: -1,
         })
         .collect();
-    workers.iter_mut().for_each(|worker| worker.send(&mut far));
+    for worker in workers.iter_mut() {
+        worker.send(&mut far);
+    }
     let (mut owner, mut stored) = (0, Vec::new());
     for round in 0..4 {
         for _ in 0..150 + seed % 7 {
             far.pass_ms(10);
-            workers.iter_mut().for_each(|worker| worker.work(&mut far, owner, &mut stored));
+            for worker in workers.iter_mut() {
+                worker.work(&mut far, owner, &mut stored);
+            }
         }
         match round {
             0 => owner = far.start_another(),

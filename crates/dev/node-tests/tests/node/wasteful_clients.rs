@@ -32,7 +32,9 @@ fn clients_that_do_not_read_stay_below_the_ceiling_and_others_are_served() {
         broker.produce("t", 0, &batch(&[&"x".repeat(10_000)])).unwrap();
     }
     let crowd = [(); 100].map(|()| broker.connect());
-    crowd.into_iter().for_each(|client| broker.stop_reading(client));
+    for client in crowd {
+        broker.stop_reading(client);
+    }
     for round in 0..ROUNDS {
         for pair in crowd.chunks(2) {
             broker.send(pair[0], 12, &fetch());

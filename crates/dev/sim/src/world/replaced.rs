@@ -42,7 +42,9 @@ impl World {
         self.replaced = self.owner.replace(owner);
         self.topics_at_takeover = self.oracle.topics.count();
         self.clients.iter_mut().for_each(|client| client.server = Server::Replaced);
-        [VERIFIER, ADMIN].into_iter().for_each(|client| self.reconnect(client));
+        for client in [VERIFIER, ADMIN] {
+            self.reconnect(client);
+        }
         self.counts.takeovers += 1;
     }
 
@@ -67,13 +69,19 @@ impl World {
     pub(super) fn sent_too_late(&mut self, asked: &Asked) {
         match asked {
             Asked::Produce { batches, .. } => {
-                batches.iter().for_each(|(_, batch)| self.oracle.logs.refused(*batch));
+                for (_, batch) in batches.iter() {
+                    self.oracle.logs.refused(*batch);
+                }
             }
             Asked::Commit { entries, .. } => {
-                entries.iter().for_each(|entry| self.oracle.offsets.refused(*entry));
+                for entry in entries.iter() {
+                    self.oracle.offsets.refused(*entry);
+                }
             }
             Asked::OffsetDelete { deletions } => {
-                deletions.iter().for_each(|(entry, _)| self.oracle.offsets.refused(*entry));
+                for (entry, _) in deletions.iter() {
+                    self.oracle.offsets.refused(*entry);
+                }
             }
             Asked::DeleteGroups { groups } => {
                 let deletions = groups.iter().flat_map(|(_, deletions)| deletions);

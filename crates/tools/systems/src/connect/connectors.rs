@@ -124,7 +124,7 @@ fn exception_class(trace: &str) -> Option<String> {
 /// Returns the URL of a connector, for the commands that a message suggests.
 pub(super) fn url(address: &Address) -> String {
     let scheme = address.scheme.trim_start_matches("connect+");
-    let host = address.hosts_with(DEFAULT_PORT).into_iter().next().unwrap_or_default();
+    let host = address.hosts_with_ports(DEFAULT_PORT).into_iter().next().unwrap_or_default();
     format!("{scheme}://{host}/connectors/{}", Address::encoded(address.name()))
 }
 

@@ -148,7 +148,7 @@ impl Connect {
         let failures_of_sinks = sinks.map(|(name, sink)| (name, sink.failures())).collect();
         // `add_orphans` may have put the facts of the topic there.
         let topic = listing.native.get();
-        listing.native = Native::of(&ClusterFacts { topic, failures_of_sinks });
+        listing.native = Native::from_facts(&ClusterFacts { topic, failures_of_sinks });
         Ok(listing)
     }
 
@@ -184,7 +184,7 @@ impl Connect {
 
         if effort > Effort::Routine {
             let (facts, refusal) = self.topic.facts();
-            listing.native = Native::of(&facts);
+            listing.native = Native::from_facts(&facts);
             listing.unseen.extend(refusal);
         }
         Ok(())

@@ -50,7 +50,7 @@ fn hosts_and_ports(address: &Address) -> Vec<(String, u16)> {
         let (name, port) = host.rsplit_once(':')?;
         Some((normalize_host(name), port.parse().ok()?))
     };
-    address.hosts_with(POSTGRES_PORT).iter().filter_map(split).collect()
+    address.hosts_with_ports(POSTGRES_PORT).iter().filter_map(split).collect()
 }
 
 /// Returns the beginning of a sentence that holds only if the connector reads from the server of this address.

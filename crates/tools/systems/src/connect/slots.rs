@@ -166,7 +166,7 @@ fn candidates<'a>(connector: &Address, source: &Source, survey: &Survey<'a>) -> 
     }
 
     let mut candidates = Vec::new();
-    for listing in survey.of(postgres::SYSTEM.name) {
+    for listing in survey.listings_in(postgres::SYSTEM.name) {
         // If a config provider hides the database, a slot of the right name tells it.
         let database = source.database.as_deref().or_else(|| {
             let slot = listing.readers.iter().find(|slot| slot.address.name() == slot_name)?;
@@ -385,7 +385,7 @@ fn parse_patterns(list: &str) -> Option<RegexSet> {
 /// Returns the offsets of the connectors that may read the slots of this listing.
 pub(crate) fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
     let mut positions = Vec::new();
-    for connector in survey.of(SYSTEM.name).flat_map(|listing| &listing.readers) {
+    for connector in survey.listings_in(SYSTEM.name).flat_map(|listing| &listing.readers) {
         let Some((source, lsns)) =
             connector.lanes.iter().find_map(|lane| streaming_position(connector, lane))
         else {
@@ -412,7 +412,7 @@ pub(crate) fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosi
 /// Reports the idle slots that no connector names.
 fn unused_slots(slots: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     // Only the complete listing of a whole Connect cluster can show that no connector names a slot.
-    let clusters: Vec<&Listing> = survey.of(SYSTEM.name).collect();
+    let clusters: Vec<&Listing> = survey.listings_in(SYSTEM.name).collect();
     let has_whole_cluster = clusters.iter().any(|cluster| cluster.address.path.is_empty());
     if !has_whole_cluster || clusters.iter().any(|cluster| !cluster.missing.is_empty()) {
         return Vec::new();

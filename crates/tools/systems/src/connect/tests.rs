@@ -53,7 +53,7 @@ fn found(listings: &[Listing], earlier: Option<&[Listing]>) -> Vec<(&'static str
     };
     let mut found = Vec::new();
     for listing in listings {
-        let rules = System::of(&listing.address).unwrap().rules.iter();
+        let rules = System::for_address(&listing.address).unwrap().rules.iter();
         found.extend(
             rules
                 .flat_map(|rule| rule.find(listing, &survey))

@@ -65,7 +65,7 @@ impl Api {
             .map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))?;
 
         // The library's timeout is for each host, and leaves out the search for its name. So the whole attempt gets a limit too.
-        let hosts = address.hosts_with(DEFAULT_PORT);
+        let hosts = address.hosts_with_ports(DEFAULT_PORT);
         let limit = context.timeout.saturating_mul(u32::try_from(hosts.len()).unwrap_or(u32::MAX));
         let connected =
             runtime.block_on(async { tokio::time::timeout(limit, options.connect(&hosts)).await });

@@ -68,7 +68,7 @@ pub(super) fn read(
         look.listing.missing.push(problem.about(format_args!("stream {name}")));
     }
 
-    let native = Native::of(&look.streams);
+    let native = Native::from_facts(&look.streams);
     Ok(Listing { native, ..look.listing })
 }
 

@@ -97,7 +97,7 @@ impl Move<'_> {
 
         // The consumer holds neither kind of message after the move.
         let released = match (skipped, given_up) {
-            (Some(skipped), Some(given_up)) => Some(skipped.with(given_up).unwrap_or(skipped)),
+            (Some(skipped), Some(given_up)) => Some(skipped.combined_with(given_up).unwrap_or(skipped)),
             _ => skipped.or(given_up),
         };
 

@@ -365,7 +365,7 @@ pub(super) fn reader(
         margins,
         has_unknown_margin,
         kept_bytes,
-        native: Native::of(&log),
+        native: Native::from_facts(&log),
         ..Lane::new(stream.name(), position(stream, &log, consumer))
     };
     let address = address.with_path([stream.name(), consumer.name()]);

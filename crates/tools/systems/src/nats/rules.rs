@@ -223,7 +223,7 @@ pub(super) const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
             if reader.native.get::<Facts>()?.pause_remaining_ms.is_some() {
                 return None;
             }
-            shared::unmoved(reader, lane, survey)
+            shared::check_unmoved(reader, lane, survey)
         })
     },
     ..shared::UNMOVED_BETWEEN_LOOKS

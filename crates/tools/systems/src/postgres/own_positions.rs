@@ -37,7 +37,7 @@ pub(super) fn set_origin_statement(subscription: &str, to: Lsn) -> String {
 fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
     // Two addresses may show the same server, whose subscriptions must count only once.
     let mut by_server = BTreeMap::new();
-    for listing in survey.of(SYSTEM.name) {
+    for listing in survey.listings_in(SYSTEM.name) {
         if let Some(facts) = listing.native.get::<ServerFacts>() {
             by_server.insert((facts.host, facts.port), facts.server.statistics.subscriptions);
         }
@@ -70,7 +70,7 @@ fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
 /// Whether the database of a slot has a keeper at this LSN. A keeper's name does not tell which slot it was made for.
 fn has_keeper_at(slots: &Listing, slot: &Address, lsn: Lsn) -> bool {
     slots.readers.iter().any(|other| {
-        let is_keeper = keeper::made(&other.address).is_some();
+        let is_keeper = keeper::creation_time(&other.address).is_some();
         is_keeper && other.address.part(0) == slot.part(0) && Lsn::from_slot(other) == Some(lsn)
     })
 }

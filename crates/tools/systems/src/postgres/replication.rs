@@ -53,7 +53,7 @@ fn missing_on_standby(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
         let Some(facts) = other.native.get::<ServerFacts>() else { return false };
         facts.server.is_standby && facts.identifier.as_ref() == Some(&identifier)
     };
-    let standbys: Vec<&Listing> = survey.of(SYSTEM.name).filter(is_its_standby).collect();
+    let standbys: Vec<&Listing> = survey.listings_in(SYSTEM.name).filter(is_its_standby).collect();
 
     each_reader(listing, |reader| {
         if !is_for_failover(reader) {

@@ -50,7 +50,7 @@ fn invalid_slots(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let Some(facts) = listing.native.get::<ServerFacts>() else { return hits };
 
     // A user who names one slot has not asked about the others.
-    if SYSTEM.names_one(&listing.address) {
+    if SYSTEM.names_one_reader(&listing.address) {
         return hits;
     }
     for why in facts.physical_slots.iter().filter_map(Slot::why_invalid) {
@@ -77,7 +77,7 @@ fn holds_storage(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     hits.extend(each_lane(listing, |reader, lane| connected_but_behind(reader, lane, survey)));
 
     // A user who names one slot has not asked about the others.
-    if SYSTEM.names_one(&listing.address) {
+    if SYSTEM.names_one_reader(&listing.address) {
         return hits;
     }
     let Some(facts) = listing.native.get::<ServerFacts>() else { return hits };

@@ -324,16 +324,16 @@ pub(super) fn listing(address: &Address, look: &Look) -> Result<Listing, Problem
                 address: slot_address,
                 activity: slot.activity(),
                 lanes: vec![look.lane(slot)],
-                native: Native::of(slot),
+                native: Native::from_facts(slot),
             });
         }
     }
-    if readers.is_empty() && SYSTEM.names_one(address) {
+    if readers.is_empty() && SYSTEM.names_one_reader(address) {
         return Err(look.missing_slot_problem(address));
     }
 
     let mut listing = Listing::new(SYSTEM.name, address, readers);
-    listing.native = Native::of(&look.facts());
+    listing.native = Native::from_facts(&look.facts());
     if let Err(problem) = &look.identifier {
         let effect = "the server's identifier is unknown, so a restore cannot tell it from another server";
         listing.unseen.push(problem.clone().about(effect));

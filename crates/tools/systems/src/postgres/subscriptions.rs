@@ -119,7 +119,7 @@ fn slot_missing(subscription: &Subscription, subscriber: &Listing, survey: &Surv
         let Some(facts) = primary_facts(listing) else { return false };
         facts.host != subscriber_facts.host || facts.port != subscriber_facts.port
     };
-    let publisher = survey.of(SYSTEM.name).find(could_be_publisher)?;
+    let publisher = survey.listings_in(SYSTEM.name).find(could_be_publisher)?;
     let message = format!(
         "if {} is the publisher of the subscription {}: its slot {slot} does not exist there",
         publisher.address, subscription.name

@@ -146,7 +146,9 @@ impl Broker {
     pub(crate) fn restart_with_all(&mut self, settings: &[&str]) -> Result<(), String> {
         self.node = None;
         let mut loader = Loader::default();
-        settings.iter().for_each(|setting| loader.flag(setting).expect("a known setting"));
+        for setting in settings.iter() {
+            loader.flag(setting).expect("a known setting");
+        }
         let settings = loader.finish().expect("settings that fit");
         let engine = MemoryEngine::open(&self.disk).expect("nobody else has the disk");
         let logs = log_settings(&settings);

@@ -255,7 +255,9 @@ fn a_transaction_counts_with_its_client_when_it_commits_and_an_aborted_one_leave
 fn the_metric_of_a_jump_ends_with_an_acknowledgement_its_group_or_its_topic() {
     let mut broker = started(&[]);
     broker.produce("t", 0, &batch(&["r"; 9])).unwrap();
-    ["a", "b", "c"].into_iter().for_each(|group| consume(&mut broker, group, &[0, 9]));
+    for group in ["a", "b", "c"] {
+        consume(&mut broker, group, &[0, 9]);
+    }
     assert_eq!(skipped(&mut broker).len(), 3);
     delete(&mut broker, "b");
     let ranges = vec![SkippedRange { topic: "t", partition: 0, first_offset: 0, end_offset: 9 }];
@@ -315,7 +317,9 @@ fn a_jump_after_an_undo_counts_from_where_the_undo_went() {
     let ours = (broker.main(), "milepost");
     (0..5).for_each(|_| _ = broker.produce("t", 0, &batch(&["r"; 10])).unwrap());
     consume(&mut broker, "g", &[10]);
-    [30, 10].into_iter().for_each(|offset| set_as(&mut broker, ours, "g", offset));
+    for offset in [30, 10] {
+        set_as(&mut broker, ours, "g", offset);
+    }
     broker.pass_ms(100);
     broker.ask(12, &fetch(40, 0));
     set(&mut broker, "g", 43);

@@ -102,7 +102,9 @@ fn what_was_compacted_while_the_history_was_off_is_a_gap() {
 #[test]
 fn a_log_of_offsets_that_has_lost_its_end_is_read_again_behind_a_gap() {
     let mut broker = started(&[]);
-    [50, 40, 30].into_iter().for_each(|offset| set(&mut broker, "g", offset));
+    for offset in [50, 40, 30] {
+        set(&mut broker, "g", offset);
+    }
     broker.stop();
     broker.with_logs(|logs, _| {
         let metadata = MetadataLog::load(logs).unwrap();

@@ -86,7 +86,7 @@ fn a_plan_heeds_the_limits_of_the_stream() {
     assert!(fitted(most(1), "all", 2).unwrap_err().message.contains("after a move back"));
     assert!(fitted(most(1), "new", 8).unwrap_err().message.contains("a trial"));
     let brief = fitted(json!({ "consumer_limits": { "inactive_threshold": 60 * SECOND_NS } }), "all", 8);
-    assert!(matches!(brief.unwrap().undo, Undo::Partial(words) if words.contains("after 1.0 min")));
+    assert!(matches!(brief.unwrap().undo, Undo::Partial(words) if words.contains("after 1m")));
     let small = fitted(json!({ "discard": "new", "max_msgs": 30 }), "all", 8).unwrap();
     assert!(small.keeper.unwrap().contains("producers fail when the stream reaches max_msgs (20 of 30"));
 }

@@ -114,7 +114,7 @@ fn each_limit_has_its_margin() {
         let reader = read(&json!({ "config": config }), &done(last, &json!({})));
         reader.lanes[0].margins.iter().map(|margin| margin.left.to_string()).collect()
     };
-    assert_eq!(left(json!({ "max_age": 70 * SECOND_NS }), 0), ["10.0 s"]);
+    assert_eq!(left(json!({ "max_age": 70 * SECOND_NS }), 0), ["10s"]);
     assert_eq!(left(json!({ "max_msgs": 20 }), 3), ["3 messages"]);
     assert_eq!(left(json!({ "max_bytes": 700 }), 0), ["20 bytes"]);
     assert_eq!(left(json!({ "max_bytes": 700 }), 3), ["about 122 bytes"]);

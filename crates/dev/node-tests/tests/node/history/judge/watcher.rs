@@ -78,7 +78,9 @@ impl Watcher {
         while has_more {
             let frame = broker.ask(12, &fetch("__consumer_offsets", 0, recorder.next_offset(source).0, 0));
             let found = batches(&frame).unwrap();
-            found.iter().for_each(|batch| recorder.take(source, batch, now.wall, context));
+            for batch in found.iter() {
+                recorder.take(source, batch, now.wall, context);
+            }
             has_more = !found.is_empty();
         }
         recorder.caught_up(now.wall);
