@@ -125,12 +125,14 @@ impl History {
             ..Settings::new(cluster_id, self.seed)
         };
 
+        // Requests are noted from these offsets on. A loaded coordinator may be ahead of its log, by a batch that it has not appended yet.
         let next_offsets = self.sources.all().map(|id| {
             let log_end = logs.log(id).map(PartitionLog::log_end_offset);
             known.groups.next_offset(id.partition).or(log_end).unwrap_or_default()
         });
         self.notes = Notes::new(next_offsets, recent_bytes, now.wall);
 
+        // Deliveries are tracked from the present end of each partition of each topic.
         let log_ends = known
             .image
             .topics()
@@ -151,7 +153,7 @@ impl History {
         matches!(self.state, State::Restoring(_) | State::Recording(_)) && !self.has_stopped
     }
 
-    /// Notes that a request has written these records to a partition of `__consumer_offsets`.
+    /// Notes that a request has written these records to a partition of `__consumer_offsets`, so that their events can name its client.
     #[inline]
     pub(crate) fn note_request(
         &mut self,
@@ -160,7 +162,9 @@ impl History {
         offsets: std::ops::Range<Offset>,
     ) {
         if self.is_running() && !offsets.is_empty() {
-            self.is_urgent |= self.notes.causes.note_request(key, source, offsets);
+            // The records must be read at once after a deletion of offsets, and when the queue of noted requests is filling up.
+            let must_read_at_once = self.notes.causes.note_request(key, source, offsets);
+            self.is_urgent |= must_read_at_once;
         }
     }
 

@@ -160,7 +160,7 @@ impl History {
         }
     }
 
-    /// Notes the offsets of a Fetch. Its client may be a consumer that starts where its group has no offset.
+    /// Notes the offsets of a Fetch. If its client was told that its group has no offset, they show where that consumer begins to read.
     pub(crate) fn note_fetch_offsets(
         &mut self,
         known: Known<'_>,
@@ -168,9 +168,11 @@ impl History {
         request: &FetchRequest<'_>,
         now: Now,
     ) {
+        // The group may have lost its offsets, and this consumer returns to it.
         if !self.notes.returns.is_empty() {
             self.find_returns(known, key, request);
         }
+        // The group may never have committed, and this consumer begins later than where it had waited before.
         if self.notes.starts.awaits_fetch() {
             self.find_jumps(known, key, request, now);
         }

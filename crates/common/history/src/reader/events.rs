@@ -218,9 +218,9 @@ fn extend_overtaking(moved: &Move, open: &Open, joined: &mut [Event]) -> bool {
     true
 }
 
-/// Takes back the resets that have turned out to be the first commits of a consumer that uses `assign()`. `proof` is the event
+/// Takes back the resets that have turned out to be the first commits of a consumer that uses `assign()`. `self_assigned` is the event
 /// [`EventKind::SelfAssigned`], whose `previous` is the time at which those commits began. A move stays if it may have skipped records.
-fn retract_resets(proof: &Event, open: &Open, joined: &mut [Event]) {
+fn retract_resets(self_assigned: &Event, open: &Open, joined: &mut [Event]) {
     let mut overtaken = BTreeSet::new();
     for event in open.events.iter().map(|index| &joined[*index]) {
         if event.kind == EventKind::Overtaken {
@@ -228,7 +228,7 @@ fn retract_resets(proof: &Event, open: &Open, joined: &mut [Event]) {
         }
     }
     // A committer that steadily passes records which it was not given is a mirror: its group reads from another cluster.
-    let is_mirror = proof.moves.iter().any(|moved| moved.delivery.is_miss());
+    let is_mirror = self_assigned.moves.iter().any(|moved| moved.delivery.is_miss());
     let may_have_skipped = |moved: &Move| {
         moved.is_jump()
             || moved.is_new_log
@@ -240,9 +240,9 @@ fn retract_resets(proof: &Event, open: &Open, joined: &mut [Event]) {
     let mut continued_from: BTreeMap<Place, Option<Position>> = BTreeMap::new();
     for index in open.events.iter().rev() {
         let event = &mut joined[*index];
-        let is_by_consumer = may_be_progress_of_same_client(event, proof);
+        let is_by_consumer = may_be_progress_of_same_client(event, self_assigned);
 
-        let is_before_steady_commits = proof.previous.is_some_and(|began| event.time < began);
+        let is_before_steady_commits = self_assigned.previous.is_some_and(|began| event.time < began);
         if is_before_steady_commits {
             // The first commit of a mirror drops the leader epoch, as that of a tool does, so the recorder has not counted it among the
             // steady commits. It stays a reset, with a mark that the same committer went on from there.
@@ -262,17 +262,20 @@ fn retract_resets(proof: &Event, open: &Open, joined: &mut [Event]) {
     }
 }
 
-/// Whether an event is a forward reset, and neither its client id nor its use of leader epochs tells its committer from that of `proof`.
-fn may_be_progress_of_same_client(event: &Event, proof: &Event) -> bool {
+/// Whether an event that was recorded as a reset may be ordinary progress of the consumer whose steady commits `self_assigned` reports.
+fn may_be_progress_of_same_client(event: &Event, self_assigned: &Event) -> bool {
     if event.kind != EventKind::Reset || event.moves.iter().any(Move::is_backward) {
         return false;
     }
-    if let (Some(actor), Some(steady_actor)) = (&event.actor, &proof.actor)
+
+    // Client ids tell two committers apart only if both events name their client.
+    if let (Some(actor), Some(steady_actor)) = (&event.actor, &self_assigned.actor)
         && actor.client_id != steady_actor.client_id
     {
         return false;
     }
 
+    // A consumer usually commits leader epochs and a tool does not, so a difference points to another committer.
     let commits_epochs = |event: &Event| event.moves.iter().any(Move::has_epoch_after);
-    commits_epochs(event) == commits_epochs(proof)
+    commits_epochs(event) == commits_epochs(self_assigned)
 }

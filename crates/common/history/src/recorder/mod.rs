@@ -327,7 +327,9 @@ impl Recorder {
         context: &mut dyn Context,
     ) {
         self.outbox.now = time;
+        // Without memory for a new group the jump is not written, and `find_or_add` notes a gap instead.
         let Some(index) = self.groups.find_or_add(name, time) else { return };
+        // A group without any commit may have been added only for its quota, and must not keep its memory for good.
         self.groups.note_if_gone(index);
         let group = self.groups.at(index);
 

@@ -155,6 +155,7 @@ impl Source {
 
     /// Notes a gap from the last batch on. If an earlier gap is not written yet, that gap is extended instead.
     pub(super) fn note_gap(&mut self, reason: GapReason, until: Timestamp) {
+        // Records from before a restart of this source are read a second time, and the history covers their time already.
         if self.is_before_restart(until) {
             return;
         }

@@ -95,13 +95,17 @@ impl Exporter {
         let listed = filter.list(cluster)?;
         let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
         self.skips.refresh(cluster, &names);
+
+        // Some brokers may have failed to list their groups. The poll goes on with the groups of the others.
+        let broker_errors = &listed.refused;
         let mut outages = Outages::default();
-        for error in &listed.refused {
+        for error in broker_errors {
             outages.note_unlisted(error);
         }
 
         let mut exported = self.collect_from_poll(cluster, |cluster, collecting| {
             monitor.begin_poll();
+            // Each part becomes metrics before the next is read, so that the facts of all groups are never in memory together.
             for part in names.chunks(GROUPS_AT_ONCE) {
                 let groups = collect::groups(cluster, part, Detail::Members)?;
                 outages.note_groups(cluster, &groups);
@@ -112,12 +116,13 @@ impl Exporter {
             Ok(())
         })?;
 
-        let coverage = if listed.refused.is_empty() { Coverage::Whole } else { Coverage::Partial };
+        let coverage = if broker_errors.is_empty() { Coverage::Whole } else { Coverage::Partial };
         statuses.gaps = monitor.end_poll(coverage, outages);
         self.expiries.step(&self.session, cluster);
         exported.reasons.extend(monitor.problem().cloned());
-        exported.missing += listed.refused.len();
-        exported.reasons.extend(listed.refused.iter().map(Reason::from));
+        // Nobody knows how many groups a broker has failed to list, so each error counts as one missing group.
+        exported.missing += broker_errors.len();
+        exported.reasons.extend(broker_errors.iter().map(Reason::from));
         Ok(exported)
     }
 

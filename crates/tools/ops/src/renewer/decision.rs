@@ -25,11 +25,13 @@ pub(super) fn decide(facts: &Facts, group: &GroupFacts, now: Timestamp) -> Decis
     let mut due_times = Vec::new();
     let mut longest_ms = usual_ms;
     for partition in &group.partitions {
+        // A renewal commits an offset again, and brokers refuse a commit for a partition that does not exist.
         if !matches!(partition.position, Position::Committed { .. }) || partition.log == Log::Gone {
             continue;
         }
         let Some(end) = expires(facts, group, partition) else { return Decision::Unknown };
         let Some(lifetime_ms) = lifetime_ms(facts, group, partition) else { return Decision::Unknown };
+        // An offset with a shorter lifetime of its own gets at least the usual margin before it expires.
         let margin_ms = lifetime_ms.max(usual_ms) / RENEWED_PART;
         due_times.push(end.plus_ms(-margin_ms));
         longest_ms = longest_ms.max(lifetime_ms);

@@ -132,6 +132,7 @@ impl Outcomes {
     ) -> Result<(), ImportError> {
         for Record { transactional_id, transaction } in self.decode(batch)? {
             let Some(transaction) = transaction else {
+                // The record is a tombstone: the coordinator has forgotten the transactional id.
                 self.states.remove(&transactional_id);
                 continue;
             };
@@ -143,6 +144,7 @@ impl Outcomes {
                 _ => transaction.producer.id,
             };
             let producer = self.producers.entry(producer_id).or_default();
+            // Of the checkpoint only a producer's last step is kept, which is its state when the journal begins.
             if at == Moment::CHECKPOINT {
                 producer.forget_checkpoint_steps();
             }
@@ -176,7 +178,7 @@ impl Outcomes {
     }
 
     /// Notes that a transaction is aborted because its outcome is unknown, and returns its transactional id.
-    pub(super) fn give_up(&mut self, producer: ProducerId) -> Option<String> {
+    pub(super) fn note_aborted(&mut self, producer: ProducerId) -> Option<String> {
         self.aborted.insert(producer);
         let (transactional_id, _) = self.producers.get(&producer)?.home.as_ref()?;
         Some(transactional_id.to_string())

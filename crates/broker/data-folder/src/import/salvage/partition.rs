@@ -163,9 +163,10 @@ impl Salvager<'_, '_> {
     /// Appends one batch, and notes what it says about topics and transactions.
     fn copy_batch(&mut self, cursor: &mut Cursor<'_>, batch: &BatchView<'_>) -> Result<(), ImportError> {
         if cursor.id == METADATA_PARTITION {
-            // The deletions take offsets, so the batches of the metadata may have to move to later ones.
+            // If the batch creates a topic whose name is taken, the deletion of the earlier topic is lost, and is written first. That
+            // takes offsets, so this batch and later ones may have to move to higher offsets.
             if let Some(deletions) = self.topics.take_batch(batch, cursor.at)? {
-                self.append_from(cursor, Offset::ZERO, deletions)?;
+                self.append_at_end(cursor, deletions)?;
             }
             return self.append_from(cursor, batch.base_offset(), batch.bytes().to_vec());
         }
@@ -181,8 +182,9 @@ impl Salvager<'_, '_> {
                 cursor.note_transactional_records(producer, batch);
             } else if let Some(marker) = marker_in(batch) {
                 cursor.last_markers.insert(producer.id, batch.max_timestamp());
-                // The transaction had to be aborted in a gap that had no free offset. This marker may be that of a later transaction,
-                // and must not commit the earlier records, so it becomes an abort.
+                // A marker closes its producer's transaction. `must_abort` says that an earlier gap had no free offset for the abort of
+                // that transaction. This marker may then be that of a later transaction, and must not commit the earlier records, so it
+                // becomes an abort.
                 if let Some(open) = cursor.open.remove(&producer.id)
                     && open.must_abort
                 {
@@ -192,11 +194,16 @@ impl Salvager<'_, '_> {
                     return self.append_from(cursor, batch.base_offset(), abort);
                 }
             } else {
-                // Compaction has emptied the marker.
+                // This control batch holds no marker, because compaction has emptied it.
                 cursor.forget_markers();
             }
         }
         self.target.append(cursor.id, batch.bytes(), cursor.directory)
+    }
+
+    /// Appends a batch at the first free offset.
+    fn append_at_end(&mut self, cursor: &Cursor<'_>, batch: Vec<u8>) -> Result<(), ImportError> {
+        self.append_from(cursor, Offset::ZERO, batch)
     }
 
     /// Appends a batch at the first free offset from this one on.
@@ -296,7 +303,7 @@ impl Salvager<'_, '_> {
             // The coordinator epoch 0 fences no later coordinator.
             let marker = Marker { end: outcome, coordinator_epoch: 0 };
             let batch = build_marker(open.producer, marker, self.now.wall, Offset::ZERO);
-            self.append_from(cursor, Offset::ZERO, batch)?;
+            self.append_at_end(cursor, batch)?;
         }
         Ok(())
     }
@@ -330,12 +337,15 @@ impl Salvager<'_, '_> {
 
     /// Lists a transaction that is aborted because no log knows its outcome, unless none of its records can be read anyway.
     fn report_aborted(&mut self, cursor: &Cursor<'_>, open: &OpenTransaction) {
+        // Compaction may have removed all its records, or they may all lie before the start of the log.
         let Some(offsets) = open.offsets.clone() else { return };
         if offsets.end <= cursor.log_start {
             return;
         }
+
+        let transactional_id = self.outcomes.note_aborted(open.producer.id);
         self.found.aborted.push(AbortedTransaction {
-            transactional_id: self.outcomes.give_up(open.producer.id),
+            transactional_id,
             producer_id: open.producer.id,
             topic: cursor.topic.to_owned(),
             partition: cursor.id.partition.0,

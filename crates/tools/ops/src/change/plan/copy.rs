@@ -110,21 +110,22 @@ pub(super) fn plan(
 
 /// Returns the session of the source, if it needs one of its own, and the session of the target.
 ///
-/// `names` ends with the target. Each address in it is replaced by the name of its group. `profile` is that of the source.
+/// `names` ends with the target. Each address in it is replaced by the name of its group. `from_profile` is the flag `--from-profile`.
 fn sessions(
     session: &Session,
     names: &mut [String],
-    profile: Option<String>,
+    from_profile: Option<String>,
 ) -> Result<(Option<Session>, Session), Error> {
     let are_both_addresses = matches!(&*names, [from, to] if is_address(from) && is_address(to));
-    if profile.is_none() && !are_both_addresses {
+    if from_profile.is_none() && !are_both_addresses {
         // Both groups are in one cluster.
         return Ok((None, resolve_groups(session, names)?));
     }
 
-    let shares_profile = profile.is_none() && session.profile.is_some();
-    let source = if profile.is_some() {
-        Session { profile, bootstrap: None, client_config: None, ..session.clone() }
+    let shares_profile = from_profile.is_none() && session.profile.is_some();
+    let source = if from_profile.is_some() {
+        // `--bootstrap` and `--client-config` are meant for the target, so the source takes neither.
+        Session { profile: from_profile, bootstrap: None, client_config: None, ..session.clone() }
     } else {
         session.clone()
     };
@@ -138,6 +139,7 @@ fn sessions(
         ));
     }
 
+    // With the same brokers and the same login, the session of the target serves the source too.
     if source.cluster_flags() == target.cluster_flags() {
         return Ok((None, target));
     }

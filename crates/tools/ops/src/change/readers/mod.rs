@@ -52,7 +52,7 @@ impl ReaderChange {
         self.moves.iter().any(|planned| matches!(planned.plan.undo, Undo::Impossible(_)))
     }
 
-    /// For the move of a Kafka group: returns the change of its cluster, and the group's plan in that change.
+    /// For the move of a Kafka group: returns the [`GroupChange`] for the groups of its cluster, and the group's plan in it.
     fn group_plan(&self, planned: &Move) -> Option<(&GroupChange, &OffsetPlan)> {
         let Writer::Group(index) = planned.writer else { return None };
         let cluster = &self.clusters[&planned.reader.address.server()];

@@ -196,8 +196,8 @@ impl ReaderChange {
         })
     }
 
-    /// Plans the move of a `kafka://` address, and adds it to the change of its cluster, whose groups share one connection. The errors
-    /// are as in [`Self::plan_reader`].
+    /// Plans the move of a `kafka://` address, and adds it to the `GroupChange` for its cluster, whose groups share one connection. The
+    /// errors are as in [`Self::plan_reader`].
     fn plan_group(
         &mut self,
         address: &Address,

@@ -111,8 +111,8 @@ impl Move {
         shown
     }
 
-    /// Reads the reader again, and refuses the plan if it is outdated. An unattended move follows its plan at once, so it checks only
-    /// the positions.
+    /// Reads the reader again before the write, and refuses the plan if it is outdated. A person may take long to confirm a plan, so its
+    /// checks are repeated too. An unattended move follows its plan at once, so only its positions are compared.
     pub(super) fn recheck(
         &mut self,
         clusters: &mut BTreeMap<String, GroupChange>,
@@ -120,10 +120,10 @@ impl Move {
     ) -> Result<(), Problem> {
         let address = &self.reader.address;
         let listing = match &mut self.writer {
-            // The plan has just found that no program reads, which takes seconds in some systems.
+            // `Effort::BeforeMove` also looks for programs that read, which takes seconds in some systems. The plan has just done so.
             Writer::Adapter(adapter) if options.is_unattended => adapter.read(Effort::Routine),
             Writer::Adapter(adapter) => adapter.read(Effort::BeforeMove),
-            // The change of the group's cluster compares the offsets.
+            // The caller goes on to `GroupChange::recheck`, which compares the offsets of Kafka's groups.
             Writer::Group(_) if options.is_unattended => return Ok(()),
             Writer::Group(_) => kafka::read(&mut cluster_of(clusters, address).cluster, address),
         };
@@ -149,7 +149,8 @@ impl Move {
                 Writer::Group(_) => {
                     let cluster = &mut cluster_of(clusters, address).cluster;
                     let offsets = kafka_view::plan(cluster, &now, &self.target, options.lanes())?;
-                    kafka_view::view(&offsets, false)
+                    let is_typed_offset = false;
+                    kafka_view::view(&offsets, is_typed_offset)
                 }
             };
             if !has_same_targets(&self.plan, &new_plan) {
