@@ -54,7 +54,8 @@ pub(crate) fn untrue(page: &str, results: &Value) -> Result<Vec<String>, TaskErr
             .filter_map(|part| part.split_once(": "))
             .flat_map(|(version, clients)| clients.split(", ").map(move |client| (version, client)))
         {
-            let asked = versions.is_some_and(|versions| versions.values().flatten().any(|one| one == client));
+            let asked =
+                versions.is_some_and(|versions| versions.values().flatten().any(|name| name == client));
             if !asked {
                 untrue.push(format!("{api} {version}: {client} did not ask"));
             }

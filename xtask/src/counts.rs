@@ -28,7 +28,7 @@ pub(crate) struct Counts {
 
 impl Counts {
     /// Reads the file that `interop/conftest.py` writes.
-    pub(crate) fn of_stories(path: &Path) -> Result<Self, TaskError> {
+    pub(crate) fn from_stories(path: &Path) -> Result<Self, TaskError> {
         let text = fs::read_to_string(path).map_err(TaskError::file(path))?;
         let value: serde_json::Value = serde_json::from_str(&text)
             .map_err(|error| TaskError::Unexpected(format!("{}: {error}", path.display())))?;
@@ -45,7 +45,7 @@ impl Counts {
     }
 
     /// The counts in a line of `cargo test` or nextest; all zero unless the line is a summary.
-    pub(crate) fn of_line(line: &str) -> Self {
+    pub(crate) fn from_line(line: &str) -> Self {
         let mut counts = Self::default();
         if !line.starts_with("test result: ") && !line.trim_start().starts_with("Summary [") {
             return counts;
@@ -118,7 +118,7 @@ mod tests {
             "the server says: 4 passed",
         ];
         assert_eq!(
-            lines.map(|line| Counts::of_line(line).to_string()),
+            lines.map(|line| Counts::from_line(line).to_string()),
             [
                 "19 passed, 2 failed, 3 skipped",
                 "8 passed, 4 failed, 5 skipped",
@@ -134,7 +134,10 @@ mod tests {
         let clean = Counts { passed: 1, skipped: 1, ..Counts::default() };
         assert_eq!(passes(clean), [true, true]);
         assert_eq!(passes(Counts { failed: 1, ..clean }), [false, false]);
-        assert_eq!(passes(Counts::of_line("test result: ok. 1 passed; 0 failed; 1 ignored")), [false, true]);
+        assert_eq!(
+            passes(Counts::from_line("test result: ok. 1 passed; 0 failed; 1 ignored")),
+            [false, true]
+        );
         assert_eq!(passes(Counts { passed: 0, ..clean }), [false, true]);
         assert_eq!(passes(Counts::default()), [false, false]);
     }

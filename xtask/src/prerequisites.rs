@@ -128,19 +128,20 @@ pub(crate) fn check_stores() -> Result<(), TaskError> {
 /// Names all that is missing in one message, which is an error unless skips are allowed.
 fn require(lists: &[&[Prerequisite]], skips: Skips) -> Result<(), TaskError> {
     let mut missing: Vec<&Prerequisite> =
-        lists.iter().copied().flatten().filter(|one| !one.is_met()).collect();
-    let packages: Vec<&str> = missing.iter().flat_map(|one| one.packages.split_whitespace()).collect();
+        lists.iter().copied().flatten().filter(|prerequisite| !prerequisite.is_met()).collect();
+    let packages: Vec<&str> =
+        missing.iter().flat_map(|prerequisite| prerequisite.packages.split_whitespace()).collect();
     if !packages.is_empty() && std::env::var_os("CI").is_some_and(|value| value == "true") {
         // What is still missing is reported below.
         if let Err(error) = install(&packages) {
             eprintln!("xtask: {error}");
         }
-        missing.retain(|one| !one.is_met());
+        missing.retain(|prerequisite| !prerequisite.is_met());
     }
     if missing.is_empty() {
         return Ok(());
     }
-    let names = missing.iter().map(|one| one.name).collect::<Vec<_>>().join("\n  ");
+    let names = missing.iter().map(|prerequisite| prerequisite.name).collect::<Vec<_>>().join("\n  ");
     match skips {
         Skips::Refused => Err(TaskError::Missing(names)),
         Skips::Allowed => {
@@ -177,6 +178,6 @@ mod tests {
 
     #[test]
     fn the_default_tier_never_calls_apt_get() {
-        assert!(BASIC.iter().all(|one| one.packages.is_empty()));
+        assert!(BASIC.iter().all(|prerequisite| prerequisite.packages.is_empty()));
     }
 }

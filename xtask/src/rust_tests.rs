@@ -39,7 +39,7 @@ pub(crate) fn run(workspace: &Workspace, tier: Tier, packages: Packages) -> Resu
         cargo.env("TEST_TIER", tier.name()).args(arguments.split(' '));
         commands.push(cargo);
     }
-    Ran::of(commands, workspace.target.join("rust-tests.log"))
+    Ran::run_all(commands, workspace.target.join("rust-tests.log"))
 }
 
 /// The arguments of each run of cargo.
@@ -69,15 +69,17 @@ fn command_lines(packages: Packages, non_default: &[String], has_nextest: bool) 
 pub(crate) fn run_on_stores(workspace: &Workspace) -> Result<Ran, TaskError> {
     let mut cargo = workspace.cargo();
     cargo.args(["test", "--workspace", "--test", "servers"]);
-    Ran::of(vec![cargo], workspace.target.join("store-tests.log"))
+    Ran::run_all(vec![cargo], workspace.target.join("store-tests.log"))
 }
 
 impl Ran {
-    fn of(commands: Vec<Command>, log: PathBuf) -> Result<Self, TaskError> {
+    fn run_all(commands: Vec<Command>, log: PathBuf) -> Result<Self, TaskError> {
         println!("the Rust tests write to {}", log.display());
         fs::write(&log, "").map_err(TaskError::file(&log))?;
-        let errors =
-            commands.into_iter().filter_map(|mut one| process::run_into(&mut one, &log).err()).collect();
+        let errors = commands
+            .into_iter()
+            .filter_map(|mut command| process::run_into(&mut command, &log).err())
+            .collect();
         Ok(Self { log, errors })
     }
 
@@ -87,7 +89,7 @@ impl Ran {
         let mut counts = Counts::default();
         for line in String::from_utf8_lossy(&output).lines() {
             println!("{line}");
-            counts += Counts::of_line(line);
+            counts += Counts::from_line(line);
         }
         for error in self.errors {
             eprintln!("xtask: {error}");
@@ -110,7 +112,7 @@ mod tests {
                 shell.args(["-c", script]);
                 shell
             };
-            let ran = Ran::of(scripts.iter().map(shell).collect(), folder.path().join("log"));
+            let ran = Ran::run_all(scripts.iter().map(shell).collect(), folder.path().join("log"));
             ran.unwrap().report().unwrap().to_string()
         };
         let (two, three) = ("echo 'test result: ok. 2 passed'", "echo 'test result: ok. 3 passed' >&2");

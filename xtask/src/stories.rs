@@ -145,7 +145,7 @@ pub(crate) fn run(workspace: &Workspace, kit: &Kit, request: &Request<'_>) -> Re
     }
     command.args(request.pytest_arguments);
     check_complete(process::run(&mut command))?;
-    Counts::of_stories(&counts_file)
+    Counts::from_stories(&counts_file)
 }
 
 /// An error unless pytest ran all stories. After a crash, the counts cover only some of them.

@@ -53,16 +53,21 @@ impl Page {
     /// Repeated headings get a number.
     fn add_anchor(&mut self, anchor: &str) {
         let numbered = (1..).map(|number| format!("{anchor}-{number}"));
-        let free = std::iter::once(anchor.to_owned()).chain(numbered).find(|one| !self.anchors.contains(one));
+        let free = std::iter::once(anchor.to_owned())
+            .chain(numbered)
+            .find(|candidate| !self.anchors.contains(candidate));
         self.anchors.extend(free);
     }
 }
 
 /// The anchor of a heading, as GitHub and mdBook derive it.
 fn anchor(heading: &str) -> String {
-    let kept =
-        heading.chars().filter(|one| one.is_alphanumeric() || one.is_whitespace() || "-_".contains(*one));
-    kept.flat_map(char::to_lowercase).map(|one| if one.is_whitespace() { '-' } else { one }).collect()
+    let kept = heading.chars().filter(|character| {
+        character.is_alphanumeric() || character.is_whitespace() || "-_".contains(*character)
+    });
+    kept.flat_map(char::to_lowercase)
+        .map(|character| if character.is_whitespace() { '-' } else { character })
+        .collect()
 }
 
 /// All pages of the repository by their path.
@@ -153,7 +158,7 @@ fn the_table_of_contents_has_every_page_of_the_book_once() {
     let contents = Path::new(CONTENTS);
     let listed: Vec<PathBuf> =
         pages[contents].links.iter().filter_map(|link| Some(target(contents, link)?.0)).collect();
-    let times = |page: &PathBuf| listed.iter().filter(|one| *one == page).count();
+    let times = |page: &PathBuf| listed.iter().filter(|listed_page| *listed_page == page).count();
     let wrong: Vec<&PathBuf> =
         pages.keys().filter(|path| path.starts_with(BOOK) && *path != contents && times(path) != 1).collect();
     assert!(wrong.is_empty(), "{CONTENTS} should have each of these pages once: {wrong:#?}");

@@ -30,11 +30,12 @@ fn every_file_that_names_the_version_has_that_of_the_workspace() {
             let is_part = |letter: char| letter.is_ascii_digit() || letter == '.';
             let after =
                 text.split(before).skip(1).filter_map(|rest| rest.split(|letter| !is_part(letter)).next());
-            let versions = after.map(|one| one.trim_end_matches('.')).filter(|one| one.contains('.'));
+            let versions =
+                after.map(|version| version.trim_end_matches('.')).filter(|version| version.contains('.'));
             found.extend(versions.map(|version| (file.clone(), version.to_owned())));
         }
     }
-    assert!(found.len() >= 4 && found.iter().all(|(_, one)| one == VERSION), "{found:#?}");
+    assert!(found.len() >= 4 && found.iter().all(|(_, version)| version == VERSION), "{found:#?}");
     let changelog = read("CHANGELOG.md");
     assert_eq!(changelog.lines().find_map(|line| line.strip_prefix("## ")), Some(VERSION), "CHANGELOG.md");
     assert!(
@@ -48,12 +49,14 @@ fn every_lock_file_has_our_crates_in_the_version_of_the_workspace() {
     for file in ["Cargo.lock", "fuzz/Cargo.lock", "comparisons/embedded/Cargo.lock"] {
         let text = read(file);
         // The fuzzer's own package is never released.
-        let ours =
-            text.split("[[package]]\nname = \"milepost").skip(1).filter(|one| !one.starts_with("-fuzz\""));
+        let ours = text
+            .split("[[package]]\nname = \"milepost")
+            .skip(1)
+            .filter(|package| !package.starts_with("-fuzz\""));
         let versions: Vec<&str> = ours.filter_map(|package| package.lines().nth(1)).collect();
         let expected = format!("version = \"{VERSION}\"");
         assert!(
-            !versions.is_empty() && versions.iter().all(|one| *one == expected),
+            !versions.is_empty() && versions.iter().all(|version| *version == expected),
             "run `cargo update --workspace` beside {file}; it has {versions:?}"
         );
     }

@@ -34,7 +34,7 @@ const WARM_UP_STEP: Duration = Duration::from_millis(250);
 #[derive(Debug, Parser)]
 struct Arguments {
     /// Workloads to run, separated by commas [default: all]
-    #[arg(long, value_delimiter = ',', value_parser = clap::builder::PossibleValuesParser::new(WORKLOADS.map(|one| one.name)))]
+    #[arg(long, value_delimiter = ',', value_parser = clap::builder::PossibleValuesParser::new(WORKLOADS.map(|workload| workload.name)))]
     only: Vec<String>,
     /// Libraries to measure, separated by commas
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = Library::ALL)]
@@ -128,7 +128,7 @@ fn measure(arguments: &Arguments, workload: &Workload, folder: &Path) -> Result<
         }
     }
     let measured = contestants.into_iter().map(|contestant| {
-        let figures = SubjectFigures::of(&contestant.samples, contestant.was_steady);
+        let figures = SubjectFigures::from_samples(&contestant.samples, contestant.was_steady);
         (contestant.library, figures, contestant.samples)
     });
     Ok(Outcome::measured(measured, &disk))

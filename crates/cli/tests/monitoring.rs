@@ -56,9 +56,9 @@ fn unknown_names(query: &str) -> Vec<String> {
         };
         let selected = found.get(2).map_or("", |selected| selected.as_str());
         let names = label.captures_iter(selected).map(|found| found[1].to_owned());
-        let strange =
-            names.filter(|one| !labels.contains(&one.as_str()) && !OF_PROMETHEUS.contains(&one.as_str()));
-        unknown.extend(strange.map(|one| format!("{name}{{{one}}}")));
+        let strange = names
+            .filter(|label| !labels.contains(&label.as_str()) && !OF_PROMETHEUS.contains(&label.as_str()));
+        unknown.extend(strange.map(|label| format!("{name}{{{label}}}")));
     }
     unknown
 }

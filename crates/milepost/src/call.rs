@@ -172,11 +172,11 @@ pub(crate) enum Woken {
 }
 
 impl Slot {
-    pub(crate) fn of_thread() -> Arc<Self> {
+    pub(crate) fn for_thread() -> Arc<Self> {
         Self::new(Waiter::Thread)
     }
 
-    pub(crate) fn of_task() -> Arc<Self> {
+    pub(crate) fn for_task() -> Arc<Self> {
         Self::new(Waiter::Task(None))
     }
 

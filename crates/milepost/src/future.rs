@@ -53,7 +53,7 @@ impl<T> Future for StoreFuture<T> {
         let this = self.get_mut();
         let slot = match std::mem::replace(&mut this.stage, Stage::Ended) {
             Stage::New(operation) => {
-                let slot = Slot::of_task();
+                let slot = Slot::for_task();
                 this.handle.submit(Call::new(operation?, Arc::clone(&slot)))?;
                 slot
             }

@@ -27,7 +27,7 @@ pub struct RecoveryReport {
 }
 
 impl RecoveryReport {
-    pub(crate) fn of(report: milepost_log::RecoveryReport) -> Self {
+    pub(crate) fn from_log(report: milepost_log::RecoveryReport) -> Self {
         Self {
             partitions: report.partitions,
             rounds_replayed: report.rounds_replayed,

@@ -78,7 +78,7 @@ impl Shared {
 
     /// Sends a request, and blocks until it has the answer.
     pub(crate) fn call(&self, operation: Operation) -> Result<Outcome, Error> {
-        let slot = Slot::of_thread();
+        let slot = Slot::for_thread();
         locked(&self.queue).push(Call::new(operation, Arc::clone(&slot)))?;
         let lead = || self.lead(|_| slot.is_answered());
         let is_led = std::mem::replace(&mut locked(&self.queue).is_led, true);

@@ -84,7 +84,7 @@ impl OffsetStore {
         let (engine, recovery) = open::open(engine, options, surroundings, period_rounds)?;
         Ok(Self {
             handle: Arc::new(Handle::new(Shared::new(engine))),
-            recovery: Arc::new(RecoveryReport::of(recovery)),
+            recovery: Arc::new(RecoveryReport::from_log(recovery)),
         })
     }
 

@@ -25,9 +25,15 @@ fn open_released() -> (OffsetStore, tempfile::TempDir) {
 fn a_folder_of_the_library_of_34f7b88d_opens_whole() {
     let (store, _folder) = open_released();
     let all = store.committed_all("billing").unwrap();
-    let offsets = all.iter().map(|one| {
-        let committed = &one.committed;
-        (&*one.topic, one.partition.0, committed.offset().0, committed.leader_epoch(), committed.metadata())
+    let offsets = all.iter().map(|entry| {
+        let committed = &entry.committed;
+        (
+            &*entry.topic,
+            entry.partition.0,
+            committed.offset().0,
+            committed.leader_epoch(),
+            committed.metadata(),
+        )
     });
     let expected = [("orders", 0, 42, Some(LeaderEpoch(3)), "für später"), ("orders", 1, 7, None, "")];
     assert_eq!(Vec::from_iter(offsets), expected);

@@ -85,8 +85,8 @@ fn linked(release: &Release<'_>) -> Result<Vec<Package>, TaskError> {
     while let Some(id) = waiting.pop() {
         if seen.insert(id) {
             let dependencies = nodes[id]["deps"].as_array().into_iter().flatten();
-            let linked = dependencies.filter(|one| is_linked(one));
-            waiting.extend(linked.filter_map(|one| one["pkg"].as_str()));
+            let linked = dependencies.filter(|dependency| is_linked(dependency));
+            waiting.extend(linked.filter_map(|dependency| dependency["pkg"].as_str()));
         }
     }
     let foreign = seen.into_iter().map(|id| packages[id]).filter(|package| !package["source"].is_null());

@@ -113,7 +113,7 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     let mut steps = Steps::default();
     if !options.finish {
         let work = tempfile::tempdir().map_err(TaskError::file("a temporary folder"))?;
-        let platform = Platform::of_this_machine()?;
+        let platform = Platform::for_this_machine()?;
         let kinds = Kind::chosen(&options.only, platform.is_linux())?;
         let program = steps.run("program", || {
             if let Some(program) = &options.program {

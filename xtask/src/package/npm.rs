@@ -25,7 +25,7 @@ pub(super) fn write(release: &Release<'_>) -> Result<[PathBuf; 2], TaskError> {
         copy(&source.join(name), staging.join(name))?;
     }
     let programs: Map<String, Value> =
-        platform::ALL.iter().map(|one| (name(one.node), Value::from(VERSION))).collect();
+        platform::ALL.iter().map(|platform| (name(platform.node), Value::from(VERSION))).collect();
     library["version"] = VERSION.into();
     library["optionalDependencies"] = programs.into();
     let library = pack(release, &staging, &library)?;

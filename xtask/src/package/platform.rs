@@ -60,9 +60,9 @@ pub(super) const ALL: &[Platform] = &[
 ];
 
 impl Platform {
-    pub(super) fn of_this_machine() -> Result<&'static Self, TaskError> {
+    pub(super) fn for_this_machine() -> Result<&'static Self, TaskError> {
         use std::env::consts::{ARCH, OS};
-        let found = ALL.iter().find(|one| one.os == OS && one.arch == ARCH);
+        let found = ALL.iter().find(|platform| platform.os == OS && platform.arch == ARCH);
         found.ok_or_else(|| TaskError::Unexpected(format!("there are no packages for {OS} on {ARCH}")))
     }
 

@@ -67,7 +67,7 @@ const PAGE: &str = "ui";
 
 /// Draws the pictures.
 pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
-    let names: Vec<&str> = PICTURES.iter().map(|one| one.name).chain([PAGE]).collect();
+    let names: Vec<&str> = PICTURES.iter().map(|picture| picture.name).chain([PAGE]).collect();
     if let Some(unknown) = options.names.iter().find(|name| !names.contains(&name.as_str())) {
         return Err(TaskError::Unexpected(format!(
             "unknown picture {unknown:?}; available: {}",

@@ -131,7 +131,7 @@ fn is_visible(cell: &Cell) -> bool {
 /// The height of a block from ▁ to █, in eighths of a line.
 fn eighths(cell: &Cell) -> Option<u16> {
     let mut characters = cell.contents().chars();
-    let block = characters.next().filter(|one| ('▁'..='█').contains(one))?;
+    let block = characters.next().filter(|character| ('▁'..='█').contains(character))?;
     Some(block as u16 - '▁' as u16 + 1)
 }
 
@@ -157,7 +157,10 @@ fn escaped(text: &str) -> String {
 /// not count either, nor do bars.
 pub(super) fn without_numbers(svg: &str) -> String {
     let lines = svg.lines().filter(|line| !line.starts_with("<rect class=\"bar\""));
-    lines.flat_map(str::chars).filter(|one| !one.is_ascii_digit() && !one.is_whitespace()).collect()
+    lines
+        .flat_map(str::chars)
+        .filter(|character| !character.is_ascii_digit() && !character.is_whitespace())
+        .collect()
 }
 
 #[cfg(test)]

@@ -68,7 +68,7 @@ fn wait_for_turn(server: &Cluster) -> JoinHandle<Result<u32, AcquireError>> {
 
 fn follow(server: &Cluster, owner: &Cluster) -> JoinHandle<Result<u32, AcquireError>> {
     let waiting = wait_for_turn(server);
-    wait_until("the link", || owner.view().standbys.iter().any(|one| one.member == *server.me()));
+    wait_until("the link", || owner.view().standbys.iter().any(|standby| standby.member == *server.me()));
     waiting
 }
 
@@ -95,16 +95,18 @@ fn the_named_successor_takes_over_and_all_others_follow_it() {
     let [a, b, c] = ["a", "b", "c"].map(|name| world.join(name));
     let _engine = a.open_engine().unwrap();
     let [_, successor] = [&b, &c].map(|server| follow(server, &a));
-    assert!(a.view().standbys.iter().all(|one| !one.reaches_store));
+    assert!(a.view().standbys.iter().all(|standby| !standby.reaches_store));
     a.begin_probe();
-    wait_until("the tests of the store", || a.view().standbys.iter().all(|one| one.reaches_store));
+    wait_until("the tests of the store", || a.view().standbys.iter().all(|standby| standby.reaches_store));
     a.hand_over(c.me());
     assert_eq!(a.view().destination(), Some(c.me()), "handshakes begin at once");
     assert_eq!(a.0.state().beat(a.me()).end, Some((1, 1)));
     wait_for_turn(&a);
     assert_eq!(successor.join().unwrap().unwrap(), 2);
     assert_eq!((c.view().cause, c.view().predecessor.as_deref()), (Cause::HandOver, Some("a")));
-    wait_until("the new links", || [&a, &b].iter().all(|one| one.view().owner.as_ref() == Some(c.me())));
+    wait_until("the new links", || {
+        [&a, &b].iter().all(|server| server.view().owner.as_ref() == Some(c.me()))
+    });
     assert_eq!(b.view().lost, None, "its forwarded connections stay");
 }
 

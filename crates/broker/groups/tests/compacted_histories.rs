@@ -46,26 +46,26 @@ fn loaded(records: Vec<Record>) -> Groups {
     groups
 }
 
-fn of_group(change: ConsumerChange) -> Record {
+fn group_record(change: ConsumerChange) -> Record {
     Record::Consumer(ConsumerRecord { group: "g".into(), change })
 }
 
 fn member(id: &str) -> Record {
     let member = ConsumerMember { subscribed_topics: [Arc::from("t")].into(), ..ConsumerMember::default() };
-    of_group(ConsumerChange::Member(id.into(), Some(Arc::new(member))))
+    group_record(ConsumerChange::Member(id.into(), Some(Arc::new(member))))
 }
 
 fn group_epoch(epoch: i32) -> Record {
-    of_group(ConsumerChange::Group(Some(GroupEpoch { epoch: Epoch(epoch), metadata_hash: 7 })))
+    group_record(ConsumerChange::Group(Some(GroupEpoch { epoch: Epoch(epoch), metadata_hash: 7 })))
 }
 
 fn target(id: &str, partitions: &[i32]) -> Record {
     let target: Assignment = partitions.iter().map(|index| (TOPIC, PartitionIndex(*index))).collect();
-    of_group(ConsumerChange::Target(id.into(), Some(Arc::new(target))))
+    group_record(ConsumerChange::Target(id.into(), Some(Arc::new(target))))
 }
 
 fn target_epoch(epoch: i32) -> Record {
-    of_group(ConsumerChange::TargetEpoch(Some(TargetEpoch {
+    group_record(ConsumerChange::TargetEpoch(Some(TargetEpoch {
         epoch: Epoch(epoch),
         made_at: Some(START.wall),
     })))
@@ -76,16 +76,16 @@ fn current(id: &str, epoch: i32, partitions: &[i32]) -> Record {
     let mut current = CurrentAssignment { epoch: Epoch(epoch), ..CurrentAssignment::default() };
     let owned = partitions.iter().map(|index| (PartitionIndex(*index), Epoch(epoch)));
     current.assigned.0.insert(TOPIC, owned.collect());
-    of_group(ConsumerChange::Current(id.into(), Some(Arc::new(current))))
+    group_record(ConsumerChange::Current(id.into(), Some(Arc::new(current))))
 }
 
 fn tombstones(id: &str) -> Vec<Record> {
     vec![
-        of_group(ConsumerChange::Current(id.into(), None)),
-        of_group(ConsumerChange::Target(id.into(), None)),
-        of_group(ConsumerChange::TargetEpoch(None)),
-        of_group(ConsumerChange::Member(id.into(), None)),
-        of_group(ConsumerChange::Group(None)),
+        group_record(ConsumerChange::Current(id.into(), None)),
+        group_record(ConsumerChange::Target(id.into(), None)),
+        group_record(ConsumerChange::TargetEpoch(None)),
+        group_record(ConsumerChange::Member(id.into(), None)),
+        group_record(ConsumerChange::Group(None)),
     ]
 }
 

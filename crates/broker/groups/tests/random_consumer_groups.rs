@@ -320,7 +320,7 @@ impl Run {
 
 fn partitions(assignment: &Assignment) -> Vec<(TopicId, PartitionIndex)> {
     let topics = assignment.0.iter();
-    topics.flat_map(|(topic, partitions)| partitions.iter().map(|one| (*topic, *one))).collect()
+    topics.flat_map(|(topic, partitions)| partitions.iter().map(|partition| (*topic, *partition))).collect()
 }
 
 fn owns(assignment: &Assignment) -> String {

@@ -86,18 +86,19 @@ fn a_read_returns_whole_batches_and_the_first_one_even_if_it_is_large() {
     let (mut set, _) = open(&disk);
     let id = create(&mut set, 1, PartitionConfig::default());
     let large = vec![7; 500];
-    let one = batch(&[&large]);
+    let single_batch = batch(&[&large]);
     for _ in 0..5 {
-        append(&mut set, id, &one).expect("appends");
+        append(&mut set, id, &single_batch).expect("appends");
     }
     settle(&mut set, now(1));
     let mut read = |max, first| {
-        set.read(id, Offset(1), max, first, IsolationLevel::ReadUncommitted).expect("reads").len() / one.len()
+        set.read(id, Offset(1), max, first, IsolationLevel::ReadUncommitted).expect("reads").len()
+            / single_batch.len()
     };
-    assert_eq!(read(one.len() * 3 - 1, FirstBatch::OnlyIfFits), 2);
-    assert_eq!(read(one.len() * 3, FirstBatch::OnlyIfFits), 3);
-    assert_eq!(read(one.len() - 1, FirstBatch::OnlyIfFits), 0);
-    assert_eq!(read(one.len() - 1, FirstBatch::AlwaysWhole), 1);
+    assert_eq!(read(single_batch.len() * 3 - 1, FirstBatch::OnlyIfFits), 2);
+    assert_eq!(read(single_batch.len() * 3, FirstBatch::OnlyIfFits), 3);
+    assert_eq!(read(single_batch.len() - 1, FirstBatch::OnlyIfFits), 0);
+    assert_eq!(read(single_batch.len() - 1, FirstBatch::AlwaysWhole), 1);
     assert_eq!(read(0, FirstBatch::AlwaysWhole), 1);
     assert_eq!(read(usize::MAX, FirstBatch::AlwaysWhole), 4);
 }
@@ -145,8 +146,8 @@ fn refused_batches_change_nothing() {
 #[test]
 fn internal_logs_go_first_and_a_round_is_bounded() {
     let disk = MemoryDisk::new();
-    let one = batch(&[&[0; 100]]);
-    let settings = LogSettings { max_round_bytes: 4 * one.len() as u64, ..LogSettings::default() };
+    let single_batch = batch(&[&[0; 100]]);
+    let settings = LogSettings { max_round_bytes: 4 * single_batch.len() as u64, ..LogSettings::default() };
     let (mut set, _) = open_with(&disk, settings);
     let user = create(&mut set, 1, PartitionConfig::default());
     let internal = partition(2);
@@ -154,10 +155,10 @@ fn internal_logs_go_first_and_a_round_is_bounded() {
         .expect("creates");
     settle(&mut set, now(0));
     for _ in 0..6 {
-        append(&mut set, user, &one).expect("appends");
+        append(&mut set, user, &single_batch).expect("appends");
     }
     for _ in 0..6 {
-        set.append(internal, &one, AppendOrigin::Coordinator, now(1)).expect("appends");
+        set.append(internal, &single_batch, AppendOrigin::Coordinator, now(1)).expect("appends");
     }
     let mut ends = Vec::new();
     while set.has_work() {
@@ -220,18 +221,18 @@ fn after_a_failed_round_nothing_is_accepted_or_acknowledged() {
 #[test]
 fn busy_internal_logs_do_not_starve_users_logs() {
     let disk = MemoryDisk::new();
-    let one = batch(&[&[0; 100]]);
-    let settings = LogSettings { max_round_bytes: 4 * one.len() as u64, ..LogSettings::default() };
+    let single_batch = batch(&[&[0; 100]]);
+    let settings = LogSettings { max_round_bytes: 4 * single_batch.len() as u64, ..LogSettings::default() };
     let (mut set, _) = open_with(&disk, settings);
     let user = create(&mut set, 1, PartitionConfig::default());
     let internal = partition(2);
     set.create_partition(internal, "internal-0", LogKind::Internal, PartitionConfig::default())
         .expect("creates");
     settle(&mut set, now(0));
-    append(&mut set, user, &one).expect("appends");
+    append(&mut set, user, &single_batch).expect("appends");
     for _ in 0..10 {
         for _ in 0..5 {
-            set.append(internal, &one, AppendOrigin::Coordinator, now(1)).expect("appends");
+            set.append(internal, &single_batch, AppendOrigin::Coordinator, now(1)).expect("appends");
         }
         set.begin_round(now(1));
         set.poll(now(1));

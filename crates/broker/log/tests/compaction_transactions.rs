@@ -55,7 +55,9 @@ fn mark(
 fn aborted(set: &mut LogSet, id: TopicPartition) -> Vec<(i64, i64)> {
     let end = set.log(id).expect("is there").last_stable_offset();
     let all = set.aborted_transactions(id, Offset(0), end).expect("reads");
-    all.iter().map(|one: &AbortedTransaction| (one.producer_id.0, one.first_offset.0)).collect()
+    all.iter()
+        .map(|transaction: &AbortedTransaction| (transaction.producer_id.0, transaction.first_offset.0))
+        .collect()
 }
 
 /// The remaining markers: offset, and the number of records in the control batch.

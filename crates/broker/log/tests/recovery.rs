@@ -474,26 +474,26 @@ fn a_batch_is_written_to_its_segment_after_a_second_or_for_a_checkpoint() {
     let (mut set, _) = LogSet::open(engine, LogSettings::default(), now(0)).expect("opens");
     let id = create(&mut set, 1, PartitionConfig::default());
     let in_file = || system.files().get("topic1-0/00000000000000000000.log").map_or(0, Vec::len);
-    let one = batch(&[b"a"]);
-    append(&mut set, id, &one).expect("appends");
+    let single_batch = batch(&[b"a"]);
+    append(&mut set, id, &single_batch).expect("appends");
     settle(&mut set, now(1));
     assert_eq!((set.log(id).expect("is there").high_watermark(), in_file()), (Offset(1), 0));
-    append(&mut set, id, &one).expect("appends");
+    append(&mut set, id, &single_batch).expect("appends");
     settle(&mut set, now(2));
     assert_eq!((read_all(&mut set, id).len(), in_file()), (2, 0), "a read writes nothing");
     assert_eq!(set.next_deadline(), Some(now(1).monotonic.plus_ms(WRITE_BEHIND_MS)));
     settle(&mut set, now(1000));
     assert_eq!(in_file(), 0);
     settle(&mut set, now(1001));
-    assert_eq!((in_file(), set.next_deadline()), (2 * one.len(), None));
+    assert_eq!((in_file(), set.next_deadline()), (2 * single_batch.len(), None));
 
-    while in_file() == 2 * one.len() {
-        append(&mut set, id, &one).expect("appends");
+    while in_file() == 2 * single_batch.len() {
+        append(&mut set, id, &single_batch).expect("appends");
         settle(&mut set, now(1003));
         assert!(set.log(id).expect("is there").size_bytes() < 2 * WRITE_BEHIND_BYTES);
     }
     set.request_checkpoint();
-    append(&mut set, id, &one).expect("appends");
+    append(&mut set, id, &single_batch).expect("appends");
     settle(&mut set, now(1004));
     assert_eq!(in_file() as u64, set.log(id).expect("is there").size_bytes(), "a checkpoint names all of it");
 }

@@ -43,27 +43,27 @@ fn a_limited_number_of_bytes_stays_in_memory() {
     let (mut set, _) = open_with(&disk, settings);
     let id = create(&mut set, 1, PartitionConfig::default());
     let other = create(&mut set, 2, PartitionConfig::default());
-    let one = batch(&[&[7; 4000]]);
+    let single_batch = batch(&[&[7; 4000]]);
     for end in 0..10 {
         // Both logs have a consumer that waits at their end.
         for id in [id, other] {
             let nothing =
                 set.read(id, Offset(end), 1, FirstBatch::AlwaysWhole, IsolationLevel::ReadUncommitted);
             assert_eq!(nothing.expect("reads").len(), 0);
-            append(&mut set, id, &one).expect("appends");
+            append(&mut set, id, &single_batch).expect("appends");
         }
         settle(&mut set, now(1));
     }
     let is_in_memory = |set: &mut LogSet, from| {
         let before = disk.file_accesses();
-        assert_eq!(read(set, from, 1).len(), one.len());
+        assert_eq!(read(set, from, 1).len(), single_batch.len());
         disk.file_accesses() == before
     };
     let in_memory: Vec<i64> = (0..10).filter(|from| is_in_memory(&mut set, *from)).collect();
     assert_eq!(in_memory, [8, 9], "the last 20,000 bytes of both logs together");
     set.delete_partition(other);
     settle(&mut set, now(1));
-    append(&mut set, id, &one).expect("appends");
+    append(&mut set, id, &single_batch).expect("appends");
     settle(&mut set, now(1));
     assert!(is_in_memory(&mut set, 8), "the deletion of a log frees its part");
 }
@@ -73,9 +73,9 @@ fn nothing_stays_in_memory_without_readers_at_the_end() {
     let disk = MemoryDisk::new();
     let (mut set, _) = open_with(&disk, LogSettings { max_unwritten_bytes: 0, ..LogSettings::default() });
     let id = create(&mut set, 1, PartitionConfig::default());
-    let one = batch(&[&[7; 4000]]);
+    let single_batch = batch(&[&[7; 4000]]);
     let mut reads_of_files = |from| {
-        append(&mut set, id, &one).expect("appends");
+        append(&mut set, id, &single_batch).expect("appends");
         settle(&mut set, now(1));
         let before = disk.file_accesses().reads;
         read(&mut set, from, 1);

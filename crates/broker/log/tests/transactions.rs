@@ -51,7 +51,7 @@ fn stable(set: &LogSet, id: TopicPartition) -> i64 {
 
 fn aborted(set: &mut LogSet, id: TopicPartition, from: i64, to: i64) -> Vec<(i64, i64)> {
     let all = set.aborted_transactions(id, Offset(from), Offset(to)).expect("reads");
-    let pair = |one: &AbortedTransaction| (one.producer_id.0, one.first_offset.0);
+    let pair = |transaction: &AbortedTransaction| (transaction.producer_id.0, transaction.first_offset.0);
     all.iter().map(pair).collect()
 }
 

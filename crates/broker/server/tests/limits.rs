@@ -114,8 +114,8 @@ fn clients_whose_unread_responses_fill_the_memory_are_disconnected_and_others_ar
     for threads in NETWORK_THREADS {
         let port = serve(threads, &["queued.max.request.bytes=4194304"]);
         let (mut other, mut slow) = (Connection::open(port), Vec::new());
-        let has_ended = |one: &Connection| {
-            (&one.stream).write(&[]).is_err_and(|error| {
+        let has_ended = |connection: &Connection| {
+            (&connection.stream).write(&[]).is_err_and(|error| {
                 matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset)
             })
         };

@@ -73,20 +73,23 @@ fn commands_and_flags_stay() {
 fn settings_and_their_defaults_stay() {
     let mut today = Facts::new();
     let default = |value: &str| Vec::from_iter((!value.is_empty()).then(|| format!("default {value}")));
-    let served = BROKER_SETTINGS.iter().chain(LISTENER_SETTINGS).map(|one| (one.name, one.default));
-    let reported = REPORTED_SETTINGS.iter().map(|one| (one.name, ""));
+    let served =
+        BROKER_SETTINGS.iter().chain(LISTENER_SETTINGS).map(|setting| (setting.name, setting.default));
+    let reported = REPORTED_SETTINGS.iter().map(|setting| (setting.name, ""));
     let without_effect =
-        UNSERVED_SETTINGS.iter().filter(|one| matches!(one.treatment, Unserved::WithoutEffect));
-    for (name, value) in without_effect.map(|one| (one.name, "")).chain(reported).chain(served) {
+        UNSERVED_SETTINGS.iter().filter(|setting| matches!(setting.treatment, Unserved::WithoutEffect));
+    for (name, value) in without_effect.map(|setting| (setting.name, "")).chain(reported).chain(served) {
         let variable = format!("MILEPOST_{}", name.to_uppercase().replace('.', "_"));
         let read = Loader::default().environment([(variable.clone(), value.to_owned())].into_iter());
         let mut facts = default(value);
         facts.extend((!matches!(read, Err(ConfigError::Unknown { .. }))).then(|| format!("${variable}")));
         today.insert(format!("server {name}"), facts);
     }
-    today.extend(LISTENER_SETTINGS.iter().map(|one| (format!("listener {}", one.name), Vec::new())));
-    today.extend(TOPIC_SETTINGS.iter().map(|one| (format!("topic {}", one.name), default(one.default))));
-    today.extend(GROUP_SETTINGS.iter().map(|one| (format!("group {}", one.name), Vec::new())));
+    today.extend(LISTENER_SETTINGS.iter().map(|setting| (format!("listener {}", setting.name), Vec::new())));
+    today.extend(
+        TOPIC_SETTINGS.iter().map(|setting| (format!("topic {}", setting.name), default(setting.default))),
+    );
+    today.extend(GROUP_SETTINGS.iter().map(|setting| (format!("group {}", setting.name), Vec::new())));
     let of_clients = sources::literals(
         &["crates/tools/ops/src/settings", "crates/tools/ops/src/environment.rs"],
         r"[a-z]+(?:\.[a-z]+)+",

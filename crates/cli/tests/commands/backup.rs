@@ -56,8 +56,9 @@ impl Load {
     }
 
     fn now(&self) -> Vec<(i64, i64)> {
-        let of =
-            |one: &Arc<(AtomicI64, AtomicI64)>| (one.0.load(Ordering::SeqCst), one.1.load(Ordering::SeqCst));
+        let of = |counters: &Arc<(AtomicI64, AtomicI64)>| {
+            (counters.0.load(Ordering::SeqCst), counters.1.load(Ordering::SeqCst))
+        };
         self.acknowledged.iter().map(of).collect()
     }
 
@@ -122,7 +123,7 @@ fn content(server: &Server) -> Vec<(i64, i64)> {
                 .as_array()
                 .unwrap()
                 .iter()
-                .find(|one| one["partition"] == partition.parse::<i32>().unwrap());
+                .find(|entry| entry["partition"] == partition.parse::<i32>().unwrap());
             (i64::try_from(lines.len()).unwrap(), of_partition.unwrap()["offset"].as_i64().unwrap())
         })
         .collect()

@@ -35,7 +35,7 @@ fn bash(server: &Server, words: &[&str]) -> Vec<String> {
     command.args(["--norc", "-c", &script]).env("MILEPOST_BOOTSTRAP", &server.bootstrap);
     command.env("XDG_CONFIG_HOME", server.folder.path());
     command.env("MILEPOST_SNAPSHOTS", server.folder.path().join("snapshots"));
-    let ran = Ran::of(&command.output().unwrap());
+    let ran = Ran::from_output(&command.output().unwrap());
     assert_eq!(ran.stderr, "", "{words:?}");
     ran.lines().into_iter().map(|line| line.trim_end().to_owned()).collect()
 }
@@ -117,7 +117,7 @@ fn every_shell_has_a_script_that_works() {
         command.args(["--", "milepost", "group", "describe", "bil"]);
         command.env("_MILEPOST_COMPLETE", shell).env("_CLAP_COMPLETE_INDEX", "3");
         command.env("MILEPOST_BOOTSTRAP", &server.bootstrap);
-        let offered = Ran::of(&command.output().unwrap()).ok();
+        let offered = Ran::from_output(&command.output().unwrap()).ok();
         assert_eq!(offered.trim_end(), "billing", "{shell}");
     }
     let ran = run_alone(&["completion", "tcsh"], server.folder.path());

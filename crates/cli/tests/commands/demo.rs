@@ -34,7 +34,7 @@ fn after(line: &str, word: &str) -> u64 {
 #[test]
 fn the_numbers_are_consistent_and_nothing_is_left_behind() {
     let temporary = tempfile::tempdir().unwrap();
-    let ran = Ran::of(&demo(temporary.path(), &[]).output().unwrap());
+    let ran = Ran::from_output(&demo(temporary.path(), &[]).output().unwrap());
     let text = ran.ok();
     let lines: Vec<&str> = text.lines().collect();
     let step = |number: u32| {
@@ -101,7 +101,7 @@ fn ctrl_c_ends_the_server_and_removes_the_folder() {
     eventually("the server of the demo is running", || log().is_some());
     send_signal(&child, "INT");
     // The output ends only after the server has ended, because the server shares the pipe.
-    let ran = Ran::of(&child.wait_with_output().unwrap());
+    let ran = Ran::from_output(&child.wait_with_output().unwrap());
     assert_eq!((ran.code, ran.stderr.as_str()), (130, ""), "{ran:?}");
     assert_eq!(std::fs::read_dir(temporary.path()).unwrap().count(), 0, "the folder was removed");
 }

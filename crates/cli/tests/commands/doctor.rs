@@ -120,7 +120,9 @@ fn an_assigned_partition_without_a_commit_is_a_notice() {
     let server = server();
     let mut member = server.spawn(&["consume", "t", "--group", "live"]);
     assert_eq!(member.line(), "0");
-    eventually("the commit", || partitions(&server, "live").iter().any(|one| one["offset"] == 10));
+    eventually("the commit", || {
+        partitions(&server, "live").iter().any(|partition| partition["offset"] == 10)
+    });
     let is_found = || rules(&server, &["live"]).1.iter().any(|rule| rule == "never-committed");
     assert!(is_found());
     member.signal("TERM");
@@ -190,7 +192,7 @@ pub(crate) fn mend(server: &Server, group: &str) {
         .args(["-c", &yes])
         .env("MILEPOST_BOOTSTRAP", &server.bootstrap)
         .output();
-    Ran::of(&ran.unwrap()).ok();
+    Ran::from_output(&ran.unwrap()).ok();
 }
 
 #[test]

@@ -11,9 +11,9 @@ pub(crate) fn committed(server: &Server, group: &str) -> Vec<(Value, Value, Valu
     let described: Value = serde_json::from_str(&ran.stdout).unwrap();
     let all = described["groups"][0]["partitions"].as_array().unwrap().clone();
     all.into_iter()
-        .filter(|one| !one["offset"].is_null())
-        .map(|one| {
-            let field = |name: &str| one[name].clone();
+        .filter(|partition| !partition["offset"].is_null())
+        .map(|partition| {
+            let field = |name: &str| partition[name].clone();
             (field("partition"), field("offset"), field("leader_epoch"), field("metadata"))
         })
         .collect()
@@ -54,9 +54,9 @@ fn all_forms_of_a_target_work() {
     for (target, expected) in targets {
         let document =
             server.run(&["group", "reset", "g", target, "--all", "--yes", "--format", "json"]).json();
-        let one = &document["groups"][0]["partitions"][0];
+        let partition = &document["groups"][0]["partitions"][0];
         assert_eq!(
-            (&one["new_offset"], &one["result"]),
+            (&partition["new_offset"], &partition["result"]),
             (&json!(expected), &json!("ok")),
             "{target}: {document}"
         );
@@ -101,12 +101,15 @@ fn the_times_of_the_repeated_records_are_shown() {
     let server = server();
     commit(&server, "g", &[(0, 9, None, "")]);
     let plan = server.run(&["group", "reset", "g", "2", "--all", "--dry-run", "--format", "json"]).json();
-    let one = &plan["groups"][0]["partitions"][0];
-    assert_eq!((&one["change"], &one["records"]), (&json!("replays"), &json!(7)));
-    assert!(one["from_time_ms"].as_i64().unwrap() <= one["to_time_ms"].as_i64().unwrap(), "{one}");
+    let partition = &plan["groups"][0]["partitions"][0];
+    assert_eq!((&partition["change"], &partition["records"]), (&json!("replays"), &json!(7)));
+    assert!(
+        partition["from_time_ms"].as_i64().unwrap() <= partition["to_time_ms"].as_i64().unwrap(),
+        "{partition}"
+    );
     assert_eq!(
-        one["new_leader_epoch"],
-        one["old_leader_epoch"].as_i64().map_or(json!(1), |epoch| json!(epoch))
+        partition["new_leader_epoch"],
+        partition["old_leader_epoch"].as_i64().map_or(json!(1), |epoch| json!(epoch))
     );
 }
 
@@ -159,8 +162,12 @@ fn a_plan_that_changes_nothing_writes_nothing() {
     // Of two partitions, only the one that changes is written.
     let document =
         server.run(&["group", "reset", "g", "4", "--topic", "t", "--yes", "--format", "json"]).json();
-    let results: Vec<&Value> =
-        document["groups"][0]["partitions"].as_array().unwrap().iter().map(|one| &one["result"]).collect();
+    let results: Vec<&Value> = document["groups"][0]["partitions"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|partition| &partition["result"])
+        .collect();
     assert_eq!(results, [&Value::Null, &json!("ok")], "{document}");
     assert_eq!(commits(), before + 1);
 }

@@ -32,8 +32,8 @@ pub(crate) fn commit(server: &Server, group: &str, offsets: &[(i32, i64, Option<
         };
         (TopicPartition::new("t", PartitionIndex(*partition)), committed)
     });
-    for (one, result) in alter(&mut cluster, group, &offsets.collect()).unwrap() {
-        result.unwrap_or_else(|error| panic!("{one}: {error}"));
+    for (partition, result) in alter(&mut cluster, group, &offsets.collect()).unwrap() {
+        result.unwrap_or_else(|error| panic!("{partition}: {error}"));
     }
 }
 
@@ -81,7 +81,9 @@ fn members_and_their_assignments_are_shown() {
     let mut member = server.spawn(&["consume", "t", "--group", "live"]);
     assert_eq!(member.line(), "0");
     eventually("the commit", || {
-        partitions(&server, "live").iter().any(|one| one["partition"] == 0 && one["offset"] == 10)
+        partitions(&server, "live")
+            .iter()
+            .any(|partition| partition["partition"] == 0 && partition["offset"] == 10)
     });
     let shown = partitions(&server, "live");
     // The second partition has a member and no commit. Its lag is unknown, not 0.
@@ -91,8 +93,8 @@ fn members_and_their_assignments_are_shown() {
     assert_eq!(second["member"]["client_id"], "milepost");
 
     let members = server.run(&["group", "members", "live", "--format", "json"]).json();
-    let one = &members["groups"][0]["members"][0];
-    assert_eq!((&one["assigned"], &one["subscribed"]), (&json!({ "t": [0, 1] }), &json!(["t"])));
+    let described = &members["groups"][0]["members"][0];
+    assert_eq!((&described["assigned"], &described["subscribed"]), (&json!({ "t": [0, 1] }), &json!(["t"])));
     let state = server.run(&["group", "state", "live", "--format", "json"]).json();
     let state = &state["groups"][0];
     assert_eq!(
@@ -192,7 +194,7 @@ fn a_missing_group_is_an_error_and_hides_no_other() {
         let shown: Value = serde_json::from_str(&ran.stdout).unwrap();
         assert_eq!(ran.code, 1, "{ran:?}");
         let names: Vec<&str> =
-            shown["groups"].as_array().unwrap().iter().filter_map(|one| one["group"].as_str()).collect();
+            shown["groups"].as_array().unwrap().iter().filter_map(|group| group["group"].as_str()).collect();
         assert!(names.contains(&"there"), "{names:?}");
         assert_eq!(ran.stderr, "milepost: gone: the group does not exist [GROUP_ID_NOT_FOUND]\n");
         assert_eq!(shown["errors"][0]["code"], "GROUP_ID_NOT_FOUND");

@@ -102,7 +102,7 @@ fn a_plan_says_what_the_group_reads_afterwards_whatever_the_history_is() {
         "-b",
         &server.bootstrap,
     ]);
-    let plan = Ran::of(&reset.env("MILEPOST_RECORDED", file).output().unwrap()).ok();
+    let plan = Ran::from_output(&reset.env("MILEPOST_RECORDED", file).output().unwrap()).ok();
     assert!(plan.contains("forecast: reads 8 records") && plan.contains("; time unknown: "), "{plan}");
     assert!(plan.contains("g t:0: 2, verified"), "{plan}");
 }

@@ -104,7 +104,7 @@ fn the_corrected_command_has_the_same_group() {
     // An argument that is not UTF-8 cannot be repeated.
     let mut program = std::process::Command::new(PROGRAM);
     program.args(["group", "reset", "g", "@1797513068", "--all", "--snapshots"]);
-    let ran = Ran::of(&program.arg(std::ffi::OsStr::from_bytes(b"/tmp/\xff")).output().unwrap());
+    let ran = Ran::from_output(&program.arg(std::ffi::OsStr::from_bytes(b"/tmp/\xff")).output().unwrap());
     assert!(ran.code == 2 && ran.stderr.ends_with("for one hour ago\n"), "{ran:?}");
 }
 

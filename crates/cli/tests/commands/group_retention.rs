@@ -23,8 +23,8 @@ fn first_partition(server: &Server) -> Value {
 
 /// For how long after its commit the offset is kept.
 fn kept_ms(server: &Server) -> Option<i64> {
-    let one = first_partition(server);
-    Some(one["expires_at_ms"].as_i64()? - one["committed_at_ms"].as_i64().unwrap())
+    let partition = first_partition(server);
+    Some(partition["expires_at_ms"].as_i64()? - partition["committed_at_ms"].as_i64().unwrap())
 }
 
 #[test]

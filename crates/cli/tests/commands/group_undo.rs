@@ -29,7 +29,7 @@ fn client(server: &Server) -> Cluster {
 }
 
 fn offsets(offsets: &[(i32, i64)], is_member: bool) -> BTreeMap<TopicPartition, Committed> {
-    let one = |(partition, offset): &(i32, i64)| {
+    let commit_partition = |(partition, offset): &(i32, i64)| {
         let metadata = if is_member { format!("at {offset}") } else { String::new() };
         let committed = Committed {
             offset: Offset(*offset),
@@ -38,7 +38,7 @@ fn offsets(offsets: &[(i32, i64)], is_member: bool) -> BTreeMap<TopicPartition, 
         };
         (TopicPartition::new("t", PartitionIndex(*partition)), committed)
     };
-    offsets.iter().map(one).collect()
+    offsets.iter().map(commit_partition).collect()
 }
 
 /// A member of `g` commits these offsets of `t` for another program that has read them, and leaves.
@@ -268,7 +268,7 @@ fn show_the_history(server: &Server) {
     consume(server, &[(0, 9)]);
     let history = server.run(&["group", "history", "g", "--format", "json"]).json();
     let of = |array: &str, field: &str| {
-        history[array].as_array().unwrap().iter().map(|one| one[field].clone()).collect::<Vec<_>>()
+        history[array].as_array().unwrap().iter().map(|entry| entry[field].clone()).collect::<Vec<_>>()
     };
     assert_eq!(of("events", "says"), ["t:0: first commit at 1", "t:0: from 3 to 6, 3 records forward"]);
     assert_eq!(history["events"][1]["partitions"][0]["old_metadata"], "at 3");
@@ -390,7 +390,7 @@ fn a_missing_right_is_no_empty_history() {
 fn an_undo_takes_back_only_the_last_command() {
     for server in [server(), server_without_history()] {
         let run = |line: &str| server.run(&line.split(' ').chain(["--yes"]).collect::<Vec<_>>()).ok();
-        let offsets = || committed(&server, "g").into_iter().map(|one| one.1).collect::<Vec<_>>();
+        let offsets = || committed(&server, "g").into_iter().map(|commit| commit.1).collect::<Vec<_>>();
         server.run_with(&["produce", "t", "--partition", "1"], "a\nb\n").ok();
         run("group create g 5 --topic t:0");
         run("group reset g 1 --topic t:0");

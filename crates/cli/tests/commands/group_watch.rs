@@ -34,9 +34,9 @@ fn groups_are_selected_as_in_other_commands() {
     let watched = |flags: &[&str]| {
         let look = server.run(&[&LOOK, flags].concat()).json();
         let groups = look["groups"].as_array().unwrap();
-        let shown = groups.iter().map(|one| {
-            let partitions = one["partitions"].as_array().unwrap().len();
-            format!("{} {partitions}", one["group"].as_str().unwrap())
+        let shown = groups.iter().map(|group| {
+            let partitions = group["partitions"].as_array().unwrap().len();
+            format!("{} {partitions}", group["group"].as_str().unwrap())
         });
         shown.collect::<Vec<_>>()
     };

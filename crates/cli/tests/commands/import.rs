@@ -80,15 +80,15 @@ fn commit(folder: &Path, commits: &[Commit]) {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_millis();
     let now = Timestamp(i64::try_from(now).unwrap());
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    for one in commits {
-        let time = now.plus_ms(-one.days_ago * 86_400_000);
+    for commit in commits {
+        let time = now.plus_ms(-commit.days_ago * 86_400_000);
         let (mut key, mut value) = (Vec::new(), Vec::new());
         let partition = PartitionIndex(0);
-        OffsetCommitKey { group: one.group, topic: one.topic, partition }.encode(&mut key).unwrap();
+        OffsetCommitKey { group: commit.group, topic: commit.topic, partition }.encode(&mut key).unwrap();
         let committed = OffsetCommitValue {
-            offset: Offset(one.offset),
+            offset: Offset(commit.offset),
             leader_epoch: Some(LeaderEpoch(3)),
-            metadata: one.metadata,
+            metadata: commit.metadata,
             commit_timestamp: time,
             expire_timestamp: None,
             topic_id: None,

@@ -10,7 +10,7 @@ use crate::commands::support::Server;
 fn offsets(server: &Server, groups: &[&str]) -> Vec<Value> {
     groups
         .iter()
-        .map(|group| committed(server, group).first().map_or(Value::Null, |one| one.1.clone()))
+        .map(|group| committed(server, group).first().map_or(Value::Null, |commit| commit.1.clone()))
         .collect()
 }
 
@@ -229,7 +229,11 @@ fn all_topics_are_renamed_with_a_pattern() {
     server.run(&["group", "create", "g", "earliest", "--topic", "t:0", "--topic", "u", "--yes"]).ok();
     let copy = ["group", "copy", "g", "to", "--map-topic", "*=source.*", "--yes", "--format", "json"];
     let document = server.run(&copy).json();
-    let topics: Vec<&Value> =
-        document["groups"][0]["partitions"].as_array().unwrap().iter().map(|one| &one["topic"]).collect();
+    let topics: Vec<&Value> = document["groups"][0]["partitions"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|partition| &partition["topic"])
+        .collect();
     assert_eq!(topics, [&json!("source.t"), &json!("source.u")]);
 }

@@ -16,7 +16,7 @@ fn the_log_of_a_cluster_is_shown_and_filtered() {
     commit(&server, "b", &[(0, 5, None, "")]);
     server.run(&["group", "delete", "b", "--yes"]).ok();
     let dumped = lines(&server.run(&["offsets", "dump", "--format", "json"]).ok());
-    let of_a = |one: &&Value| one["name"] == "OffsetCommit" && one["key"]["group"] == "a";
+    let of_a = |record: &&Value| record["name"] == "OffsetCommit" && record["key"]["group"] == "a";
     let of_a: Vec<&Value> = dumped.iter().filter(of_a).collect();
     assert_eq!(of_a.len(), 2, "{dumped:?}");
     assert_eq!((&of_a[0]["value"]["offset"], &of_a[0]["value"]["leaderEpoch"]), (&4.into(), &0.into()));
@@ -96,7 +96,7 @@ fn files_have_the_same_records_as_the_cluster_and_damage_hides_no_others() {
     let dumped = lines(&dump(&segment, &[]));
     assert!(dumped[0]["error"].as_str().unwrap().contains("checksum"), "{dumped:?}");
     assert!(dumped.last().unwrap()["error"].as_str().unwrap().contains("incomplete batch"), "{dumped:?}");
-    assert!(dumped.iter().any(|one| one["offset"] == next), "{dumped:?}");
+    assert!(dumped.iter().any(|record| record["offset"] == next), "{dumped:?}");
     assert_eq!(
         run_alone(&["offsets", "dump", folder.path().join("no").to_str().unwrap()], folder.path()).code,
         1

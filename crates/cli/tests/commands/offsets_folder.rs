@@ -32,8 +32,8 @@ fn run(folder: &TempDir, arguments: &[&str]) -> Ran {
 /// The topic, partition, offset, leader epoch and metadata of each offset of `tail`.
 fn offsets(folder: &TempDir) -> Value {
     let listed = run(folder, &["list", "data", "tail", "--format", "json"]).json();
-    let fields = |one: &Value| {
-        json!(["topic", "partition", "offset", "leader_epoch", "metadata"].map(|name| &one[name]))
+    let fields = |partition: &Value| {
+        json!(["topic", "partition", "offset", "leader_epoch", "metadata"].map(|name| &partition[name]))
     };
     listed["groups"][0]["offsets"].as_array().unwrap().iter().map(fields).collect()
 }
@@ -47,10 +47,10 @@ fn changed_and_undone(folder: &TempDir, arguments: &[&str]) -> Value {
     let changed = run(folder, &[arguments, &["--yes", "--format", "json"]].concat()).json();
     let after = offsets(folder);
     let programs = Path::new(env!("CARGO_BIN_EXE_milepost")).parent().unwrap();
-    for one in changed["partitions"].as_array().unwrap() {
+    for partition in changed["partitions"].as_array().unwrap() {
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", &format!("{} --yes", one["undo"].as_str().unwrap())]);
-        Ran::of(&shell.env("PATH", programs).current_dir(folder.path()).output().unwrap()).ok();
+        shell.args(["-c", &format!("{} --yes", partition["undo"].as_str().unwrap())]);
+        Ran::from_output(&shell.env("PATH", programs).current_dir(folder.path()).output().unwrap()).ok();
     }
     assert_eq!(offsets(folder), untouched());
     after

@@ -93,7 +93,7 @@ fn nothing_is_restored_for_a_recreated_topic() {
 }
 
 /// Whether the commits of `g` in the server's files count as complete, and what the command says.
-fn of_files(server: &Server) -> (Value, String) {
+fn completeness_in_files(server: &Server) -> (Value, String) {
     let data = server.folder.path().join("data");
     let ran = server.run(&["offsets", "history", "g", data.to_str().unwrap(), "--format", "json"]);
     let said = ran.stderr.clone();
@@ -105,16 +105,19 @@ fn files_that_may_lack_the_newest_commits_are_never_complete() {
     let mut server = server();
     commit(&server, "g", &[(0, 4, None, "")]);
     server.stop();
-    assert_eq!(of_files(&server), (json!("always"), "milepost: g: the history is complete\n".to_owned()));
+    assert_eq!(
+        completeness_in_files(&server),
+        (json!("always"), "milepost: g: the history is complete\n".to_owned())
+    );
 
     let folder = std::mem::replace(&mut server.folder, tempfile::tempdir().unwrap());
     let mut server = Server::start_in(folder);
     commit(&server, "g", &[(0, 5, None, "")]);
-    let (complete, said) = of_files(&server);
+    let (complete, said) = completeness_in_files(&server);
     assert!(complete == "unknown" && !said.contains("complete"), "{said}");
     assert!(said.contains("is in use, and its journal was not read"), "{said}");
 
     server.kill();
-    let (complete, said) = of_files(&server);
+    let (complete, said) = completeness_in_files(&server);
     assert!(complete == "unknown" && said.contains("has newer writes, and was not read"), "{said}");
 }

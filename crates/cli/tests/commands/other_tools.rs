@@ -49,7 +49,7 @@ fn a_link_with_the_name_of_kafkas_tool_is_that_tool() {
     std::os::unix::fs::symlink(PROGRAM, &topics).unwrap();
     let run = |words: &str| {
         let mut command = Command::new(&topics);
-        Ran::of(
+        Ran::from_output(
             &command.args(["--bootstrap-server", &server.bootstrap]).args(words.split(' ')).output().unwrap(),
         )
     };

@@ -83,7 +83,7 @@ fn snapshots_and_exports_contain_partitions_without_a_commit() {
         .as_array()
         .unwrap()
         .iter()
-        .map(|one| one["offset"].clone())
+        .map(|partition| partition["offset"].clone())
         .collect();
     assert_eq!(offsets, [json!(10), json!(8), Value::Null]);
     // If there was no commit, there is nothing to restore, even if the topic was recreated.
@@ -118,7 +118,7 @@ fn a_reset_of_all_topics_names_the_partitions_that_it_does_not_move() {
         .as_array()
         .unwrap()
         .iter()
-        .map(|one| one["offset"].clone())
+        .map(|partition| partition["offset"].clone())
         .collect();
     assert_eq!(offsets, [json!(0), json!(0), Value::Null]);
 }

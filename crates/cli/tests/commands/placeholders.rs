@@ -23,7 +23,7 @@ fn the_server_and_the_commands_resolve_placeholders() {
         std::fs::write(&file, text).unwrap();
         let mut command = Command::new(PROGRAM);
         command.args(["topic", "list", "--bootstrap", &server.bootstrap, "--client-config"]).arg(file);
-        Ran::of(&command.env("ANN_PASSWORD", password).output().unwrap())
+        Ran::from_output(&command.env("ANN_PASSWORD", password).output().unwrap())
     };
     let declared = "config.providers=e\nconfig.providers.e.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider";
     list(declared, "tulip").ok();

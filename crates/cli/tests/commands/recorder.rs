@@ -77,11 +77,15 @@ fn visit(server: &Server, location: &Location, tiers: &[Tier], take: &mut dyn Fn
 fn changes(history: &History) -> Vec<Change> {
     let mut found = Vec::new();
     for event in &history.events {
-        for one in &event.moves {
-            let [before, after] = [&one.before, &one.after].map(|one| one.as_ref().map(|one| one.offset.0));
+        for moved in &event.moves {
+            let [before, after] = [&moved.before, &moved.after]
+                .map(|position| position.as_ref().map(|position| position.offset.0));
             found.push((event.group.to_string(), before, after));
             found.extend(
-                one.resumed.iter().map(|one| (event.group.to_string(), None, Some(one.position.offset.0))),
+                moved
+                    .resumed
+                    .iter()
+                    .map(|resumed| (event.group.to_string(), None, Some(resumed.position.offset.0))),
             );
         }
     }

@@ -171,7 +171,9 @@ fn add_fields(path: &str, value: &Value, facts: &mut Vec<String>) {
                 .iter()
                 .for_each(|(name, field)| add_fields(&format!("{path}.{name}"), field, facts));
         }
-        Value::Array(all) => return all.iter().for_each(|one| add_fields(&format!("{path}[]"), one, facts)),
+        Value::Array(all) => {
+            return all.iter().for_each(|element| add_fields(&format!("{path}[]"), element, facts));
+        }
         Value::Null => return,
         Value::Bool(_) => format!("{path} boolean"),
         Value::Number(_) => format!("{path} number"),

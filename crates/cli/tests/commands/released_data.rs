@@ -151,7 +151,7 @@ fn check_transactions(server: &Server) {
         let answer: DescribeTransactionsResponse<'_> = ask(&mut cluster, &request, 0);
         let states = &answer.transaction_states;
         producer = (states[2].producer_id, states[2].producer_epoch);
-        states.iter().map(|one| one.transaction_state).eq(["CompleteCommit", "CompleteAbort", "Ongoing"])
+        states.iter().map(|state| state.transaction_state).eq(["CompleteCommit", "CompleteAbort", "Ongoing"])
     });
     let (producer_id, producer_epoch) = producer;
     let request = EndTxnRequest { transactional_id: "open", producer_id, producer_epoch, committed: true };

@@ -45,7 +45,7 @@ fn a_server_can_be_stopped_while_its_store_does_not_answer() {
         .unwrap();
     let _request = silent_store.accept().unwrap();
     send_signal(&server, "TERM");
-    let ran = Ran::of(&server.wait_with_output().unwrap());
+    let ran = Ran::from_output(&server.wait_with_output().unwrap());
     // Without the signal, the server would report that the store does not answer.
     assert!(ran.code == 0 && ran.stdout.is_empty(), "{ran:?}");
     assert!(ran.stderr.contains("stopped before the server joined its cluster"), "{ran:?}");

@@ -87,7 +87,7 @@ impl Server {
         let writer = std::thread::spawn(move || drop(stdin.write_all(&input)));
         let output = child.wait_with_output().unwrap();
         writer.join().unwrap();
-        Ran::of(&output)
+        Ran::from_output(&output)
     }
 
     /// Starts the program without waiting for its end.
@@ -147,7 +147,7 @@ pub(crate) fn run_alone(arguments: &[&str], folder: &Path) -> Ran {
         .env_remove("MILEPOST_BOOTSTRAP")
         .stdin(Stdio::null())
         .output();
-    Ran::of(&output.unwrap())
+    Ran::from_output(&output.unwrap())
 }
 
 /// The output and exit code of a program.
@@ -159,7 +159,7 @@ pub(crate) struct Ran {
 }
 
 impl Ran {
-    pub(crate) fn of(output: &Output) -> Self {
+    pub(crate) fn from_output(output: &Output) -> Self {
         Self {
             code: output.status.code().unwrap_or(-1),
             stdout: String::from_utf8(output.stdout.clone()).unwrap(),
@@ -220,13 +220,13 @@ impl Running {
             rest.read_to_string(&mut stdout).unwrap();
         }
         let output = self.child.wait_with_output().unwrap();
-        Ran { stdout, ..Ran::of(&output) }
+        Ran { stdout, ..Ran::from_output(&output) }
     }
 
     /// Closes its standard output, and waits for its end.
     pub(crate) fn abandon(self) -> Ran {
         drop(self.stdout);
-        Ran::of(&self.child.wait_with_output().unwrap())
+        Ran::from_output(&self.child.wait_with_output().unwrap())
     }
 }
 

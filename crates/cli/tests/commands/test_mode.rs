@@ -24,7 +24,7 @@ fn the_command_uses_the_server_and_its_exit_code_counts() {
     let script = "\"$PROGRAM\" topic create t -b \"$KAFKA_BOOTSTRAP_SERVERS\" >&2 && \
                   \"$PROGRAM\" topic list --no-headers --columns topic,partitions && exit 7";
     let flags = ["--set", "num.partitions=3", "--", "sh", "-c", script];
-    let ran = Ran::of(&test(temporary.path(), &flags).output().unwrap());
+    let ran = Ran::from_output(&test(temporary.path(), &flags).output().unwrap());
     assert_eq!((ran.code, ran.stdout.as_str()), (7, "t  3\n"), "{ran:?}");
     assert!(is_empty(temporary.path()));
 }
@@ -32,7 +32,7 @@ fn the_command_uses_the_server_and_its_exit_code_counts() {
 #[test]
 fn a_command_that_does_not_exist_is_reported_as_by_a_shell() {
     let temporary = tempfile::tempdir().unwrap();
-    let ran = Ran::of(&test(temporary.path(), &["no-such-command"]).output().unwrap());
+    let ran = Ran::from_output(&test(temporary.path(), &["no-such-command"]).output().unwrap());
     assert!(ran.code == 127 && ran.stderr.contains("cannot run no-such-command"), "{ran:?}");
     assert!(is_empty(temporary.path()));
 }
@@ -42,7 +42,7 @@ fn a_new_server_can_take_the_port_of_the_last_one() {
     let temporary = tempfile::tempdir().unwrap();
     let address = |port: &str| {
         let flags = ["--port", port, "--", "sh", "-c", "echo $KAFKA_BOOTSTRAP_SERVERS"];
-        Ran::of(&test(temporary.path(), &flags).output().unwrap()).stdout
+        Ran::from_output(&test(temporary.path(), &flags).output().unwrap()).stdout
     };
     let first = address("0");
     let (_, port) = first.trim().rsplit_once(':').unwrap();
@@ -57,7 +57,7 @@ fn sigterm_reaches_the_command_and_no_file_remains() {
     let child = test(temporary.path(), &["sh", "-c", &script]).spawn().unwrap();
     eventually("the command is running", || ready.exists());
     send_signal(&child, "TERM");
-    let ran = Ran::of(&child.wait_with_output().unwrap());
+    let ran = Ran::from_output(&child.wait_with_output().unwrap());
     assert_eq!(ran.code, 9, "{ran:?}");
     std::fs::remove_file(ready).unwrap();
     assert!(is_empty(temporary.path()));
@@ -75,8 +75,9 @@ fn sigkill_leaves_no_process_and_no_file() {
     let folder = temporary.path().canonicalize().unwrap();
     let processes = || -> Vec<_> {
         let all = std::fs::read_dir("/proc").unwrap().flatten();
-        let ours = all.filter(|one| one.path().join("cwd").read_link().is_ok_and(|cwd| cwd == folder));
-        ours.map(|one| one.file_name()).collect()
+        let ours =
+            all.filter(|process| process.path().join("cwd").read_link().is_ok_and(|cwd| cwd == folder));
+        ours.map(|process| process.file_name()).collect()
     };
     assert!(processes().contains(&command.into()));
     child.kill().unwrap();
@@ -115,10 +116,12 @@ fn each_command_reaches_the_server_and_a_failed_verdict_has_its_exit_code() {
         control reset
     "#;
     let mut command = test(temporary.path(), &["--verdict", "--", "sh", "-c", script]);
-    let ran = Ran::of(&command.env("ALL_PROXY", "http://127.0.0.1:1").env("NO_PROXY", "").output().unwrap());
+    let ran = Ran::from_output(
+        &command.env("ALL_PROXY", "http://127.0.0.1:1").env("NO_PROXY", "").output().unwrap(),
+    );
     assert!(ran.code == 5 && ran.stderr.contains("FAIL nothing_consumed"), "{ran:?}");
     assert!(ran.stdout.contains("\"kind\": \"committed_early\""), "{ran:?}");
-    let ran = Ran::of(&test(temporary.path(), &["--verdict", "false"]).output().unwrap());
+    let ran = Ran::from_output(&test(temporary.path(), &["--verdict", "false"]).output().unwrap());
     assert_eq!(ran.code, 1, "the failure of the command comes first");
 }
 
@@ -144,7 +147,7 @@ fn a_sweep_says_what_it_could_not_judge_and_survives_a_reset() {
     let temporary = tempfile::tempdir().unwrap();
     let script = format!("\"$PROGRAM\" control reset && {CONSUME} && \"$PROGRAM\" control reset");
     let flags = ["--each-fault", "--scenario=no-fault,slow-record", "--", "sh", "-c", &script];
-    let ran = Ran::of(&test(temporary.path(), &flags).output().unwrap());
+    let ran = Ran::from_output(&test(temporary.path(), &flags).output().unwrap());
     let text = ran.ok();
     let rows: Vec<_> =
         text.lines().skip_while(|line| !line.starts_with("1 ")).filter_map(|line| line.get(43..)).collect();
@@ -160,7 +163,7 @@ fn a_server_of_a_package_is_that_of_the_sweep_around_it() {
     let script =
         "\"$PROGRAM\" test --until-eof | grep -F \"$KAFKA_BOOTSTRAP_SERVERS control=$MILEPOST_CONTROL\"";
     let flags = ["--each-fault", "--format=json", "--", "sh", "-c", script];
-    let ran = Ran::of(&test(temporary.path(), &flags).output().unwrap());
+    let ran = Ran::from_output(&test(temporary.path(), &flags).output().unwrap());
     let report: serde_json::Value = serde_json::from_str(&ran.stdout).unwrap();
     assert!(ran.code == 5 && report["runs"][0]["error"].is_null(), "{ran:?}");
 }
@@ -178,6 +181,6 @@ fn sigterm_ends_a_sweep_with_its_test_and_its_consumer() {
         ["consumer", "test"].iter().all(|name| temporary.path().join(name).exists())
     });
     send_signal(&child, "TERM");
-    assert_eq!(Ran::of(&child.wait_with_output().unwrap()).code, 130);
+    assert_eq!(Ran::from_output(&child.wait_with_output().unwrap()).code, 130);
     assert!(is_empty(temporary.path()));
 }

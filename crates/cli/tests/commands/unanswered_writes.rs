@@ -32,7 +32,7 @@ fn committed(proxied: &Proxied) -> Vec<Option<i64>> {
     }
     let document = described.json();
     let partitions = document["groups"][0]["partitions"].as_array().cloned().unwrap_or_default();
-    partitions.iter().map(|one: &Value| one["offset"].as_i64()).collect()
+    partitions.iter().map(|partition: &Value| partition["offset"].as_i64()).collect()
 }
 
 #[test]

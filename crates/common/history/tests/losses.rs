@@ -141,7 +141,7 @@ fn a_recorder_knows_each_position_after_damage_to_any_chunk() {
         ];
         assert!(told(&history).ends_with(&expected), "chunk {index}: {:?}", told(&history));
         assert_eq!(rig.recorder.groups().map(|name| &**name).collect::<Vec<_>>(), ["idle"]);
-        assert_eq!(history.damage.iter().map(|one| one.tier).collect::<Vec<_>>(), [tier]);
+        assert_eq!(history.damage.iter().map(|damage| damage.tier).collect::<Vec<_>>(), [tier]);
         let reasons: Vec<_> = history.gaps.iter().map(|gap| gap.reason).collect();
         assert_eq!(reasons, Vec::from_iter((tier == Tier::Events).then_some(GapReason::Damaged)));
     }

@@ -312,7 +312,7 @@ pub(crate) fn told(history: &History) -> Vec<Told> {
         event
             .moves
             .iter()
-            .map(|one| (one.place.partition.0, offset(&one.before), offset(&one.after)))
+            .map(|moved| (moved.place.partition.0, offset(&moved.before), offset(&moved.after)))
             .collect()
     };
     history.events.iter().map(|event| (event.kind, moves(event))).collect()

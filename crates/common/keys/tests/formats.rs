@@ -70,7 +70,7 @@ fn a_line_end_after_a_store_of_jks_or_a_file_in_der_is_ignored() {
 }
 
 #[test]
-fn of_two_keys_a_client_shows_the_one_from_the_authority_of_the_server() {
+fn a_client_with_two_keys_shows_the_one_from_the_authority_of_the_server() {
     let mut roots = RootCertStore::empty();
     roots.add(certificate("ca.pem")).expect("an authority");
     let subjects = roots.subjects();

@@ -99,7 +99,8 @@ pub(crate) fn coordinators_once(
     let response: FindCoordinatorResponse<'_> = client.call(&request, version)?;
     let mut found = Vec::with_capacity(groups.len());
     for group in groups {
-        let Some(coordinator) = response.coordinators.iter().find(|one| one.key == group) else {
+        let Some(coordinator) = response.coordinators.iter().find(|coordinator| coordinator.key == group)
+        else {
             return Ok(Err(ErrorCode::UnknownServerError));
         };
         if coordinator.error_code != ErrorCode::None {
@@ -149,8 +150,10 @@ fn leaders_once(
         return Ok(Err(found.error_code));
     }
     let leader = |index: u32| {
-        let partition =
-            found.partitions.iter().find(|one| u32::try_from(one.partition_index) == Ok(index))?;
+        let partition = found
+            .partitions
+            .iter()
+            .find(|partition| u32::try_from(partition.partition_index) == Ok(index))?;
         let broker = response.brokers.iter().find(|broker| broker.node_id == partition.leader_id)?;
         Some(format!("{}:{}", broker.host, broker.port))
     };

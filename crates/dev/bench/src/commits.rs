@@ -130,7 +130,7 @@ fn describe(commits: &Commits, groups: u32, measured: &Measured, disk: Option<Di
         );
         line(&mut text, "disk", &figure);
     }
-    Report { text, verdict: Verdict::of(tally) }
+    Report { text, verdict: Verdict::from_tally(tally) }
 }
 
 /// Groups that commit, and how their requests look.

@@ -232,7 +232,9 @@ impl<T: Traffic> Load<T> {
         loop {
             match until {
                 Until::Done if self.traffic.is_done() => return Ok(()),
-                Until::Drained if self.connections.iter().all(|one| one.in_flight.is_empty()) => {
+                Until::Drained
+                    if self.connections.iter().all(|connection| connection.in_flight.is_empty()) =>
+                {
                     return Ok(());
                 }
                 _ => {}

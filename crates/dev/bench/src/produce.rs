@@ -72,7 +72,7 @@ pub(crate) fn run(produce: &Produce) -> Result<Report, BenchError> {
     report::rate(&mut text, "records", tally.requests() * u64::from(produce.records), measured.time, "");
     report::rate(&mut text, "bytes", tally.units(), measured.time, "");
     report::load(&mut text, tally, measured.shares);
-    Ok(Report { text, verdict: Verdict::of(tally) })
+    Ok(Report { text, verdict: Verdict::from_tally(tally) })
 }
 
 /// A batch of equal records.
@@ -176,7 +176,7 @@ impl Producing {
         let (_, response): (i32, ProduceResponse<'_>) = decode_response(frame, self.version)?;
         let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
         let code = partition.map_or(ErrorCode::UnknownServerError, |partition| partition.error_code);
-        let outcome = Outcome::of(code);
+        let outcome = Outcome::from_code(code);
         let units = if outcome.error.is_none() { self.batches[0].len() as u64 } else { 0 };
         Ok(Outcome { units, ..outcome })
     }

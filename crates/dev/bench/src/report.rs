@@ -28,7 +28,7 @@ pub(crate) enum Verdict {
 
 impl Verdict {
     /// The verdict about a load.
-    pub(crate) fn of(tally: &Tally) -> Self {
+    pub(crate) fn from_tally(tally: &Tally) -> Self {
         if tally.errors().is_empty() { Self::Complete } else { Self::ServerErrors }
     }
 }

@@ -57,7 +57,7 @@ impl Tally {
 
 impl Outcome {
     /// The outcome of a response without work to count.
-    pub(crate) fn of(error: ErrorCode) -> Self {
+    pub(crate) fn from_code(error: ErrorCode) -> Self {
         Self { units: 0, error: (error != ErrorCode::None).then_some(error) }
     }
 }

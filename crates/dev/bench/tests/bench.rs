@@ -73,10 +73,10 @@ fn answer(frame: &[u8], port: u16, code: ErrorCode) -> Vec<u8> {
             encode_response(&mut out, &CreateTopicsResponse { throttle_time_ms: 0, topics }, version, id)
         }
         RequestBody::FindCoordinator(request) => {
-            let one = |key: &&'static str| Coordinator { key, host, port, ..Coordinator::default() };
+            let coordinator = |key: &&'static str| Coordinator { key, host, port, ..Coordinator::default() };
             let keys: Vec<&'static str> =
                 request.coordinator_keys.iter().map(|key| &*key.to_string().leak()).collect();
-            let coordinators = keys.iter().map(one).collect();
+            let coordinators = keys.iter().map(coordinator).collect();
             let response = FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() };
             encode_response(&mut out, &response, version, id)
         }
@@ -116,8 +116,10 @@ fn answer_more(
         RequestBody::OffsetCommit(request) => {
             assert_eq!(request.generation_id_or_member_epoch, -1);
             let topic = &request.topics[0];
-            let one = |index| OffsetCommitResponsePartition { partition_index: index, error_code: code };
-            let partitions = topic.partitions.iter().map(|asked| one(asked.partition_index)).collect();
+            let partition_response =
+                |index| OffsetCommitResponsePartition { partition_index: index, error_code: code };
+            let partitions =
+                topic.partitions.iter().map(|asked| partition_response(asked.partition_index)).collect();
             let topic = OffsetCommitResponseTopic { name: topic.name, partitions, ..Default::default() };
             encode_response(
                 out,

@@ -21,7 +21,7 @@ fn parse(input: &[u8]) {
     for source in sources.unwrap_or_default() {
         assert!(!source.splits.is_empty());
         assert!(
-            source.splits.keys().all(|one| one.partition.0 >= 0 && !one.topic.contains(':')),
+            source.splits.keys().all(|split| split.partition.0 >= 0 && !split.topic.contains(':')),
             "{source:?}"
         );
     }

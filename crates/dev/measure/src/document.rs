@@ -120,7 +120,7 @@ pub struct SubjectFigures {
 impl SubjectFigures {
     /// Sums up the rounds.
     #[must_use]
-    pub fn of(samples: &[Sample], was_steady: bool) -> Self {
+    pub fn from_samples(samples: &[Sample], was_steady: bool) -> Self {
         let rounds_limited_by_generator = samples.iter().filter(|sample| sample.generator_was_limit).count();
         let figures = spreads(samples, |round, metric| samples[round].figures.get(&metric).copied());
         Self { figures, was_steady, rounds_limited_by_generator }
@@ -159,7 +159,7 @@ fn spreads(samples: &[Sample], figure: impl Fn(usize, Metric) -> Option<f64>) ->
     let metrics = samples.first().into_iter().flat_map(|sample| sample.figures.keys());
     let spread = |metric: &Metric| {
         let figures: Vec<f64> = (0..samples.len()).filter_map(|round| figure(round, *metric)).collect();
-        Some((*metric, Spread::of(&figures)?))
+        Some((*metric, Spread::from_figures(&figures)?))
     };
     metrics.filter_map(spread).collect()
 }
@@ -180,10 +180,12 @@ mod tests {
     fn a_ratio_compares_figures_of_the_same_round() {
         // The machine was twice as fast in the second round.
         let (own, other) = (vec![sample(150.0), sample(300.0)], vec![sample(100.0), sample(200.0)]);
-        let figures = SubjectFigures::of(&own, true);
+        let figures = SubjectFigures::from_samples(&own, true);
         assert_eq!(figures.rounds_limited_by_generator, 1);
-        let servers =
-            [(Server::Milepost, figures, own), (Server::Kafka, SubjectFigures::of(&other, true), other)];
+        let servers = [
+            (Server::Milepost, figures, own),
+            (Server::Kafka, SubjectFigures::from_samples(&other, true), other),
+        ];
         let Outcome::Measured { ratios, .. } = Outcome::measured(servers.into_iter(), &Latencies::default())
         else {
             panic!("it was measured")

@@ -19,7 +19,7 @@ pub struct Spread {
 impl Spread {
     /// `None` without figures.
     #[must_use]
-    pub fn of(figures: &[f64]) -> Option<Self> {
+    pub fn from_figures(figures: &[f64]) -> Option<Self> {
         let mut sorted = figures.to_vec();
         sorted.sort_by(f64::total_cmp);
         let (min, max) = (*sorted.first()?, *sorted.last()?);
@@ -47,9 +47,12 @@ mod tests {
 
     #[test]
     fn a_spread_has_the_middle_and_the_range() {
-        assert_eq!(Spread::of(&[3.0, 9.0, 1.0]), Some(Spread { median: 3.0, min: 1.0, max: 9.0 }));
-        assert_eq!(Spread::of(&[4.0, 1.0, 2.0, 9.0]), Some(Spread { median: 3.0, min: 1.0, max: 9.0 }));
-        assert_eq!(Spread::of(&[]), None);
+        assert_eq!(Spread::from_figures(&[3.0, 9.0, 1.0]), Some(Spread { median: 3.0, min: 1.0, max: 9.0 }));
+        assert_eq!(
+            Spread::from_figures(&[4.0, 1.0, 2.0, 9.0]),
+            Some(Spread { median: 3.0, min: 1.0, max: 9.0 })
+        );
+        assert_eq!(Spread::from_figures(&[]), None);
     }
 
     #[test]

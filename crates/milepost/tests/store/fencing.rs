@@ -27,7 +27,7 @@ fn committed_offsets_can_be_read() {
     assert_eq!(read.topic_id(), None);
     let all = store.committed_all("g").unwrap();
     let all: Vec<_> =
-        all.iter().map(|one| (&*one.topic, one.partition.0, one.committed.offset().0)).collect();
+        all.iter().map(|entry| (&*entry.topic, entry.partition.0, entry.committed.offset().0)).collect();
     assert_eq!(all, [("orders", 0, 5), ("orders", 7, 0), ("payments", 0, i64::MAX)]);
     assert_eq!(store.committed("g", "orders", PartitionIndex(1)).unwrap(), None::<CommittedOffset>);
     assert_eq!(store.committed_all("another").unwrap(), []);

@@ -96,10 +96,10 @@ impl Server {
         let bytes = self.ask(8, &request);
         let response: OffsetFetchResponse<'_> = read(&bytes, 8);
         let of_topics = response.groups[0].topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|one| {
-                let metadata = one.metadata.unwrap_or_default().to_owned();
-                let (offset, epoch) = (one.committed_offset, one.committed_leader_epoch);
-                (topic.name.to_owned(), one.partition_index, offset, epoch, metadata)
+            topic.partitions.iter().map(|partition| {
+                let metadata = partition.metadata.unwrap_or_default().to_owned();
+                let (offset, epoch) = (partition.committed_offset, partition.committed_leader_epoch);
+                (topic.name.to_owned(), partition.partition_index, offset, epoch, metadata)
             })
         });
         of_topics.collect()
@@ -174,7 +174,7 @@ fn the_library_continues_where_the_server_stopped() {
 
     let store = open(&system);
     let all = store.committed_all("g").unwrap();
-    let all: Vec<_> = all.iter().map(|one| (&*one.topic, one.committed.offset().0)).collect();
+    let all: Vec<_> = all.iter().map(|entry| (&*entry.topic, entry.committed.offset().0)).collect();
     assert_eq!(all, [(OFFSETS_TOPIC, 5), ("orders", 1)]);
     assert_eq!(commit(&store, "g", zombie, 9), Err(Error::StaleGeneration { current }));
     commit(&store, "g", current, 2).unwrap();

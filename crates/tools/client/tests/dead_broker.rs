@@ -48,7 +48,7 @@ fn play(stream: &mut TcpStream, silent_port: i32, asked: &Sender<String>) {
             }
             RequestBody::OffsetFetch(request) => {
                 let group = |group_id| OffsetFetchResponseGroup { group_id, ..Default::default() };
-                let groups = request.groups.iter().map(|one| group(one.group_id)).collect();
+                let groups = request.groups.iter().map(|asked| group(asked.group_id)).collect();
                 answer(stream, &OffsetFetchResponse { groups, ..Default::default() }, reply);
             }
             other => panic!("{other:?} is an unexpected request"),

@@ -60,11 +60,12 @@ fn first_at(replies: Vec<Reply>) -> Result<Option<Stamp>, ClientError> {
     let versions = vec![(ApiKey::Metadata, 0, 9), (ApiKey::Fetch, 4, 11)];
     let (address, thread) = broker(versions, move |stream| play(stream, &replies));
     let mut cluster = Cluster::connect(vec![address], Options::default()).unwrap();
-    let one = TopicPartition::new("t", PartitionIndex(0));
-    let mut found = stamps::first_at(&mut cluster, &BTreeMap::from([(one.clone(), Offset(OFFSET))])).unwrap();
+    let partition = TopicPartition::new("t", PartitionIndex(0));
+    let mut found =
+        stamps::first_at(&mut cluster, &BTreeMap::from([(partition.clone(), Offset(OFFSET))])).unwrap();
     drop(cluster);
     thread.join().unwrap();
-    found.remove(&one).unwrap()
+    found.remove(&partition).unwrap()
 }
 
 #[test]

@@ -43,9 +43,10 @@ fn play(stream: &mut TcpStream, tell: &Sender<Sent>, judge: fn(usize, i32) -> Ve
                     return;
                 }
                 let mut partition_responses = Vec::new();
-                for one in &request.topic_data[0].partition_data {
-                    let (batch, _) = BatchView::parse(one.records.unwrap()).unwrap();
-                    tell.send((one.index, batch.base_sequence().unwrap(), batch.record_count())).unwrap();
+                for partition in &request.topic_data[0].partition_data {
+                    let (batch, _) = BatchView::parse(partition.records.unwrap()).unwrap();
+                    tell.send((partition.index, batch.base_sequence().unwrap(), batch.record_count()))
+                        .unwrap();
                 }
                 for index in 0..PARTITIONS {
                     for error_code in judge(requests, index) {

@@ -78,9 +78,10 @@ fn broker_with(certificate: &'static [u8], verdict: ErrorCode) -> (u16, JoinHand
 }
 
 fn versions() -> ApiVersionsResponse<'static> {
-    let one = |api: ApiKey, max_version| ApiVersion { api_key: api.code(), min_version: 0, max_version };
+    let api_version =
+        |api: ApiKey, max_version| ApiVersion { api_key: api.code(), min_version: 0, max_version };
     ApiVersionsResponse {
-        api_keys: vec![one(ApiKey::SaslHandshake, 1), one(ApiKey::SaslAuthenticate, 1)],
+        api_keys: vec![api_version(ApiKey::SaslHandshake, 1), api_version(ApiKey::SaslAuthenticate, 1)],
         ..ApiVersionsResponse::default()
     }
 }

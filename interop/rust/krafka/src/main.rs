@@ -27,7 +27,7 @@ struct Revoked(Mutex<Vec<i32>>);
 impl Revoked {
     fn add(&self, partitions: &[TopicPartition]) {
         let mut revoked = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        revoked.extend(partitions.iter().map(|one| one.partition));
+        revoked.extend(partitions.iter().map(|partition| partition.partition));
     }
 
     fn take(&self) -> Vec<i32> {
@@ -118,8 +118,8 @@ impl Member {
                     );
                 }
                 let mut offsets = Vec::new();
-                for one in sent {
-                    offsets.push(one.await?.offset);
+                for delivery in sent {
+                    offsets.push(delivery.await?.offset);
                 }
                 producer.close().await?;
                 Ok(puppet::produced(&offsets))
@@ -198,22 +198,22 @@ async fn administer(admin: &AdminClient, verb: &str, with: &Arguments) -> Result
         }
         "describe-topic" => {
             let found = admin.describe_topics([with.text("topic")?], DescribeTopicsOptions::default()).await;
-            let one = only(found.map_err(failed)?)?;
-            Ok(Some(vec![("partitions", one.partitions.len().to_string())]))
+            let description = only(found.map_err(failed)?)?;
+            Ok(Some(vec![("partitions", description.partitions.len().to_string())]))
         }
         "list-groups" => {
             let listed = admin.list_consumer_groups(ListConsumerGroupsOptions::default()).await;
             let mut names = Vec::new();
             for groups in listed.map_err(failed)?.into_values() {
-                names.extend(groups.map_err(failed)?.into_iter().map(|one| one.group_id));
+                names.extend(groups.map_err(failed)?.into_iter().map(|group| group.group_id));
             }
             Ok(Some(vec![("groups", names.join(","))]))
         }
         "describe-group" => {
             let options = DescribeConsumerGroupsOptions::default();
             let found = admin.describe_consumer_groups([with.text("group")?], options).await;
-            let one = only(found.map_err(failed)?)?;
-            Ok(Some(vec![("state", one.state), ("members", one.members.len().to_string())]))
+            let description = only(found.map_err(failed)?)?;
+            Ok(Some(vec![("state", description.state), ("members", description.members.len().to_string())]))
         }
         "delete-group" => {
             let options = DeleteConsumerGroupsOptions::default();
@@ -243,11 +243,11 @@ async fn committed_of(admin: &AdminClient, group: &str, with: &Arguments) -> Res
     let options = ListConsumerGroupOffsetsOptions::default().partitions(asked.clone());
     let mut known = admin.list_consumer_group_offsets(group, options).await.map_err(failed)?;
     let mut found = Vec::new();
-    for one in asked {
-        let answer = known.remove(&one).ok_or_else(|| Failure::own("no answer for a partition"))?;
+    for partition in asked {
+        let answer = known.remove(&partition).ok_or_else(|| Failure::own("no answer for a partition"))?;
         let answer = answer.map_err(failed)?;
         let metadata = answer.metadata.unwrap_or_default();
-        found.push(Committed { partition: one.partition, offset: answer.offset, metadata });
+        found.push(Committed { partition: partition.partition, offset: answer.offset, metadata });
     }
     Ok(puppet::committed(&found))
 }
@@ -267,10 +267,10 @@ impl puppet::Member for Member {
     fn poll_some(&mut self, _: usize) -> Result<Vec<Record>, Failure> {
         let consumer = self.consumer()?;
         let records = self.runtime.block_on(consumer.poll(LOOK)).map_err(failed)?;
-        let told = |one: krafka::ConsumerRecord| Record {
-            partition: one.partition,
-            offset: one.offset,
-            value: one.value_str().unwrap_or_default().to_owned(),
+        let told = |record: krafka::ConsumerRecord| Record {
+            partition: record.partition,
+            offset: record.offset,
+            value: record.value_str().unwrap_or_default().to_owned(),
         };
         Ok(records.into_iter().map(told).collect())
     }

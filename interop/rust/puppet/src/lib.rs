@@ -190,8 +190,8 @@ fn poll(member: &mut impl Member, with: &Arguments) -> Result<Answer, Failure> {
     let (wanted, deadline): (usize, _) = (with.number("records")?, with.deadline()?);
     let mut entries = Vec::new();
     while entries.len() < wanted && Instant::now() < deadline {
-        for one in member.poll_some(wanted - entries.len())? {
-            entries.push(format!("{}:{}:{}", one.partition, one.offset, one.value));
+        for record in member.poll_some(wanted - entries.len())? {
+            entries.push(format!("{}:{}:{}", record.partition, record.offset, record.value));
         }
     }
     Ok(vec![("records", entries.join(","))])
@@ -210,9 +210,10 @@ fn settle(member: &mut impl Member, with: &Arguments) -> Result<Answer, Failure>
 pub fn poll_nothing(member: &mut impl Member) -> Result<(), Failure> {
     match member.poll_some(1)?.first() {
         None => Ok(()),
-        Some(one) => {
-            Err(Failure::own(format!("unexpected record {}:{}:{}", one.partition, one.offset, one.value)))
-        }
+        Some(record) => Err(Failure::own(format!(
+            "unexpected record {}:{}:{}",
+            record.partition, record.offset, record.value
+        ))),
     }
 }
 
@@ -238,9 +239,9 @@ pub fn revoked(partitions: Vec<i32>) -> Answer {
 
 /// The answer to `committed` and `list-offsets`.
 pub fn committed(found: &[Committed]) -> Answer {
-    let entry = |one: &Committed| {
-        let offset = one.offset.map_or_else(|| "none".to_owned(), |offset| offset.to_string());
-        format!("{}:{offset}:{}", one.partition, escaped(&one.metadata))
+    let entry = |committed: &Committed| {
+        let offset = committed.offset.map_or_else(|| "none".to_owned(), |offset| offset.to_string());
+        format!("{}:{offset}:{}", committed.partition, escaped(&committed.metadata))
     };
     vec![("offsets", found.iter().map(entry).collect::<Vec<_>>().join(","))]
 }

@@ -24,7 +24,7 @@ impl ConsumerContext for Heard {
     fn pre_rebalance(&self, _: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
         if let Rebalance::Revoke(partitions) = rebalance {
             let mut revoked = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            revoked.extend(partitions.elements().iter().map(|one| one.partition()));
+            revoked.extend(partitions.elements().iter().map(|partition| partition.partition()));
         }
     }
 }
@@ -69,10 +69,10 @@ impl Member {
     fn commit(&self, with: &Arguments) -> Result<Answer, Failure> {
         let consumer = self.consumer()?;
         let mut positions = TopicPartitionList::new();
-        for one in consumer.position().map_err(failed)?.elements() {
-            if let Offset::Offset(_) = one.offset() {
-                let mut entry = positions.add_partition(one.topic(), one.partition());
-                entry.set_offset(one.offset()).map_err(failed)?;
+        for partition in consumer.position().map_err(failed)?.elements() {
+            if let Offset::Offset(_) = partition.offset() {
+                let mut entry = positions.add_partition(partition.topic(), partition.partition());
+                entry.set_offset(partition.offset()).map_err(failed)?;
                 entry.set_metadata(with.text("metadata")?);
             }
         }
@@ -94,8 +94,8 @@ impl Member {
             sent.push(producer.send_result(record).map_err(|(error, _)| failed(error))?);
         }
         let mut offsets = Vec::new();
-        for one in sent {
-            let report = block_on(one).map_err(|_| Failure::own("the producer forgot a record"))?;
+        for delivery in sent {
+            let report = block_on(delivery).map_err(|_| Failure::own("the producer forgot a record"))?;
             offsets.push(report.map_err(|(error, _)| failed(error))?.offset);
         }
         Ok(puppet::produced(&offsets))
@@ -109,32 +109,36 @@ impl Member {
             asked.add_partition(with.text("topic")?, partition);
         }
         let mut found = Vec::new();
-        for one in reader.committed_offsets(asked, patience()).map_err(failed)?.elements() {
-            one.error().map_err(failed)?;
-            let offset = if let Offset::Offset(offset) = one.offset() { Some(offset) } else { None };
-            found.push(Committed { partition: one.partition(), offset, metadata: one.metadata().to_owned() });
+        for partition in reader.committed_offsets(asked, patience()).map_err(failed)?.elements() {
+            partition.error().map_err(failed)?;
+            let offset = if let Offset::Offset(offset) = partition.offset() { Some(offset) } else { None };
+            found.push(Committed {
+                partition: partition.partition(),
+                offset,
+                metadata: partition.metadata().to_owned(),
+            });
         }
         Ok(puppet::committed(&found))
     }
 
     fn list_groups(&self) -> Result<Answer, Failure> {
         let listed = self.admin.inner().fetch_group_list(None, patience()).map_err(failed)?;
-        let names: Vec<_> = listed.groups().iter().map(|one| one.name()).collect();
+        let names: Vec<_> = listed.groups().iter().map(|group| group.name()).collect();
         Ok(vec![("groups", names.join(","))])
     }
 
     fn describe_group(&self, group: &str) -> Result<Answer, Failure> {
         let listed = self.admin.inner().fetch_group_list(Some(group), patience()).map_err(failed)?;
-        let one = listed.groups().first().ok_or_else(|| Failure::own("the group is not described"))?;
-        Ok(vec![("state", one.state().to_owned()), ("members", one.members().len().to_string())])
+        let group = listed.groups().first().ok_or_else(|| Failure::own("the group is not described"))?;
+        Ok(vec![("state", group.state().to_owned()), ("members", group.members().len().to_string())])
     }
 
     fn describe_topic(&self, topic: &str) -> Result<Answer, Failure> {
         let found = self.admin.inner().fetch_metadata(Some(topic), patience()).map_err(failed)?;
-        let one = found.topics().first().ok_or_else(|| Failure::own("the topic is not described"))?;
-        match one.error() {
+        let topic = found.topics().first().ok_or_else(|| Failure::own("the topic is not described"))?;
+        match topic.error() {
             Some(error) => Err(coded(RDKafkaErrorCode::from(error))),
-            None => Ok(vec![("partitions", one.partitions().len().to_string())]),
+            None => Ok(vec![("partitions", topic.partitions().len().to_string())]),
         }
     }
 
@@ -153,8 +157,8 @@ impl Member {
             "describe-group" => return self.describe_group(with.text("group")?).map(Some),
             _ => return Ok(None),
         };
-        for one in results.map_err(failed)? {
-            one.map_err(|(_, code)| coded(code))?;
+        for result in results.map_err(failed)? {
+            result.map_err(|(_, code)| coded(code))?;
         }
         Ok(Some(vec![]))
     }
@@ -185,7 +189,7 @@ impl puppet::Member for Member {
 
     fn assignment(&mut self) -> Result<Vec<i32>, Failure> {
         let assigned = self.consumer()?.assignment().map_err(failed)?;
-        Ok(assigned.elements().iter().map(|one| one.partition()).collect())
+        Ok(assigned.elements().iter().map(|partition| partition.partition()).collect())
     }
 
     fn obey(&mut self, verb: &str, with: &Arguments) -> Result<Option<Answer>, Failure> {

@@ -106,10 +106,10 @@ impl Outcome {
                 let is_committed = is_told && transaction.end == Some(TransactionEnd::Commit);
                 assert_eq!(self.shows(*id, *offset), is_committed, "{id} at {offset} of {transaction:?}");
                 let topic = &self.metadata.image().topic_by_id(id.topic).unwrap().name;
-                let is_listed = self.report.aborted.iter().any(|one| {
-                    (one.producer_id, &one.topic, one.partition)
+                let is_listed = self.report.aborted.iter().any(|aborted| {
+                    (aborted.producer_id, &aborted.topic, aborted.partition)
                         == (transaction.producer.id, topic, id.partition.0)
-                        && one.offsets.contains(offset)
+                        && aborted.offsets.contains(offset)
                 });
                 assert_eq!(
                     is_listed, !is_told,
@@ -119,10 +119,12 @@ impl Outcome {
                 // Its producer must not be able to commit it.
                 for value in self.last_values(home_of(transaction.id)).values().filter(|_| is_listed) {
                     let state = transactions::TransactionValue::decode(value).unwrap();
-                    let own =
-                        history.transactions.iter().filter(|one| one.producer.id == transaction.producer.id);
+                    let own = history
+                        .transactions
+                        .iter()
+                        .filter(|written| written.producer.id == transaction.producer.id);
                     assert!(
-                        own.map(|one| one.producer.epoch).all(|epoch| state.producer.epoch > epoch),
+                        own.map(|written| written.producer.epoch).all(|epoch| state.producer.epoch > epoch),
                         "{transaction:?} is not fenced"
                     );
                 }

@@ -178,7 +178,7 @@ fn a_long_client_name_makes_a_member_id_that_fits() {
 }
 
 #[test]
-fn of_one_partition_named_twice_the_last_offset_stays() {
+fn the_last_offset_of_a_partition_named_twice_stays() {
     let mut driven = Driven::new(GroupSettings::default());
     let outcome = driven.handle(START, commit("g", vec![to_commit("t", 1), to_commit("t", 2)]));
     assert_eq!((outcome.records.len(), outcome.atomicity), (2, Atomicity::OneBatch));

@@ -283,7 +283,7 @@ fn group_config(machine: &mut Machine, words: &Words<'_>) -> Step {
 
 /// Partitions such as `orders:0`. The topic is named, or given by its number.
 fn owned(machine: &Machine, words: &[&str]) -> Assignment {
-    let one = |word: &&str| {
+    let parse_word = |word: &&str| {
         let (topic, partition) = place(word);
         let known = machine.topics.topic(topic).map(|topic| topic.id);
         (
@@ -291,7 +291,7 @@ fn owned(machine: &Machine, words: &[&str]) -> Assignment {
             partition,
         )
     };
-    words.iter().map(one).collect()
+    words.iter().map(parse_word).collect()
 }
 
 fn consumer(machine: &mut Machine, words: &Words<'_>) -> Step {

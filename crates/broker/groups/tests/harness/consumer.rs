@@ -54,8 +54,8 @@ impl ConsumerGroups {
             for (member, current) in &group.currents {
                 let all = [&current.assigned, &current.pending_revocation];
                 let partitions = all.into_iter().flat_map(|owned| owned.partitions().0);
-                for (topic, partition) in
-                    partitions.flat_map(|(topic, all)| all.into_iter().map(move |one| (topic, one)))
+                for (topic, partition) in partitions
+                    .flat_map(|(topic, all)| all.into_iter().map(move |partition| (topic, partition)))
                 {
                     if let Some(other) = owners.insert((topic, partition), member) {
                         panic!("{topic}:{partition} of {group_id} belongs to {other} and {member}");

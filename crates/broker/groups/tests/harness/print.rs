@@ -106,8 +106,8 @@ fn assignment(assignment: &Assignment) -> String {
 /// `1:0@2,1@3`: topics by number, and each partition with the epoch in which the member got it.
 fn owned(owned: &OwnedPartitions) -> String {
     let topics = owned.0.iter().map(|(topic, partitions)| {
-        let one = |(partition, epoch): (&_, &Epoch)| format!("{partition}@{}", epoch.0);
-        format!("{}:{}", topic.0[15], partitions.iter().map(one).collect::<Vec<_>>().join(","))
+        let with_epoch = |(partition, epoch): (&_, &Epoch)| format!("{partition}@{}", epoch.0);
+        format!("{}:{}", topic.0[15], partitions.iter().map(with_epoch).collect::<Vec<_>>().join(","))
     });
     let all = topics.collect::<Vec<_>>().join(" ");
     if all.is_empty() { "nothing".to_owned() } else { all }
@@ -171,47 +171,50 @@ fn classic(classic: &ClassicGroup) -> String {
 }
 
 fn reply(label: &str, reply: &Reply) -> Vec<String> {
-    let one = |text: String| vec![format!("{label}: {text}")];
+    let single_line = |text: String| vec![format!("{label}: {text}")];
     match reply {
-        Reply::JoinGroup(Ok(joined)) => one(self::joined(joined)),
+        Reply::JoinGroup(Ok(joined)) => single_line(self::joined(joined)),
         Reply::JoinGroup(Err(refused)) => {
             let member = refused.member_id.as_ref().map(|id| format!(" member={id}")).unwrap_or_default();
-            one(format!("{:?}{member}", refused.error))
+            single_line(format!("{:?}{member}", refused.error))
         }
         Reply::SyncGroup(Ok(synced)) => {
-            one(format!("assignment '{}'", embedded_assignment(&synced.assignment)))
+            single_line(format!("assignment '{}'", embedded_assignment(&synced.assignment)))
         }
         Reply::SyncGroup(Err(error)) | Reply::LeaveGroup(Err(error)) | Reply::OffsetDelete(Err(error)) => {
-            one(format!("{error:?}"))
+            single_line(format!("{error:?}"))
         }
         Reply::ConsumerGroupHeartbeat(_) | Reply::DescribeConsumerGroup(_) | Reply::OffsetFetchRefused(_) => {
             consumer_reply(label, reply)
         }
-        Reply::Heartbeat(result) => one(self::result(*result)),
+        Reply::Heartbeat(result) => single_line(self::result(*result)),
         Reply::LeaveGroup(Ok(results)) | Reply::DeleteGroups(results) | Reply::OffsetDelete(Ok(results)) => {
-            one(results.iter().map(|result| self::result(*result)).collect::<Vec<_>>().join(", "))
+            single_line(results.iter().map(|result| self::result(*result)).collect::<Vec<_>>().join(", "))
         }
         Reply::OffsetCommit(Ok(refused)) | Reply::TxnOffsetCommit(Ok(refused)) if refused.is_empty() => {
-            one("ok".to_owned())
+            single_line("ok".to_owned())
         }
-        Reply::OffsetCommit(Ok(refused)) | Reply::TxnOffsetCommit(Ok(refused)) => {
-            one(format!("ok but {}", refused.iter().map(refused_offset).collect::<Vec<_>>().join(", ")))
+        Reply::OffsetCommit(Ok(refused)) | Reply::TxnOffsetCommit(Ok(refused)) => single_line(format!(
+            "ok but {}",
+            refused.iter().map(refused_offset).collect::<Vec<_>>().join(", ")
+        )),
+        Reply::OffsetCommit(Err(error)) | Reply::TxnOffsetCommit(Err(error)) => {
+            single_line(format!("{error:?}"))
         }
-        Reply::OffsetCommit(Err(error)) | Reply::TxnOffsetCommit(Err(error)) => one(format!("{error:?}")),
         Reply::OffsetFetch(results) => {
             let each = results.iter().map(|result| match result {
                 Ok(None) => "none".to_owned(),
                 Ok(Some(offset)) => committed(offset),
                 Err(error) => format!("{error:?}"),
             });
-            one(each.collect::<Vec<_>>().join(" | "))
+            single_line(each.collect::<Vec<_>>().join(" | "))
         }
         Reply::OffsetFetchAll(topics) => {
             let partitions = topics.iter().flat_map(|topic| {
                 topic.partitions.iter().map(|partition| format!("{}:{}", topic.topic, fetched(partition)))
             });
             let all = partitions.collect::<Vec<_>>();
-            one(if all.is_empty() { "nothing".to_owned() } else { all.join(" | ") })
+            single_line(if all.is_empty() { "nothing".to_owned() } else { all.join(" | ") })
         }
         Reply::ListGroups(groups) => {
             let each = groups.iter().map(|group| {
@@ -222,13 +225,15 @@ fn reply(label: &str, reply: &Reply) -> Vec<String> {
                     group.protocol_type.as_deref().unwrap_or("''")
                 )
             });
-            one(each.collect::<Vec<_>>().join(" | "))
+            single_line(each.collect::<Vec<_>>().join(" | "))
         }
-        Reply::DescribeSuspectCommits(found) => found.iter().flat_map(|found| one(suspect(found))).collect(),
-        Reply::CollectGroups(collected) => one(format!("{collected:?}")),
-        Reply::DescribeGroup(Err(error)) => one(format!("{error:?}")),
+        Reply::DescribeSuspectCommits(found) => {
+            found.iter().flat_map(|found| single_line(suspect(found))).collect()
+        }
+        Reply::CollectGroups(collected) => single_line(format!("{collected:?}")),
+        Reply::DescribeGroup(Err(error)) => single_line(format!("{error:?}")),
         Reply::DescribeGroup(Ok(group)) => described(label, group),
-        Reply::Embedded(result) => one(embedded(result)),
+        Reply::Embedded(result) => single_line(embedded(result)),
     }
 }
 

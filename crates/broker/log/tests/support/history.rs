@@ -360,7 +360,7 @@ impl History {
     fn append_again(&mut self) -> Result<(), String> {
         let index = self.rng.below(self.models.len());
         let producer = i64::try_from(self.rng.below(2)).expect("small") % PRODUCERS;
-        let window: Vec<_> = self.models[index].of_producer(producer).take(5).cloned().collect();
+        let window: Vec<_> = self.models[index].producer_batches(producer).take(5).cloned().collect();
         if window.is_empty() {
             return Ok(());
         }

@@ -166,7 +166,7 @@ impl Model {
     }
 
     /// The batches of a producer, last first.
-    pub(crate) fn of_producer(&self, producer: i64) -> impl Iterator<Item = &ModelBatch> {
+    pub(crate) fn producer_batches(&self, producer: i64) -> impl Iterator<Item = &ModelBatch> {
         self.batches.iter().rev().filter(move |batch| batch.producer.is_some_and(|(id, _)| id == producer))
     }
 

@@ -231,7 +231,9 @@ fn a_session_answers_as_the_model_does() {
             }
             let ours: Vec<_> = sessions
                 .partitions(id)
-                .map(|one| (one.topic.clone(), one.asked.partition, one.asked.fetch_offset))
+                .map(|partition| {
+                    (partition.topic.clone(), partition.asked.partition, partition.asked.fetch_offset)
+                })
                 .collect();
             let theirs: Vec<_> =
                 line.iter().map(|known| (known.key.0.clone(), known.key.1, known.offset)).collect();

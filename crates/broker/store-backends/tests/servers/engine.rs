@@ -46,7 +46,7 @@ checks! {
 
 /// A test for each check. Each has a store of its own.
 pub(crate) fn trials(server: &str, fresh: &Result<Fresh, &Missing>) -> Vec<Trial> {
-    let one = |(name, check): &(&'static str, fn(&mut Cluster))| {
+    let run_check = |(name, check): &(&'static str, fn(&mut Cluster))| {
         let (name, check) = (*name, *check);
         let test = fresh.clone().map(|fresh| {
             move || {
@@ -59,7 +59,7 @@ pub(crate) fn trials(server: &str, fresh: &Result<Fresh, &Missing>) -> Vec<Trial
         });
         trial(&format!("{server}::engine::{name}"), test)
     };
-    CHECKS.iter().map(one).collect()
+    CHECKS.iter().map(run_check).collect()
 }
 
 /// Servers that take the journal over from each other.

@@ -31,7 +31,7 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     }
     for (name, measure) in PARTS {
-        if chosen.is_empty() || chosen.iter().any(|one| one == name) {
+        if chosen.is_empty() || chosen.iter().any(|chosen_name| chosen_name == name) {
             println!("{name}:");
             measure();
         }

@@ -68,7 +68,7 @@ pub(crate) fn run(flags: &Instructions) -> Result<Report, BenchError> {
         counted.push(Counted::start("baseline", flags, &launcher, subject, setting)?);
     }
     for (command, rounds) in [("instrumentation on", WARM_UP_ROUNDS), ("zero", flags.rounds), ("dump", 0)] {
-        counted.iter().try_for_each(|one| one.tell(command))?;
+        counted.iter().try_for_each(|count| count.tell(command))?;
         for _ in 0..rounds {
             std::thread::sleep(ROUND_PAUSE);
             counted.iter_mut().try_for_each(Counted::commit)?;

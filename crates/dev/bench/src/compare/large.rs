@@ -21,7 +21,7 @@ const TOPIC: &str = "bench-deleted";
 
 /// Commits the offsets that stay, and waits until the server has compacted them.
 pub(super) fn fill(server: &Server, scale: Scale) -> Result<(), BenchError> {
-    let groups = scale.of(GROUPS).max(CONNECTIONS);
+    let groups = scale.apply(GROUPS).max(CONNECTIONS);
     let shape =
         Shape { group_prefix: "idle".to_owned(), ..Shape::new(CONNECTIONS, groups, OFFSETS_PER_GROUP) };
     commit(server, shape, u64::from(groups))?;
@@ -35,7 +35,7 @@ pub(super) fn while_deleting(
     measure: impl FnOnce(&mut Server) -> Result<Sample, BenchError>,
 ) -> Result<Sample, BenchError> {
     let (topic, group_prefix) = (TOPIC.to_owned(), "reader".to_owned());
-    let shape = Shape { topic, group_prefix, ..Shape::new(1, READERS, scale.of(PARTITIONS)) };
+    let shape = Shape { topic, group_prefix, ..Shape::new(1, READERS, scale.apply(PARTITIONS)) };
     commit(server, shape, u64::from(READERS))?;
     let mut client = Client::connect(server.address())?;
     let deleting = std::thread::spawn(move || cluster::delete_topic(&mut client, TOPIC));

@@ -38,7 +38,7 @@ const DISK_BYTES: u64 = 4096;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Compare {
     /// Workloads to run, separated by commas [default: all]
-    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(workloads::ALL.iter().map(|one| one.name)))]
+    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(workloads::ALL.iter().map(|workload| workload.name)))]
     only: Vec<String>,
     /// Servers to measure, separated by commas
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Subject::Milepost, Subject::Kafka, Subject::KafkaFlushing])]
@@ -177,8 +177,9 @@ fn measure(
         }
     }
     let servers = contestants.into_iter();
-    let servers =
-        servers.map(|one| (one.subject, SubjectFigures::of(&one.samples, one.is_steady), one.samples));
+    let servers = servers.map(|server| {
+        (server.subject, SubjectFigures::from_samples(&server.samples, server.is_steady), server.samples)
+    });
     Ok(Outcome::measured(servers, &disk))
 }
 

@@ -149,7 +149,7 @@ impl Server {
         flags: &[String],
     ) -> Result<Self, BenchError> {
         let arguments = launcher.command(subject, &keeper.folder, &address, flags)?;
-        let command = wrapper.iter().chain(&arguments).map(|one| quoted(one)).collect::<Vec<_>>().join(" ");
+        let command = wrapper.iter().chain(&arguments).map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
         let pid = keeper.run(&command)?;
         Ok(Self { keeper, subject, command, address, tls_address: None, pid, _behind: None, _page: None })
     }

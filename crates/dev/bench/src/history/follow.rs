@@ -141,5 +141,5 @@ pub(super) fn run(follow: &Follow) -> Result<Report, BenchError> {
     let share = cpu / measured.time.as_secs_f64() * 100.0;
     line(&mut text, "processor", &format!("{cpu:.2} s, {share:.0} % of a core"));
     line(&mut text, "memory", &format!("{:.1} MB at most", usage::peak_memory_bytes(pid)? as f64 / 1e6));
-    Ok(Report { text, verdict: Verdict::of(&measured.tally) })
+    Ok(Report { text, verdict: Verdict::from_tally(&measured.tally) })
 }

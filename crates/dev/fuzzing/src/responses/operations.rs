@@ -176,7 +176,7 @@ fn list_groups(cluster: &mut Cluster) -> Result<(), ClientError> {
 fn describe_groups(cluster: &mut Cluster) -> Result<(), ClientError> {
     groups::describe(cluster, &[GROUP, SHARE_GROUP, STREAMS_GROUP])?;
     groups::share_offsets(cluster, &[SHARE_GROUP])?;
-    let starts = partitions().into_iter().map(|one| (one, Some(Offset(1)))).collect();
+    let starts = partitions().into_iter().map(|partition| (partition, Some(Offset(1)))).collect();
     _ = groups::alter_share_offsets(cluster, SHARE_GROUP, &starts);
     Ok(())
 }
@@ -198,10 +198,10 @@ fn find_offsets(cluster: &mut Cluster) -> Result<(), ClientError> {
     _ = offsets::bounds(cluster, partitions());
     _ = offsets::look_up_all(cluster, partitions(), Moment::Time(TIME));
     stamps::first_at(cluster, &partitions().into_iter().zip([Offset(1), Offset(0)]).collect())?;
-    _ = stamps::sizes_at(cluster, &partitions().map(|one| (one, Offset(0))).into());
+    _ = stamps::sizes_at(cluster, &partitions().map(|partition| (partition, Offset(0))).into());
     stamps::next_at_each(
         cluster,
-        partitions().map(|one| (one, [Offset(0), Offset(1)].into())).into(),
+        partitions().map(|partition| (partition, [Offset(0), Offset(1)].into())).into(),
         Isolation::ReadUncommitted,
     )?;
     Ok(())
@@ -214,7 +214,7 @@ fn find_epochs(cluster: &mut Cluster) -> Result<(), ClientError> {
 
 fn read(cluster: &mut Cluster) -> Result<(), ClientError> {
     let mut reader = Reader::new(cluster.options(), Isolation::ReadCommitted);
-    reader.assign(partitions().map(|one| (one, Offset(0))));
+    reader.assign(partitions().map(|partition| (partition, Offset(0))));
     for _ in 0..3 {
         read_all(&reader.poll(cluster, Duration::ZERO)?)?;
     }

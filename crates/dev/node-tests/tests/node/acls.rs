@@ -95,7 +95,11 @@ fn describe(broker: &mut Broker, request: &DescribeAclsRequest<'_>) -> Vec<(Stri
     let principals = |acls: &[milepost_wire::messages::describe_acls::AclDescription<'_>]| {
         acls.iter().map(|acl| acl.principal.to_owned()).collect()
     };
-    response.resources.iter().map(|one| (one.resource_name.to_owned(), principals(&one.acls))).collect()
+    response
+        .resources
+        .iter()
+        .map(|resource| (resource.resource_name.to_owned(), principals(&resource.acls)))
+        .collect()
 }
 
 /// The code for a read of `orders`.
@@ -202,18 +206,18 @@ fn an_unknown_number_closes_the_connection() {
 #[test]
 fn rules_are_listed_by_pattern_and_by_what_affects_a_resource() {
     let mut broker = start();
-    let one = |resource_name, resource_pattern_type, principal| AclCreation {
+    let creation = |resource_name, resource_pattern_type, principal| AclCreation {
         resource_name,
         resource_pattern_type,
         principal,
         ..rule()
     };
     let rules = vec![
-        one("ord", PREFIXED, "User:alice"),
-        one("orders", LITERAL, "User:bob"),
-        one("ord", PREFIXED, "User:bob"),
-        one("*", LITERAL, "User:carol"),
-        one("other", LITERAL, "User:alice"),
+        creation("ord", PREFIXED, "User:alice"),
+        creation("orders", LITERAL, "User:bob"),
+        creation("ord", PREFIXED, "User:bob"),
+        creation("*", LITERAL, "User:carol"),
+        creation("other", LITERAL, "User:alice"),
     ];
     assert_eq!(create(&mut broker, rules), [ErrorCode::None; 5]);
     let of = |name: &str, users: &[&str]| {
@@ -241,7 +245,9 @@ fn rules_need_rights_on_the_cluster() {
         let denied = ErrorCode::ClusterAuthorizationFailed;
         let frame = broker.ask_on(alice, version, &CreateAclsRequest { creations: vec![rule(), rule()] });
         let response: CreateAclsResponse<'_> = frame.read();
-        assert!(response.results.len() == 2 && response.results.iter().all(|one| one.error_code == denied));
+        assert!(
+            response.results.len() == 2 && response.results.iter().all(|result| result.error_code == denied)
+        );
         let frame = broker.ask_on(alice, version, &DeleteAclsRequest { filters: vec![delete_filter()] });
         let response: DeleteAclsResponse<'_> = frame.read();
         assert_eq!(response.filter_results[0].error_code, denied);

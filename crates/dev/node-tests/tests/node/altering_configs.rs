@@ -192,9 +192,12 @@ fn what_is_refused_and_that_nothing_of_it_happens() {
         assert_eq!(change(&mut broker, topic, changes), *expected, "{topic} {changes:?}");
     }
     assert_eq!(own(&mut broker, "t"), settings(&[]));
-    let one = || resource(TOPIC, "t", &[("flush.ms", SET, Some("1"))]);
-    assert_eq!(codes(&broker.ask(1, &incremental(vec![one(), one()]))), [ErrorCode::InvalidRequest]);
-    let mixed = vec![one(), resource(TOPIC, "none", &[("flush.ms", SET, Some("1"))])];
+    let flush_change = || resource(TOPIC, "t", &[("flush.ms", SET, Some("1"))]);
+    assert_eq!(
+        codes(&broker.ask(1, &incremental(vec![flush_change(), flush_change()]))),
+        [ErrorCode::InvalidRequest]
+    );
+    let mixed = vec![flush_change(), resource(TOPIC, "none", &[("flush.ms", SET, Some("1"))])];
     let expected = [ErrorCode::None, ErrorCode::UnknownTopicOrPartition];
     assert_eq!(codes(&broker.ask(1, &incremental(mixed))), expected, "each for itself");
 }

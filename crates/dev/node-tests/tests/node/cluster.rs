@@ -103,7 +103,7 @@ fn min_insync_replicas_comes_from_all_brokers() {
         let found = result.configs.iter().find(|config| config.name == "min.insync.replicas");
         let found = found.expect("every resource has it");
         assert_eq!((found.value, found.config_source), (Some("1"), 3), "{}", result.resource_name);
-        assert_eq!(found.synonyms.iter().map(|one| one.source).collect::<Vec<_>>(), [3, 5]);
+        assert_eq!(found.synonyms.iter().map(|synonym| synonym.source).collect::<Vec<_>>(), [3, 5]);
     }
     assert_eq!(response.results[2].configs.len(), 1);
 }

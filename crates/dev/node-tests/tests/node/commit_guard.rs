@@ -38,23 +38,27 @@ fn pair(broker: &mut Broker) -> [String; 2] {
         let partitions = vec![AssignedTopic { topic: "t", partitions: vec![PartitionIndex(index)] }];
         Assignment { partitions, user_data: None }.encode().unwrap()
     });
-    let assign = |(one, assignment): (&JoinGroupResponse<'_>, _)| (one.member_id.to_owned(), assignment);
+    let assign =
+        |(response, assignment): (&JoinGroupResponse<'_>, _)| (response.member_id.to_owned(), assignment);
     let assigned: Vec<(String, &Vec<u8>)> = joined.iter().zip(&shares).map(assign).collect();
     let assignments =
         assigned.iter().map(|(member_id, assignment)| SyncGroupRequestAssignment { member_id, assignment });
     broker.ask(5, &SyncGroupRequest { assignments: assignments.collect(), ..sync("g", joined[0].leader, 1) });
-    joined.map(|one| one.member_id.to_owned())
+    joined.map(|response| response.member_id.to_owned())
 }
 
 /// Commits an offset for both partitions.
 fn commit(broker: &mut Broker, version: i16, member_id: &str, committed_offset: i64) -> Vec<ErrorCode> {
-    let one = |partition_index| OffsetCommitRequestPartition {
+    let commit_partition = |partition_index| OffsetCommitRequestPartition {
         partition_index,
         committed_offset,
         ..Default::default()
     };
-    let topics =
-        vec![OffsetCommitRequestTopic { name: "t", partitions: vec![one(0), one(1)], ..Default::default() }];
+    let topics = vec![OffsetCommitRequestTopic {
+        name: "t",
+        partitions: vec![commit_partition(0), commit_partition(1)],
+        ..Default::default()
+    }];
     let request = OffsetCommitRequest {
         group_id: "g",
         member_id,
@@ -63,7 +67,11 @@ fn commit(broker: &mut Broker, version: i16, member_id: &str, committed_offset: 
         ..Default::default()
     };
     let frame = broker.ask(version, &request);
-    frame.read::<OffsetCommitResponse<'_>>().topics[0].partitions.iter().map(|one| one.error_code).collect()
+    frame.read::<OffsetCommitResponse<'_>>().topics[0]
+        .partitions
+        .iter()
+        .map(|partition| partition.error_code)
+        .collect()
 }
 
 /// Sets the guard of `g`. Returns the error.
@@ -79,8 +87,10 @@ type Suspect = (i8, i64, i32, i64, i64);
 fn suspects(broker: &mut Broker) -> Result<Vec<Suspect>, ErrorCode> {
     let frame = broker.ask(0, &DescribeSuspectCommitsRequest { groups: vec!["g"] });
     let group = frame.read::<DescribeSuspectCommitsResponse<'_>>().groups.remove(0);
-    let found =
-        group.commits.iter().map(|one| (one.kind, one.count, one.partition, one.offset_before, one.offset));
+    let found = group
+        .commits
+        .iter()
+        .map(|commit| (commit.kind, commit.count, commit.partition, commit.offset_before, commit.offset));
     if group.error_code == ErrorCode::None { Ok(found.collect()) } else { Err(group.error_code) }
 }
 

@@ -28,14 +28,14 @@ use crate::node::transaction_requests::{end, init, produce, with_transactions};
 const MINUTE_MS: u64 = 60_000;
 
 fn request(group_id: &str, partitions: std::ops::Range<i32>) -> OffsetCommitRequest<'_> {
-    let one = |partition_index| OffsetCommitRequestPartition {
+    let commit_partition = |partition_index| OffsetCommitRequestPartition {
         partition_index,
         committed_offset: 5,
         ..OffsetCommitRequestPartition::default()
     };
     let topics = vec![OffsetCommitRequestTopic {
         name: "t",
-        partitions: partitions.map(one).collect(),
+        partitions: partitions.map(commit_partition).collect(),
         ..OffsetCommitRequestTopic::default()
     }];
     OffsetCommitRequest { group_id, topics, ..OffsetCommitRequest::default() }

@@ -49,12 +49,17 @@ fn it_has_no_leader_and_its_replica_is_offline() {
         let response: MetadataResponse<'_> = frame.read();
         let partitions = &response.topics[0].partitions;
         let said = |index: usize| {
-            let one = &partitions[index];
-            (one.error_code, one.leader_id, one.replica_nodes.clone(), one.isr_nodes.clone())
+            let partition = &partitions[index];
+            (
+                partition.error_code,
+                partition.leader_id,
+                partition.replica_nodes.clone(),
+                partition.isr_nodes.clone(),
+            )
         };
         assert_eq!(said(0), (ErrorCode::LeaderNotAvailable, -1, vec![1], vec![]));
         assert_eq!(said(1), (ErrorCode::None, 1, vec![1], vec![1]));
-        let offline: Vec<_> = partitions.iter().map(|one| one.offline_replicas.clone()).collect();
+        let offline: Vec<_> = partitions.iter().map(|partition| partition.offline_replicas.clone()).collect();
         assert_eq!(offline, if version >= 5 { [vec![1], vec![]] } else { [vec![], vec![]] });
     }
     let request = DescribeTopicPartitionsRequest {
@@ -64,10 +69,13 @@ fn it_has_no_leader_and_its_replica_is_offline() {
     };
     let frame = broker.ask(0, &request);
     let response: DescribeTopicPartitionsResponse<'_> = frame.read();
-    let one = &response.topics[0].partitions[0];
-    assert_eq!((one.error_code, one.leader_id), (ErrorCode::None, -1));
-    assert_eq!((&one.isr_nodes, &one.offline_replicas), (&vec![], &vec![1]));
-    assert_eq!((&one.eligible_leader_replicas, &one.last_known_elr), (&Some(vec![1]), &Some(vec![1])));
+    let partition = &response.topics[0].partitions[0];
+    assert_eq!((partition.error_code, partition.leader_id), (ErrorCode::None, -1));
+    assert_eq!((&partition.isr_nodes, &partition.offline_replicas), (&vec![], &vec![1]));
+    assert_eq!(
+        (&partition.eligible_leader_replicas, &partition.last_known_elr),
+        (&Some(vec![1]), &Some(vec![1]))
+    );
     assert_eq!(response.topics[0].partitions[1].leader_id, 1);
 }
 
@@ -85,7 +93,10 @@ fn nothing_is_said_of_where_it_begins_and_ends() {
             let topics = vec![ListOffsetsTopic { name: "t", partitions: vec![partition(0), partition(1)] }];
             let frame = broker.ask(version, &ListOffsetsRequest { topics, ..ListOffsetsRequest::default() });
             let response: ListOffsetsResponse<'_> = frame.read();
-            let found = response.topics[0].partitions.iter().map(|one| (one.error_code, one.offset));
+            let found = response.topics[0]
+                .partitions
+                .iter()
+                .map(|partition| (partition.error_code, partition.offset));
             assert_eq!(found.collect::<Vec<_>>(), [(storage, -1), (ErrorCode::None, end)], "{timestamp}");
         }
     }
@@ -97,7 +108,8 @@ fn nothing_is_said_of_where_it_begins_and_ends() {
     let topics = vec![OffsetForLeaderTopic { topic: "t", partitions: vec![partition(0), partition(1)] }];
     let frame = broker.ask(4, &OffsetForLeaderEpochRequest { replica_id: -1, topics });
     let response: OffsetForLeaderEpochResponse<'_> = frame.read();
-    let found = response.topics[0].partitions.iter().map(|one| (one.error_code, one.end_offset));
+    let found =
+        response.topics[0].partitions.iter().map(|partition| (partition.error_code, partition.end_offset));
     assert_eq!(found.collect::<Vec<_>>(), [(storage, -1), (ErrorCode::None, 2)]);
 }
 
@@ -107,20 +119,20 @@ fn its_producers_records_and_size_are_not_told() {
     let topic = describe_producers::TopicRequest { name: "t", partition_indexes: vec![0, 1] };
     let frame = broker.ask(0, &DescribeProducersRequest { topics: vec![topic] });
     let response: DescribeProducersResponse<'_> = frame.read();
-    let codes: Vec<_> = response.topics[0].partitions.iter().map(|one| one.error_code).collect();
+    let codes: Vec<_> = response.topics[0].partitions.iter().map(|partition| partition.error_code).collect();
     assert_eq!(codes, [ErrorCode::KafkaStorageError, ErrorCode::None]);
 
     let partition = |partition_index| DeleteRecordsPartition { partition_index, offset: 0 };
     let topics = vec![DeleteRecordsTopic { name: "t", partitions: vec![partition(0), partition(1)] }];
     let frame = broker.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
     let response: DeleteRecordsResponse<'_> = frame.read();
-    let codes: Vec<_> = response.topics[0].partitions.iter().map(|one| one.error_code).collect();
+    let codes: Vec<_> = response.topics[0].partitions.iter().map(|partition| partition.error_code).collect();
     assert_eq!(codes, [ErrorCode::KafkaStorageError, ErrorCode::None]);
 
     let frame = broker.ask(5, &DescribeLogDirsRequest { topics: None });
     let response: DescribeLogDirsResponse<'_> = frame.read();
     let topic = response.results[0].topics.iter().find(|topic| topic.name == "t").expect("it has a log");
-    let listed: Vec<_> = topic.partitions.iter().map(|one| one.partition_index).collect();
+    let listed: Vec<_> = topic.partitions.iter().map(|partition| partition.partition_index).collect();
     assert_eq!(listed, [1]);
 }
 
@@ -133,7 +145,7 @@ fn no_election_gives_it_a_leader() {
         let frame = broker.ask(2, &request);
         let response: ElectLeadersResponse<'_> = frame.read();
         let results = response.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
-        results.map(|one| (one.partition_id, one.error_code)).collect()
+        results.map(|partition| (partition.partition_id, partition.error_code)).collect()
     };
     let both = || Some(vec![TopicPartitions { topic: "t", partitions: vec![0, 1] }]);
     let (preferred, eligible) =

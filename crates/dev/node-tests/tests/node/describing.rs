@@ -70,8 +70,8 @@ fn topics_come_sorted_and_page_by_page() {
     assert_eq!(next, (vec![good("b", &[0]), good("c", &[0])], Some(("c".to_owned(), 1))));
     let last = page(&mut broker, &describe(&["c", "a", "b"], 2, Some(("c", 1))));
     assert_eq!(last, (vec![good("c", &[1, 2])], None));
-    let one = page(&mut broker, &describe(&["c"], 0, None));
-    assert_eq!(one, (vec![good("c", &[0])], Some(("c".to_owned(), 1))), "a limit is at least 1");
+    let single_page = page(&mut broker, &describe(&["c"], 0, None));
+    assert_eq!(single_page, (vec![good("c", &[0])], Some(("c".to_owned(), 1))), "a limit is at least 1");
     let behind = page(&mut broker, &describe(&["c"], 5, Some(("c", 7))));
     assert_eq!(behind, (vec![good("c", &[])], None));
 }
@@ -207,8 +207,8 @@ fn producers_that_are_remembered_are_described() {
         .map(|p| (p.producer_id, p.producer_epoch, p.last_sequence, p.last_timestamp))
         .collect();
     assert_eq!(found, [(7, 0, 0, START_MS), (40, 2, 2, START_MS)]);
-    let one = &response.topics[0].partitions[0].active_producers[0];
-    assert_eq!((one.coordinator_epoch, one.current_txn_start_offset), (-1, -1));
+    let active_producer = &response.topics[0].partitions[0].active_producers[0];
+    assert_eq!((active_producer.coordinator_epoch, active_producer.current_txn_start_offset), (-1, -1));
 }
 
 #[test]

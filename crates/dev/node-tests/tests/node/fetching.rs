@@ -199,14 +199,14 @@ fn a_waiting_fetch_is_answered_at_its_deadline() {
 #[test]
 fn a_fetch_waits_for_as_many_bytes_as_it_wants() {
     let mut broker = with_batches();
-    let one = batch(&["0123456789"]);
+    let single_batch = batch(&["0123456789"]);
     let consumer = broker.connect();
-    let min_bytes = i32::try_from(2 * one.len()).unwrap();
+    let min_bytes = i32::try_from(2 * single_batch.len()).unwrap();
     let request = FetchRequest { min_bytes, ..patient("t", vec![partition(1, 0)]) };
     broker.send(consumer, 12, &request);
-    broker.produce("t", 1, &one).expect("a good batch");
+    broker.produce("t", 1, &single_batch).expect("a good batch");
     assert!(broker.answer(consumer).is_none(), "one batch is too little");
-    broker.produce("t", 1, &one).expect("a good batch");
+    broker.produce("t", 1, &single_batch).expect("a good batch");
     let frame = broker.answer(consumer).expect("two are enough");
     assert_eq!(base_offsets(first(&frame.read())), [0, 1]);
     broker.send(consumer, 12, &FetchRequest { min_bytes: LARGE, ..request });

@@ -67,7 +67,7 @@ fn held(broker: &mut Broker) -> Vec<Vec<i64>> {
         .read::<DescribeHoldsResponse<'_>>()
         .holds
         .iter()
-        .map(|hold| hold.topics.iter().map(|one| one.held_offsets).collect())
+        .map(|hold| hold.topics.iter().map(|topic| topic.held_offsets).collect())
         .collect()
 }
 

@@ -47,7 +47,7 @@ pub(crate) fn produced(broker: &mut Broker, client: Client) -> Vec<Result<i64, E
     let response: ProduceResponse<'_> = frame.read();
     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
     let result = |code, offset| if code == ErrorCode::None { Ok(offset) } else { Err(code) };
-    partitions.map(|one| result(one.error_code, one.base_offset)).collect()
+    partitions.map(|partition| result(partition.error_code, partition.base_offset)).collect()
 }
 
 /// Sends a Produce of a large batch right behind another request. The node must not open the batch, whatever it waited for.

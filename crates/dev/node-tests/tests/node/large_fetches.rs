@@ -22,9 +22,13 @@ const WIDE: i32 = 10_000;
 
 /// A fetch of partitions from their beginning.
 fn fetch(topic: &str, indexes: impl IntoIterator<Item = i32>, partition_max_bytes: i32) -> FetchRequest<'_> {
-    let one = |partition| FetchPartition { partition, partition_max_bytes, ..FetchPartition::default() };
-    let topic =
-        FetchTopic { topic, partitions: indexes.into_iter().map(one).collect(), ..FetchTopic::default() };
+    let fetch_partition =
+        |partition| FetchPartition { partition, partition_max_bytes, ..FetchPartition::default() };
+    let topic = FetchTopic {
+        topic,
+        partitions: indexes.into_iter().map(fetch_partition).collect(),
+        ..FetchTopic::default()
+    };
     FetchRequest { max_wait_ms: 500, min_bytes: 1, topics: vec![topic], ..FetchRequest::default() }
 }
 

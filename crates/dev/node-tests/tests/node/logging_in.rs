@@ -479,8 +479,8 @@ fn names_near_that_of_a_user_do_not_tell_where_it_is() {
     let looks = [look("bob"), look("carol")];
     assert_eq!(looks, [(4, "8192".to_owned()), (64, "4096".to_owned())]);
     let near: Vec<_> = ('a'..='z').map(|letter| look(&format!("bob{letter}"))).collect();
-    assert!(near.iter().all(|one| looks.contains(one)), "each looks like a user: {near:?}");
-    assert!(looks.iter().all(|one| near.contains(one)), "they do not all look like the next one: {near:?}");
+    assert!(near.iter().all(|look| looks.contains(look)), "each looks like a user: {near:?}");
+    assert!(looks.iter().all(|look| near.contains(look)), "they do not all look like the next one: {near:?}");
 }
 
 #[test]

@@ -147,7 +147,9 @@ fn a_full_server_refuses_what_is_new_and_accepts_it_after_deletions() {
 
         let groups_names = large.iter().take(3).map(String::as_str).collect();
         let deleted = broker.ask(2, &DeleteGroupsRequest { groups_names });
-        assert!(deleted.read::<DeleteGroupsResponse<'_>>().results.iter().all(|one| one.error_code == OK));
+        assert!(
+            deleted.read::<DeleteGroupsResponse<'_>>().results.iter().all(|result| result.error_code == OK)
+        );
         let accepted = [OK, OK, ErrorCode::MemberIdRequired, OK, OK, OK, OK, OK];
         assert_eq!(add_one_of_each(&mut broker), accepted);
         // The log has only one line a minute.

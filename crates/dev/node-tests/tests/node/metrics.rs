@@ -15,12 +15,12 @@ use crate::node::members::{AT_ONCE, join_alone};
 
 /// A commit of the same offset in some partitions of `t`.
 fn request(group_id: &str, partitions: std::ops::Range<i32>, offset: i64) -> OffsetCommitRequest<'_> {
-    let one = |partition_index| OffsetCommitRequestPartition {
+    let commit_partition = |partition_index| OffsetCommitRequestPartition {
         partition_index,
         committed_offset: offset,
         ..OffsetCommitRequestPartition::default()
     };
-    let partitions = partitions.map(one).collect();
+    let partitions = partitions.map(commit_partition).collect();
     let topic = OffsetCommitRequestTopic { name: "t", partitions, ..OffsetCommitRequestTopic::default() };
     OffsetCommitRequest { group_id, topics: vec![topic], ..OffsetCommitRequest::default() }
 }
@@ -71,7 +71,8 @@ fn a_group_has_its_lag_and_members() {
     assert_eq!(brokers, ["broker.test:9092"]);
     let topic =
         metrics.collected.topics().iter().find(|topic| &*topic.topic == "t").expect("the topic is there");
-    let ends: Vec<_> = topic.partitions.iter().map(|one| (one.start, one.end, one.leader)).collect();
+    let ends: Vec<_> =
+        topic.partitions.iter().map(|partition| (partition.start, partition.end, partition.leader)).collect();
     assert_eq!(ends, [6, 3, 0].map(|end| (Some(0), Some(end), Some(1))));
 }
 
@@ -87,7 +88,8 @@ fn a_negative_offset_is_no_offset() {
     commit(&mut broker, "none", 0..3, -1);
     let metrics = collect(&mut broker);
     let topic = &group(&metrics, "some").topics[0];
-    let positions: Vec<_> = topic.partitions.iter().map(|one| (one.offset, one.lag)).collect();
+    let positions: Vec<_> =
+        topic.partitions.iter().map(|partition| (partition.offset, partition.lag)).collect();
     assert_eq!(positions, [(None, None), (Some(1), Some(1)), (None, None)]);
     assert_eq!((topic.offset_sum, topic.lag_sum), (1, 1));
     assert!(group(&metrics, "none").topics.is_empty(), "as in the exporter");

@@ -65,7 +65,7 @@ fn a_replica_may_stay_where_it_is_and_go_nowhere_else() {
             let response: AlterPartitionReassignmentsResponse<'_> = frame.read();
             assert_eq!(response.error_code, ErrorCode::None);
             let answers = response.responses.iter().flat_map(|topic| &topic.partitions);
-            let codes: Vec<_> = answers.map(|one| one.error_code).collect();
+            let codes: Vec<_> = answers.map(|partition| partition.error_code).collect();
             let unknown = ErrorCode::UnknownTopicOrPartition;
             assert_eq!(codes, [code, unknown, unknown, unknown], "{replicas:?}");
             let message = response.responses[0].partitions[0].error_message;
@@ -87,7 +87,12 @@ fn a_log_may_stay_in_the_only_folder() {
         let dirs = vec![AlterReplicaLogDir { path, topics: vec![topic("t"), topic("none")] }];
         let frame = broker.ask(version, &AlterReplicaLogDirsRequest { dirs });
         let response: AlterReplicaLogDirsResponse<'_> = frame.read();
-        response.results.iter().flat_map(|topic| &topic.partitions).map(|one| one.error_code).collect()
+        response
+            .results
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .map(|partition| partition.error_code)
+            .collect()
     };
     let unknown = ErrorCode::UnknownTopicOrPartition;
     for version in all_versions(ApiKey::AlterReplicaLogDirs) {
@@ -127,7 +132,8 @@ fn the_node_is_its_own_quorum() {
     ] {
         let frame = broker.ask(2, &DescribeQuorumRequest { topics });
         let response: DescribeQuorumResponse<'_> = frame.read();
-        let codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|one| one.error_code);
+        let codes =
+            response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
         assert!(codes.into_iter().all(|code| code == ErrorCode::UnknownTopicOrPartition));
         assert_eq!(response.nodes, []);
     }

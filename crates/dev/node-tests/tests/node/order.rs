@@ -151,7 +151,7 @@ fn one<R: Request<'static> + 'static>(api: ApiKey, version: i16, request: R) -> 
     (api, Box::new(ask))
 }
 
-fn of_topics() -> Vec<(ApiKey, Ask)> {
+fn topic_requests() -> Vec<(ApiKey, Ask)> {
     let new =
         |name| CreatableTopic { name, num_partitions: 1, replication_factor: 1, ..CreatableTopic::default() };
     let more = |name| CreatePartitionsTopic { name, count: 3, ..CreatePartitionsTopic::default() };
@@ -208,7 +208,7 @@ fn of_topics() -> Vec<(ApiKey, Ask)> {
     ]
 }
 
-fn of_logs() -> Vec<(ApiKey, Ask)> {
+fn log_requests() -> Vec<(ApiKey, Ask)> {
     let unanswered = |broker: &mut Broker, client| {
         // Only to the topic that exists: a failure would close the connection.
         let mut request = produce(0);
@@ -250,7 +250,7 @@ fn of_logs() -> Vec<(ApiKey, Ask)> {
     ]
 }
 
-fn of_the_cluster() -> Vec<(ApiKey, Ask)> {
+fn cluster_requests() -> Vec<(ApiKey, Ask)> {
     let described = |resource_name| DescribeConfigsResource {
         resource_type: 2,
         resource_name,
@@ -320,7 +320,7 @@ fn of_the_cluster() -> Vec<(ApiKey, Ask)> {
     ]
 }
 
-fn of_acls() -> Vec<(ApiKey, Ask)> {
+fn acl_requests() -> Vec<(ApiKey, Ask)> {
     vec![
         one(ApiKey::DescribeAcls, 3, acls::everything()),
         one(ApiKey::CreateAcls, 3, CreateAclsRequest { creations: vec![acls::rule()] }),
@@ -328,7 +328,7 @@ fn of_acls() -> Vec<(ApiKey, Ask)> {
     ]
 }
 
-fn of_users() -> Vec<(ApiKey, Ask)> {
+fn user_requests() -> Vec<(ApiKey, Ask)> {
     let upsertion = ScramCredentialUpsertion {
         name: "alice",
         mechanism: 1,
@@ -345,7 +345,7 @@ fn of_users() -> Vec<(ApiKey, Ask)> {
     ]
 }
 
-fn of_groups(scene: &Scene) -> Vec<(ApiKey, Ask)> {
+fn group_requests(scene: &Scene) -> Vec<(ApiKey, Ask)> {
     let member_id = scene.member_id;
     let partitions = vec![OffsetDeleteRequestPartition { partition_index: 0 }];
     let heartbeat = HeartbeatRequest { group_id: "live", member_id, generation_id: 1, ..Default::default() };
@@ -395,7 +395,7 @@ fn of_groups(scene: &Scene) -> Vec<(ApiKey, Ask)> {
     ]
 }
 
-fn of_transactions(scene: &Scene) -> Vec<(ApiKey, Ask)> {
+fn transaction_requests(scene: &Scene) -> Vec<(ApiKey, Ask)> {
     let Producer { transactional_id, id: producer_id, epoch: producer_epoch } = scene.producer;
     let added = |name| AddPartitionsToTxnTopic { name, partitions: vec![0] };
     let partitions = vec![TxnOffsetCommitRequestPartition {
@@ -457,13 +457,13 @@ fn of_transactions(scene: &Scene) -> Vec<(ApiKey, Ask)> {
 
 fn all(scene: &Scene) -> Vec<(ApiKey, Ask)> {
     [
-        of_topics(),
-        of_logs(),
-        of_the_cluster(),
-        of_acls(),
-        of_users(),
-        of_groups(scene),
-        of_transactions(scene),
+        topic_requests(),
+        log_requests(),
+        cluster_requests(),
+        acl_requests(),
+        user_requests(),
+        group_requests(scene),
+        transaction_requests(scene),
     ]
     .into_iter()
     .flatten()

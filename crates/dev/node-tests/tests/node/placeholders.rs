@@ -112,7 +112,8 @@ fn clients_see_numbers_from_a_provider_but_no_text() {
     let request = DescribeConfigsRequest { resources, include_synonyms: true, ..Default::default() };
     let frame = broker.ask_on(admin, 4, &request);
     let response: DescribeConfigsResponse<'_> = frame.read();
-    let shown: Vec<_> = response.results[0].configs.iter().map(|one| (one.value, one.is_sensitive)).collect();
+    let shown: Vec<_> =
+        response.results[0].configs.iter().map(|config| (config.value, config.is_sensitive)).collect();
     assert_eq!(shown, [(Some("3"), false), (None, true)]);
     assert!(!String::from_utf8_lossy(frame.bytes()).contains("tulip"));
 }

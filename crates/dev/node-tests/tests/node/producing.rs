@@ -373,7 +373,8 @@ fn a_damaged_copy_of_a_batch_in_the_same_request_is_refused() {
     }
     let frame = broker.ask(9, &request);
     let response: ProduceResponse<'_> = frame.read();
-    let codes: Vec<_> = response.responses[0].partition_responses.iter().map(|one| one.error_code).collect();
+    let codes: Vec<_> =
+        response.responses[0].partition_responses.iter().map(|partition| partition.error_code).collect();
     assert_eq!(codes, [ErrorCode::None, ErrorCode::CorruptMessage, ErrorCode::None]);
 }
 

@@ -117,8 +117,8 @@ fn very_many_partitions_are_refused_and_sooner_below_a_long_name() {
             frame(9, &ProduceRequest { acks: -1, topic_data, ..Default::default() })
         });
         assert_bounded("Fetch", |names| {
-            let one = |partition| FetchPartition { partition, ..FetchPartition::default() };
-            let partitions = (0..).take(names.len()).map(one).collect();
+            let fetch_partition = |partition| FetchPartition { partition, ..FetchPartition::default() };
+            let partitions = (0..).take(names.len()).map(fetch_partition).collect();
             let topics = vec![FetchTopic { topic: name, partitions, ..FetchTopic::default() }];
             frame(12, &FetchRequest { topics, ..FetchRequest::default() })
         });
@@ -138,18 +138,18 @@ fn very_many_partitions_are_refused_and_sooner_below_a_long_name() {
 #[test]
 fn a_short_request_for_a_very_large_answer_is_refused() {
     assert_bounded("DescribeConfigs", |names| {
-        let one = |resource_name| DescribeConfigsResource {
+        let group_resource = |resource_name| DescribeConfigsResource {
             resource_type: GROUP,
             resource_name,
             configuration_keys: None,
         };
-        let resources = names.iter().copied().map(one).collect();
+        let resources = names.iter().copied().map(group_resource).collect();
         frame(4, &DescribeConfigsRequest { resources, include_synonyms: true, include_documentation: true })
     });
     assert_bounded("CreateTopics", |names| {
-        let one =
+        let new_topic =
             |name| CreatableTopic { name, num_partitions: 1, replication_factor: 1, ..Default::default() };
-        let topics = names.iter().copied().map(one).collect();
+        let topics = names.iter().copied().map(new_topic).collect();
         frame(7, &CreateTopicsRequest { topics, validate_only: true, ..Default::default() })
     });
     assert_bounded("DescribeProducers", |names| {

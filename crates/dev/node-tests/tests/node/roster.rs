@@ -65,7 +65,7 @@ fn listed(broker: &mut Broker, version: i16, request: &MetadataRequest<'_>) -> V
         .read::<MetadataResponse<'_>>()
         .brokers
         .iter()
-        .map(|one| one.node_id)
+        .map(|server| server.node_id)
         .collect()
 }
 
@@ -151,7 +151,7 @@ fn forget(broker: &mut Broker, server: &str) -> Result<(), String> {
 
 fn in_status(broker: &mut Broker) -> Vec<i32> {
     let frame = broker.ask(0, &DescribeServersRequest::default());
-    frame.read::<DescribeServersResponse<'_>>().servers.iter().map(|one| one.broker_id).collect()
+    frame.read::<DescribeServersResponse<'_>>().servers.iter().map(|server| server.broker_id).collect()
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn only_the_clients_of_the_owner_itself_get_groups_transactions_and_sizes() {
         let frame = broker.ask_on(client, 4, &DescribeLogDirsRequest { topics: None });
         let folders = frame.read::<DescribeLogDirsResponse<'_>>().results;
         assert_eq!(
-            (folders.len(), folders[0].topics.iter().filter(|one| one.name == "t").count()),
+            (folders.len(), folders[0].topics.iter().filter(|topic| topic.name == "t").count()),
             (1, count)
         );
     }

@@ -64,7 +64,14 @@ fn finish(broker: &mut Broker, client: Client) -> (usize, Vec<Result<i64, ErrorC
     let frame = broker.answer(client).expect("all batches are searched");
     let response: ListOffsetsResponse<'_> = frame.read();
     let result = |code, offset| if code == ErrorCode::None { Ok(offset) } else { Err(code) };
-    (turns, response.topics[0].partitions.iter().map(|one| result(one.error_code, one.offset)).collect())
+    (
+        turns,
+        response.topics[0]
+            .partitions
+            .iter()
+            .map(|partition| result(partition.error_code, partition.offset))
+            .collect(),
+    )
 }
 
 fn search(broker: &mut Broker, request: &ListOffsetsRequest<'_>) -> (usize, Vec<Result<i64, ErrorCode>>) {

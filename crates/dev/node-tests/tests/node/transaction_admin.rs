@@ -97,7 +97,10 @@ fn producers(broker: &mut Broker) -> Vec<(i64, i32, i64)> {
     let frame = broker.ask(0, &DescribeProducersRequest { topics });
     let response: DescribeProducersResponse<'_> = frame.read();
     let active = &response.topics[0].partitions[0].active_producers;
-    active.iter().map(|one| (one.producer_id, one.coordinator_epoch, one.current_txn_start_offset)).collect()
+    active
+        .iter()
+        .map(|producer| (producer.producer_id, producer.coordinator_epoch, producer.current_txn_start_offset))
+        .collect()
 }
 
 fn marker(producer: Producer, topic: &str, version: i8) -> WriteTxnMarkersRequest<'_> {
@@ -192,7 +195,7 @@ fn brokers_ask_for_several_transactions_at_once() {
     let mut broker = with_transactions(&[]);
     let a = init(&mut broker, 5, "a").expect("a producer");
     let b = init(&mut broker, 5, "b").expect("a producer");
-    let one = |producer: Producer, verify_only, name, partitions| AddPartitionsToTxnTransaction {
+    let transaction = |producer: Producer, verify_only, name, partitions| AddPartitionsToTxnTransaction {
         transactional_id: producer.transactional_id,
         producer_id: producer.id,
         producer_epoch: producer.epoch,
@@ -212,11 +215,11 @@ fn brokers_ask_for_several_transactions_at_once() {
     let ok = ErrorCode::None;
     for version in [4, 5] {
         assert_eq!(
-            codes(version, vec![one(a, false, "t", vec![0]), one(b, false, "t", vec![0, 9])]),
+            codes(version, vec![transaction(a, false, "t", vec![0]), transaction(b, false, "t", vec![0, 9])]),
             [vec![ok], vec![ErrorCode::OperationNotAttempted, ErrorCode::UnknownTopicOrPartition]]
         );
         assert_eq!(
-            codes(version, vec![one(a, true, "t", vec![0, 1]), one(b, true, "t", vec![0])]),
+            codes(version, vec![transaction(a, true, "t", vec![0, 1]), transaction(b, true, "t", vec![0])]),
             [vec![ok, ErrorCode::TransactionAbortable], vec![ErrorCode::TransactionAbortable]]
         );
     }

@@ -173,7 +173,9 @@ impl Server {
         let answer = self.ask(12, &MetadataRequest { topics: None, ..MetadataRequest::default() })?;
         let response: MetadataResponse<'_> = answer.read()?;
         let partition = response.topics.iter().flat_map(|topic| &topic.partitions).next();
-        partition.map(|one| one.leader_epoch).ok_or_else(|| Violation::new("no topic is listed".to_owned()))
+        partition
+            .map(|partition| partition.leader_epoch)
+            .ok_or_else(|| Violation::new("no topic is listed".to_owned()))
     }
 
     pub(super) fn init_producer(&mut self, transactional_id: Option<&str>) -> Checked<ProducerIdentity> {

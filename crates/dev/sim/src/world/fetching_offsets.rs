@@ -136,13 +136,16 @@ impl World {
             partition_indexes: (0..known.partitions).collect(),
         });
         let group_id = group_name(group);
-        let one = OffsetFetchRequestGroup {
+        let request_group = OffsetFetchRequestGroup {
             group_id: &group_id,
             topics: (question != Question::All).then(|| topics.collect()),
             ..OffsetFetchRequestGroup::default()
         };
-        let request =
-            OffsetFetchRequest { groups: vec![one], require_stable, ..OffsetFetchRequest::default() };
+        let request = OffsetFetchRequest {
+            groups: vec![request_group],
+            require_stable,
+            ..OffsetFetchRequest::default()
+        };
         self.send(client, if by_id { 10 } else { 9 }, &request, asked)
     }
 

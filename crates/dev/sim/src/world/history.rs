@@ -93,7 +93,7 @@ impl World {
     fn check_events(&mut self, group: usize, history: &History) -> Checked {
         let name = group_name(group);
         let removed = |event: &Event, offset| {
-            let mut before = event.moves.iter().filter_map(|one| one.before.as_ref());
+            let mut before = event.moves.iter().filter_map(|moved| moved.before.as_ref());
             event.kind.is_removal() && event.is_exact && before.any(|position| position.offset.0 == offset)
         };
         for key in self.oracle.offsets.keys_of(group) {

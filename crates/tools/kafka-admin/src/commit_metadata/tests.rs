@@ -88,7 +88,7 @@ fn incomplete_maps_are_not_decoded() {
 }
 
 #[test]
-fn of_many_ranges_the_first_are_kept_and_all_are_counted() {
+fn the_first_of_many_ranges_are_kept_and_all_are_counted() {
     let runs: Vec<u8> = std::iter::repeat_n([0, 1, 0, 1], RANGES_MAX + 5).flatten().collect();
     let map = map(0, &BASE64.encode([b"n".as_slice(), &runs].concat()));
     assert_eq!((map.ranges.len(), map.more_ranges, map.done), (RANGES_MAX, 5, 1005));

@@ -91,7 +91,7 @@ fn a_journal_file_with_zeros_or_of_another_folder_is_found() {
     write_all(&*backup.open(&path, OpenMode::Existing).unwrap(), &[0; 512], end - 512).unwrap();
     backup.open(&JournalName::Numbered(9).path(), OpenMode::Emptied).unwrap();
     let found = LocalEngine::backup_mismatches(&backup).unwrap();
-    let reasons: Vec<&str> = found.iter().map(|one| one.reason.as_str()).collect();
+    let reasons: Vec<&str> = found.iter().map(|finding| finding.reason.as_str()).collect();
     assert_eq!(
         reasons,
         ["the file has changed (checksum mismatch)", "the file belongs to another data folder"]

@@ -63,8 +63,8 @@ fn range_cuts_each_topic_and_static_members_come_first() {
 fn kafka_18688_uniform_moves_no_more_than_it_must() {
     let topics: PartitionCounts = [(topic(1), 7)].into();
     let subscription: BTreeSet<TopicId> = topics.keys().copied().collect();
-    let one = [candidate(0, &subscription, Assignment::default())];
-    let all = assign(Assignor::Uniform, &one, &topics);
+    let candidates = [candidate(0, &subscription, Assignment::default())];
+    let all = assign(Assignor::Uniform, &candidates, &topics);
     assert_eq!(sizes(&all), [7]);
     let two =
         [candidate(0, &subscription, all[0].clone()), candidate(1, &subscription, Assignment::default())];

@@ -137,12 +137,12 @@ impl<M: Member> Members<M> {
     ) {
         let ((due, member, action), now) = (sent, response.now);
         match (self.phase, reply) {
-            (_, Reply::Error(code)) => tally.add(Duration::ZERO, &Outcome::of(code)),
+            (_, Reply::Error(code)) => tally.add(Duration::ZERO, &Outcome::from_code(code)),
             (Phase::Leaving, _) => self.left += 1,
             (Phase::Joining, Reply::Then(next)) => self.schedule(now, member, next),
             (Phase::Joining, Reply::Rest) => self.schedule(now + JOINING_PAUSE, member, Action::Heartbeat),
             (Phase::Working, Reply::Then(_)) => {
-                tally.add(Duration::ZERO, &Outcome::of(ErrorCode::RebalanceInProgress));
+                tally.add(Duration::ZERO, &Outcome::from_code(ErrorCode::RebalanceInProgress));
             }
             (Phase::Working, Reply::Rest) if action == Action::Commit => {
                 let begin = latency_begin(due, response.sent);

@@ -36,7 +36,8 @@ pub(super) const WORKLOAD: Workload = Workload {
 fn prepare(server: &Server, scale: Scale) -> Prepared {
     let mut client = Client::connect(server.address())?;
     cluster::create_topic(&mut client, TOPIC, 1)?;
-    let groups: Vec<String> = (0..scale.of(MEMBERS)).map(|index| format!("bench-member-{index}")).collect();
+    let groups: Vec<String> =
+        (0..scale.apply(MEMBERS)).map(|index| format!("bench-member-{index}")).collect();
     cluster::coordinators(&mut client, &groups)?;
     let topic: Rc<str> = TOPIC.into();
     let members = groups.iter().map(|group| Classic::new(group.as_str().into(), Rc::clone(&topic))).collect();

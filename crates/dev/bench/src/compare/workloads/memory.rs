@@ -22,7 +22,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     protocol: Protocol::Plaintext,
     rounds: Rounds::Once,
     settings: &[],
-    prepare: |_, scale| Ok(Box::new(Filling { groups: scale.of(GROUPS).max(CONNECTIONS) })),
+    prepare: |_, scale| Ok(Box::new(Filling { groups: scale.apply(GROUPS).max(CONNECTIONS) })),
 };
 
 struct Filling {

@@ -93,7 +93,7 @@ pub(crate) struct Scale(pub(crate) f64);
 
 impl Scale {
     /// A number of groups, members or records at this scale.
-    pub(crate) fn of(self, full: u32) -> u32 {
+    pub(crate) fn apply(self, full: u32) -> u32 {
         // A float becomes the nearest integer in range.
         (f64::from(full) * self.0).round().max(1.0) as u32
     }
@@ -128,8 +128,8 @@ mod tests {
 
     #[test]
     fn a_scale_leaves_at_least_one() {
-        assert_eq!(Scale(1.0).of(10_000), 10_000);
-        assert_eq!(Scale(0.01).of(250), 3);
-        assert_eq!(Scale(0.0001).of(10), 1);
+        assert_eq!(Scale(1.0).apply(10_000), 10_000);
+        assert_eq!(Scale(0.01).apply(250), 3);
+        assert_eq!(Scale(0.0001).apply(10), 1);
     }
 }

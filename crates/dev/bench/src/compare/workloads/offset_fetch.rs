@@ -61,7 +61,7 @@ impl Traffic for Fetching {
         let fetched = decode_response(response.frame, VERSION)?.1;
         let outcome = match offsets(&fetched) {
             Ok(found) => Outcome { units: found, error: None },
-            Err(code) => Outcome::of(code),
+            Err(code) => Outcome::from_code(code),
         };
         tally.add(response.latency(), &outcome);
         Ok(())
@@ -81,9 +81,9 @@ pub(crate) fn request<'a>(group_id: &'a str, name: &'a str, partitions: u32) -> 
 pub(super) fn offsets(response: &OffsetFetchResponse<'_>) -> Result<u64, ErrorCode> {
     let group = response.groups.first().ok_or(ErrorCode::UnknownServerError)?;
     let partitions = || group.topics.iter().flat_map(|topic| &topic.partitions);
-    let codes = std::iter::once(group.error_code).chain(partitions().map(|one| one.error_code));
+    let codes = std::iter::once(group.error_code).chain(partitions().map(|partition| partition.error_code));
     match codes.into_iter().find(|code| *code != ErrorCode::None) {
         Some(code) => Err(code),
-        None => Ok(partitions().filter(|one| one.committed_offset >= 0).count() as u64),
+        None => Ok(partitions().filter(|partition| partition.committed_offset >= 0).count() as u64),
     }
 }

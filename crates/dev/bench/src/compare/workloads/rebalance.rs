@@ -58,7 +58,7 @@ struct Rebalancing<M> {
 }
 
 fn prepare<M: Member + 'static>(server: &Server, scale: Scale, new_member: NewMember<M>) -> Prepared {
-    let members = scale.of(MEMBERS);
+    let members = scale.apply(MEMBERS);
     let topic: Rc<str> = format!("bench-{members}").into();
     cluster::create_topic(&mut Client::connect(server.address())?, &topic, members)?;
     Ok(Box::new(Rebalancing { members, topic, new_member, groups: 0 }))

@@ -39,7 +39,7 @@ fn prepare(server: &Server, scale: Scale) -> Prepared {
     let groups = small.group_names().into_iter().chain(large().group_names()).collect();
     commit(server, small, 1)?;
     // Every group commits at least once, so that each has an offset to ask for.
-    commit(server, large(), u64::from(scale.of(COMMITS).max(GROUPS)))?;
+    commit(server, large(), u64::from(scale.apply(COMMITS).max(GROUPS)))?;
     Ok(Box::new(Restarting { groups }))
 }
 

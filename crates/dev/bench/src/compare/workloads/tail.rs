@@ -140,7 +140,7 @@ impl Tail {
         let found = fetched.responses.first().and_then(|topic| topic.partitions.first());
         let code = found.map_or(fetched.error_code, |partition| partition.error_code);
         if code != ErrorCode::None {
-            tally.add(response.latency(), &Outcome::of(code));
+            tally.add(response.latency(), &Outcome::from_code(code));
         }
         let partition = &mut self.partitions[index];
         partition.is_fetching = false;

@@ -63,8 +63,9 @@ fn a_reader_sees_each_event_at_once_with_the_client_that_caused_it() {
     ];
     assert_eq!(moves(&history, "g"), expected);
     let actors = history.events.iter().map(|event| event.actor.clone().expect("a client caused it"));
-    let actors: Vec<_> =
-        actors.map(|one| format!("{} {} {}", one.principal.unwrap(), one.client_id, one.host)).collect();
+    let actors: Vec<_> = actors
+        .map(|actor| format!("{} {} {}", actor.principal.unwrap(), actor.client_id, actor.host))
+        .collect();
     let test = "User:ANONYMOUS test /10.1.2.3";
     assert_eq!(actors, [test, test, "User:ann tool /10.1.2.3", test]);
     assert!(history.gaps.is_empty());

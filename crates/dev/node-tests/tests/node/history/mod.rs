@@ -58,7 +58,8 @@ fn history(broker: &mut Broker) -> History {
 
 /// The kind of each event of a group, and the offsets before and after it in its first partition.
 fn moves(history: &History, group: &str) -> Vec<(EventKind, Option<i64>, Option<i64>)> {
-    let offset = |position: &Option<milepost_history::Position>| position.as_ref().map(|one| one.offset.0);
+    let offset =
+        |position: &Option<milepost_history::Position>| position.as_ref().map(|position| position.offset.0);
     history
         .events_of(group)
         .map(|event| (event.kind, offset(&event.moves[0].before), offset(&event.moves[0].after)))
@@ -75,7 +76,7 @@ fn skipped(broker: &mut Broker) -> Vec<(String, bool, u64)> {
         .collected
         .skipped()
         .iter()
-        .map(|one| (one.group.to_string(), one.is_certain, one.records))
+        .map(|skip| (skip.group.to_string(), skip.is_certain, skip.records))
         .collect()
 }
 

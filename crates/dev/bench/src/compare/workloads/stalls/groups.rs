@@ -67,7 +67,7 @@ fn create_groups(server: &Server, count: u32) -> Result<Vec<String>, BenchError>
 }
 
 fn list(server: &Server, scale: Scale) -> Prepared {
-    let count = scale.of(LISTED_GROUPS);
+    let count = scale.apply(LISTED_GROUPS);
     create_groups(server, count)?;
     Stalling::boxed(server, move |client| {
         let response: ListGroupsResponse<'_> = client.call(&ListGroupsRequest::default(), LIST_VERSION)?;
@@ -77,7 +77,7 @@ fn list(server: &Server, scale: Scale) -> Prepared {
 }
 
 fn describe(server: &Server, scale: Scale) -> Prepared {
-    let count = scale.of(NAMED_GROUPS);
+    let count = scale.apply(NAMED_GROUPS);
     let names = create_groups(server, count)?;
     Stalling::boxed(server, move |client| {
         let groups = names.iter().map(String::as_str).collect();
@@ -88,7 +88,7 @@ fn describe(server: &Server, scale: Scale) -> Prepared {
 }
 
 fn fetch_offsets(server: &Server, scale: Scale) -> Prepared {
-    let count = scale.of(NAMED_GROUPS);
+    let count = scale.apply(NAMED_GROUPS);
     let names = create_groups(server, count)?;
     Stalling::boxed(server, move |client| {
         let all_of = |group_id| OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };

@@ -68,7 +68,7 @@ struct Batches {
 
 impl Batches {
     fn at(self, scale: Scale) -> Self {
-        Self { partitions: scale.of(self.partitions), ..self }
+        Self { partitions: scale.apply(self.partitions), ..self }
     }
 
     fn indexes(self) -> impl Iterator<Item = i32> {

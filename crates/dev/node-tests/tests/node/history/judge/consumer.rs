@@ -215,8 +215,8 @@ impl Consumer {
         if let Some((member_id, generation)) = &self.member {
             (request.member_id, request.generation_id_or_member_epoch) = (member_id, *generation);
         }
-        let one = &mut request.topics[0].partitions[0];
-        (one.partition_index, one.committed_leader_epoch) =
+        let asked_partition = &mut request.topics[0].partitions[0];
+        (asked_partition.partition_index, asked_partition.committed_leader_epoch) =
             (partition as i32, if has_epoch { 0 } else { -1 });
         assert_eq!(commit_code(&ask(broker, client_id, 8, &request)), ErrorCode::None);
         self.lanes[partition].committed = Some((offset, has_epoch));

@@ -12,7 +12,7 @@ use super::topic::Log;
 pub(super) fn untruth(skip: &Skip<'_>, lane: &Lane, log: &Log) -> Option<String> {
     let records = || log.records.range(skip.offsets.start.0..skip.offsets.end.0);
     let records_left = Some(records().filter(|offset| **offset >= log.start).count() as i64);
-    let one = PartitionFacts {
+    let partition_facts = PartitionFacts {
         topic: "t".to_owned(),
         partition: skip.place.partition,
         position: Position::Committed {
@@ -27,10 +27,10 @@ pub(super) fn untruth(skip: &Skip<'_>, lane: &Lane, log: &Log) -> Option<String>
     let skips = Vec::from_iter(
         (skip.evidence != Evidence::Unverified).then(|| SkipFacts { records_left, ..facts(skip) }),
     );
-    let groups = vec![GroupFacts { partitions: vec![one], skips, ..GroupFacts::default() }];
+    let groups = vec![GroupFacts { partitions: vec![partition_facts], skips, ..GroupFacts::default() }];
     let found = doctor::examine(&Facts { groups, ..Facts::default() })
         .into_iter()
-        .find(|one| one.rule == "skipped-records")?;
+        .find(|finding| finding.rule == "skipped-records")?;
     let said: usize = found.message.split(' ').find_map(|word| word.parse().ok()).expect("a number");
     let missed = records().filter(|offset| !lane.processed.contains(offset)).count();
     let is_true =

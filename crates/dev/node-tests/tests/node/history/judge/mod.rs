@@ -37,9 +37,9 @@ fn is_invisible(
     // A restart after the jump and its commit hides nothing.
     let restart = world.restarts.iter().rfind(|restart| restart.time_ms <= miss.time_ms);
     let end_at_restart = restart.and_then(|restart| restart.ends.get(partition)).copied().unwrap_or(0);
-    let may_be_for_it = |one: &&Consumer| {
-        one.group == consumer.group
-            || one.habits.style == Style::Split
+    let may_be_for_it = |candidate: &&Consumer| {
+        candidate.group == consumer.group
+            || candidate.habits.style == Style::Split
             || consumer.habits.style == Style::Split
     };
     let may_be_delivered = offset < end_at_restart
@@ -47,7 +47,7 @@ fn is_invisible(
             .consumers
             .iter()
             .filter(may_be_for_it)
-            .any(|one| one.lanes[partition].fetched.contains(&offset));
+            .any(|candidate| candidate.lanes[partition].fetched.contains(&offset));
     let is_member = consumer.habits.style == Style::Member;
     // Without members, only its fetches beside the gap show that the group reads from this cluster.
     let lane = &consumer.lanes[partition];
@@ -150,7 +150,7 @@ fn each_reported_skip_is_true_and_each_visible_one_is_reported() {
     let (mut noticed, mut failures, mut has_gaps) = (Noticed::new(), Vec::new(), false);
     for seed in 0..seeds {
         let mut world = World::play(seed);
-        has_gaps |= world.consumers.iter().any(|one| one.has_passed_a_gap);
+        has_gaps |= world.consumers.iter().any(|consumer| consumer.has_passed_a_gap);
         let [following, polling] = world.watchers.each_ref().map(watcher::Watcher::history);
         for (view, history) in [
             (View::Server, super::history(&mut world.broker)),
@@ -186,11 +186,11 @@ fn the_judge_finds_planted_errors() {
         .events
         .iter_mut()
         .flat_map(|event| &mut event.moves)
-        .for_each(|one| one.began = one.after.as_ref().map(|after| after.offset))));
+        .for_each(|moved| moved.began = moved.after.as_ref().map(|after| after.offset))));
     assert!(is_found("false claim", |history| history
         .events
         .iter_mut()
         .flat_map(|event| &mut event.moves)
-        .for_each(|one| (one.delivery, one.began) =
-            (Delivery::Nothing, one.after.as_ref().map(|after| after.offset)))));
+        .for_each(|moved| (moved.delivery, moved.began) =
+            (Delivery::Nothing, moved.after.as_ref().map(|after| after.offset)))));
 }

@@ -40,8 +40,8 @@ impl Watcher {
         for tier in Tier::ALL {
             self.stored
                 .iter()
-                .filter(|one| one.tier == tier)
-                .for_each(|one| restore.take(&one.bytes).unwrap());
+                .filter(|stored| stored.tier == tier)
+                .for_each(|stored| restore.take(&stored.bytes).unwrap());
         }
         let mut recorder = restore.finish(&mut Budget::new(usize::MAX)).unwrap();
         if self.settings.is_polling {
@@ -61,8 +61,8 @@ impl Watcher {
                 now.wall,
             );
         }
-        for one in consumers.iter().filter(|_| self.settings.is_polling) {
-            let positions = (0..).zip(&one.lanes).filter_map(|(index, lane)| {
+        for consumer in consumers.iter().filter(|_| self.settings.is_polling) {
+            let positions = (0..).zip(&consumer.lanes).filter_map(|(index, lane)| {
                 let (offset, has_epoch) = lane.committed?;
                 Some((
                     Place::new("t", PartitionIndex(index)),
@@ -72,7 +72,7 @@ impl Watcher {
                     },
                 ))
             });
-            recorder.observe(&one.group, one.members, &positions.collect(), now.wall, context);
+            recorder.observe(&consumer.group, consumer.members, &positions.collect(), now.wall, context);
         }
         let mut has_more = !self.settings.is_polling;
         while has_more {

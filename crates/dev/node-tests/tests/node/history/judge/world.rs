@@ -114,7 +114,9 @@ impl World {
     fn pass(&mut self) {
         self.broker.pass_ms(STEP_MS.unsigned_abs() - 1);
         if !self.outage.contains(&self.broker.now().wall.0) {
-            self.watchers.iter_mut().for_each(|one| one.look(&mut self.broker, &self.logs, &self.consumers));
+            self.watchers
+                .iter_mut()
+                .for_each(|watcher| watcher.look(&mut self.broker, &self.logs, &self.consumers));
         }
         self.broker.pass_ms(1);
     }
@@ -150,14 +152,14 @@ impl World {
             }
             // As Kafka Streams does.
             54..57 => {
-                let done = self.consumers.iter().map(|one| {
-                    one.lanes[0].committed.map_or(0, |(offset, _)| offset.min(one.lanes[0].reached))
+                let done = self.consumers.iter().map(|consumer| {
+                    consumer.lanes[0].committed.map_or(0, |(offset, _)| offset.min(consumer.lanes[0].reached))
                 });
                 self.logs[0].delete_before(&mut self.broker, 0, done.min().unwrap());
                 self.trace.push(format!("purge to {}", self.logs[0].start));
             }
             57 => {
-                self.consumers.iter_mut().for_each(|one| one.stop(&mut self.broker));
+                self.consumers.iter_mut().for_each(|consumer| consumer.stop(&mut self.broker));
                 self.broker.kill();
                 let ends = self.logs.iter().map(|log| log.end).collect();
                 self.restarts.push(Restart { time_ms: self.broker.now().wall.0, ends });
@@ -182,7 +184,7 @@ impl World {
     fn incident(&mut self, who: usize) {
         let cause =
             self.pick(&[Cause::Seek, Cause::Reset, Cause::InvalidOffset, Cause::Deletion, Cause::Retention]);
-        let has_mirror = self.consumers.iter().any(|one| one.habits.style == Style::Mirrored);
+        let has_mirror = self.consumers.iter().any(|consumer| consumer.habits.style == Style::Mirrored);
         if self.consumers[who].habits.style == Style::Mirrored || (has_mirror && cause == Cause::Retention) {
             return;
         }
