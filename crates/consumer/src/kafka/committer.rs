@@ -128,9 +128,11 @@ impl<C: ClientContext + 'static> Committer<C> {
 
         let positions = partition_offsets(&self.client.position()?);
         let (is_all_committed, leases) = self.shared.with(|dispatch| {
-            dispatch.catch_up(&positions, now);
+            // The client's positions let the commit pass the markers of transactions, which are never delivered.
+            dispatch.note_client_positions(&positions, now);
             (dispatch.uncommitted().is_empty(), dispatch.leases_with_committed_offset())
         });
+        // Even with nothing to commit, the consumer checks from time to time that the group still has its offsets.
         if is_all_committed && now < self.checked_at + IDLE_CHECK_INTERVAL {
             return Ok(());
         }

@@ -93,8 +93,10 @@ impl Consumer {
         work: impl Fn(&Record) -> Result<(), Cause> + Sync,
     ) -> Result<(), Error> {
         self.on_threads(threads, || {
+            // An error only ends this worker. `on_threads` receives it too, and returns it.
             while let Ok(Some(record)) = self.recv() {
-                let result = self.guarded(|| work(&record)).and_then(|result| result);
+                // A caught panic counts as an error of the work.
+                let result = self.guarded(|| work(&record)).flatten();
                 record.settle(result);
             }
         })
@@ -113,8 +115,10 @@ impl Consumer {
         work: impl Fn(&[Record]) -> Result<(), Cause> + Sync,
     ) -> Result<(), Error> {
         self.on_threads(threads, || {
+            // An error only ends this worker. `on_threads` receives it too, and returns it.
             while let Ok(Some(records)) = self.recv_batch() {
-                let result = self.guarded(|| work(&records)).and_then(|result| result);
+                // A caught panic counts as an error of the work.
+                let result = self.guarded(|| work(&records)).flatten();
                 Record::settle_all(records, result);
             }
         })

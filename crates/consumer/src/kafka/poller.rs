@@ -265,7 +265,7 @@ impl<C: ClientContext + 'static> Poller<C> {
         let positions = self.client.position();
         self.shared.with(|dispatch| {
             match positions {
-                Ok(list) => dispatch.catch_up(&partition_offsets(&list), Instant::now()),
+                Ok(list) => dispatch.note_client_positions(&partition_offsets(&list), Instant::now()),
                 Err(error) => dispatch.stop(Err(error.into())),
             }
             for partition in &partitions {

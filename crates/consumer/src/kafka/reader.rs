@@ -171,6 +171,7 @@ impl<C: ClientContext + 'static> Reader<C> {
             match polled {
                 Ok(message) if source.is_repeat(message.offset()) => {}
                 Ok(message) => {
+                    // The member's own client repeats what the stand-in delivers. Once it returns a new record, the repeats are over.
                     source.delivered_to =
                         if source.stand_in.is_some() { Some(message.offset() + 1) } else { None };
                     free_bytes = free_bytes.saturating_sub(size_bytes(&message));
@@ -179,6 +180,7 @@ impl<C: ClientContext + 'static> Reader<C> {
                 Err(error) => result = check_fetch_error(&self.shared, partition, error),
             }
         }
+        // The common bytes shrink only if the partition has taken more than its reserved bytes.
         *common_bytes = free_bytes.min(*common_bytes);
 
         // The records before an error are delivered too.

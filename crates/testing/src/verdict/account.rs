@@ -208,9 +208,11 @@ impl Account {
         }
 
         Bounds::widen(&mut self.commit_bounds, commit.offset);
+        // The reports of a transaction may come after its commit, so only a plain commit can be compared with the reports.
         if commit.commit_kind == CommitKind::Plain && self.processed.end() == Some(commit.offset) {
             self.has_committed_next_offset = true;
         }
+        // The group has again reached the offset that was lost or lowered, so that offset no longer matters.
         if self.former_commit.is_some_and(|former| former <= commit.offset) {
             self.former_commit = None;
         }

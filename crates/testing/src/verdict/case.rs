@@ -253,6 +253,7 @@ impl Case<'_> {
         let mut errors = Vec::new();
         for refused in self.account.refused.values() {
             let Some(refused_end) = refused.offsets.end() else { continue };
+            // `refused_end` is one above the highest offset that a client tried to commit. A commit of `records_end` passes all records.
             if offsets.end().is_none_or(|records_end| records_end < refused_end) {
                 errors.push(refused.last_error);
             }

@@ -161,11 +161,13 @@ impl Ledger {
         partitions
     }
 
-    /// Whether delivered records lack their reports, and pass only because the process ended after their transaction.
+    /// Whether the verdict excuses delivered records that were never reported. It does so for the last transaction of a process,
+    /// because the process may have ended between the commit and the reports.
     pub(crate) fn has_excused_records(&self, group: &str) -> bool {
         let Some(group) = self.groups.get(group) else { return false };
         let reported_topics = group.reported_topics();
         for (topic_partition, account) in &group.accounts {
+            // A framework may read topics of its own, whose records are never reported.
             if !reported_topics.contains(&topic_partition.topic) {
                 continue;
             }

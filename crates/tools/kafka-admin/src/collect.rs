@@ -32,6 +32,7 @@ pub enum Detail {
 /// If the cluster does not answer.
 pub fn groups(cluster: &mut Cluster, names: &[&str], detail: Detail) -> Result<Vec<GroupFacts>, ClientError> {
     let mut described = groups::describe(cluster, names)?;
+    // If a transaction is open, `Pending::Passed` returns the offsets from before it, instead of an error.
     let mut committed = groups::committed(cluster, names, Pending::Passed)?;
     let mut gathered: Vec<GroupFacts> = Vec::with_capacity(names.len());
     for name in names {
@@ -57,7 +58,9 @@ pub fn groups(cluster: &mut Cluster, names: &[&str], detail: Detail) -> Result<V
     }
 
     if let Detail::Times(now) = detail {
-        RecordTimes::new(true).add_to(cluster, &mut gathered, now)?;
+        // The caller has asked for the times, so the number of lookups has no limit.
+        let is_asked = true;
+        RecordTimes::new(is_asked).add_to(cluster, &mut gathered, now)?;
     }
     Ok(gathered)
 }

@@ -296,6 +296,7 @@ fn read_back(
 fn fetch_offsets(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<groups::Commits, ClientError> {
     let group = plan.group.as_str();
     if plan.share.is_none() {
+        // If a transaction is open, `Pending::Passed` returns the offsets from before it, instead of an error.
         let commits = groups::committed(cluster, &[group], Pending::Passed)?.remove(group).transpose()?;
         return Ok(commits.unwrap_or_default());
     }

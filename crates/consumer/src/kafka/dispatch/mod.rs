@@ -275,7 +275,7 @@ impl Dispatch {
         self.tracker.status(partition)?.position
     }
 
-    /// Drops the jobs of a partition that are not in work, and tells the workers of the others that the assignment is ending.
+    /// Drops the jobs of a partition that no worker has taken. Workers that hold its jobs learn that the assignment is ending.
     pub(super) fn drain(&mut self, partition: &Partition) {
         let Some(lane) = self.lanes.get_mut(partition) else { return };
         lane.phase = Phase::Draining;

@@ -49,7 +49,7 @@ impl Dispatch {
 
     /// Tells the tracker the positions of the client, which pass the markers of transactions. All records before these positions
     /// must have been delivered.
-    pub(crate) fn catch_up(&mut self, positions: &[(Partition, Option<i64>)], now: Instant) {
+    pub(crate) fn note_client_positions(&mut self, positions: &[(Partition, Option<i64>)], now: Instant) {
         // After an error the client may have passed a record that was not delivered.
         let are_positions_safe = !self.has_failed();
         for (partition, position) in positions {

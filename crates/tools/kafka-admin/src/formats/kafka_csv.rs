@@ -196,6 +196,7 @@ fn read_quoted(mut rest: &str) -> Result<(Cow<'_, str>, &str), String> {
                 name += "\"";
                 rest = next;
             }
+            // Blanks after the closing quote are not part of the name, and may stand before the separator.
             None => return Ok((name, after.trim_start_matches(' '))),
         }
     }

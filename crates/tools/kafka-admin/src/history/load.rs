@@ -293,6 +293,7 @@ impl OffsetsLogTail {
 /// Returns the named groups that have a committed offset. A group that the user may not describe counts as having none.
 fn groups_with_offsets(cluster: &mut Cluster, wanted: &Wanted) -> Result<Vec<String>, ClientError> {
     let names: Vec<&str> = wanted.groups.iter().flatten().map(String::as_str).collect();
+    // If a transaction is open, `Pending::Passed` returns the offsets from before it, instead of an error.
     let committed = groups::committed(cluster, &names, Pending::Passed)?;
     let has_offset = |commits: &Commits| commits.values().any(|commit| matches!(commit, Ok(Some(_))));
     Ok(committed

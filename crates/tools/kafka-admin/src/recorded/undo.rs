@@ -229,6 +229,7 @@ fn jump_start_without_offset(event: &Event, planned: &Move, read: &ReadOffsets) 
         // An earlier jump may have set the offset that the undo restores. Restoring the offset repeats that jump.
         read.read_until(planned.new.offset)
     };
+    // A group that was set back may have stood at a lower offset before the removal. In that case the jump starts there.
     read.last.map_or(read_until, |last| last.min(read_until))
 }
 

@@ -156,16 +156,18 @@ impl Store {
         }
     }
 
-    /// All snapshots, by name. A folder that does not exist has none.
+    /// Lists all snapshots, sorted by name. One that cannot be read is listed with its error. A folder that does not exist has none.
     ///
     /// # Errors
     /// If the folder cannot be read.
     pub fn list(&self) -> Result<Vec<Kept>, StoreError> {
         let mut kept = Vec::new();
         for name in self.names()? {
-            let summary = self
-                .load(&name)
-                .map(|snapshot| (snapshot.header, snapshot.rows.len() + snapshot.readers.len()));
+            let summary = self.load(&name).map(|snapshot| {
+                // A snapshot holds either the rows of groups, or readers that were named by addresses.
+                let row_count = snapshot.rows.len() + snapshot.readers.len();
+                (snapshot.header, row_count)
+            });
             kept.push((name, summary));
         }
         Ok(kept)

@@ -20,6 +20,7 @@ pub(super) fn positions(
 ) -> Result<PerGroup<Positions>, ClientError> {
     let mut by_group = PerGroup::new();
     let mut missing = Vec::new();
+    // If a transaction is open, `Pending::Passed` returns the offsets from before it, instead of an error.
     for (group, commits) in groups::committed(cluster, names, Pending::Passed)? {
         let mut known = recorder.positions(&group);
         let positions = commits.map(|commits| to_positions(commits, &mut known));
