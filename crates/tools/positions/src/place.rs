@@ -65,6 +65,7 @@ impl Place {
         if self.order.is_empty() || other.order.is_empty() {
             return if self.text == other.text { Some(Ordering::Equal) } else { None };
         }
+        // The end of a segment and the start of the next segment are the same boundary, although their numbers differ.
         if self.alias_matches(other) || other.alias_matches(self) {
             return Some(Ordering::Equal);
         }

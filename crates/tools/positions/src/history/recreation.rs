@@ -52,6 +52,7 @@ impl Backlog {
     /// Returns how much the successor of this backlog's reader has passed without a delivery. `None` if that is nothing, or unknown.
     fn skipped(&self, successor: &Lane) -> Option<Measure> {
         let new_next = successor.position.place()?.number()?;
+        // A slot of PostgreSQL has no count of deliveries, so only the distance in bytes is known.
         let Some(old_tally) = &self.tally else { return self.skipped_bytes(new_next) };
         let new_tally = successor.tally.as_ref()?;
 
@@ -61,8 +62,9 @@ impl Backlog {
         }
 
         let passed = if new_tally.is_dense {
-            // The lag and the advance of the position each tell how many records were passed. The smaller number counts, because
-            // the lag may include records that arrived after the end was read.
+            // There are two ways to count the passed records. In the module's example, `by_lag` is the old lag plus the way beyond the
+            // old end, 40 + (105 - 100), and `by_position` is 105 - 60. The smaller number counts, because the lag may include
+            // records that arrived after the end was read.
             let by_lag = self.lag.amount.saturating_add(new_next).checked_sub(self.end)?;
             let by_position = new_next.checked_sub(self.next)?;
             by_lag.min(by_position)

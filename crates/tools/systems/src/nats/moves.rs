@@ -137,6 +137,7 @@ fn raise_to_oldest(log: &Log, next: u64, notes: &mut Vec<String>) -> u64 {
 fn note_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: bool) {
     let log = Log::new(stream, &Delivery::default());
     let mut causes = limits::gap_settings(&stream.config);
+    // Without the snapshot's keeper, an interest stream deletes the messages that only the keeper has held.
     if is_keeper_gone {
         causes.push("the end of the keeper".to_owned());
     }
@@ -146,7 +147,8 @@ fn note_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: bo
     }
     let Some(to) = plan.changes().find_map(|step| sequence_after(&step.to)) else { return };
 
-    // The gaps that the stream had at the snapshot are no new loss. Each sequence that it has cut off since may have been one of them.
+    // The gaps that the stream had at the snapshot are no new loss. But if the stream's start has advanced since, each sequence that
+    // was cut off may have been an old gap. With 10 gaps at the snapshot and 4 sequences cut off, only 6 old gaps are sure to remain.
     let mut old_gaps = 0;
     if let Some(saved_log) = saved.lanes.first().and_then(|lane| Log::deserialize(&lane.native).ok()) {
         let cut_off = log.start().saturating_sub(saved_log.start());

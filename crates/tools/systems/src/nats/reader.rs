@@ -341,7 +341,7 @@ pub(super) fn reader(
     let has_unknown_age = stream.config.max_age > 0 && unread.is_none();
     let has_unknown_margin = lag > 0 && (has_unknown_age || may_fill_a_subject(stream, consumer));
 
-    // Deliveries can be compared with sequences only for a consumer that is meant to get each sequence.
+    // Deliveries can be compared with sequences only for a consumer that is meant to get each sequence, and not just the latest values.
     let mut delivered = None;
     if log.is_dense() && !limits::keeps_latest(&stream.config) && !consumer.config.leaves_out_superseded() {
         delivered =
@@ -444,12 +444,14 @@ fn deleted_unread_max(stream: &Stream, log: &Log, consumer: &Consumer, now: Time
     }
 
     let first_undelivered = consumer.delivered.stream_seq.saturating_add(1);
+    // In a stream that keeps only the latest values, such as a key-value bucket, a message that a newer one has replaced is no loss.
     let keeps_latest = limits::keeps_latest(&stream.config);
     let makes_gaps = !keeps_latest && !limits::gap_settings(&stream.config).is_empty();
     let mut deleted_max = 0;
 
     // First count the sequences before the oldest message. With the retention `limits`, no acknowledgement can have deleted them, so
-    // they count even if the stream is far from its limits, which may have been raised since.
+    // they count even if the stream is far from its limits, which may have been raised since. In any other stream, they
+    // count only if a limit can have deleted them: a setting that makes gaps, or a limit of age or size.
     let deletes_only_by_limits = log.retention == Retention::Limits && !keeps_latest;
     if deletes_only_by_limits || makes_gaps || limits::may_have_deleted_oldest(stream, now) {
         deleted_max += log.start().saturating_sub(first_undelivered);

@@ -264,7 +264,8 @@ fn command_flags(subject: &Subject, asked: &ChangeRequest) -> String {
 ///
 /// Neither the cluster's ACLs nor the page's roles guard files, snapshots and kept histories, so the page must guard them here.
 fn check_target(session: &Session, text: &str, reach: Reach) -> Result<(), Problem> {
-    let may_see_everything = session.identity.login.is_none() && reach == Reach::Everything;
+    let has_profile_login = session.identity.login.is_none();
+    let may_see_everything = has_profile_login && reach == Reach::Everything;
     match Target::parse(text, clock::now()) {
         Ok(Target::File(_)) => Err(Problem::new(format!(
             "invalid target {text:?}: the page reads no files; use the command line"

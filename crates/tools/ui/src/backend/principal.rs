@@ -44,7 +44,7 @@ pub(super) struct Principal {
     setup: Arc<Setup>,
     /// The login of a person, or `None` for the login of the profile.
     login: Option<Login>,
-    /// The state of each place, in the order of [`Setup::places`].
+    /// The state of each place, in the order of [`Setup::places`]. An argument `source` is an index into this list.
     places: Vec<PlaceState>,
     /// The last check of each pipeline, in the order of [`Setup::pipelines`].
     pipeline_checks: Vec<Mutex<LastCheck>>,
@@ -67,14 +67,18 @@ struct PlaceState {
 }
 
 impl PlaceState {
+    /// Returns the state before the first poll of the place with the index `source`. `is_profile` says whether the login is the profile's.
     fn new(setup: &Setup, source: usize, is_profile: bool) -> Self {
         // The metrics show what the profile's login sees, so the polls of other principals collect none.
         let mut exporting = None;
         if is_profile && let Some(Export { series_max, interval }) = setup.export {
             let exporter = match &setup.origins[source] {
                 Origin::Kafka { session, .. } => {
-                    Some(Exporter::new(Session::clone(session), series_max, Duration::ZERO))
+                    // With an interval of zero, the exporter never reads `__consumer_offsets`. It learns the expiries from the page's checks.
+                    let expiry_interval = Duration::ZERO;
+                    Some(Exporter::new(Session::clone(session), series_max, expiry_interval))
                 }
+                // The metrics of another system come straight from its polls.
                 Origin::Other { .. } => None,
             };
             exporting = Some(Exporting::new(exporter, interval, setup.places[source].recorder.clone()));
@@ -117,7 +121,8 @@ impl Principal {
     /// No ACL or role guards a snapshot. So a person with a login of their own or a limited reach may restore only the snapshots that
     /// this page has saved when it changed this reader.
     fn may_restore(&self, snapshot: &str, key: &Key, reach: Reach) -> bool {
-        if self.login.is_none() && reach == Reach::Everything {
+        let has_profile_login = self.login.is_none();
+        if has_profile_login && reach == Reach::Everything {
             return true;
         }
         lock(&self.own_snapshots).iter().any(|(saved, reader)| saved == snapshot && reader == key)
@@ -180,7 +185,8 @@ impl Principal {
     /// Like [`Principal::subject`], but fails if the cluster does not show the group to this person's login.
     fn visible_subject(&self, key: &Key) -> Result<Subject, Problem> {
         let subject = self.subject(key)?;
-        if subject.is_group() && self.login.is_some() {
+        let has_own_login = self.login.is_some();
+        if subject.is_group() && has_own_login {
             past::visible_group(&mut self.connect(key.source)?, &key.name)?;
         }
         Ok(subject)
@@ -257,20 +263,24 @@ impl Principal {
         })
     }
 
-    /// Reads the marks again, and ends this place's acknowledgements whose findings are proven to be gone.
+    /// Reads the marks (acknowledgements and silences) again. Ends each acknowledgement in the place with the index `source` whose
+    /// findings are proven to be gone.
     fn reload_marks(&self, source: usize, checks: &Checks) {
         let shows_one_group = matches!(self.setup.origins[source], Origin::Kafka { group: Some(_), .. });
-        let sees_all_readers = self.login.is_none() && !shows_one_group;
+        // The cluster may hide groups from a person's own login.
+        let has_profile_login = self.login.is_none();
+        let sees_all_readers = has_profile_login && !shows_one_group;
         let polled_findings = lock(&self.places[source].polled_findings).clone();
 
-        self.setup.marks.reload(|acknowledgement: &Acknowledgement| {
+        let has_lost_its_findings = |acknowledgement: &Acknowledgement| {
             // Only a complete poll by a principal that sees all readers proves that a finding is gone.
             let Some(polled_findings) = &polled_findings else { return false };
             if !sees_all_readers || acknowledgement.address != self.setup.places[source].address {
                 return false;
             }
             are_findings_gone(acknowledgement, polled_findings, checks)
-        });
+        };
+        self.setup.marks.reload(has_lost_its_findings);
     }
 
     /// Keeps the metrics of a poll, and writes a line to the log if the reasons for their gaps have changed.

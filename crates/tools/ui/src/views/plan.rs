@@ -66,6 +66,7 @@ fn plan_title(request: &ChangeRequest) -> Markup {
             ChangeRequest { target: Some(target), .. } => { "Move to " code { (target) } }
             ChangeRequest { event: Some(event), .. } => { "Go back to before event " code { (event) } }
             ChangeRequest { skip: Some(offset), .. } => { "Skip the record at offset " code { (offset) } }
+            // The page links to a snapshot only in the button "Undo" after a change, which restores the snapshot of that change.
             ChangeRequest { snapshot: Some(_), .. } => "Undo the change",
             _ => "Plan",
         }
