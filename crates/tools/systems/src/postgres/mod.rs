@@ -95,18 +95,18 @@ impl Adapter for Postgres {
         let mut look = self.database.look()?;
 
         // The slots are still worth a listing if the server refuses to tell its statistics or publications.
-        let mut refusal = None;
+        let mut refusals = Vec::new();
         if effort != Effort::BeforeMove {
             match self.database.statistics(&look.server) {
                 Ok(statistics) => look.server.statistics = statistics,
-                Err(problem) => refusal = Some(problem.about("the errors of subscriptions are unknown")),
+                Err(problem) => refusals.push(problem.about("the errors of subscriptions are unknown")),
             }
         }
         #[cfg(feature = "connect")]
         if effort == Effort::Thorough && crate::connect::related::has_connect(&self.context) {
             match self.database.publications() {
                 Ok(publications) => look.server.publications = publications,
-                Err(problem) => refusal = Some(problem.about("the publications are unknown")),
+                Err(problem) => refusals.push(problem.about("the publications are unknown")),
             }
         }
 
@@ -114,7 +114,7 @@ impl Adapter for Postgres {
         look.slots.retain(|slot| !(slot.temporary && slot.slot_name.starts_with(requests::PEEK_PREFIX)));
 
         let mut listing = slots::listing(&self.address, &look)?;
-        listing.unseen.extend(refusal);
+        listing.unseen.extend(refusals);
         Ok(listing)
     }
 
