@@ -204,7 +204,8 @@ fn slot_ahead(connector: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Al
     }
 
     // A running connector may have stored and confirmed more between the look at Connect and the look at PostgreSQL.
-    // That does not explain a slot that had passed this offset already in the previous round of looks.
+    // So there is no finding if the slot had not passed this offset in the previous round of looks.
+    // Without a previous round, the finding stays, and its message names that doubt.
     let earlier = survey.earlier(&candidate.slot).and_then(Lsn::from_slot);
     if !is_stopped && earlier.is_some_and(|earlier| earlier <= offset) {
         return None;

@@ -71,6 +71,7 @@ pub(super) fn deleting_max_per_subject(config: &StreamConfig) -> Option<u64> {
 /// Names the settings that delete messages in the middle of the stream.
 pub(super) fn gap_settings(config: &StreamConfig) -> Vec<String> {
     let mut settings = Vec::new();
+    // With `discard_new_per_subject`, a full subject refuses new messages, and deletes none.
     if let Some(max) = limit(config.max_msgs_per_subject)
         && !config.discard_new_per_subject
     {
@@ -91,6 +92,7 @@ fn deleting_settings(config: &StreamConfig) -> Vec<String> {
     if let Some(ms) = limit_ms(config.max_age) {
         settings.push(format!("max_age ({})", Measure::exact(ms, Unit::Milliseconds)));
     }
+    // With `discard: new`, the limits of size refuse new messages, and delete none.
     if config.discard != "new" {
         for (setting, value) in [(MAX_MSGS, config.max_msgs), (MAX_BYTES, config.max_bytes)] {
             if let Some(max) = limit(value) {

@@ -53,6 +53,7 @@ fn login(address: &Address, context: &Context) -> Result<ConnectOptions, Problem
     };
 
     let user = context.value(address, "user", variable("NATS_USER"));
+    // The password is an exception: it may come from the environment for a user that the address or the profile names.
     let password = context.value(address, "password", Some("NATS_PASSWORD"));
     if let (Some(user), Some(password)) = (user, password) {
         return Ok(options.user_and_password(user.to_owned(), password.to_owned()));

@@ -142,7 +142,7 @@ pub(crate) fn with_connectors(mut plan: Plan, context: &Context, slot: &Address,
 fn describe_usage(context: &Context, connector: &Reader, slot: &Address, slots: &Listing) -> Option<String> {
     let source = connector.native.get::<Facts>()?.debezium?.postgres?;
 
-    // The path of a slot is its database and its name. A part that a config provider hides could be either.
+    // The path of a slot is its database and its name. A part that a config provider hides could have any value.
     let connector_path = [source.database.as_ref(), source.slot.as_ref()];
     for (connector_part, slot_part) in connector_path.iter().zip(&slot.path) {
         if connector_part.is_some_and(|connector_part| connector_part != slot_part) {

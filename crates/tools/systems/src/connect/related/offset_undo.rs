@@ -27,7 +27,7 @@ impl OffsetUndo {
         slot: &Address,
         slots: &Listing,
     ) -> Result<Option<Self>, Problem> {
-        // Only the restore from a keeper brings changes back, and only such a plan has a keeper that stays.
+        // Only a restore with a usable keeper can bring changes back, and only such a plan has a keeper that stays.
         if plan.keeper_stays.is_none() || plan.changes().any(|step| matches!(step.effect, Effect::Skips(_))) {
             return Ok(None);
         }
