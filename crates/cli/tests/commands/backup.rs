@@ -242,7 +242,7 @@ fn half_a_backup_is_not_sound_and_no_server_starts_with_it() {
         (Some("milepost.contents"), "backup-incomplete"),
         (Some("milepost.format"), "other-format"),
     ] {
-        for name in missing {
+        if let Some(name) = missing {
             std::fs::remove_file(folder.join("copy").join(name)).unwrap();
         }
         let checked = run("check copy --format csv");
