@@ -1,4 +1,8 @@
 //! Finds the skips that nobody has chosen or accepted. The server's metrics, `doctor`, the exporter and the page all get them here.
+//!
+//! A *skip* is a range of offsets that a group has passed, perhaps unread. A command of milepost shows a *plan* before it moves a group, so
+//! whoever confirms the plan has chosen its skips. A commit is *from outside* if no member of the group made it. A *live move* changes the
+//! offsets of a running group, and an *overtaking* is the start of a log passing a group's offset.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -162,6 +166,7 @@ fn join_rows_of_resets(skips: &mut Vec<Skip<'_>>) {
     });
 }
 
+/// Returns all events of each group that has one of these skips.
 fn events_of_groups_with_skips<'a>(history: &'a History, skips: &[Skip<'a>]) -> EventsByGroup<'a> {
     let mut groups: EventsByGroup<'a> = skips.iter().map(|skip| (&*skip.event.group, Vec::new())).collect();
     for event in &history.events {
@@ -201,6 +206,7 @@ fn outside_commit_after(event: &Event, place: &Place) -> Option<Commit> {
     if resumed.members == Members::Active {
         return None;
     }
+    // The group had no usable offset before this commit, so a plan for it names none.
     Some(Commit { time: resumed.time, from: None })
 }
 

@@ -1,6 +1,9 @@
 //! The state that samples describe: the positions of one group, or the starts and ends of the logs of one topic.
 //!
 //! The recorder changes a [`Series`] and samples it. The reader and the restore build one from samples.
+//!
+//! A sample is *whole*, or a *difference* from the sample before it. A *slot* holds the offset of one partition. The *guest* is the member
+//! with which a command of ours pauses a running group for a *live move* (ADR 64).
 
 use std::sync::Arc;
 
@@ -106,6 +109,7 @@ impl Series {
         self.find_bytes(name.as_bytes())
     }
 
+    /// Does what [`Series::find`] does, for a name that need not be UTF-8.
     #[inline]
     pub(crate) fn find_bytes(&self, name: &[u8]) -> Result<usize, usize> {
         match &self.lists[..] {

@@ -1,5 +1,8 @@
 //! The offsets of one list, by partition. The recorder keeps a slot for each committed offset of the server, so a slot has only 16 bytes.
 //! Data that few lists need, or need only for a while, is kept beside the slots, in `Extras`.
+//!
+//! A *list* has the offsets of one group in one topic. *Samples* store them at two *rates*, coarse and fine, each as the difference from
+//! the last sample of that rate.
 
 use std::sync::Arc;
 
@@ -167,6 +170,7 @@ impl Slots {
         }
     }
 
+    /// Frees the extras if nothing is left in them.
     fn drop_empty_extras(&mut self) {
         let Some(extras) = &self.extras else { return };
         if extras.partitions.is_empty() && extras.sampled.is_empty() && extras.details.is_empty() {
@@ -349,6 +353,7 @@ impl Slots {
         self.slots[index].streak
     }
 
+    /// Lets the commits from outside be counted anew in each slot.
     pub(crate) fn end_streaks(&mut self) {
         for slot in &mut self.slots {
             slot.streak = 0;

@@ -1,4 +1,6 @@
 //! Who has written the records of `__consumer_offsets` that the recorder has not read yet.
+//!
+//! A *source* is one partition of that topic. A *tool* is a client with the default id of our command line or of Java's admin client.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -59,6 +61,7 @@ impl Client {
         *self.id != *OWN_CLIENT_ID && *self.id != *PAGE_CLIENT_ID
     }
 
+    /// The client as events name it. A long principal is shortened.
     pub(super) fn actor(&self) -> Actor {
         Actor {
             principal: Some(cut(self.session.principal.as_str()).into_owned()),
@@ -94,6 +97,7 @@ impl Source {
     }
 }
 
+/// The clients and the deleted topics that explain the records which the recorder has yet to read.
 #[derive(Default)]
 pub(super) struct Causes {
     /// One for each partition of `__consumer_offsets`.
@@ -141,6 +145,7 @@ impl Causes {
             source.requests.push_back((offsets, client));
             self.requests += 1;
         } else {
+            // The request is left out, so its records must not pass for the server's own.
             source.complete_from = offsets.end;
         }
 
@@ -171,6 +176,7 @@ impl Causes {
         }
     }
 
+    /// Remembers a deleted topic, so that the removal of its offsets does not pass for an expiry if a new topic takes its name.
     pub(super) fn note_topic_deleted(&mut self, name: &str, now: Instant) {
         self.deleted.push_back((name.to_owned(), now));
         if self.deleted.len() > DELETED_MAX {

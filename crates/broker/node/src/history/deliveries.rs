@@ -97,6 +97,7 @@ struct OutOfRange {
     next: Option<Offset>,
 }
 
+/// What the clients were given of one partition.
 #[derive(Default)]
 struct Partition {
     /// Anybody may have been given the offsets before this one.
@@ -109,6 +110,7 @@ struct Partition {
     refusals: Vec<OutOfRange>,
 }
 
+/// The spans of all partitions, and the groups to which their clients belong.
 #[derive(Default)]
 pub(super) struct Deliveries {
     hasher: RandomState,
@@ -143,6 +145,7 @@ impl Deliveries {
 
     /// Notes the end of the durable records of a log.
     pub(super) fn note_end(&mut self, id: TopicPartition, end: Offset, now: Timestamp) {
+        // A log without records gets no entry, because a commit can skip nothing in it.
         if end <= Offset::ZERO {
             return;
         }
@@ -230,6 +233,7 @@ impl Deliveries {
         }
         let Some(Partition { refusals, .. }) = self.partitions.get_mut(&id) else { return };
 
+        // The refusal replaces an earlier one for the same client and offset, and in a full list the oldest one.
         self.spans -= refusals.len();
         refusals.retain(|refusal| refusal.client != client || refusal.offset != offset);
         if refusals.len() >= REFUSALS_MAX {
@@ -402,6 +406,7 @@ impl Deliveries {
         has_own_reader.then(|| Judgement::miss(Delivery::ToOthers, began))
     }
 
+    /// About how much memory the deliveries take. A client's list of groups counts with the room that a `Vec` first allocates.
     pub(super) fn size_bytes(&self) -> usize {
         self.partitions.allocation_size()
             + self.spans * size_of::<Span>()

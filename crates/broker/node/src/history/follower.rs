@@ -1,4 +1,7 @@
 //! The state of the history, and its steps.
+//!
+//! An *ownership* is the time for which this server owns the data. It begins with a *restore*, which rebuilds the recorder from the stored
+//! history. The recorder then reads the *sources*, the partitions of `__consumer_offsets`, and writes *chunks* into the history's three logs.
 
 use milepost_config::HistorySettings;
 use milepost_coordinator::Coordinators;
@@ -149,6 +152,7 @@ impl History {
         self.behind_since = Some(now.monotonic);
     }
 
+    /// Whether the history restores or records, and so needs to be told of requests and deliveries.
     pub(super) fn is_running(&self) -> bool {
         matches!(self.state, State::Restoring(_) | State::Recording(_)) && !self.has_stopped
     }
@@ -168,6 +172,7 @@ impl History {
         }
     }
 
+    /// Notes the deletion of a topic, which explains the removal of its offsets. A later step frees the topic's deliveries.
     pub(crate) fn note_topic_deleted(&mut self, name: &str, now: Now) {
         self.notes.causes.note_topic_deleted(name, now.monotonic);
         self.notes.deliveries.note_topic_deleted();
@@ -191,6 +196,7 @@ impl History {
                 self.notes.deliveries.note_end(*id, log.high_watermark(), now.wall);
             }
         }
+        // The restore or the recorder may be waiting for a segment that was only in the store.
         if !progress.downloaded.is_empty() {
             self.wake_at(now.monotonic);
         }
@@ -241,6 +247,7 @@ impl History {
         now: Now,
         clock: &dyn Fn() -> Instant,
     ) {
+        // The history is background work, because no commit waits for it. Once it is late, it gets a larger budget to catch up.
         let waited_us = self.work_left_at.map_or(0, |left_at| now.monotonic.us_since(left_at));
         let mut budget = if self.behind_ms(now.monotonic) >= LATE_MS {
             Budget::for_step(clock, waited_us)
@@ -291,6 +298,7 @@ impl History {
         due
     }
 
+    /// For how long the oldest commit that the history lacks has been durable; 0 if it lacks none.
     pub(super) fn behind_ms(&self, now: Instant) -> u64 {
         self.behind_since.map_or(0, |since| now.ms_since(since))
     }

@@ -27,6 +27,7 @@ pub(super) fn log_event(event: &Event, recent: &Recent, audit: &Audit) {
         EventKind::TopicDeletion => "were deleted with their topic",
         EventKind::Reset => "were set from outside the group",
         EventKind::Jump => "were moved over undelivered records",
+        // The first commit of one of our commands is deliberate, so it needs no warning.
         EventKind::Start if !event.is_own() => {
             log_first_commit(event, recent, audit);
             return;
@@ -45,6 +46,7 @@ pub(super) fn log_event(event: &Event, recent: &Recent, audit: &Audit) {
     }
 }
 
+/// Describes the change of one partition. A move without any position is the removal of an offset that the recorder had missed.
 fn describe_move(Move { place, before, after, .. }: &Move) -> String {
     let offset = |position: &Option<Position>| match position {
         Some(position) => position.offset.to_string(),

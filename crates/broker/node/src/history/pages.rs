@@ -1,4 +1,7 @@
 //! Pages of the history for clients. A page has only the names that its client may describe.
+//!
+//! A page has *chunks*, the stored pieces of one of the history's logs. A *sweep* is one reading of all of `__consumer_offsets` by the
+//! recorder. Once a sweep is durable, the history has each event from before that sweep began.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -82,6 +85,7 @@ impl History {
                 page.is_current = durable.number >= needed_sweep;
                 page.through = Some(durable.began.wall);
             }
+            // The needed sweep has not begun, so it is started at once.
             if recording.next_sweep() == needed_sweep {
                 self.follow_at(now, now);
             }
@@ -94,6 +98,7 @@ impl History {
 
         match read_chunks(logs, query, &mut page) {
             Ok(()) => {}
+            // A page that has some chunks is sent without waiting, and the client asks again from `next`.
             Err(Unread::Downloading) => page.is_worth_waiting = page.chunks.is_empty(),
             Err(error) => return Err(error),
         }
@@ -109,7 +114,8 @@ impl History {
         Ok(page)
     }
 
-    /// Returns a number that changes whenever a waiting reader should try again: when a sweep becomes durable, or the state changes.
+    /// Returns a value that changes whenever a waiting reader should try again: when a sweep becomes durable, or the state changes.
+    /// Callers only compare it with an earlier value, so the numbers themselves mean nothing.
     pub(crate) fn readable(&self) -> Option<u64> {
         match &self.state {
             State::Recording(recording) => Some(recording.durable().map_or(0, |sweep| sweep.number + 1)),

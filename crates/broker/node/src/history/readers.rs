@@ -1,4 +1,8 @@
 //! What requests ask of the history, and what they tell it.
+//!
+//! A group *skips* records when it moves past them unread. A consumer *returns* when it reads again after its group's offsets have expired
+//! or were deleted. The *restore* reads the stored history when this server takes over the data; what happens before it has read the
+//! events is *early*.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -225,6 +229,7 @@ impl History {
         }
 
         let State::Recording(recording) = &mut self.state else { return };
+        // Below this format level an older server may take over, which would take the offsets of such a jump for committed ones.
         if by_group.is_empty() || !known.has_level(UNCOMMITTED_JUMPS_FROM_LEVEL) {
             return;
         }

@@ -1,4 +1,7 @@
 //! The latest events of each group, in memory: for the records that it has skipped, and for the offsets that it has lost.
+//!
+//! A *move* is what an event did to one partition. A skip is *open* until the group goes back, somebody acknowledges it, or it is older than
+//! [`SKIP_LASTS_MS`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -17,6 +20,7 @@ const GROUP_BYTES_MAX: usize = 8 << 20;
 /// The memory of an event beside its moves: its places in the lists, and names.
 const EVENT_BYTES: usize = size_of::<Event>() + 512;
 
+/// The latest events of all groups, within a limit of memory.
 #[derive(Default)]
 pub(super) struct Recent {
     groups: BTreeMap<Arc<str>, Group>,
@@ -82,6 +86,7 @@ impl Recent {
             return;
         }
         let bytes = event_bytes(event);
+        // An event that exceeds a limit by itself would only push the other events out.
         if bytes > GROUP_BYTES_MAX.min(self.bytes_max) {
             return;
         }
@@ -180,6 +185,7 @@ impl Recent {
     ) -> Option<(Arc<str>, Vec<Skipped>)> {
         let after = last.map_or(Bound::Unbounded, Bound::Excluded);
         let (name, group) = self.groups.range_mut::<str, _>((after, Bound::Unbounded)).next()?;
+        // Only a new computation of the skips takes notable time.
         if group.skips.is_none() {
             budget.spend(group.move_count());
         }
@@ -265,12 +271,14 @@ fn find_skips(events: &VecDeque<(u64, Event)>, acknowledgements: &VecDeque<Ackno
     // At time 0 no skip is too old. The result is kept for long, so each user checks the ages.
     let mut open = Skips::default();
     for skip in history.unconfirmed_skips(Timestamp(0), &[]) {
+        // Ordinary use looks the same as an unverified skip, so such a skip changes no metric (ADR 62).
         if skip.evidence == Evidence::Unverified {
             continue;
         }
         let key = SkipKey { topic: Arc::clone(&skip.place.topic), evidence: skip.evidence, time: skip.time };
         let count = open.counts.entry(key).or_default();
         *count = count.saturating_add(skip.count());
+        // No undo brings back what retention has deleted.
         if !skip.is_deleted {
             open.starts.entry(skip.place.clone()).or_default().push((skip.offsets.start, skip.time));
         }

@@ -1,4 +1,6 @@
 //! Answers the recorder's questions about what the server knows beyond the records, and receives the recorder's events.
+//!
+//! A *delivery* says whether a group's clients were given the offsets that its commit passes; [`super::deliveries`] explains it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +35,7 @@ pub(super) struct Notes {
     pub(super) recent: Recent,
     /// The number of events of each kind, for metrics.
     pub(super) events: BTreeMap<EventKind, u64>,
+    /// When this server began to restore the history.
     began: Timestamp,
 }
 
@@ -51,6 +54,7 @@ impl Notes {
         }
     }
 
+    /// Lends the notes to the recorder for one step.
     pub(super) fn recorder_context<'a>(&'a mut self, known: Known<'a>, now: Now) -> RecorderContext<'a> {
         let Self { causes, deliveries, returns, starts, unchecked, recent, events, began } = self;
         let deliveries = known.has_level(DELIVERIES_FROM_LEVEL).then_some(&*deliveries);
@@ -84,10 +88,12 @@ pub(super) struct RecorderContext<'a> {
     unchecked: &'a mut Unchecked,
     recent: &'a mut Recent,
     events: &'a mut BTreeMap<EventKind, u64>,
+    /// Only events from this time on get a line in the server's log.
     news_from: Timestamp,
 }
 
 impl RecorderContext<'_> {
+    /// Returns the id of the topic that has this name. The recorder shares one `Arc` for each name, so comparing pointers is enough.
     #[inline]
     fn topic_id(&mut self, name: &Arc<str>) -> Option<TopicId> {
         if let Some((last_name, id)) = &self.last_topic

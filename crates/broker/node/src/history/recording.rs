@@ -1,7 +1,7 @@
 //! Drives the recorder: passes it the durable batches of `__consumer_offsets` and the ends of the logs, and lets it take samples.
 //!
 //! The batches are read in *sweeps*. A sweep reads each partition up to the end that it had when the sweep began, in as many steps as
-//! the budget demands.
+//! the budget demands. A *sample* is a periodic copy of the positions of groups, and a *gap* is a time in which events may be missing.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -73,6 +73,7 @@ struct ReadOutcome {
 }
 
 impl Recording {
+    /// Takes over a restored recorder, warns of the damage that its restore has found, and plans the first sweep at once.
     pub(super) fn new(recorder: Recorder, sources: Sources, now: Now) -> Self {
         let mut damage = Vec::new();
         for found in recorder.damage() {
@@ -105,6 +106,7 @@ impl Recording {
         is_earlier
     }
 
+    /// Makes a sweep and the samples due at once, as before a stop.
     pub(super) fn sample_now(&mut self, now: Instant) {
         self.follow_by(now);
         self.recorder.sample_now();
@@ -221,6 +223,7 @@ impl Recording {
 
                 let outcome = read_batches(logs, id, next..end, &mut self.recorder, context)?;
                 next = outcome.next;
+                // A read without records takes time too.
                 unpaid_records += outcome.records.max(1);
                 if outcome.records >= RECORDS_PER_ENTRY {
                     budget.spend(outcome.records / RECORDS_PER_ENTRY);
@@ -314,6 +317,7 @@ fn read_batches(
     }
     let next = recorder.next_offset(source);
     context.causes.forget_before(source, next);
+    // A few large records take longer than their number says, so their bytes set a minimum for the cost.
     Ok(ReadOutcome { next, records: records.max(bytes.len() / RECORD_BYTES) })
 }
 

@@ -1,4 +1,7 @@
 //! Reads the end of the history when an ownership begins, for a recorder that continues it.
+//!
+//! An *ownership* is the time for which this server owns the data. The history has three logs, its *tiers*: events, coarse samples and
+//! fine samples. Each record of those logs is one *chunk*.
 
 use milepost_history::{ChunkHeader, Recorder, Restore, Settings, Stored, Tier};
 use milepost_history_logs::{self as history_logs, Unread};
@@ -12,6 +15,7 @@ const BYTES_PER_ENTRY: usize = 128;
 /// About how many bytes of events are read for [`Recent`], if the recorder needs fewer.
 const RECENT_BYTES: u64 = 32 << 20;
 
+/// A restore in progress.
 pub(super) struct Restoring {
     settings: Settings,
     /// The ends of the partitions of `__consumer_offsets` before this ownership wrote to them.

@@ -3,6 +3,9 @@
 //! A Fetch names no group. It counts for a group if its client id, host and principal are those of a request that was told "no offset" for
 //! the partition. Two programs can share all three, so fetches on a second connection make the beginning unknown. A lag monitor gets the
 //! same answer, so only the client that makes the first commit counts.
+//!
+//! An *answer* is one such "no offset". It is *early* if the server gave it before it had read the stored events, and so before it knew
+//! which groups have lost offsets.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher as _;

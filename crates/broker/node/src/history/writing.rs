@@ -1,4 +1,6 @@
 //! Appends the chunks of the recorder, and knows how far the durable history reaches.
+//!
+//! A *chunk* is one record of a log of the history.
 
 use std::collections::VecDeque;
 
@@ -72,6 +74,7 @@ impl Writer {
             self.waiting.pop_front();
         }
 
+        // While the recorder still holds chunks, some events of the sweep may be among them.
         if !recorder.has_chunks() {
             self.appended = swept;
         }

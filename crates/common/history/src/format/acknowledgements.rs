@@ -8,6 +8,7 @@ use crate::acknowledgement::{AcknowledgedRange, Acknowledgement};
 use crate::position::Place;
 use crate::tier::Tier;
 
+/// The first byte of an acknowledgement's body, which tells it from other notes.
 const NOTATION: u8 = 2;
 
 impl Acknowledgement {
@@ -19,10 +20,12 @@ impl Acknowledgement {
 
         let mut entries = Vec::new();
         Entry { kind: Kind::Note, name: &self.group, body: &body }.put(&mut entries);
+        // The writer 0 tells readers that no recorder made this chunk.
         seal(Tier::Events, self.time, 0, cluster_id, &entries)
     }
 }
 
+/// Writes the body of an acknowledgement. Its group is the name of the entry, and its ranges reach to the end of the body.
 pub(crate) fn encode(acknowledgement: &Acknowledgement, out: &mut Vec<u8>) {
     out.push(NOTATION);
     put_signed(out, acknowledgement.time.0);

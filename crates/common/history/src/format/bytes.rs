@@ -15,6 +15,7 @@ pub(super) fn put_count(out: &mut Vec<u8>, count: usize) {
     put_unsigned(out, count as u64);
 }
 
+/// Maps 0, -1, 1, -2 to 0, 1, 2, 3 and so on, so that a small negative number takes few bytes too.
 pub(super) const fn zigzag(number: i64) -> u64 {
     ((number << 1) ^ (number >> 63)).cast_unsigned()
 }
@@ -64,6 +65,7 @@ impl<'a> Input<'a> {
         Ok(self.take(1)?[0])
     }
 
+    /// Reads what [`put_unsigned`] has written. The highest bit of a byte says that another byte follows.
     pub(super) fn unsigned<T: TryFrom<u128>>(&mut self) -> Result<T, FormatError> {
         let mut number = 0;
         for index in 0..NUMBER_BYTES_MAX {
@@ -80,6 +82,7 @@ impl<'a> Input<'a> {
         narrow(unzigzag(self.unsigned()?))
     }
 
+    /// Reads what [`put_optional`] has written.
     pub(super) fn optional<T: TryFrom<i64>>(&mut self) -> Result<Option<T>, FormatError> {
         let stored: u128 = self.unsigned()?;
         if stored == 0 {

@@ -1,4 +1,6 @@
 //! The entry that ends a pass of samples: how far the recorder had read when the pass began.
+//!
+//! A *pass* samples all groups that have changed. A *source* is one partition of `__consumer_offsets`.
 
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
@@ -28,6 +30,7 @@ pub(crate) struct SourceCursor {
 }
 
 impl Cursor {
+    /// Writes the body of the entry. `resume` is stored as its distance from `next`, which is usually 0 and so takes one byte.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put_signed(out, self.time.0);
         put_optional(out, self.through.map(|time| time.0));

@@ -106,6 +106,7 @@ pub(super) fn read_topic_id(input: &mut Input<'_>) -> Result<Option<TopicId>, Fo
     if has_id { Ok(Some(TopicId(input.array()?))) } else { Ok(None) }
 }
 
+/// Writes the body of an event. Its group is the name of the entry, and its moves reach to the end of the body.
 pub(crate) fn encode_event(event: &Event, out: &mut Vec<u8>) {
     // A jump is stored as a start with a flag, because version 0.1.2 refuses a kind that it does not know.
     let is_jump = event.kind == EventKind::Jump;
@@ -134,6 +135,7 @@ pub(crate) fn encode_event(event: &Event, out: &mut Vec<u8>) {
     }
 }
 
+/// Writes what an event did to one partition. `is_continued` and `resumed` are not stored, because the reader derives them.
 fn put_move(out: &mut Vec<u8>, moved: &Move) {
     out.push(KAFKA_NOTATION);
     put_bytes(out, moved.place.topic.as_bytes());
@@ -152,6 +154,7 @@ fn put_move(out: &mut Vec<u8>, moved: &Move) {
     }
 }
 
+/// Reads what [`encode_event`] has written.
 pub(crate) fn decode_event(entry: Entry<'_>) -> Result<Event, FormatError> {
     let input = &mut Input(entry.body);
     let stored_kind = read_choice(input, &KINDS)?;

@@ -67,6 +67,7 @@ fn copy_body(entry: Entry<'_>, filter: &mut dyn Filter, out: &mut Vec<u8>) -> Re
             let mut event = events::decode_event(entry)?;
             let had_moves = !event.moves.is_empty();
             event.moves.retain(|moved| filter.keeps_positions_in(&moved.place.topic));
+            // Even without its moves, the event would tell of a change in topics that the client may not see.
             if had_moves && event.moves.is_empty() {
                 return Ok(false);
             }

@@ -102,6 +102,7 @@ impl ChunkHeader {
         let mut input = Input(bytes.strip_prefix(MAGIC).ok_or(FormatError::Foreign)?);
         match input.byte()? {
             VERSION => {}
+            // Versions begin at 1, so no milepost has written this.
             0 => return Err(FormatError::Foreign),
             version => return Err(FormatError::Newer(version)),
         }

@@ -6,6 +6,9 @@
 //!
 //! A difference counts each offset from the same partition's offset in the sample before, and leaves out the partitions that have not
 //! changed. A whole sample counts each offset from that of the partition before it.
+//!
+//! A *chain* is a whole sample and the differences after it. A [`Series`] is the state that is sampled, a [`List`] has a group's offsets in
+//! one topic, and a *slot* is one partition of a list.
 
 use std::sync::Arc;
 
@@ -140,6 +143,7 @@ fn encode_list(list: &mut List, rate: Rate, is_whole: bool, out: &mut Vec<u8>) {
     slots.forget_sampled();
 }
 
+/// Reads the fields before the lists. The time of a sample is stored as its distance from `chunk_time`.
 fn read_head(input: &mut Input<'_>, chunk_time: Timestamp) -> Result<Head, FormatError> {
     let number = input.unsigned()?;
     let time = Timestamp(chunk_time.0.wrapping_add(input.signed()?));
@@ -232,6 +236,7 @@ fn read_slot_change(input: &mut Input<'_>, expected_partition: &mut i64) -> Resu
     })
 }
 
+/// Reads one list of a whole sample.
 fn read_whole_list(name: Arc<str>, time: Timestamp, mut input: Input<'_>) -> Result<List, FormatError> {
     check_notation(&mut input)?;
     let mut list = List { topic_id: read_topic_id(&mut input)?, ..List::new(name, time) };
@@ -261,6 +266,7 @@ fn read_whole_list(name: Arc<str>, time: Timestamp, mut input: Input<'_>) -> Res
     Ok(list)
 }
 
+/// Applies the changes of one list. A new partition makes the recorder write a whole sample, so a difference never adds one.
 fn apply_difference(list: &mut List, time: Timestamp, mut input: Input<'_>) -> Result<(), FormatError> {
     list.time = time;
     let mut expected_partition = 0;

@@ -2,6 +2,9 @@
 //!
 //! A recorder writes each change as soon as it has read it, so one action of a person or a consumer can leave several events. The reader
 //! has the later events too, and joins or drops the pieces.
+//!
+//! A *move* is what an event did to one partition. In an *overtaking*, the start of a log has passed a group's offset; its move goes from
+//! that offset to the start of the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -118,6 +121,7 @@ pub(super) fn join(events: Vec<Event>) -> Vec<Event> {
     joined
 }
 
+/// Adds a later part to an event. The moves stay sorted by partition, because lookups search them by bisection.
 fn append_part(whole: &mut Event, mut part: Event) {
     whole.is_exact &= part.is_exact;
     whole.is_group_gone = part.is_group_gone;
@@ -147,6 +151,7 @@ fn is_later_part(earlier: &Event, later: &Event) -> bool {
         return false;
     }
 
+    // One action changes each partition once, so a repeated partition shows a second action.
     later.moves.iter().all(|moved| earlier.index_of_move(&moved.place).is_none())
 }
 
@@ -211,6 +216,7 @@ fn extend_overtaking(moved: &Move, open: &Open, joined: &mut [Event]) -> bool {
         return false;
     }
 
+    // The group has gone on with records that it had fetched, so its loss begins later. Retention may also have deleted more since.
     earlier.before.clone_from(&moved.before);
     if moved.offset_after().is_some_and(|log_start| log_start > earlier_log_start) {
         earlier.after.clone_from(&moved.after);

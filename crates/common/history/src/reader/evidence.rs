@@ -86,6 +86,7 @@ impl<'a> Row<'a> {
         row
     }
 
+    /// Whether the last commit has begun the row.
     pub(super) fn is_new(&self) -> bool {
         self.length == 1
     }

@@ -1,5 +1,7 @@
 //! What a gap means for the events after it. A recorder that has missed a position takes the next commit for a first one, and does not
 //! know what a removal has removed.
+//!
+//! A *gap* is a time in which events may be missing. An event is *exact* if its earlier positions are certain to be those right before it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,6 +24,7 @@ impl Reader {
         let key = |event: &Event| (event.record, event.time, Arc::clone(&event.group));
         let mut own_indexes = BTreeMap::new();
         for (index, event) in self.events.iter().enumerate() {
+            // An overtaking can have the same key as the commit that ends it, and must not be taken for that commit.
             if event.kind != EventKind::Overtaken {
                 own_indexes.insert(key(event), index);
             }

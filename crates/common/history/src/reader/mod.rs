@@ -1,4 +1,8 @@
 //! The one reader of a history. It takes chunks from a folder, a topic, a server or a recorder in memory.
+//!
+//! A *sample* has the positions of a group, or the starts and ends of a topic's logs, either whole or as the difference from the sample
+//! before. Samples and events yield *points*: a position at a time. A *cursor* says how far the recorder had read, and a *gap* is a time in
+//! which events may be missing.
 
 mod events;
 mod evidence;
@@ -158,6 +162,7 @@ impl Reader {
         opened.for_each(|entry| self.take_entry(&header, entry))
     }
 
+    /// Takes one entry of a chunk, if the query asks for it.
     fn take_entry(&mut self, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
         if !self.query.wants(entry) {
             return Ok(());
@@ -232,6 +237,7 @@ impl Reader {
         }
     }
 
+    /// Keeps a gap. Even beyond [`GAPS_MAX`] no gap is dropped, because its time would then look complete.
     fn take_gap(&mut self, gap: Gap) {
         let gaps = &mut self.history.gaps;
         if gaps.len() >= GAPS_MAX
@@ -250,6 +256,7 @@ impl Reader {
     /// Applies the sample of a group, and adds a point for each partition in which the group has or had an offset.
     fn take_group_sample(&mut self, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
         let (group, series) = find_or_add_series(&mut self.sampled[chunk.tier as usize].groups, entry.name);
+        // A difference is useless without the sample before it.
         if !samples::apply(series, chunk, entry.body)? {
             return Ok(());
         }
@@ -371,6 +378,7 @@ impl History {
         let places = self.positions.entry(Arc::clone(&event.group)).or_default();
         let point =
             |time, record, position: &Option<Position>| Point { time, record, position: position.clone() };
+        // The earlier position belongs to the record before the event, so that it sorts first among points with the same time.
         let record_before = event.record.map(|record| RecordId { offset: record.offset.plus(-1), ..record });
         for moved in &event.moves {
             let points = places.entry(moved.place.clone()).or_default();

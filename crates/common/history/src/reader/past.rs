@@ -93,6 +93,7 @@ impl History {
             return if has_gap { PastPosition::Unknown } else { PastPosition::NoOffset };
         };
 
+        // A point without a record comes from polling, which misses a move back between two polls.
         let may_miss_rewind = last.record.is_none() || has_gap;
         let mut position = last_position;
         let mut at_most = None;

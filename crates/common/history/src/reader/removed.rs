@@ -24,6 +24,7 @@ impl History {
     #[must_use]
     pub fn removed_offsets(&self) -> Vec<RemovedOffset<'_>> {
         let mut open: BTreeMap<&str, BTreeMap<&Place, RemovedOffset<'_>>> = BTreeMap::new();
+        // An overtaking changes no committed offset.
         for event in self.events.iter().filter(|event| event.kind != EventKind::Overtaken) {
             let can_be_undone = event.kind.is_removal() && event.kind != EventKind::TopicDeletion;
             if event.kind == EventKind::Deletion && event.is_group_gone {

@@ -13,6 +13,9 @@
 //! ```
 //!
 //! `evidence` judges the commits from outside a group. Our server adds which offsets it has given to the group's clients ([`Delivery`]).
+//!
+//! A *row* is a series of such commits, each from where the last one ended. In an *overtaking*, retention has deleted records ahead of the
+//! group's offset. A skip *is a bound* if the group may have read some of its offsets.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -49,6 +52,7 @@ pub struct Skip<'a> {
 }
 
 impl<'a> Skip<'a> {
+    /// Makes a skip. One that is not certain is always only an upper bound.
     fn new(
         event: &'a Event,
         moved: &'a Move,
@@ -312,6 +316,7 @@ impl<'a> Track<'a> {
             return;
         }
 
+        // Only a first fetch that the server saw can prove the skip. Without one, the consumer may have begun at the start of the log.
         let evidence = if seen_start.is_some() {
             Evidence::from_delivery(resumed.delivery, Evidence::Certain).unwrap_or(Evidence::Possible)
         } else {
@@ -362,6 +367,7 @@ impl<'a> Track<'a> {
 
     /// Handles a move back: the group reads again from `to` on, so the skips end there. That does not bring back what retention has deleted.
     fn go_back(&mut self, event: &Event, moved: &Move, from: Offset, to: Offset) {
+        // In a group that never had members, the consumers commit from outside, so their rewinds look like resets.
         let is_by_consumer = event.kind == EventKind::Rewind
             || (moved.resumed.is_none() && event.members == Members::Never && !event.is_own());
 
@@ -380,6 +386,7 @@ impl<'a> Track<'a> {
         self.skips.retain(|skip| !skip.offsets.is_empty());
 
         self.reached = self.reached.max(from);
+        // A move back that takes no skip back leaves records that the group has read, so a later return to `from` skips nothing.
         if !is_undo {
             self.read_until = self.read_until.max(from);
         }

@@ -7,7 +7,7 @@ use super::run::Run;
 use super::source::Source;
 use super::{Context, Recorder, Settings};
 
-/// Applies the records of one source.
+/// Applies the records of one source, which is a partition of `__consumer_offsets` or a poll.
 pub(super) struct Applier<'a> {
     pub(super) settings: &'a Settings,
     pub(super) groups: &'a mut Groups,

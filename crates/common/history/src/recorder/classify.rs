@@ -13,6 +13,10 @@
 //! of a group with members ([`Event::is_in_live_move`]).
 //!
 //! Progress is a jump if the driver knows that the group was not given the records.
+//!
+//! The *driver* is the program that feeds the recorder. The *guest* is the member with which a command of ours pauses a running group. A
+//! *streak* counts the commits from outside that have followed each other in a partition. In an *overtaking*, the start of a log has passed
+//! a group's offset. The source is *uncertain* while compaction may have removed records before the current one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -184,9 +188,11 @@ impl Applier<'_> {
         let group = self.groups.at(group_index);
         let is_by_tool = self.run.committer == Committer::Tool;
         let has_epoch = moves.iter().any(Move::has_epoch_after);
+        // A commit with a leader epoch is a consumer's, and shows that the tool is done.
         group.is_after_tool = is_by_tool || (group.is_after_tool && !has_epoch);
         group.series.membership.is_self_assigned = false;
 
+        // A known tool is no consumer, and a move back is no steady progress, so either ends the streak.
         if is_by_tool || moves.iter().any(Move::is_backward) {
             group.streak_since = OptionalTime::NONE;
             return false;
@@ -208,6 +214,7 @@ impl Applier<'_> {
         group.series.membership.is_self_assigned = true;
         group.series.note_change();
 
+        // One move is enough, because readers need it only to recognize the committer.
         let first_move = moves.iter().take(1).cloned().collect();
         self.write_event(group_index, EventKind::SelfAssigned, first_move);
     }
@@ -311,6 +318,7 @@ impl Applier<'_> {
         {
             add_cause(&mut event, cause);
         }
+        // For a first commit, the driver may have seen the consumer's first fetch, which shows exactly where it began.
         for first in event.moves.iter_mut().filter(|moved| moved.before.is_none() && moved.after.is_some()) {
             if let Some(began) = self.context.began_at(&group.name, &first.place, event.actor.as_ref()) {
                 first.began = Some(began);

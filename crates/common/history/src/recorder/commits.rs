@@ -1,4 +1,8 @@
 //! Applies records to the state of their groups, and collects what they change into runs.
+//!
+//! A *run* is the commits, or the tombstones, of one group that follow each other in a batch. A group has a *list* for each topic, with a
+//! *slot* for each partition. The *restored state* is what a restart has taken from the samples. The *driver* is the program that feeds
+//! the recorder, and the *guest* is the member with which a command of ours pauses a running group.
 
 use std::sync::Arc;
 
@@ -284,6 +288,7 @@ impl Applier<'_> {
         self.commit(marker, *written, key, position.into());
     }
 
+    /// Returns the slots of a group in a topic, and the index of the partition among them, if the group has an offset there.
     fn find_slot(&mut self, key: OffsetCommitKey<'_>) -> Option<(&mut Slots, usize)> {
         let group_index = self.groups.find(key.group)?;
         let series = &mut self.groups.at(group_index).series;
@@ -369,6 +374,7 @@ impl Applier<'_> {
         let group_since = group.since.get_or_insert(at.time);
 
         let from = if let Some(before) = moved.offset_before() {
+            // Clients may commit a negative offset, but a log has no records there.
             before.max(Offset::ZERO)
         } else {
             // Where a new group begins is its own choice. But a group that is older than all records of a partition should read them all.
@@ -388,6 +394,8 @@ impl Applier<'_> {
         // The driver finds the committer by its record, and a poll has none.
         let Some(record) = at.record else { return };
 
+        // A mirror commits for a group that reads from another cluster. Former members show that the group reads here only in partitions in
+        // which it had an offset, and only while nobody commits steadily from outside.
         let is_read_here = match group.series.membership.members() {
             Members::Active => true,
             Members::Empty => moved.before.is_some() && self.run.committer != Committer::SelfAssigned,

@@ -1,4 +1,7 @@
 //! The groups that the recorder follows, within a limit of memory.
+//!
+//! A group is *gone* when it has neither offsets nor a record about its members. It stays here until the samples say so. A *gap* tells
+//! readers that events may be missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher as _;
@@ -20,6 +23,7 @@ const GROUP_BYTES_MAX: usize = CHUNK_BYTES_MAX / 5 * 2;
 /// The memory of a group without positions, with its entry in the hash table and the spare room of the tables.
 const GROUP_BYTES: usize = size_of::<Group>() + Quotas::BOXED_BYTES + 64;
 
+/// What the recorder knows about one group. Samples store only `series`.
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) name: Arc<str>,
@@ -111,6 +115,7 @@ impl Groups {
         self.find(name).or_else(|| self.add(name, time))
     }
 
+    /// Adds a group if there is memory for it, and otherwise notes a gap.
     fn add(&mut self, name: &str, time: Timestamp) -> Option<usize> {
         if self.bytes + GROUP_BYTES + name.len() > self.bytes_max {
             self.note_no_memory(time);
@@ -238,6 +243,7 @@ impl Groups {
         fits
     }
 
+    /// Gives back memory that a group has taken with [`Groups::grow`].
     pub(super) fn shrink(&mut self, index: usize, bytes: usize) {
         self.bytes -= bytes;
         self.at(index).bytes -= bytes;

@@ -1,4 +1,6 @@
 //! The starts and ends of the logs that groups read. Each topic is one series, however many groups read it.
+//!
+//! A [`Series`] is the state that samples describe. Here it has two lists of offsets by partition: the ends and the starts.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -85,6 +87,7 @@ impl Logs {
         self.topics.range_mut::<str, _>((after, Bound::Unbounded)).next()
     }
 
+    /// Forgets a topic, and gives back its memory: each partition has a slot in both lists.
     pub(super) fn remove(&mut self, name: &str) {
         if let Some(topic) = self.topics.remove(name) {
             self.bytes -= TOPIC_BYTES + 2 * Slots::SLOT_BYTES * topic.series.lists[ENDS_LIST].slots.len();

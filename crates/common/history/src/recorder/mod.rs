@@ -10,6 +10,9 @@
 //!
 //! Chunks leave in an order that makes each crash harmless: an event before the samples that include it, and those before the cursor.
 //! A restart reads `__consumer_offsets` again from the cursor, and skips for each group what its samples and events already have.
+//!
+//! A *sample* is a periodic copy of the positions of groups, and the *cursor* says how far the recorder had read. A *source* is one
+//! partition of `__consumer_offsets`. A *gap* is a time in which events may be missing.
 
 mod applier;
 mod classify;
@@ -96,6 +99,7 @@ impl Settings {
         }
     }
 
+    /// The time between two samples of a rate; see [`Settings::sample_interval_ms`].
     fn interval_ms(&self, rate: Rate) -> u64 {
         let factor = if rate == Rate::Fine { 1 } else { 60 };
         self.sample_interval_ms.saturating_mul(factor).min(HOUR_MS.unsigned_abs())
@@ -222,6 +226,7 @@ impl Recorder {
         self.make_room();
 
         let Self { settings, groups, logs, sources, open, run, outbox, polled_until, .. } = self;
+        // After a recorder that polled, the log is read from its start, and the records that the polls have covered make no events.
         let source = sources.get_or_insert(source, |source| match *polled_until {
             Some(time) => Source::restarted(source, time),
             None => Source::new(source),
@@ -295,6 +300,7 @@ impl Recorder {
         let source = self.sources.get_or_insert(source, Source::new);
         source.note_gap(GapReason::Unreadable, now);
         source.next = next;
+        // The records that were passed over may have changed any position, so the positions so far count as older than this gap.
         source.is_uncertain = true;
         source.gap_number = source.gap_number.wrapping_add(1);
     }
@@ -408,6 +414,7 @@ impl Recorder {
     /// Whether samples are being taken, or due at once.
     #[must_use]
     pub fn is_sampling(&self) -> bool {
+        // The earliest instant is how a sampler says "at once".
         self.next_deadline() == Instant::default()
     }
 

@@ -1,4 +1,6 @@
 //! Collects entries into chunks, and keeps those in the order in which they must become durable.
+//!
+//! A *tier* is one of the history's three logs. A chunk is *open* while it takes entries, and *sealed* once it is compressed and queued.
 
 use std::collections::VecDeque;
 use std::hash::BuildHasher as _;
@@ -89,6 +91,7 @@ impl Outbox {
         Entry { kind, name, body: &body }.put(&mut chunk.entries);
         let bytes = body.len();
 
+        // The buffer must not keep the memory of one very large entry.
         body.clear();
         body.shrink_to(ENTRIES_BYTES);
         self.body = body;
@@ -167,6 +170,7 @@ impl Outbox {
         }
     }
 
+    /// Whether [`Outbox::take`] would return any. Open events count, because they do not wait for their chunk to fill up as samples do.
     pub(super) fn has_chunks(&self) -> bool {
         !self.sealed.is_empty() || !self.open[Tier::Events as usize].entries.is_empty()
     }

@@ -1,5 +1,8 @@
 //! Positions that a driver has fetched, because it may not read `__consumer_offsets` or has missed a part of it. The recorder sees
 //! only the sum of the changes since the last poll, so no event of it is exact.
+//!
+//! The *driver* is the program that feeds the recorder. A polled commit has no record in `__consumer_offsets`, so 0 stands in for the offset
+//! of that record.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,7 @@
 //! The short path for most records: a consumer moves an offset forward, and changes nothing else. This path checks no name for UTF-8,
 //! because it only compares names with known ones, and it builds no move.
+//!
+//! The *long path* is `Applier::commit`. A *run* is the commits of one group that follow each other in a batch.
 
 use milepost_model::Offset;
 use milepost_records::offsets::{OffsetCommitKey, OffsetCommitValue};
@@ -60,10 +62,12 @@ impl Applier<'_> {
         }
 
         list.slots.move_to(slot, commit.offset);
+        // A streak counts only the commits of unknown outsiders, so a consumer's commit sets it to 0.
         list.slots.note_commit(slot, written, self.source.gap_number, 0);
         list.time = series.time;
         if before != commit.offset {
             series.note_change();
+            // The run may still turn out to be a tool's, and its event then needs this partition too.
             if self.run.committer == Committer::SelfAssigned {
                 self.run.steps.push(Step { list_index, slot, before });
             }

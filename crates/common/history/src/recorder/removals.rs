@@ -1,4 +1,6 @@
 //! Tells an expiry from a deletion. Both leave the same tombstones, so only their time can tell: an expiry comes when the offsets are due.
+//!
+//! An *own expiry* is a retention time that a commit has set for its offsets, in place of the group's.
 
 use milepost_model::Timestamp;
 

@@ -1,4 +1,8 @@
 //! Builds a recorder from the end of its history, so that it knows the last positions even if compaction has removed them since.
+//!
+//! *Samples* have the positions of groups, at two *rates*: coarse and fine. A sample is whole, or the difference from the one before it in
+//! its *chain*. A *cursor* says how far the recorder had read each *source*, which is a partition of `__consumer_offsets`. A group is *gone*
+//! when it has neither offsets nor a record about its members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -93,6 +97,8 @@ impl Restore {
         match tier {
             // Without a usable cursor, the recorder reads all records again, and only the stored events tell which are written already.
             Tier::Events => Timestamp::default(),
+            // A sample may build on a whole one that is a day older in the coarse log, or an hour older in the fine log. The last cursor may
+            // be older than `newest`, so the restore reads about twice as far back.
             Tier::Coarse => self.newest.plus_ms(-2 * DAY_MS),
             Tier::Fine => self.newest.plus_ms(-2 * HOUR_MS - 10 * MINUTE_MS),
         }
@@ -149,6 +155,7 @@ impl Restore {
         &mut self.recorder.as_mut().expect("the restore is not finished").groups
     }
 
+    /// Takes what the new recorder needs from one entry. It needs no samples of logs, because the driver notes those again.
     fn take_entry(
         &mut self,
         chunk: &ChunkHeader,

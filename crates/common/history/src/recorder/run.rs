@@ -1,5 +1,8 @@
 //! A *run* is the commits, or the tombstones, of one group that follow each other in a batch. It usually comes from one request. The
 //! recorder collects the changes of a run, and decides at its end whether they are an event.
+//!
+//! The *guest* is the member with which a command of ours pauses a running group for a *live move*. In an *overtaking*, the start of a log
+//! has passed a group's offset.
 
 use milepost_model::{Offset, Timestamp};
 

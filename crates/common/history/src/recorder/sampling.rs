@@ -1,5 +1,8 @@
 //! Takes samples. In each interval, a *pass* visits all groups and logs in bounded steps, samples those that have changed, and ends with
 //! a cursor. Batches may arrive between the steps, so the cursor says how far the recorder had read when the pass began.
+//!
+//! There are two *rates* of samples, coarse and fine, each with its own passes. A group is *gone* when it has neither offsets nor a record
+//! about its members.
 
 use std::sync::Arc;
 
@@ -17,6 +20,7 @@ use crate::tier::Rate;
 /// One call of [`Recorder::make_room`] gives up after this many groups that are gone, but still needed.
 const STILL_NEEDED_MAX: usize = 8;
 
+/// Schedules the passes of one rate.
 #[derive(Debug)]
 pub(super) struct Sampler {
     rate: Rate,
@@ -48,6 +52,7 @@ impl Sampler {
         if self.pass.is_some() { Instant::default() } else { self.due }
     }
 
+    /// Makes the next pass due at once.
     pub(super) fn hurry(&mut self) {
         self.due = Instant::default();
     }
@@ -63,6 +68,7 @@ impl Recorder {
             let mut pass = match sampler.pass.take() {
                 Some(pass) => pass,
                 None if sampler.due <= now.monotonic => {
+                    // With an interval of 0, the next pass must still lie in the future, or the driver would never stop sampling.
                     sampler.due = now.monotonic.plus_ms(self.settings.interval_ms(rate).max(1));
                     self.begin_pass(rate, now.wall)
                 }
@@ -93,6 +99,7 @@ impl Recorder {
             // No sample has the commits of open transactions, so a restart must read them again.
             let resume =
                 self.open.firsts(*index).map(|pending| pending.written).fold(source.next, Offset::min);
+            // After a restart, an earlier recorder may have written events beyond what this one has read again.
             let next = source.next.max(source.recorded_until);
             sources.push(SourceCursor { source: *index, next, resume, is_uncertain: source.is_uncertain });
         }
@@ -185,6 +192,7 @@ impl Recorder {
         if !group.series.is_gone() {
             return false;
         }
+        // A group without a record comes from polling, or was added only for its quota, so no record of it is read again.
         let Some(last_record) = group.series.record else { return true };
 
         // After a restart, the recorder reads some records again. It needs the group to pass over those that the group's state includes.
@@ -226,6 +234,7 @@ impl Recorder {
             for slot in 0..list.slots.len() {
                 let Ok(start_slot) = starts.slots.find(list.slots.partition(slot)) else { continue };
                 let start = starts.slots.offset(start_slot);
+                // A negative offset means none, so retention cannot pass it.
                 let is_before_start = (Offset::ZERO..start).contains(&list.slots.offset(slot));
                 if is_before_start && !list.slots.is_overtaken(slot) {
                     moves.push(Move::new(

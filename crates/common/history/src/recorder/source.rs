@@ -40,6 +40,7 @@ pub(super) struct Sources(Vec<(PartitionIndex, Source)>);
 impl Sources {
     #[inline]
     fn find(&self, index: PartitionIndex) -> Result<usize, usize> {
+    /// Returns where a source is in the list, or as the error where to insert it.
         let guess = index.0.unsigned_abs() as usize;
         if self.0.get(guess).is_some_and(|(other, _)| *other == index) {
             return Ok(guess);
@@ -98,6 +99,7 @@ impl Source {
         Self { index: Some(index), ..Self::polled() }
     }
 
+    /// A source for positions that the driver has fetched, which belong to no partition of `__consumer_offsets`.
     pub(super) fn polled() -> Self {
         Self {
             index: None,

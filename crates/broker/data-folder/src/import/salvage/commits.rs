@@ -1,4 +1,6 @@
 //! The commits after a lost round. Each proves that its topic existed, and how far the log of its partition reached.
+//!
+//! A *round* is one numbered write of the journal. The rounds give the order of writes across logs (see [`Moment`]).
 
 use std::collections::BTreeMap;
 
@@ -68,6 +70,7 @@ impl Commit {
     /// Returns the partition of the commit, or `None` if its topic is deleted, or another topic has taken the name.
     pub(super) fn find_partition(&self, image: &MetadataImage) -> Option<TopicPartition> {
         let topic = image.topic(&self.topic)?;
+        // A commit without a topic id counts for whichever topic has the name.
         if self.topic_id.is_some_and(|id| id != topic.id) {
             return None;
         }

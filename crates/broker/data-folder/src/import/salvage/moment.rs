@@ -1,4 +1,4 @@
-//! The order of writes across logs, which the rounds of the journal give.
+//! The order of writes across logs. The journal after the checkpoint consists of numbered *rounds*, each of which can write to many logs.
 
 use milepost_batch::BatchView;
 use milepost_engine::{RecoveredRound, RoundNumber};
@@ -27,7 +27,7 @@ pub(super) struct Journal<'a> {
 }
 
 impl<'a> Journal<'a> {
-    /// `document` is that of the checkpoint, if there is one.
+    /// `document` describes the checkpoint, and names the last round that it covers. Without a checkpoint, the journal begins at round 1.
     pub(super) fn new(document: Option<&[u8]>, rounds: &'a [RecoveredRound]) -> Self {
         let first = document.and_then(read_covered).map_or(1, |covered| covered.round.0 + 1);
         Self { first, rounds }

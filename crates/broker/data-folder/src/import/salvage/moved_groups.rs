@@ -1,4 +1,6 @@
 //! Tells the history which groups have lost a commit that one of its samples still has.
+//!
+//! A *sample* is the history's periodic copy of the positions of groups. It can outlive the commit that it was taken from.
 
 use milepost_history::{Actor, Event, NoContext, Recorder, Restore, Settings, Tier};
 use milepost_history_logs::{self as history_logs, Unread};

@@ -3,6 +3,9 @@
 //! Each step of a transaction waits until the one before is durable: the record `Ongoing`, the batches, the record `Prepare`, the markers,
 //! and the record `Complete`. So whatever the logs say about a producer from the round of a batch on concerns the transaction of that batch,
 //! or a later one. It can concern a later one only if all remaining steps of the first one are lost, which takes several lost rounds.
+//!
+//! A *round* is one numbered write of the journal, and the *checkpoint* has all batches from before the journal. A *gap* is a range of
+//! offsets that a log has lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,4 +1,7 @@
 //! Copies one log. Afterwards no transaction is open in it, and none has taken its outcome from the marker of a later one.
+//!
+//! A log's older batches are in the segments of the *checkpoint*, which are read in *pieces*. Its newer ones are in the numbered *rounds*
+//! of the journal. Pieces and rounds can be lost, which leaves *gaps* in the offsets.
 
 use std::collections::BTreeMap;
 
@@ -94,6 +97,7 @@ impl Salvager<'_, '_> {
                 self.copy_batches(&mut cursor, &intact_pieces.concat(), checkpoint)?;
             }
         }
+        // The last batches of the checkpoint may be missing, and no later batch of a segment shows that gap.
         self.fill_up_to(&mut cursor, remains.checkpoint_end, AfterGap::Segment(&[]))?;
 
         for (round, batches) in &remains.journal {
@@ -122,6 +126,7 @@ impl Salvager<'_, '_> {
 
         cursor.is_gap_loss = true;
         self.fill_up_to(cursor, end, AfterGap::Nothing)?;
+        // Nothing follows the end of the log, so every open transaction finds a free offset for its marker.
         self.end_transactions(cursor, Offset(i64::MAX), AfterGap::Nothing)
     }
 

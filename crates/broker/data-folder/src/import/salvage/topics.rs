@@ -1,4 +1,6 @@
 //! Makes the metadata agree with itself and with the other logs, where records that create or delete topics are lost.
+//!
+//! A *round* is one numbered write of the journal, and a [`Moment`] says in which round something became durable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -235,6 +237,7 @@ fn find_traces<'a>(
     }
 
     for commit in commits {
+        // Only the id tells topics of one name apart, so a commit without an id proves nothing about any of them.
         let Some(id) = commit.topic_id else { continue };
         let traces = by_topic.entry(id).or_default();
         traces.partition_count = traces.partition_count.max(commit.partition.0.saturating_add(1));
