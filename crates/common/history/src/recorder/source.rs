@@ -38,9 +38,9 @@ pub(super) struct Source {
 pub(super) struct Sources(Vec<(PartitionIndex, Source)>);
 
 impl Sources {
+    /// Returns where a source is in the list, or as the error where to insert it.
     #[inline]
     fn find(&self, index: PartitionIndex) -> Result<usize, usize> {
-    /// Returns where a source is in the list, or as the error where to insert it.
         let guess = index.0.unsigned_abs() as usize;
         if self.0.get(guess).is_some_and(|(other, _)| *other == index) {
             return Ok(guess);
