@@ -56,6 +56,7 @@ impl Collector {
 }
 
 impl Reporter for Collector {
+    /// Keeps each note of a plan once. After the planning, or when too many are kept, a note goes to the caller at once.
     fn note(&self, message: &str) {
         let mut state = self.state();
         if state.is_planned || state.notes.len() == KEPT_MAX {

@@ -31,6 +31,7 @@ pub(super) struct GroupDeletion {
 }
 
 impl GroupDeletion {
+    /// Plans to delete the selected groups. It warns of those that no snapshot can bring back, and notes protections that stay.
     pub(super) fn plan(session: &Session, selection: &Selection) -> Result<Self, Error> {
         let mut cluster = session.connect()?;
         let (names, unlisted) = selection.names(session, &mut cluster)?;

@@ -5,6 +5,8 @@
 //! clocks until the next commit for its partition, but cannot have a leader epoch.
 //!
 //! So a renewal sends a retention time only for such a classic group, and any plan sends one if it would otherwise cut one short.
+//!
+//! A *ledger* is a summary of the records that were read from `__consumer_offsets`.
 
 use std::collections::BTreeSet;
 
@@ -186,6 +188,7 @@ fn read_whole(
 }
 
 impl Clocks<'_> {
+    /// Returns the retention of the group's offsets, or Kafka's default if the cluster does not tell it.
     fn assumed_retention_ms(&self) -> i64 {
         self.retention_ms.unwrap_or(KAFKAS_DEFAULT_MS)
     }
@@ -205,6 +208,7 @@ impl Clocks<'_> {
     /// that retention time again.
     fn own_expiry(&self, plan: &OffsetPlan) -> Option<Timestamp> {
         let ledger = self.log.ok()?;
+        // If the expiry after a plain commit is unknown, it may be at once, so any retention time is worth keeping.
         let plain_expiry = self.plain_expiry(&plan.group).unwrap_or(self.now);
         let commits: Vec<&CommitFacts> = if self.is_near(plain_expiry) {
             // After a plain commit the new offsets would soon expire, while the others of the group stay. So those count too.

@@ -1,4 +1,7 @@
 //! The warnings that follow from the plan of a group alone.
+//!
+//! The `forgets` of a plan are the offsets that it deletes.
+//! The *hold* of a protected group is the records that the server keeps past their retention, because the group has not read them.
 
 use milepost_client::groups::Hold;
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
@@ -71,6 +74,7 @@ pub(super) fn for_any(plan: &OffsetPlan) -> Vec<Remark> {
     warnings
 }
 
+/// Warns of each partition in which a copy or an import may not give the group the position that it had in the source.
 fn uncertain_copies(plan: &OffsetPlan) -> Vec<Remark> {
     let group = shown_name(&plan.group);
     let mut warnings = Vec::new();
@@ -104,6 +108,7 @@ fn repeated_finished(plan: &OffsetPlan) -> Vec<Remark> {
         let Some(CommitMetadata::Done(map)) = planned.old.as_ref().and_then(commit_metadata::decode) else {
             continue;
         };
+        // A move to the end of the finished records, or beyond it, repeats none of them.
         if planned.new.offset < map.end {
             let message = format!(
                 "{} {}: also repeats up to {} that the consumer finished out of order",

@@ -1,4 +1,6 @@
 //! The steps of a change to the offsets of Kafka's groups, whether names or addresses have chosen them.
+//!
+//! A *live* move changes a group while its consumers run. The `forgets` of a plan are the offsets that it deletes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,6 +48,7 @@ pub(super) struct GroupChange {
 }
 
 impl GroupChange {
+    /// Makes a change without plans. It requests the metadata of no topics, only to learn the id of the cluster.
     pub(super) fn empty(session: &Session, mut cluster: Cluster) -> Result<Self, Error> {
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         Ok(Self {
@@ -133,6 +136,7 @@ impl GroupChange {
     pub(super) fn write_plan(&mut self, index: usize) -> Result<&[Outcome], ClientError> {
         let committer = self.live.as_ref().map_or(Committer::Outside, |live| live.committer(index));
         let plan = &mut self.plans[index];
+        // A commit that keeps offsets from expiring is also checked in `__consumer_offsets`, which alone shows the stored expiry.
         let outcomes = if plan.expiry.is_some() && matches!(committer, Committer::Outside) {
             let written = renewal::write(&self.session, &mut self.cluster, plan)?;
             self.overwritten.insert(plan.group.clone(), written.overwritten);
@@ -319,6 +323,7 @@ impl Steps for GroupChange {
         }
     }
 
+    /// Tells the cluster's history of the completed moves, so that other users do not take them for skips.
     fn share(&mut self, operation: &Operation) -> Result<(), Error> {
         let done: Vec<_> =
             changed(&self.plans).filter(|plan| self.subject(plan).state == State::Done).collect();

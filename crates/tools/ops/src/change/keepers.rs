@@ -44,6 +44,7 @@ pub(super) struct KeeperRelease {
 }
 
 impl KeeperRelease {
+    /// Plans the release. It refuses an address that does not name exactly one keeper.
     pub(super) fn plan(pipeline: Pipeline) -> Result<Self, Error> {
         for address in &pipeline.addresses {
             check_is_keeper(address)?;

@@ -1,4 +1,7 @@
 //! The steps of changes to the members of a group: a pause, and a removal.
+//!
+//! For a pause, milepost joins the group as a *guest*: a member that keeps all partitions from the consumers.
+//! The *ends* are a snapshot of where the logs ended in which the group has no usable offset. Its restore brings back what a pause skips.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -72,6 +75,7 @@ impl MembersChange {
         })
     }
 
+    /// Plans to keep the partitions from the consumers of a group for this long.
     pub(super) fn plan_pause(session: &Session, name: &str, duration: Duration) -> Result<Self, Error> {
         if duration.is_zero() || duration > STAY_MAX {
             return Err(Error::Usage(format!(
@@ -141,6 +145,7 @@ impl MembersChange {
 
         let pause = Pause::begin(&self.session, &self.cluster, &running, Purpose::Pause)?
             .expect("the group can have a guest");
+        // The guest has begun to remove the members, so a failure from here on has had an effect.
         self.subject.state = State::Incomplete;
         let pause_result = match pause.settle(&mut self.cluster, &mut running, self.live.missing_members) {
             Err(error) => Err(error),
@@ -175,6 +180,7 @@ impl MembersChange {
 
     /// Removes the chosen members, and fails if one of them is back at once.
     fn remove(&mut self) -> Result<(), Error> {
+        // Even a request that fails may have removed some members.
         self.subject.state = State::Incomplete;
         let group = &self.subject.name;
         let errors = remove_members(&mut self.cluster, group, &self.members)?;

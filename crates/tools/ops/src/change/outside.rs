@@ -22,6 +22,7 @@ pub(super) fn warn(session: &Session, stopped: &StoppedGroups) -> BTreeMap<Strin
     let mut unknown = Vec::new();
     for (name, group) in descriptions.iter().filter(|(_, group)| can_be_judged(group)) {
         if let Some(last) = ledger.outside_commit(name, now) {
+            // The commit's time is from another clock, and may lie in the future. Its age is then shown as 0.
             let message = format!(
                 "{}: a consumer without membership seems to be committing, last {}s ago; its next commit overwrites this change",
                 shown_name(name),

@@ -52,6 +52,7 @@ pub(super) fn was_deleted(session: &Session, skip: &Operation) -> bool {
 }
 
 impl PassedRecords {
+    /// Adds a passed record. It fails once the records are too large to keep in memory.
     pub(super) fn push(&mut self, record: &impl Serialize) -> Result<(), Error> {
         serde_json::to_writer(&mut self.lines, record).map_err(|error| Error::Failed(error.to_string()))?;
         self.lines.push(b'\n');
@@ -148,6 +149,7 @@ impl PassedRecords {
     }
 }
 
+/// Writes a new file with this extension beside the snapshot of an operation, and returns its path. It never replaces a file.
 fn write(
     session: &Session,
     operation: &Operation,

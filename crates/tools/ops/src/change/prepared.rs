@@ -1,4 +1,7 @@
 //! The procedure of every change: check again, log, pause, save, write, read back, follow.
+//!
+//! An *operation* is an entry in the log of milepost's own changes, and its *subjects* are the groups or readers that it changes.
+//! Its *targets* are a second snapshot with the planned positions, whose restore finishes an incomplete move.
 
 use std::sync::Arc;
 
@@ -188,6 +191,7 @@ impl Prepared {
         self.apply_steps(approval, notify).inspect_err(|_| collector.flush())
     }
 
+    /// Does the work of `apply`: refuses or runs the plan, and builds its outcome.
     fn apply_steps(mut self, approval: Approval, notify: &mut dyn FnMut(Notice)) -> Result<Outcome, Error> {
         self.session.fail(self.refusals().into_iter().map(Error::Refused).collect())?;
 
@@ -269,6 +273,7 @@ impl Prepared {
     fn pause_and_save(&mut self, operation: &mut Operation, report: &mut Report) -> Result<(), Error> {
         if self.steps.interrupts() {
             // Whoever finds the members gone must find the reason too, also if this program is killed.
+            // The entry is required unless the user does without a snapshot, and so may have no folder to write to.
             self.log_started(operation, !self.options.no_snapshot)?;
         }
         self.steps.pause(operation)?;
@@ -296,6 +301,7 @@ impl Prepared {
             cluster_id: None,
         };
         let capture = if self.options.no_snapshot { None } else { self.steps.capture(header)? };
+        // Without a snapshot, the change goes on even if it cannot be logged.
         let Some(capture) = capture else { return self.log_started(operation, false) };
 
         operation.snapshot = Some(operation.id.clone());

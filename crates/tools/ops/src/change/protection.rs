@@ -1,4 +1,6 @@
 //! The steps of a change to a group's protection. A smaller one lets retention delete records and offsets.
+//!
+//! The *hold* of a protected group is the records that the server keeps past their retention, because the group has not read them.
 
 use milepost_client::groups::{self, HOLD_BYTES, Held, Hold, PROTECTED_TOPICS};
 use milepost_client::settings::{self, Kind, Mode};
@@ -36,6 +38,7 @@ pub(super) struct ProtectionChange {
 }
 
 impl ProtectionChange {
+    /// Plans to add topics to the protection of a group, or to remove some.
     pub(super) fn plan(session: &Session, request: &Protect) -> Result<Self, Error> {
         let (session, name) = resolve_group(session, &request.group)?;
         let mut cluster = session.connect()?;
@@ -155,7 +158,8 @@ impl ProtectionChange {
             self.warn(Code::Retention, &effect, "let it read them first");
         }
 
-        // The offsets of a protected group do not expire. With its last topic, that ends too.
+        // The offsets of a protected group do not expire. With its last topic, that ends too. Each removed topic has set `is_risky`,
+        // so a group that was not protected is left out.
         if self.new.topics.is_empty() && self.is_risky {
             let earlier = groups::GroupRetention {
                 is_protected: false,
@@ -246,6 +250,7 @@ impl Steps for ProtectionChange {
         self.left_out.clone()
     }
 
+    /// Refuses the plan if somebody has changed the protection since, because the write replaces the whole list of topics.
     fn recheck(&mut self, _: bool) -> Result<(), Error> {
         let present = read(&mut self.cluster, &self.subject.name)?;
         if setting_values(&present) == setting_values(&self.old) {
@@ -254,6 +259,7 @@ impl Steps for ProtectionChange {
         Err(Error::Failed("nothing was changed, because somebody else has changed the protection meanwhile; run the command again".to_owned()))
     }
 
+    /// Saves the group's offsets only if the change may let them expire at once.
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
         if !self.may_expire {
             return Ok(None);

@@ -3,6 +3,8 @@
 //! Kafka has no compare-and-set. If an operator moves a group from 3 to 1 while milepost renews the 3, the group is at 3 again, and
 //! skips two records. So a renewal notes the end of the log, reads the offsets once more, and commits at once. All records from
 //! that end on then show whether another change came between, and which expiry the cluster has stored.
+//!
+//! A *ledger* is a summary of the records that were read from `__consumer_offsets`.
 
 use std::collections::BTreeMap;
 
@@ -70,6 +72,7 @@ pub(super) fn write(
     Ok(written)
 }
 
+/// Returns the present end of the group's partition of `__consumer_offsets`.
 fn end_of_log(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
     let partition = OffsetsTopic::find(cluster)?.partition_of(group);
     ledger::offsets_at(cluster, [partition], Moment::Latest)

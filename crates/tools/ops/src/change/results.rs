@@ -1,4 +1,6 @@
 //! Words the result of a change of offsets. Each word claims only what milepost has seen.
+//!
+//! A live move has *held* if the group has committed an offset that only reading on from the target explains.
 
 use std::collections::BTreeMap;
 
@@ -100,6 +102,7 @@ pub fn result_line(change: &OffsetChange) -> Option<String> {
     };
 
     let until = if by_status.contains_key(&Status::Failed) { String::new() } else { kept_until(change) };
+    // A single partition is named with its offset. Several are only counted.
     let mut parts = Vec::new();
     for (status, partitions) in &by_status {
         let words = status.words(partitions);

@@ -1,4 +1,6 @@
 //! The steps in which the kinds of changes differ. `prepared.rs` calls them in their order.
+//!
+//! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data for an undo.
 
 use std::path::PathBuf;
 

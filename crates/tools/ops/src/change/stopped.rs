@@ -54,6 +54,7 @@ impl StoppedGroups {
         Ok(stopped)
     }
 
+    /// Reads enough of the end of `__consumer_offsets` to see whether a consumer without membership commits for these groups.
     fn read_recent(&mut self, session: &Session, cluster: &mut Cluster) -> Result<(), ClientError> {
         let topic = OffsetsTopic::find(cluster)?;
         let partitions = self.descriptions.keys().map(|name| topic.partition_of(name)).collect();

@@ -1,4 +1,7 @@
 //! Finds our own operations in the history of a Kafka cluster.
+//!
+//! An *operation* is an entry in the log of milepost's own changes, and its *subjects* are the groups or readers that it changes.
+//! Each *lane* of a group is one partition. A *skip* is a range of records that a group has passed without reading them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

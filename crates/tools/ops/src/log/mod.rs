@@ -152,6 +152,7 @@ pub(crate) fn update(store: &Store, operation: &Operation) -> Result<(), StoreEr
     write(store, operation, true)
 }
 
+/// Writes the file of an operation durably. Unless `replaces` is set, it fails if the file exists.
 fn write(store: &Store, operation: &Operation, replaces: bool) -> Result<(), StoreError> {
     let path = path(store, &operation.id)?;
     let file = File { version: FORMAT_VERSION, operation };

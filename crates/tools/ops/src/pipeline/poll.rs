@@ -1,4 +1,6 @@
 //! Reads all addresses at once, so that a slow or unreachable system hides nothing about the others.
+//!
+//! A *listing* is what one address has shown: the readers at or below it.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::{self, RecvTimeoutError};

@@ -1,4 +1,6 @@
 //! Stores polls in the histories of their servers, for `record` and the exporter.
+//!
+//! A *poll* is one read of all addresses, and has a *listing* of the readers at each.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -8,7 +8,7 @@ const RENEWED_PART: i64 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
-    /// The group's offsets do not expire, or it has none.
+    /// The group has no offsets that expire, or its retention is unknown.
     Nothing,
     /// No renewal is due until this time.
     WaitUntil(Timestamp),
@@ -25,7 +25,7 @@ pub(super) fn decide(facts: &Facts, group: &GroupFacts, now: Timestamp) -> Decis
     let mut due_times = Vec::new();
     let mut longest_ms = usual_ms;
     for partition in &group.partitions {
-        // A renewal commits an offset again, and brokers refuse a commit for a partition that does not exist.
+        // A renewal leaves out partitions that no longer exist, so their offsets would stay due for ever.
         if !matches!(partition.position, Position::Committed { .. }) || partition.log == Log::Gone {
             continue;
         }
@@ -42,7 +42,7 @@ pub(super) fn decide(facts: &Facts, group: &GroupFacts, now: Timestamp) -> Decis
         return Decision::WaitUntil(due);
     }
 
-    // A plain commit gives only the usual lifetime, and none at all where the time counts from when the last member left.
+    // A plain commit gives only the usual lifetime. Where the time counts from when the last member left, it does not delay the expiry.
     let needs_retention_time = longest_ms > usual_ms || group.kind.is_some_and(GroupKind::counts_from_stop);
     Decision::Renew { lifetime_ms: longest_ms, needs_retention_time }
 }

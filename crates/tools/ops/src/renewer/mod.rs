@@ -3,6 +3,8 @@
 //! Each step lists the groups, and fetches the offsets of those that are stopped. That is cheap. It reads `__consumer_offsets` only
 //! for a group that has just stopped, whose offsets have changed, or whose expiry comes near. It then renews the offsets if they are
 //! due, and restores those that have certainly expired. Both are ordinary changes, with an entry in the log of operations.
+//!
+//! A *look* at a group is one such read of `__consumer_offsets`, and a *ledger* is the summary of what it has read.
 
 mod decision;
 mod restore;
@@ -313,6 +315,7 @@ impl Renewer {
                     seen.due = now.plus_ms(short_ms / 2 * seen.failures);
                 }
             }
+            // The cluster's retention may change, so even a group with nothing due gets another look.
             seen.due = seen.due.min(now.plus_ms(cluster_ms / STALE_PART));
         }
         Ok(())
@@ -374,6 +377,7 @@ impl Renewer {
                 let options = Options { no_snapshot: true, ..Options::default() };
                 let done = format!("renewed its offsets for {}", format_ms(lifetime_ms));
                 self.write(&mut connected.cluster, name, request, options, &done)?;
+                // The next look comes before the last third of the new lifetime, in which the next renewal is due.
                 clock::now().plus_ms(lifetime_ms / 2)
             }
         };
@@ -445,6 +449,7 @@ fn unseen_error(checkup: &Checkup) -> Error {
     })
 }
 
+/// Hashes the partitions and commits of a group, so that a step notices a change without keeping them.
 fn hash_of(commits: &Commits) -> u64 {
     let mut hash = 0;
     for (partition, commit) in commits {

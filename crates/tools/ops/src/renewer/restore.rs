@@ -1,4 +1,6 @@
 //! Finds the offsets of a kept group that may be restored without a person.
+//!
+//! A *kept* group is one that `milepost ui --keep-offsets` names.
 
 use std::collections::BTreeMap;
 

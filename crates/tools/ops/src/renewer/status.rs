@@ -1,4 +1,6 @@
 //! What a renewer tells the page of its process.
+//!
+//! A *finding* is a problem that a rule of `doctor` has found, such as an expired offset.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

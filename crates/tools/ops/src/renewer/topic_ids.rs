@@ -1,5 +1,7 @@
 //! Remembers in which topics the kept groups have had offsets. Most commits lack the id of their topic, and after an expiry nothing
 //! else shows whether a topic was created again.
+//!
+//! A *kept* group is one that `milepost ui --keep-offsets` names.
 
 use std::collections::BTreeMap;
 
@@ -37,6 +39,7 @@ pub(super) struct TopicIds {
 }
 
 impl TopicIds {
+    /// Reads the file of a cluster. A damaged file counts as empty, because only restores need it, and renewals must go on.
     pub(super) fn load(session: &Session, cluster_id: &str) -> Result<Self, Error> {
         let files = Files::in_session(session, EXTENSION)?;
         let name = format!("{:016x}", stable_hash([cluster_id]));
@@ -90,6 +93,7 @@ impl TopicIds {
         }
     }
 
+    /// Writes the file if the ids have changed since the last save.
     pub(super) fn save(&mut self) -> Result<(), String> {
         if !self.is_saved {
             self.files.write(&self.name, &self.ids)?;

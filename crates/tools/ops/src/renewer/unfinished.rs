@@ -1,4 +1,7 @@
 //! Checks afterwards whether a renewal has overwritten somebody's change, if a kill or an outage has kept it from checking that itself.
+//!
+//! An *operation* is an entry in the log of milepost's own changes, and its *subjects* are the groups or readers that it changes.
+//! A *ledger* is a summary of the records that were read from `__consumer_offsets`.
 
 use std::collections::BTreeMap;
 
@@ -65,6 +68,7 @@ fn overwritten(ledger: &Ledger, group: &str, lane: &LaneChange, began: Timestamp
         return None;
     }
 
+    // A renewal is meant to replace the offset that it has read. Anything else that it has replaced is a change by somebody else.
     let expected = seen.map_or(Replaced::Removal, Replaced::Offset);
     ledger.replaced(group, &partition).filter(|replaced| *replaced != expected)
 }

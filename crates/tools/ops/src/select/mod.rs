@@ -1,4 +1,6 @@
 //! Which groups and readers an operation is about.
+//!
+//! A *reader* is whatever keeps positions under one name, such as a group, a slot or a subscription. An *address* is its URL.
 
 mod lanes;
 mod unused;
@@ -247,6 +249,7 @@ fn has_no_members(group: &GroupListing) -> bool {
     group.state.as_deref().is_some_and(|state| IDLE.contains(&state))
 }
 
+/// Whether a `--type` means the groups of Kafka Connect workers.
 fn is_connect(kind: &str) -> bool {
     kind.eq_ignore_ascii_case(PROTOCOL_TYPE)
 }

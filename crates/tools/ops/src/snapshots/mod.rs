@@ -1,4 +1,6 @@
 //! Takes and compares snapshots on request.
+//!
+//! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data for an undo.
 
 mod diff;
 mod fingerprints;

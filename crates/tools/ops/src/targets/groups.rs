@@ -1,4 +1,6 @@
 //! The plan that moves one group to a target.
+//!
+//! A *source* is a target that has offsets of its own: another group, a file, a snapshot or the history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -221,6 +223,7 @@ fn committed_scope(group: &GroupFacts) -> BTreeSet<TopicPartition> {
     meant.map(|facts| facts.partition.clone()).collect()
 }
 
+/// Whether the group has never committed in a partition, and no member reads it.
 fn is_uncommitted(facts: &PartitionFacts) -> bool {
     facts.position == Position::Never && facts.member.is_none()
 }

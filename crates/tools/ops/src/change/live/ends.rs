@@ -2,6 +2,8 @@
 //!
 //! A removed consumer forgets its position there. With `auto.offset.reset=latest`, it then skips what has arrived during the pause.
 //! The ends are a snapshot, so one restore brings all those records back, also after this program was killed.
+//!
+//! Such a partition is called *exposed*.
 
 use std::collections::BTreeMap;
 
@@ -67,6 +69,7 @@ impl SavedEnds {
         self.saved = rows;
     }
 
+    /// Replaces the snapshot with these rows, or deletes it if there are none.
     fn replace(&self, rows: &[Row]) -> Result<(), Error> {
         let store = self.session.store()?;
         if rows.is_empty() {
@@ -124,6 +127,7 @@ impl SavedEnds {
     }
 }
 
+/// Makes the row of a snapshot whose restore moves the group to `end`, where the log ended before the pause.
 fn row(group: &str, partition: &TopicPartition, end: Offset) -> Row {
     let place = Place {
         partition: partition.clone(),

@@ -1,4 +1,7 @@
 //! The time for which a guest keeps the partitions from the consumers of a group.
+//!
+//! The *guest* is the member with which milepost joins the group. A partition is *exposed* while the group has no usable offset there,
+//! because a removed consumer then forgets its position. To *pin* a partition is to commit a first offset in it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -69,6 +72,7 @@ impl Pause {
         running: &RunningGroup,
         policy: MissingMembers,
     ) -> Result<Option<String>, Error> {
+        // This first wait never exceeds the usual time, so that a longer one can be announced below.
         let limit = if let MissingMembers::WaitFor(limit) = policy { limit } else { RETURN_TIMEOUT };
         let Some(missing) = self.wait_for_members(cluster, running, limit.min(RETURN_TIMEOUT))? else {
             return Ok(None);
@@ -188,6 +192,7 @@ impl Pause {
         Ok(())
     }
 
+    /// Commits these offsets as the guest. It fails if the cluster refuses any of them.
     fn commit_starts(
         &self,
         cluster: &mut Cluster,

@@ -1,4 +1,6 @@
 //! Decides whether and how a group with members can be changed, and says what its consumers will notice.
+//!
+//! The *guest* is the member with which milepost joins a running group, to keep all partitions from its consumers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,6 +60,7 @@ impl RunningGroup {
         let mut pinned = BTreeMap::new();
         let mut chosen = BTreeMap::new();
         for PartitionFacts { partition, position, log, .. } in &facts.partitions {
+            // If the subscriptions are unknown, the group may read any topic.
             let is_read = subscribed.as_ref().is_none_or(|topics| topics.contains(&*partition.topic));
             if !is_read {
                 continue;

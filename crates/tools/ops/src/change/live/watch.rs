@@ -1,4 +1,7 @@
 //! Watches the commits of a group after a live move.
+//!
+//! The *verdict* of a partition is what those commits have shown, such as that the move has held or was overwritten.
+//! The *guest* is the member with which milepost joins a running group, to keep all partitions from its consumers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,6 +50,7 @@ impl Watches {
         self.any_partition(|watch| !watch.is_decided())
     }
 
+    /// Whether a commit is still due in some partition. A group without members makes none.
     pub(super) fn awaits_commit(&self) -> bool {
         self.has_members && self.any_partition(Watch::awaits_commit)
     }

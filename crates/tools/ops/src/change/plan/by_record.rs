@@ -1,4 +1,6 @@
 //! Runs the searches of a copy or an import by record, and says what they rest on.
+//!
+//! Such a copy finds each position in a mirror, whose offsets differ, by its *marks*: the timestamps and hashes of some records before it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -74,11 +76,12 @@ pub(super) fn locate(
     Ok(())
 }
 
+/// Whether a later search may find the position, because the mirror has not copied the records up to it yet.
 fn awaits_mirror(source: &Source) -> bool {
     matches!(source.located, Err(Refusal::NotMirrored) | Ok(Located { precision: Precision::Behind, .. }))
 }
 
-/// Searches the target for one position. The marks, which describe the records around the position, are read from the source only once.
+/// Searches the target for one position. The marks, which describe the records before the position, are read from the source only once.
 fn search(
     mut from: Option<&mut Remote<'_>>,
     target: &mut Remote<'_>,

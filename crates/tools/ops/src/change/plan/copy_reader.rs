@@ -1,4 +1,7 @@
 //! Plans a copy of offsets between two readers of one system, such as two connectors.
+//!
+//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
+//! A *pipeline* is the addresses that a command names, with the settings that reach them.
 
 use milepost_kafka_admin::gather::Places;
 use milepost_positions::{Activity, Effort, Reader};
@@ -32,6 +35,7 @@ pub(super) fn plan(
 
     let source_session = match from_profile {
         Some(profile) => {
+            // `--bootstrap` and `--client-config` are meant for the target, so the source takes neither.
             Session { profile: Some(profile), bootstrap: None, client_config: None, ..session.clone() }
         }
         None => session.clone(),

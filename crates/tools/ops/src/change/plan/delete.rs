@@ -1,4 +1,7 @@
 //! Plans the deletion of groups, of some of their offsets, or of keepers.
+//!
+//! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data for an undo.
+//! The `forgets` of a plan are the offsets that it deletes.
 
 use milepost_client::TopicPartition;
 use milepost_kafka_admin::plan::Deletion;

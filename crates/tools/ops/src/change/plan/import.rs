@@ -18,6 +18,7 @@ use crate::{Error, Session};
 
 type Sources = BTreeMap<TopicPartition, Source>;
 
+/// Plans `group import`, with one plan for each group of the file.
 pub(super) fn plan(session: &Session, import: Import, options: &Options) -> Result<Prepared, Error> {
     // Only a snapshot says where its offsets come from, and even its cluster may have had no id.
     let is_snapshot = matches!(import.file, OffsetFile::Snapshot(_));

@@ -37,11 +37,13 @@ pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Pr
     Ok(prepared.with_remarks(collector))
 }
 
+/// Plans a request, and adds what all kinds share: the live move, and the warnings about likely mistakes and skipped records.
 fn plan_with_warnings(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
     let mut options = options.clone();
     if request.is_always_live() {
         options.live.get_or_insert_default();
     }
+    // The log of operations finds its files by the times in their ids, and allows only for this long a wait after such a time.
     if let Some(MissingMembers::WaitFor(limit)) = options.live.map(|live| live.missing_members)
         && limit.as_millis() > log::WAIT_MAX_MS.unsigned_abs().into()
     {

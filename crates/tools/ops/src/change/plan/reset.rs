@@ -165,6 +165,7 @@ fn plan_for_groups(
     }
 
     let mut change = GroupChange::new(session, cluster, planned.plans)?;
+    // Whoever asks for the end of the log means to pass all records, and needs no warning of it.
     if *target != Target::Latest {
         change.report(group_warnings::late_first_offsets);
     }

@@ -1,4 +1,6 @@
 //! Plans the restore of a snapshot.
+//!
+//! A snapshot has either `rows` with the offsets of Kafka groups in one cluster, or `readers` with addresses in any system.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -62,6 +62,7 @@ pub(super) fn plan(
 
     let mut plan = same_offsets(&mut cluster, &group)?;
     if let Some(own) = own {
+        // On Kafka, only a commit with a retention time keeps offsets for longer than the cluster's retention.
         keep_for(&mut plan, to_ms(own), true);
     } else {
         // A commit without a retention time has room for the leader epoch again.
@@ -94,6 +95,7 @@ pub(super) fn plan_renewal(
     Ok(Prepared::new(session, options, Kind::Retention, change))
 }
 
+/// Notes in a plan when its offsets should expire, and gives its commit a retention time if a plain one would not keep them that long.
 fn keep_for(plan: &mut OffsetPlan, lifetime_ms: i64, needs_retention_time: bool) {
     if needs_retention_time {
         plan.retain_for(lifetime_ms);

@@ -124,7 +124,9 @@ fn plan_for_group(
     collect_good(session, &mut cluster, &partition, from..bad.start, old, &log, &mut passed)?;
 
     let mut plan = reset::plan(&facts, &Destination::At(bad.end), Metadata::Cleared);
+    // A running group may pass the bad record by itself before the write, and must not be moved back then.
     plan.is_forward_only = true;
+    // The records that the consumer has finished beyond the bad one should not repeat.
     plan.keeps_finished = true;
     let change = GroupChange::new(session, cluster, vec![plan])?;
     let mut prepared = Prepared::new(session, options, Kind::Skip, change);
@@ -155,6 +157,7 @@ fn find_bad(
     })?;
 
     if let Some(batch) = corrupt {
+        // The batch may begin before the group's position, or reach beyond the searched offsets.
         let bad = batch.offsets.start.max(offsets.start)..batch.offsets.end.min(offsets.end);
         let place =
             format!("the batch of offsets {} to {} in {partition}", batch.offsets.start, bad.end.plus(-1));
@@ -198,6 +201,7 @@ fn collect_good(
         Some(CommitMetadata::Done(map)) => map.ranges,
         _ => Vec::new(),
     };
+    // The stable end is where the first open transaction begins. If it lies before the bad record, that transaction may have good ones.
     let stable_end = log.stable_end.unwrap_or(log.end.offset).min(offsets.end);
     passed.has_open_transaction = stable_end.max(offsets.start) < offsets.end;
 
@@ -272,6 +276,7 @@ fn is_hidden(
     offset: Offset,
     log: &LogFacts,
 ) -> Result<bool, Error> {
+    // Without a stable end, milepost cannot tell, and makes no claim.
     let Some(stable_end) = log.stable_end else { return Ok(false) };
     let mut is_hidden = true;
     read(cluster, partition, offset..stable_end.min(offset.plus(1)), Isolation::ReadCommitted, |record| {

@@ -54,6 +54,7 @@ const CHECK: &str = "check that nobody needs them";
 /// The most partitions for which a plan says what comes back. With more, it has only the total.
 const REPLAYS_SHOWN_MAX: usize = 3;
 
+/// Plans the undo of the event `id`, or else of the last event, for a Kafka group or a reader in another system.
 pub(super) fn plan(
     session: &Session,
     name: &str,

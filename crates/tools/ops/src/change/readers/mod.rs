@@ -1,4 +1,7 @@
 //! The steps of a move of readers with addresses.
+//!
+//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
+//! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data for an undo.
 
 mod live;
 mod planning;
@@ -91,6 +94,7 @@ impl ReaderChange {
             }
             match keepers::release(&self.pipeline, &address) {
                 Ok(()) => report.keepers.push(format!("released the keeper {address}")),
+                // A keeper that is gone needs no release.
                 Err(problem) if problem.cause == Cause::NotFound => {}
                 Err(problem) => report.errors.push(Error::Failed(format!(
                     "the positions are restored, but the keeper remains: {problem}; release it with {command}"
@@ -308,6 +312,7 @@ impl Steps for ReaderChange {
         }
     }
 
+    /// Watches the commits after a live move, and fails the lanes in which a consumer has overwritten it.
     fn follow(&mut self, operation: &Operation) {
         for cluster in self.clusters.values_mut() {
             cluster.follow(operation);

@@ -1,4 +1,8 @@
 //! Reads each reader, and plans its move.
+//!
+//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
+//! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data for an undo.
+//! A *pipeline* is the addresses that a command names, with the settings that reach them.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -104,6 +108,7 @@ impl ReaderChange {
         let address = &pipeline.addresses[0];
         check_movable(address)?;
         let mut change = Self::without_moves(pipeline, options);
+        // `Target::Shift(1)` only stands for the skip in the checks and the output. The adapter plans the real step.
         let mut planned = change
             .plan_reader(address, Target::Shift(1), Choice::Named, move |adapter, reader, _| {
                 adapter.plan_skip(reader, offset.as_deref())
@@ -295,6 +300,7 @@ fn left_out_notes(
 
 /// Removes the lanes from a reader in which its plan may skip records. Returns a note if there were any.
 fn remove_lanes_that_skip(reader: &mut Reader, plan: &Plan) -> Option<String> {
+    // `Effect::Changes` is a move in an unknown direction, which may be forward.
     let may_skip = |name: &str| {
         plan.steps
             .iter()

@@ -1,4 +1,7 @@
 //! The move of one reader: the check, the keeper, the write and the read-back.
+//!
+//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
+//! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data for an undo.
 
 use std::collections::BTreeMap;
 
@@ -57,6 +60,7 @@ pub(super) fn only_reader(listing: Result<Listing, Problem>, address: &Address) 
     Ok(listing.readers.pop().unwrap_or_else(|| Reader::absent(address)))
 }
 
+/// Returns the change for the Kafka cluster of an address, which the planning of that address has made.
 pub(super) fn cluster_of<'a>(
     clusters: &'a mut BTreeMap<String, GroupChange>,
     address: &Address,
@@ -87,6 +91,7 @@ impl Move {
         }
     }
 
+    /// Describes the move for the output, with its results so far and the commands that release its keepers.
     pub(super) fn document(&self, pipeline: &Pipeline) -> documents::Move {
         let mut shown = documents::Move::new(&self.reader.address, &self.target, &self.plan);
 
@@ -171,6 +176,7 @@ impl Move {
         // Without its keeper the move could not be undone, so it is not tried.
         if let Err(problem) = self.make_keeper(pipeline, notify) {
             let mut problems = vec![problem];
+            // No write was tried, so none has failed.
             problems.extend(self.read_back(pipeline, false).err());
             return problems;
         }
@@ -205,6 +211,7 @@ impl Move {
         })
     }
 
+    /// Writes the new positions: through the reader's adapter, or for a Kafka group through the change of its cluster.
     fn apply(&mut self, clusters: &mut BTreeMap<String, GroupChange>) -> Result<(), Problem> {
         match &mut self.writer {
             Writer::Adapter(adapter) => adapter.apply(&self.reader, &self.target, &self.plan),

@@ -1,4 +1,6 @@
 //! Follows a group after the rewind of a replay, and moves it over the records that it has read before.
+//!
+//! The *guest* is the member with which milepost joins a running group, to keep all partitions from its consumers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -169,6 +171,7 @@ impl<'a> ReplayDriver<'a> {
         self.routes.values().map(Route::remaining).sum()
     }
 
+    /// Returns the next position for each partition in which the group is among records that it has read before.
     fn jump_targets(&self) -> BTreeMap<TopicPartition, Committed> {
         self.routes
             .iter()
@@ -210,6 +213,7 @@ impl<'a> ReplayDriver<'a> {
         Ok(())
     }
 
+    /// Tells the user if the group has made no progress for a while, and doubles the time until the next such report.
     fn report_standstill(&mut self) {
         if self.progressed_at.elapsed() < self.report_after {
             return;
@@ -270,6 +274,7 @@ impl<'a> ReplayDriver<'a> {
             // The plan starts from the last poll. The live move then refuses an offset that has gone back since, and leaves one alone
             // that has passed the target.
             planned.old = Some(Committed { offset: route.current, ..planned.new.clone() });
+            // The group may have passed the target by itself, and the live move then leaves it there.
             route.current = route.current.max(planned.new.offset);
             self.own_commits.insert((planned.partition.clone(), planned.new.offset));
         }

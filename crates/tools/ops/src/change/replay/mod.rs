@@ -44,6 +44,7 @@ pub(super) struct Replay {
 }
 
 impl Replay {
+    /// Finds the records that a group has skipped, and plans the rewind to the first of them in each partition.
     pub(super) fn plan(
         session: &Session,
         name: &str,
@@ -110,6 +111,7 @@ impl Replay {
     }
 }
 
+/// Plans the move of a group to these offsets, with the leader epochs that the log has there.
 fn plan_move(
     cluster: &mut Cluster,
     group: &str,
@@ -125,6 +127,7 @@ impl Steps for Replay {
         self.rewind.document(report)
     }
 
+    /// Returns the subjects of the rewind. They count as incomplete if a later move has failed.
     fn subjects(&self) -> Vec<Subject> {
         let mut subjects = self.rewind.subjects();
         if matches!(self.end, Some(Err(_))) {
@@ -172,6 +175,7 @@ impl Steps for Replay {
         self.rewind.write(notify);
     }
 
+    /// Watches the rewind. If it is complete, this leads the group through the skipped records and back to its position.
     fn follow(&mut self, operation: &Operation) {
         self.rewind.follow(operation);
         if self.subjects().iter().all(|subject| subject.state == State::Done) {

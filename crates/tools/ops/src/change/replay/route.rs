@@ -18,6 +18,7 @@ pub(super) struct Route {
 impl Route {
     /// Counts the skipped offsets that the group has not committed yet.
     pub(super) fn remaining(&self) -> usize {
+        // A range counts only from the group's offset on. One that the group has passed has a negative length, and counts as 0.
         let ahead = |range: &Range<Offset>| {
             let start = range.start.max(self.current);
             usize::try_from(range.end.0 - start.0).unwrap_or(0)
