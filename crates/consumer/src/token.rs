@@ -31,9 +31,11 @@ impl Slots {
     /// Marks a slot as in work, and returns its token. The slot must be new, or its last token must be finished.
     pub(crate) fn issue(self: &Arc<Self>, slot: usize) -> Token {
         self.states[slot].store(IN_WORK, Ordering::Relaxed);
+        // A token counts as dropped unless `finish` says otherwise.
         Token { slots: Arc::clone(self), slot, outcome: DROPPED }
     }
 
+    /// Tells all tokens, and a commit in flight, that their assignment has ended.
     pub(crate) fn revoke(&self) {
         self.revoked.store(true, Ordering::Release);
     }

@@ -79,6 +79,7 @@ pub(crate) struct Window {
 }
 
 impl Window {
+    /// Creates an empty window for `size` records, which begins at the committed offset if that is known.
     pub(crate) fn new(size: usize, committed: Option<i64>) -> Self {
         let mark = committed.map(|next_offset| Mark { next_offset, leader_epoch: None });
         Self {
@@ -103,6 +104,7 @@ impl Window {
         leader_epoch: Option<i32>,
         now: Instant,
     ) -> Result<Token, Refused> {
+        // `i64::MAX` is refused too, because the position after it would overflow.
         if !(0..i64::MAX).contains(&offset) {
             return Err(Refused::InvalidOffset(offset));
         }
@@ -152,6 +154,7 @@ impl Window {
         })
     }
 
+    /// The progress of the partition. Its oldest unfinished record is the entry just after the finished prefix.
     pub(crate) fn status(&self, partition: &Partition) -> PartitionStatus {
         let prefix = self.finished_prefix();
         let oldest = self.entries.get(prefix).map(|entry| Unfinished {
@@ -226,6 +229,7 @@ impl Window {
 
 impl Drop for Window {
     fn drop(&mut self) {
+        // The assignment ends with its window. Its tokens and a commit in flight learn that from the slots.
         self.slots.revoke();
     }
 }

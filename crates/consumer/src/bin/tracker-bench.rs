@@ -54,6 +54,7 @@ fn track(records: u64) -> Result<u64, Box<dyn Error>> {
             tokens.swap_remove((random >> 33) as usize % tokens.len()).finish();
         }
         let commit = tracker.begin_commit().ok_or("the tracker has nothing to commit")?;
+        // The last record is at `start - 2`, and the position is just after it.
         if commit.positions().any(|position| position.next_offset() != start - 1) {
             return Err("the tracker has a wrong position".into());
         }
@@ -62,6 +63,7 @@ fn track(records: u64) -> Result<u64, Box<dyn Error>> {
     Ok(tracker.counts().delivered)
 }
 
+/// How long the main thread has run on a processor. The first field of `schedstat` has that in nanoseconds.
 fn processor_time() -> Result<Duration, Box<dyn Error>> {
     let text = fs::read_to_string("/proc/self/schedstat")?;
     Ok(Duration::from_nanos(text.split(' ').next().unwrap_or_default().parse()?))

@@ -3,6 +3,10 @@
 //!
 //! Before each commit it checks that the group still has offsets. Kafka deletes them with their topic, and that is the only
 //! sign of a topic that was created again: rdkafka reveals no topic id.
+//!
+//! The *dispatch* holds the queues of work that the polling thread and the workers share. A *lease* names one assignment of one partition.
+//! A *hand-over* waits for the work on some partitions, commits it, and gives the partitions up.
+//! A member is *fenced* once its group has removed it.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -114,6 +118,7 @@ impl<C: ClientContext + 'static> Committer<C> {
         }
     }
 
+    /// Whether neither a commit nor the check before it is running.
     fn is_idle(&self) -> bool {
         self.check.is_none() && self.in_flight.is_none()
     }
@@ -164,6 +169,7 @@ impl<C: ClientContext + 'static> Committer<C> {
                 );
             }
         }
+        // The group may have removed the member during the check. Its commit could then overwrite that of the next owner.
         if self.is_fenced() { Ok(()) } else { self.commit() }
     }
 
@@ -258,8 +264,10 @@ impl<C: ClientContext + 'static> Committer<C> {
     /// Postpones the next commit. The pause doubles with each failure in a row, up to a limit.
     fn back_off(&mut self) {
         self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
+        // The interval may be zero, which doubling would never lengthen. After 7 doublings, even 100 ms exceeds `MAX_BACKOFF`.
         let interval = self.interval.max(Duration::from_millis(100));
         let doubled = interval * (1 << self.failures_in_a_row.min(7));
+        // A failure must not make commits more frequent, so an interval above `MAX_BACKOFF` is its own limit.
         let longest = doubled.min(MAX_BACKOFF.max(interval));
 
         // A random share of 50 to 100 percent keeps the members of a group from retrying together.

@@ -150,6 +150,7 @@ impl Consumer {
             // Start work on further records, until all places are taken or no record is ready.
             loop {
                 let has_place = in_work.len() < concurrency;
+                // Even without a free place the poll must happen, because it also tells when the consumer has stopped.
                 let take = |dispatch: &mut Dispatch| if has_place { dispatch.take_record() } else { None };
                 let Poll::Ready(next) = shared.poll(context, take) else { break };
                 // A ready answer without a record means that the consumer has stopped.

@@ -28,6 +28,7 @@ pub(super) enum Rebalance {
 }
 
 impl Rebalance {
+    /// Answers the rebalance. A cooperative one lists only the partitions that change, and an eager one replaces the whole assignment.
     pub(super) fn apply<C: ClientContext>(&self, client: &Client<C>) -> KafkaResult<()> {
         let is_cooperative = matches!(client.rebalance_protocol(), RebalanceProtocol::Cooperative);
         match (self, is_cooperative) {

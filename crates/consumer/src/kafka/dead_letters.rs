@@ -1,4 +1,6 @@
 //! Writes the records that have failed for good to the dead-letter topic.
+//!
+//! A *letter* is the copy of such a record. The *dispatch*, which hands out the work, finishes the record once its letter is stored.
 
 use std::sync::Arc;
 
@@ -63,6 +65,7 @@ impl<C: ClientContext + 'static> DeadLetters<C> {
 struct LetterProducer<C: ClientContext + 'static>(ThreadedProducer<Context<C>>);
 
 impl<C: ClientContext + 'static> LetterProducer<C> {
+    /// Starts a producer with the caller's connection settings. It counts a letter as written only when all replicas in sync have it.
     fn new(settings: &Settings, context: Context<C>, must_compress: bool) -> KafkaResult<Self> {
         let mut config = settings.helper_config();
         for (name, value) in PRODUCER {

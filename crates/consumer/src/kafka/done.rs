@@ -59,6 +59,7 @@ impl Done {
         }
 
         let is_complete = encoded_ranges == self.ranges.len();
+        // Empty metadata means that nothing is finished, so a text without ranges is not worth writing.
         if encoded_ranges == 0 {
             return (String::new(), is_complete);
         }
@@ -82,6 +83,7 @@ impl Done {
             let finished = decode_run(runs.next()?)?;
             let start = end.checked_add(unfinished)?;
             end = start.checked_add(finished)?;
+            // `encode` writes no empty range, so this text is not from it.
             if end <= start {
                 return None;
             }

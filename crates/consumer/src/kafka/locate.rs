@@ -1,4 +1,6 @@
 //! Subscribes, and seeks each assigned partition to its start. A partition stays paused until that has succeeded.
+//!
+//! The *starts* are the offsets that the option `Start` chooses for partitions without a position. A *lease* names one assignment of one partition.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,6 @@
 //! Asks the brokers where partitions start. Every function here blocks, and a failed question never counts as "no position".
+//!
+//! A *lease* names one assignment of one partition. A *row* holds the position of a partition in the caller's database.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
@@ -30,6 +32,7 @@ struct GroupOffset {
 ///
 /// The member asks before it joins. Later, the first commit of another member would make a new group look like an old one.
 pub(super) fn starts<C: ClientContext>(client: &Client<C>, settings: &Settings) -> KafkaResult<Offsets> {
+    // `Earliest` is what a partition without an entry gets anyway, and `Fail` starts nowhere.
     if matches!(settings.options.start, Start::Earliest | Start::Fail) {
         return Ok(Offsets::new());
     }
@@ -56,6 +59,7 @@ pub(super) fn starts<C: ClientContext>(client: &Client<C>, settings: &Settings) 
     let mut offsets = offsets_at(client, new_partitions.iter().copied(), Offset::End)?;
     if let Start::Ago(age) = settings.options.start {
         let time_ms = SystemTime::now().checked_sub(age).map_or(0, millis_to_epoch);
+        // A partition without a record that recent is missing from this answer, and keeps its end.
         offsets.extend(offsets_at(client, new_partitions.iter().copied(), Offset::Offset(time_ms))?);
     }
     Ok(offsets)
@@ -170,10 +174,12 @@ pub(super) fn positions<C: ClientContext>(
         }
         match find_group_offset(&list, partition) {
             Some(GroupOffset { offset, metadata }) if settings.store == PositionStore::Group => {
+                // Metadata that is foreign or damaged lists no record as finished, so nothing is skipped.
                 let done = Done::decode(&settings.group, partition, offset, &metadata).unwrap_or_default();
                 located.push(Located { lease, offset, metadata: Some(metadata), done });
             }
             group_offset => {
+                // The group has no offset, or the positions are in a database, where the group's offset does not count as one.
                 check_start_without_position(settings, partition, group_offset)?;
                 without_position.push(lease);
             }

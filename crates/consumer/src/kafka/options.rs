@@ -166,7 +166,7 @@ impl Options {
 
     /// The number of records in a full batch.
     pub(crate) fn batch_records(&self) -> usize {
-        // The other half of the window fills while the caller works on this one.
+        // The other half of the window fills while the caller works on this one. A batch above `max_in_work` could never fill.
         self.batch_records.unwrap_or(self.window.div_ceil(2)).min(self.max_in_work)
     }
 

@@ -1,5 +1,8 @@
 //! The thread that polls the client, and hands partitions over. It neither runs the caller's work nor waits for it or for a
 //! broker, so nothing can make it exceed `max.poll.interval.ms` or the deadline of a stop.
+//!
+//! A *hand-over* waits for the work on some partitions, commits it, and gives the partitions up. Its wait is the *drain*.
+//! The *dispatch* holds the queues of work that the polling thread and the workers share. A member is *fenced* once its group has removed it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -115,6 +118,7 @@ impl<C: ClientContext + 'static> Poller<C> {
 
         let mut undone = self.undone.take().unwrap_or_default();
         let leaving = self.leave()?;
+        // The stop waits for the client to close as long as for any call, but not beyond its own deadline.
         let deadline = hand_over.deadlines.end.min(Instant::now() + CALL_TIMEOUT);
         undone.may_be_member = !leaving.ends_by(deadline);
 
@@ -204,6 +208,7 @@ impl<C: ClientContext + 'static> Poller<C> {
                 self.shared.warn(Subject::Client, format!("the consumer continues after an error: {reason}"));
                 Ok(())
             }
+            // Each partition gets its own queue before it is assigned, so a record here would bypass the tracker.
             Some(Ok(message)) => {
                 let partition = Partition::new(message.topic(), message.partition());
                 Err(Error::Thread(format!("a record of {partition} arrived outside its queue")))
@@ -211,6 +216,7 @@ impl<C: ClientContext + 'static> Poller<C> {
         }
     }
 
+    /// Begins the hand-over of the partitions that the group takes away. The rebalance waits until `end_revocation`.
     fn begin_revocation(&mut self, list: TopicPartitionList) {
         let partitions = partition_offsets(&list).into_iter().map(|(partition, _)| partition).collect();
         let deadlines = Deadlines::after(self.settings.options.drain_timeout, self.settings.commit_timeout);
@@ -289,6 +295,7 @@ impl<C: ClientContext + 'static> Poller<C> {
             return false;
         }
 
+        // No further commit is worth waiting for if an earlier one has failed for good, or if the group has all progress.
         if self.committer.is_broken || self.shared.with(|dispatch| dispatch.is_committed(partitions)) {
             return true;
         }
@@ -310,6 +317,7 @@ impl<C: ClientContext + 'static> Poller<C> {
     fn give_up(&mut self, partitions: &[Partition]) -> Result<(), Error> {
         let owned =
             self.reader.partitions().iter().filter(|partition| partitions.contains(partition)).count();
+        // A member that the group has removed could not commit, so its partitions count as lost.
         let lost = if self.committer.is_fenced() { owned } else { 0 };
         self.shared.with(|dispatch| {
             let undone = dispatch.give_up(partitions);

@@ -32,6 +32,7 @@ impl ProblemLog {
     /// Returns whether the problem is the first in a while, which gets a line at once. The others wait for a summary.
     pub(super) fn note(&mut self, subject: Subject, text: &str, now: Instant) -> bool {
         let Some(pending) = self.0.get_mut(&subject) else {
+            // The caller logs this first problem itself, so the summary does not count it.
             self.0.insert(subject, Pending { since: now, count: 0, last: String::new() });
             return true;
         };

@@ -5,6 +5,9 @@
 //!
 //! librdkafka pauses all partitions of a member until a revocation is complete. During a long one, a second client outside the
 //! group, the stand-in, therefore fetches the partitions that the member keeps.
+//!
+//! The *dispatch* holds the queues of work that the polling thread and the workers share. Its limit on bytes has a part that is
+//! *reserved* for each partition, and a *common* part that any partition may use.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -208,6 +211,7 @@ fn check_fetch_error(shared: &Shared, partition: &Partition, error: KafkaError) 
     }
 
     match error.rdkafka_error_code() {
+        // The log does not have the position, and the client has not moved to another one by itself.
         Some(Code::AutoOffsetReset | Code::LogTruncation) => Err(Error::OutOfRange(partition.clone())),
         // The client cannot decode a batch, and would skip its records if the consumer went on.
         Some(

@@ -1,4 +1,6 @@
 //! A record in the hands of a worker.
+//!
+//! The *dispatch* holds the queues of work that the polling thread and the workers share. A *lease* names one assignment of one partition.
 
 use std::fmt;
 use std::ops::Deref;

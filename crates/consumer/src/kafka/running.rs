@@ -24,6 +24,7 @@ pub(crate) struct Running {
 }
 
 impl Running {
+    /// Checks the settings, creates the client, and starts the polling thread. It waits for no broker.
     pub(crate) fn start<C: ClientContext + 'static>(
         config: &ClientConfig,
         context: C,
@@ -53,6 +54,7 @@ impl Running {
 
     /// Begins a stop that must be over within `timeout`. If it is called again, the earlier deadline applies.
     pub(crate) fn stop_within(&self, timeout: Duration) {
+        // The end of the time is kept for the last commit, so that slow work cannot use all of it.
         let commit_time = CALL_TIMEOUT.min(timeout / 4);
         let deadlines = Deadlines::after(timeout - commit_time, commit_time);
         self.shared.with(|dispatch| {

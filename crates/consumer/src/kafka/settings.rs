@@ -95,6 +95,7 @@ impl Settings {
         // The group waits only `max.poll.interval.ms` for a revocation. The drain gets at most half of that, and the commit a quarter.
         options.drain_timeout = options.drain_timeout.min(max_poll_interval / 2);
         let commit_timeout = CALL_TIMEOUT.min(max_poll_interval / 4);
+        // A longer interval could overflow an `Instant`.
         options.commit_interval = options.commit_interval.min(MAX_DELAY);
 
         let group = given.get("group.id").unwrap_or_default().into();

@@ -1,4 +1,6 @@
 //! The lock around the dispatch, and the waits of threads and tasks for work.
+//!
+//! The *dispatch* holds the queues of work that the polling thread and the workers share.
 
 use std::mem;
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -91,6 +93,7 @@ impl Shared {
         }
     }
 
+    /// Notes a problem that may repeat, and logs it at once or in a summary.
     pub(super) fn warn(&self, subject: Subject, text: String) {
         self.with(|dispatch| dispatch.totals.warn(subject, text, Instant::now()));
     }

@@ -64,12 +64,14 @@ impl Status {
         self.last_problem = Some(Problem { text, at });
     }
 
+    /// Logs one line for each subject whose repeated problems have waited long enough.
     pub(super) fn log_due_summaries(&mut self, now: Instant) {
         for line in self.problem_log.take_due(now) {
             write_warning(&line);
         }
     }
 
+    /// Logs all repeated problems that still wait for their summary, because the consumer ends.
     pub(super) fn log_last_summaries(&mut self, now: Instant) {
         for line in self.problem_log.take_all(now) {
             write_warning(&line);

@@ -1,4 +1,7 @@
 //! The work of one transaction. Its records are reachable only after its position is written, so nobody can forget that.
+//!
+//! A new owner of a partition *claims* its row, by raising a counter there. The database *fences* a batch if the row no longer has
+//! the counter and the offset that the batch expects.
 
 use std::mem;
 use std::sync::Arc;
@@ -61,6 +64,7 @@ impl Batch {
             None => next_offset,
             Some(advance) => advance.expected.next_offset,
         };
+        // The offset in the row proves that an earlier transaction was committed, so the group may get a copy of it.
         self.shared.with(|dispatch| dispatch.read_back(&self.chunk.lease, found));
         Some(Saved { batch: self, row: Row { claim, next_offset } })
     }

@@ -1,7 +1,7 @@
 //! Positions in the same transaction as the results, in PostgreSQL or SQLite.
 //!
 //! The table has one row for each partition of a group. A new owner raises its `claim`. Every later write requires that claim
-//! and the offset that the owner wrote last, so the database refuses a zombie.
+//! and the offset that the owner wrote last, so the database refuses an earlier owner that still runs.
 
 mod batch;
 #[cfg(any(feature = "tokio-postgres", feature = "rusqlite"))]
@@ -53,6 +53,7 @@ impl SqlConsumer {
         topics: &[&str],
         options: Options,
     ) -> Result<Self, Error> {
+        // A row has one offset and cannot list finished records after it, so the records of a partition must finish in order.
         let options = options.order(Order::Partition);
         let running = Running::start(
             config,
@@ -114,6 +115,7 @@ impl SqlConsumer {
 
 /// Takes the work for the next transaction, if there is any.
 fn take_chunk(dispatch: &mut Dispatch) -> Option<Chunk> {
+    // Callers of `SqlConsumer` may hold a whole window of records, so only a limit that they have set applies.
     dispatch.lift_default_byte_limit();
     dispatch.take_chunk(Instant::now())
 }

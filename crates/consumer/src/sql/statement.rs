@@ -15,10 +15,12 @@ pub const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS milepost_offsets (
     PRIMARY KEY (group_id, topic, partition_id)
 )";
 
+/// Makes the consumer the owner of a row, by raising the counter `claim`. The database then refuses the writes of earlier owners.
 const CLAIM: &str = "INSERT INTO milepost_offsets (group_id, topic, partition_id, claim) VALUES ($1, $2, $3, 1) \
     ON CONFLICT (group_id, topic, partition_id) DO UPDATE SET claim = milepost_offsets.claim + 1 \
     RETURNING claim, next_offset";
 
+/// Writes a new offset if the row still has the expected claim and offset. The expected offset is NULL before the first write.
 const ADVANCE: &str = "UPDATE milepost_offsets SET next_offset = $1 \
     WHERE group_id = $2 AND topic = $3 AND partition_id = $4 AND claim = $5 AND next_offset IS NOT DISTINCT FROM $6 \
     RETURNING claim, next_offset";

@@ -1,5 +1,8 @@
 //! Runs a test once under each scenario. The server plays a scenario (`stage/play`); this module starts the servers, the test and the
 //! consumer, and `table` judges each mistake.
+//!
+//! `Facts` are what a run has shown of the test, such as whether it reports its records. An *obstacle* is the reason why a scenario
+//! cannot show what it should.
 
 mod causes;
 mod process;
@@ -217,6 +220,7 @@ impl Sweep {
     /// Runs the test under each selected scenario, and builds the report.
     fn sweep(&self, test: Test<'_>) -> Result<Report, Error> {
         let mut scenarios = self.selected_scenarios()?;
+        // The output of several runs would bury the report, so only a single run shows it.
         let output = if scenarios.len() == 1 { Output::Shown } else { Output::Kept };
         let repeat = self.repeat_command();
         let run = |scenario, first| self.run_scenario(scenario, first, test, output, repeat.trim_end());
@@ -286,6 +290,7 @@ impl Sweep {
         let duration_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
 
         let mut run = Run { repeat, duration_ms, ..Run::from_outcome(scenario, outcome, failure) };
+        // A consumer may rightly stop at a failed record, and the sweep can start it again only if it has its command.
         if scenario == Scenario::FailedRecord && has_begun && self.consumer.is_none() {
             run.excuse_stop();
         }

@@ -109,6 +109,7 @@ impl Run {
                 "the test ended before the consumer; let it wait until the verdict is finished".to_owned(),
             );
         }
+        // The commit that went back may be the application's retry or the library's, so this run cannot clear the consumer.
         if scenario == Scenario::RefusedCommit
             && verdict.findings.iter().any(|finding| finding.kind == Kind::Rewound)
         {

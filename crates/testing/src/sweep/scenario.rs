@@ -1,4 +1,7 @@
 //! The scenarios of a sweep, and what each needs of the test.
+//!
+//! An *obstacle* is the reason why a scenario cannot show what it should. A *report* is the test's message that its consumer has
+//! processed a record.
 
 use std::fmt;
 use std::str::FromStr;

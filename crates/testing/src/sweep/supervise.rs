@@ -1,4 +1,7 @@
 //! Runs the processes of one run: the command of the test, and the consumer, which is started again when it ends.
+//!
+//! A *copy* is one process of the consumer. Only the scenario `second-member` runs two. An *obstacle* is the reason why a scenario
+//! has not shown what it should.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -125,6 +128,7 @@ impl Supervisor<'_> {
             let is_absent = !progress.has_consumer && test_last_seen_running.elapsed() > START_TIME;
             let is_run_over = match has_test_passed {
                 None => false,
+                // After a failed test, waiting for the consumer cannot save the run.
                 Some(false) => true,
                 Some(true) => progress.is_finished || progress.is_hopeless || is_absent,
             };

@@ -1,4 +1,6 @@
 //! One row for each mistake. "Not found" needs a run in which the consumer had the occasion; otherwise the row says what the test lacks.
+//!
+//! An *occasion* is a situation in which a consumer with the mistake would show it. An *obstacle* is the reason why a run gave none.
 
 use std::collections::BTreeSet;
 
@@ -9,6 +11,7 @@ use crate::verdict::words::finding_line;
 use crate::{Finding, Kind, Mistake};
 
 const VERSION: u32 = 1;
+/// The usual default of `auto.commit.interval.ms`.
 const DEFAULT_COMMIT_INTERVAL_MS: u64 = 5000;
 pub(super) const FAILS_ANYWAY: &str = "the test fails without a fault";
 const NO_REPORTS: &str = "The consumer reported no record, so it may lose some unnoticed. Report each one, and add --forbid no_reports.";
@@ -133,6 +136,7 @@ impl Results {
         }
     }
 
+    /// Whether the scenario `second-member` has run without an obstacle.
     fn has_had_second_member(&self) -> bool {
         self.runs.iter().any(|(run, _)| run.scenario == Scenario::SecondMember && run.obstacle.is_none())
     }
@@ -159,6 +163,7 @@ impl Results {
             return row(Status::NotJudged, why);
         }
 
+        // A restart shows only whether the consumer resumes at its own commits.
         if mistake == Mistake::WrongResume && !self.has_had_second_member() {
             let note = "only second-member (row 13) shows whether it follows another member's commits";
             return row(Status::NotFound, note.to_owned());

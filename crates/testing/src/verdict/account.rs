@@ -1,4 +1,7 @@
 //! What a group has committed and reported in one partition, and what was wrong with that when it happened.
+//!
+//! A *report* is the test's message that its consumer has processed a record. A *replay* is a second report of records
+//! that were already committed when the member got the partition.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -250,6 +253,7 @@ impl Account {
         if !self.blames.contains_key(&REPLAY) {
             self.allow_reading_again();
         }
+        // The commits above the new one no longer pass any record, so they cannot be blamed for a later report.
         self.commits.retain(|earlier| earlier.commit.offset <= offset);
     }
 
@@ -324,6 +328,7 @@ impl Account {
         let is_first_case = !self.blames.contains_key(&diagnosis);
         self.blame(diagnosis, single_offset(offset), early.commit.offset, String::new());
 
+        // A commit in the rebalance listener looks like one before the work, so the advice names both.
         if is_first_case && self.is_at_risk(Mistake::CommitAtRebalance, offset) {
             let advice = "this began in a rebalance, so also check that the rebalance listener commits only processed records (mistake 9)";
             self.blames.entry(diagnosis).or_default().advice = Some(advice);

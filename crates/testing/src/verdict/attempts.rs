@@ -2,6 +2,9 @@
 //!
 //! The server blames the consumer only if it can rule out the client library. If a commit of 10 arrives after one of 20, the application
 //! may have retried it, or the library may have repeated it by itself. The harmless reason needs no proof, and the mistake does.
+//!
+//! A *disturbance* is an event, such as a lost connection, after which client libraries repeat commits. An *account* has the commits
+//! of one group in one partition, and the *ledger* has all accounts.
 
 use milepost_model::TopicPartition;
 use milepost_wire::ErrorCode;
@@ -60,6 +63,7 @@ impl Attempt<'_> {
         if arrival.number <= ownership.since {
             return None;
         }
+        // A client outside the group never had the partition, so it cannot have lost it.
         if !self.is_from_member() || *owner == short_member_id(self.member) {
             return None;
         }
@@ -182,6 +186,7 @@ impl Ledger {
         }
     }
 
+    /// Notes a refused commit, which may explain why the same offset arrives again later.
     fn note_refused_commit(&mut self, attempt: &Attempt<'_>, error: ErrorCode) {
         match Failure::classify(error) {
             Failure::Retried => self.note_disturbance(error.name()),
@@ -190,6 +195,7 @@ impl Ledger {
                     group.refusal = Some((self.now.ms, error));
                 }
             }
+            // Such an error explains only a repetition of this very commit, and the account remembers it for that.
             Failure::Fenced => {}
         }
 

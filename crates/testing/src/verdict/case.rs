@@ -12,6 +12,9 @@
 //! ```
 //!
 //! Evidence that the account has collected during the test then names the mistake behind a finding, where it can.
+//!
+//! A *report* is the test's message that its consumer has processed a record. The *account* has the group's commits and
+//! reports in this partition. A *gap* is an offset that no record has, such as that of a transaction's marker.
 
 use std::ops::Range;
 
@@ -36,7 +39,7 @@ pub(super) struct DraftFinding {
 
 impl DraftFinding {
     fn new(kind: Kind, blamed: Blamed) -> Self {
-        // The kinds are declared with the failing ones first, up to `Incomplete`.
+        // The kinds are declared with the failing ones first, up to `Incomplete`. `NotOwner` is the one later kind that always fails.
         let is_failure = kind <= Kind::Incomplete || kind == Kind::NotOwner;
         Self { kind, mistake: None, is_failure, is_pending: false, blamed }
     }
@@ -168,6 +171,7 @@ impl Case<'_> {
         let blamed = Blamed { commits: vec![commit], evidence: log_end.to_string(), ..Blamed::default() };
         drafts.push(DraftFinding::new(Kind::BeyondEnd, blamed));
 
+        // Only a commit that is exactly one beyond the end shows a consumer that adds one too many.
         if commit - 1 != log_end {
             return;
         }

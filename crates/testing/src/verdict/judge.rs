@@ -1,5 +1,8 @@
 //! Compares the ledger with the logs. A consumer is only blamed for records that are in a log now and belong to no open or aborted
 //! transaction.
+//!
+//! The *ledger* is the server's record of what clients have fetched, committed and reported. A *report* is the test's message that its
+//! consumer has processed a record. A *draft* is a finding before the test's question has decided whether it fails.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -260,6 +263,7 @@ impl<'a> Judge<'a> {
         group: &Group,
     ) -> Result<GroupSummary, Error> {
         let mut results = self.examine_partitions(logs, name, group)?;
+        // A group that is still at work may yet process the records that look dropped.
         if self.ledger.idle_ms() >= COMMIT_DUE_MS {
             blame_drops(group, &mut results.drafts);
         }
@@ -296,6 +300,7 @@ impl<'a> Judge<'a> {
         }
 
         let processed: u64 = group.accounts.values().map(|account| account.processed.count()).sum();
+        // If reports are due for all topics, the missing ones have already given findings about their records.
         if processed == 0 && !self.reports_all && results.delivered > 0 {
             self.add(place, DraftFinding::general(Kind::NoReports, ""));
         }
@@ -347,6 +352,7 @@ impl<'a> Judge<'a> {
                     .get(&topic_partition)
                     .and_then(|ownership| ownership.began_at_end),
                 is_shared: shared_client_id.is_some(),
+                // A group whose clients have all gone will commit nothing more, so waiting would gain nothing.
                 is_commit_due: self.is_commit_due || group.members.have_gone(),
                 has_committed_next_offset,
             };
@@ -366,6 +372,7 @@ impl<'a> Judge<'a> {
                 Kind::LeftGroup,
                 &words::timeouts_text(members.timeouts, join_settings),
             );
+            // A busy machine can cause timeouts too, so on such a machine the test fails only after many without a commit in between.
             if members.clear_timeouts > TIMEOUTS_MAX || members.timeouts_in_a_row > OVERLOADED_TIMEOUTS_MAX {
                 draft.is_failure = true;
                 draft.mistake = Some(Mistake::SlowPoll);
@@ -373,6 +380,7 @@ impl<'a> Judge<'a> {
             self.add(place, draft);
         }
 
+        // Only a member that is still connected can come back.
         if members.connected().next().is_none() {
             return Ok(());
         }

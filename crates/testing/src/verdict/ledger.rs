@@ -2,6 +2,9 @@
 //!
 //! A Fetch names no group. So the ledger keeps fetches by client id, and the client ids of each group. For each partition, a group
 //! has an `Account` of its commits and reports, and an `Ownership` that says which member was last given the partition.
+//!
+//! A *report* is the test's message that its consumer has processed a record. A *disturbance* is an event, such as a
+//! lost connection, after which client libraries repeat commits by themselves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -303,7 +306,7 @@ impl Ledger {
         }
     }
 
-    /// Gives all partitions of a group to one member.
+    /// Gives all partitions of a group to one member. The scenario `lost-partition` uses this for its imaginary rival.
     pub(crate) fn note_taken(&mut self, group: &str, member: &str, since: u64) {
         let Some(members) = self.members(group) else { return };
         let partitions: Vec<_> = members.ownerships.keys().copied().collect();
@@ -333,6 +336,7 @@ impl Ledger {
         for (ownership, account) in self.ownerships_for_client(client_id, topic_partition) {
             let has_offset = account.is_some_and(|account| account.committed().is_some());
             match (ownership.start, end) {
+                // A client applies `auto.offset.reset` at its start if its group has no offset.
                 (Start::Unknown, Some(end)) if !has_offset => ownership.start = Start::AskedForEnd(end),
                 (Start::Unknown | Start::AskedForEnd(_), None) => ownership.start = Start::AskedForOther,
                 _ => {}
@@ -348,6 +352,7 @@ impl Ledger {
         offset: i64,
         arrival: Arrival,
     ) {
+        // A fetch below the newest record that any client has got reads records again.
         let is_repeated = self
             .partition_reads(topic_partition)
             .filter_map(|reads| reads.delivered.end())
@@ -378,7 +383,7 @@ impl Ledger {
         }
     }
 
-    /// Whether the owner of a partition has left its group while this fetch waited.
+    /// Whether the owner of a partition has left its group while this fetch waited. Its client then usually drops the answer.
     pub(crate) fn is_abandoned(
         &mut self,
         client_id: &str,
@@ -446,6 +451,7 @@ impl Ledger {
         if old_offset != new_offset {
             self.note_progress();
             if let Some(group) = self.groups.get_mut(group) {
+                // A new offset shows that the group gets work done between its timeouts.
                 group.members.timeouts_in_a_row = 0;
                 group.pace.note_commit();
             }
@@ -500,7 +506,7 @@ impl Ledger {
         self.groups.get(group)?.members.join_settings
     }
 
-    /// Whether a group has a committed offset above 0 at present.
+    /// Whether a group has a committed offset above 0 at present, so that an expiry would cost it some progress.
     pub(crate) fn has_offsets(&self, group: &str) -> bool {
         let Some(group) = self.groups.get(group) else { return false };
         group.accounts.values().filter_map(Account::committed).any(|offset| offset > 0)
@@ -511,7 +517,7 @@ impl Ledger {
         self.partition_reads(topic_partition).any(|reads| !reads.delivered.is_empty())
     }
 
-    /// Whether any group was assigned this topic, or has an account in it.
+    /// Whether any group was assigned this topic, or has an account in it. The verdict then needs its name even after its deletion.
     pub(crate) fn mentions(&self, topic: TopicId) -> bool {
         self.groups.values().any(|group| {
             group.topics.contains(&topic)

@@ -171,6 +171,7 @@ impl Members {
 
         self.timeouts += 1;
         self.timeouts_in_a_row += 1;
+        // If the server's own timers were late too, a busy machine may have caused the timeout, and not the consumer.
         let server_lag_ms = now.lag_ms - since.lag_ms;
         let was_overloaded = server_lag_ms * LAG_SHARE >= lasted_ms;
         if !was_overloaded {
@@ -226,6 +227,7 @@ impl Members {
         client.since.is_some() && !client.has_left
     }
 
+    /// Forgets all connections, because the clients must find a new coordinator. Until one does, they do not count as gone.
     pub(super) fn forget_connections(&mut self) {
         self.connections.clear();
         self.has_had_connections = false;
@@ -243,6 +245,7 @@ impl Members {
     /// Makes a member the owner of a partition, from the request after the number `since` on.
     pub(super) fn assign(&mut self, topic_partition: TopicPartition, member: &str, since: u64) {
         let ownership = self.ownerships.entry(topic_partition).or_default();
+        // The evidence of a start at the end, and a former owner's right to commit, outlast the assignment. The rest begins anew.
         *ownership = Ownership {
             owner: Some(short_member_id(member)),
             is_in_use: true,
@@ -291,6 +294,7 @@ impl Members {
     /// Whether a member is known on another connection. Its client has then given up one of the two, with the requests on it.
     pub(super) fn is_elsewhere(&self, member: &str, connection: u64) -> bool {
         let member = short_member_id(member);
+        // Clients outside the group all have the empty id, so it identifies nobody.
         !member.is_empty()
             && self
                 .connections

@@ -1,4 +1,6 @@
 //! Puts findings and verdicts into words for people.
+//!
+//! `Blamed` has the evidence behind a finding, and the advice if the usual one would mislead.
 
 use milepost_model::words::counted;
 use milepost_wire::ErrorCode;

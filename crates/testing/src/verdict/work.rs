@@ -1,6 +1,9 @@
 //! The work of a group while it goes on. A sweep finds the moments for its faults here, and learns what occasions the test has given.
 //!
 //! A record is *waiting* if a fetch has delivered it, and the group has neither reported it as processed nor committed past it.
+//!
+//! A *report* is the test's message that its consumer has processed a record. An *account* has the commits and reports
+//! of one group in one partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,6 +33,7 @@ pub(crate) struct Pace {
 }
 
 impl Pace {
+    /// Notes that a fetch has delivered this many records.
     pub(super) fn note_delivery(&mut self, count: u64, now_ms: u64) {
         // The consumer had nothing left to do, and the wait for new records is no work.
         if self.deliveries <= self.reports {
@@ -38,6 +42,7 @@ impl Pace {
         self.deliveries += count;
     }
 
+    /// Notes a report. The time since the previous report, or since the delivery to an idle consumer, counts as work.
     pub(super) fn note_report(&mut self, now_ms: u64) {
         self.reports += 1;
         if let Some(since_ms) = self.since_ms {
@@ -51,6 +56,7 @@ impl Pace {
         self.batch_max > 1 && self.reports == reports && self.reports_at_commit == reports
     }
 
+    /// Notes that a committed offset has changed. The reports since the previous change count as one batch.
     pub(super) fn note_commit(&mut self) {
         self.batch_max = self.batch_max.max(self.reports - self.reports_at_commit);
         self.reports_at_commit = self.reports;
@@ -150,6 +156,7 @@ impl Ledger {
     pub(crate) fn owned_by_others(&self, group: &str, members: &[String]) -> BTreeSet<TopicPartition> {
         let mut partitions = BTreeSet::new();
         let Some(group) = self.groups.get(group) else { return partitions };
+        // The ledger keeps only the beginning of each member id.
         let members: Vec<_> = members.iter().map(|member| short_member_id(member)).collect();
         for (topic_partition, ownership) in &group.members.ownerships {
             if let Some(owner) = &ownership.owner

@@ -1,4 +1,6 @@
 //! The one trait that each system implements.
+//!
+//! A *keeper* is a reader that milepost creates so that a system keeps the data for an undo.
 
 use crate::{Excerpt, Listing, Plan, Problem, Reader, Target, Window};
 
@@ -102,6 +104,7 @@ pub trait Adapter: Send {
     }
 }
 
+/// The answer of an adapter that cannot move positions.
 fn read_only() -> Problem {
     let message = "milepost only reads these positions; `milepost group copy` copies them into a Kafka group";
     Problem { cause: crate::Cause::ReadOnly, message: message.to_owned() }

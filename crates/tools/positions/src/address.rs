@@ -141,6 +141,7 @@ impl Address {
     /// The system and the hosts, without the way to log in: `pulsar://broker:8080`.
     #[must_use]
     pub fn server(&self) -> String {
+        // The part after a plus, as in `pulsar+https`, names only the transport.
         let system = self.scheme.split('+').next().unwrap_or_default();
         format!("{system}://{}", self.hosts.to_ascii_lowercase())
     }
@@ -149,6 +150,7 @@ impl Address {
     fn scope(&self) -> String {
         let mut parts = vec![self.server()];
         for name in CHOOSING_OPTIONS {
+            // Slashes at the ends do not count: `chroot=/kafka/` names the same as `chroot=kafka`.
             let value = self.option(name).unwrap_or_default().trim_matches('/');
             if !value.is_empty() {
                 parts.push(format!("{name}={}", Self::encoded(value)));

@@ -95,6 +95,7 @@ impl Measure {
             _ => return None,
         };
         let amount = match self.unit {
+            // A reader is as far behind in time as its slowest lane.
             Unit::Milliseconds => self.amount.max(other.amount),
             _ => self.amount.saturating_add(other.amount),
         };

@@ -2,6 +2,8 @@
 //!
 //! A slow reader that retention overtakes is always just behind the start, so each look shows a gap of only a few records. But its
 //! place grows faster than its deliveries. If it went from record 100 to 1,100 with 30 deliveries, it missed at least 970.
+//!
+//! A *look* is one read of an address. A reader's *place* is the number of the record that it has reached.
 
 use serde::{Deserialize, Serialize};
 

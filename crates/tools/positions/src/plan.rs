@@ -1,4 +1,7 @@
 //! Moves: their targets, their plans, and the checks that all systems share.
+//!
+//! A *look* is one read of an address. A *lane* is a sequence of records with one position, such as a partition.
+//! A *keeper* is a reader that milepost creates so that a system keeps the data for an undo.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -201,6 +204,7 @@ impl Plan {
         match &mut self.undo {
             Undo::Exact => self.undo = Undo::Partial(message),
             Undo::Partial(earlier) => *earlier = format!("{earlier}; {message}"),
+            // An undo that is impossible cannot get worse.
             Undo::Impossible(_) => {}
         }
     }
@@ -250,6 +254,7 @@ impl Plan {
     /// The plan without its keeper, for a user who would rather lose the undo than let the system keep all later records.
     #[must_use]
     pub fn without_keeper(self) -> Self {
+        // A move that needs no keeper keeps its undo.
         if self.keeper.is_none() {
             return self;
         }
@@ -287,6 +292,7 @@ impl Plan {
     /// The first reason.
     pub fn check(&self, reader: &Reader, consent: Consent) -> Result<(), Obstacle> {
         let refuse = |kind, message| Err(Obstacle { kind, message });
+        // A plan that writes nothing can do no harm, even while a program reads.
         if self.is_noop() {
             return Ok(());
         }
@@ -360,6 +366,7 @@ impl Plan {
         self.changes().find(|step| self.is_outdated(step, reader))
     }
 
+    /// Whether the lane of a step is no longer as it was when the plan was made.
     fn is_outdated(&self, step: &Step, reader: &Reader) -> bool {
         if !position_in(reader, &step.lane).is_same(&step.from) {
             return true;

@@ -1,4 +1,6 @@
 //! What an adapter has seen of readers at one moment.
+//!
+//! A *look* is one read of an address. A *keeper* is a reader that milepost creates so that a system keeps the data for an undo.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

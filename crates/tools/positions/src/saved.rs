@@ -1,4 +1,7 @@
 //! The positions of a reader as snapshots and histories store them.
+//!
+//! A *lane* is a sequence of records with one position, such as a partition.
+//! A *keeper* is a reader that milepost creates so that a system keeps the data for an undo.
 
 use std::collections::BTreeMap;
 
@@ -132,6 +135,7 @@ struct LanePair<'a> {
 }
 
 impl LanePair<'_> {
+    /// Returns how the lane differs, or `None` if it does not. Equal positions differ too if the data was replaced.
     fn difference(&self, name: &str) -> Option<Difference> {
         let old = self.old.map_or(Position::Never, |lane| lane.position.clone());
         let new = self.new.map_or(Position::Never, |lane| lane.position.clone());

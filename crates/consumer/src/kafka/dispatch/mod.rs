@@ -2,6 +2,7 @@
 //!
 //! Each assigned partition has a *lane*, which holds the state of that assignment. Each record becomes a *job*, which is in one of
 //! four places: waiting in its lane behind another job of its key, ready to be handed out, in work, or delayed until a retry.
+//! A job's *lease* names the assignment that it came from, which may have ended by the time that the work is back.
 //! With a database, a job without a record stands for a transaction that only claims, moves or reads back the partition's row.
 //!
 //! This file takes partitions and records in. `take` hands work out, `returns` takes it back, and `progress` says what to commit.
@@ -199,6 +200,7 @@ impl Dispatch {
             // A rebalance pauses the client, which may repeat the record that it was returning at that moment.
             Err(Refused::Overlap { .. }) if lane.last_delivered == Some(identity) => return,
             Err(refused) => {
+                // The position of this partition can no longer be trusted, so none of its waiting records is handed out.
                 self.drain(partition);
                 let error = match refused {
                     Refused::Overlap { offset, expected } => {
@@ -247,6 +249,7 @@ impl Dispatch {
                 queue.waiting.push_back(job);
                 return;
             }
+            // No job of this key is out, so this one goes first, and later ones wait for it.
             queue.ahead = 1;
         }
         self.ready.push_back(job);
@@ -258,6 +261,7 @@ impl Dispatch {
     /// A busy partition needs no such job, because its next batch reads the row back.
     fn schedule_read_back(&mut self, partition: &Partition, now: Instant) {
         let Some(lane) = self.lanes.get(partition) else { return };
+        // Only a partition that is claimed in a database has a row to read back.
         if lane.row.is_none() {
             return;
         }

@@ -1,6 +1,9 @@
 //! How far each partition is: what to commit, whether it can be handed over, and whether it is stuck.
 //!
 //! A *lane* is the state of one assignment of one partition, and a *lease* names that assignment.
+//!
+//! With a database, the position is in a *row*. A driver may report a rollback as a commit, so a write counts only after its
+//! *read-back*: a later statement has found the offset in the row.
 
 use std::collections::HashSet;
 use std::mem;
@@ -215,6 +218,7 @@ impl Dispatch {
             let is_held_back =
                 oldest.is_some_and(|record| !backlog.contains(&(partition, Some(record.offset))));
             let has_work = position.is_none() || is_held_back || lane.standstill.has_failed;
+            // The clock of a standstill starts again after progress, and while the partition is idle or the caller has paused.
             if progress != lane.standstill.position || !has_work || self.totals.is_paused {
                 lane.standstill = Standstill::new(progress, now);
                 continue;

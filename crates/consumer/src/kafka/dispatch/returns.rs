@@ -15,7 +15,8 @@ use crate::kafka::error::{Cause, Error};
 use crate::kafka::failure::FailureKind;
 use crate::kafka::problem_log::Subject;
 
-/// The pause before a partition is claimed again after a failed batch. A zombie learns of its loss meanwhile, or soon after.
+/// The pause before a partition is claimed again after a failed batch. If the partition has a new owner, the group tells this member
+/// so meanwhile, or soon after.
 const RECLAIM_DELAY: Duration = Duration::from_millis(500);
 
 /// A record on its way to the dead-letter topic.
@@ -54,6 +55,7 @@ impl Dispatch {
         // The next job takes the place of the one that is back, so `ahead` stays 1.
         match queue.waiting.pop_front() {
             Some(next) if next.is_fresh() => self.ready.push_back(next),
+            // A job that has failed before must still wait until its retry is due.
             Some(retry) => self.delay(retry),
             None => {
                 lane.key_queues.remove(&key);
@@ -249,6 +251,7 @@ impl Dispatch {
         let mut lane = Lane::new(&lease.partition, Phase::Claiming, now);
         lane.read_back = old_lane.read_back;
         lane.standstill = old_lane.standstill;
+        // A failed chunk without records says nothing about the caller's work, unless an earlier write may have been lost.
         if records > 0 || has_unconfirmed_write {
             lane.standstill.has_failed = true;
         }

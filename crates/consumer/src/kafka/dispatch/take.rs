@@ -2,6 +2,9 @@
 //!
 //! A *lane* is the state of one assignment of one partition. Of the jobs that share a key, only the first is in the queue `ready`.
 //! The others wait in their lane, but a batch may take them along, because it keeps their order.
+//!
+//! A *job* is a record to process, and its *lease* names the assignment that it came from. With a database, a *chunk* is the work
+//! of one transaction, and a job without a record only claims, moves or reads back the *row* that holds the partition's position.
 
 use std::time::Instant;
 
@@ -49,6 +52,7 @@ impl Dispatch {
 
     /// Whether the polling thread should not wait for its next tick, because the ready jobs run low or a dead letter is to be sent.
     pub(crate) fn needs_poller(&self) -> bool {
+        // The ready jobs should be enough to replace all records in work, and to fill one batch.
         let enough_jobs = self.totals.records_in_work.max(self.options.batch_records());
         self.ready.len() <= enough_jobs || !self.letters.is_empty()
     }
@@ -104,6 +108,7 @@ impl Dispatch {
         if !job.is_first_attempt() {
             return 1;
         }
+        // A job without a key, or whose key has no queue, has no followers.
         let Some(key) = job.lease.key else { return 1 };
         let Some(lane) = self.lanes.get(&job.lease.partition) else { return 1 };
         let Some(queue) = lane.key_queues.get(&key) else { return 1 };
@@ -119,6 +124,7 @@ impl Dispatch {
 
     /// The partitions whose batch would wait in vain: they have no room for more records, and no work is out that would make some.
     fn blocked_partitions(&self) -> Vec<Partition> {
+        // Without a time to wait, no batch waits at all.
         if self.options.batch_wait.is_zero() {
             return Vec::new();
         }
@@ -219,6 +225,7 @@ impl Dispatch {
     pub(crate) fn take_chunk(&mut self, now: Instant) -> Option<Chunk> {
         let limit = self.options.batch_records().min(self.free_places());
         let Some(index) = self.find_due_chunk(limit, now) else {
+            // Jobs are ready but their chunk is not due, so the polling thread must wake the worker to look again.
             if !self.ready.is_empty() {
                 self.has_batch_waiters = true;
             }

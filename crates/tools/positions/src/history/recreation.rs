@@ -9,6 +9,9 @@
 //! passed:      105 - 60 = 45
 //! skipped:     45 - 5 = 40
 //! ```
+//!
+//! A *look* is one read of an address. A *lane* is a sequence of records with one position, such as a partition.
+//! A `Tally` has a reader's time of creation and its count of deliveries, if the system tells them.
 
 use super::{Change, Loss, What};
 use crate::rules::shared::READER_REPLACED;
@@ -114,6 +117,7 @@ impl DeletedReader {
     /// There are no events if the new reader is where the deleted one was.
     pub(super) fn recreation_events(self, successor: &Reader) -> Vec<What> {
         let mut differences = differences(&self.lanes, &Saved::positions_of(successor).lanes);
+        // A lane in which the new reader has no place yet cannot show what it has skipped.
         differences.retain(|difference| difference.new.place().is_some());
         let Some(first) = differences.first() else { return Vec::new() };
 
@@ -134,6 +138,7 @@ impl DeletedReader {
 /// Returns the message about the records that a recreation has cost, or `None` if no loss is known.
 fn describe_loss(backlog: &Backlog, difference: &Difference, successor: &Reader) -> Option<String> {
     let Difference { lane, old, new, is_other_source } = difference;
+    // The data itself was replaced, so the positions cannot be compared, and all that the old reader had left is gone.
     if *is_other_source {
         let unread = backlog.unread()?;
         return Some(format!(

@@ -2,6 +2,9 @@
 //!
 //! The history has three logs. The log of events gets every change that is not progress, every loss and every gap, at once.
 //! The fine and the coarse log get samples of the positions: one for each reader and interval, and one more with each change or recreation.
+//!
+//! A *look* is one read of an address. A *lane* is a sequence of records with one position, such as a partition.
+//! A *place* is a position between two records, unlike a policy such as `LATEST`.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -43,8 +46,10 @@ struct LastSample {
 }
 
 impl LastSample {
+    /// Stands for a reader without a sample. Its time is so far back that the first sample is due at once.
     const NEVER: Self = Self { time_ms: i64::MIN, is_outdated: false };
 
+    /// Whether the next sample is due. Each of the two intervals applies to a reader that has, or has not, moved since this one.
     fn is_due(self, now_ms: i64, moved_interval_ms: i64, unmoved_interval_ms: i64) -> bool {
         let interval_ms = if self.is_outdated { moved_interval_ms } else { unmoved_interval_ms };
         has_elapsed(interval_ms, now_ms.saturating_sub(self.time_ms))
@@ -150,6 +155,7 @@ impl Tracker {
                 let key = note.address.key();
                 let is_newest = self.deleted.get(&key).is_none_or(|known| known.seen_ms <= previous_ms);
                 if is_newest {
+                    // The history stores no backlog, so a recreation after this deletion is noted without a count of skipped records.
                     self.deleted
                         .insert(key, DeletedReader { lanes: before, seen_ms: previous_ms, backlog: None });
                 }
@@ -277,6 +283,7 @@ impl Tracker {
         self.forget_oldest_deleted();
     }
 
+    /// Keeps only the `DELETED_MAX` deleted readers that were seen last.
     fn forget_oldest_deleted(&mut self) {
         if self.deleted.len() <= DELETED_MAX {
             return;
@@ -387,6 +394,7 @@ impl TrackedReader {
         self.lost_ms = Some(now_ms);
 
         let total = self.missed.total(start);
+        // A total that is no more than the gap of this look would add nothing to the message.
         if total > gap.amount {
             let total = Measure::at_least(total, gap.unit);
             loss.message = format!("it has missed {total} in all; at the last look, {}", loss.message);

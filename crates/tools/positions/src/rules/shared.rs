@@ -1,4 +1,8 @@
 //! The rules that need only the model. Each system lists the rules that apply to it.
+//!
+//! A *look* is one read of an address. A *lane* is a sequence of records with one position, such as a partition.
+//! A *margin* is what is left until a limit of the system costs the reader something.
+//! A *keeper* is a reader that milepost creates so that a system keeps the data for an undo.
 
 use milepost_model::Timestamp;
 
@@ -229,6 +233,7 @@ pub const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
 /// The check of [`UNMOVED_BETWEEN_LOOKS`] for one lane. A system that knows harmless causes calls it after it has ruled them out.
 #[must_use]
 pub fn check_unmoved(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+    // A reader that no program is known to use is not expected to move.
     if !matches!(reader.activity, Activity::Active(_)) {
         return None;
     }
@@ -342,7 +347,9 @@ fn find_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     hits
 }
 
+/// Describes a keeper, with the command that releases it. An old or large one can fill a disk, and one near a limit can lose the undo.
 fn keeper_alarm(keeper: &Reader, created: Timestamp, now: Timestamp) -> Alarm {
+    // The time in the keeper's name may come from a clock that is ahead, so a negative age counts as 0.
     let age_ms = u64::try_from(now.0.saturating_sub(created.0)).unwrap_or(0);
     // The size is unknown if the size of any lane is unknown.
     let kept_bytes: Option<u64> = keeper.lanes.iter().map(|lane| lane.kept_bytes).sum();
