@@ -2,6 +2,8 @@
 //!
 //! If the other log has the record at the position, a translation may lie before the true position, but never after it. A position
 //! without a timestamp cannot be translated.
+//!
+//! A [`Landmark`] is the timestamp by which a position is found in the other log.
 
 use std::collections::{BTreeMap, BTreeSet};
 

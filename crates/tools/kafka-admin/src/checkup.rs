@@ -202,6 +202,7 @@ impl Checkup {
         }
     }
 
+    /// Collects facts about the store that the servers of a milepost cluster share.
     fn look_at_store(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         match servers::status(cluster) {
             Ok(status) => {
@@ -216,6 +217,7 @@ impl Checkup {
         Ok(())
     }
 
+    /// Collects the stalled background tasks of a milepost server, and the limits that it has reached.
     fn look_at_server(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         match tasks::background(cluster, Wanted::Stalled) {
             Ok(background) => {
@@ -394,7 +396,8 @@ impl Checkup {
                 continue;
             }
 
-            // If a group has offsets but no records, the cluster keeps its offsets somewhere else.
+            // If a group has offsets but no records, the cluster keeps its offsets somewhere else. A second collection reuses the ledger
+            // of the first, so there the group may just have begun to commit in between.
             let has_offsets = group
                 .partitions
                 .iter()
@@ -480,6 +483,7 @@ impl Checkup {
             let facts = doctor::TopicFacts {
                 cleanup_policy: settings.get("cleanup.policy").cloned(),
                 retention_ms: settings.get("retention.ms").and_then(|value| value.parse().ok()),
+                // A negative `retention.bytes` means that there is no limit.
                 has_size_limit: settings.get("retention.bytes").is_some_and(|value| !value.starts_with('-')),
                 min_in_sync: settings.get("min.insync.replicas").and_then(|value| value.parse().ok()),
                 segment_bytes: settings.get("segment.bytes").and_then(|value| value.parse().ok()),
@@ -563,6 +567,7 @@ fn members_behind(description: &GroupDescription) -> BTreeMap<String, i32> {
 #[must_use]
 pub fn kind(description: &GroupDescription) -> Option<doctor::GroupKind> {
     match (&description.kind, description.protocol_type.as_str()) {
+        // A classic group gets its protocol type from its first member, so a group without one has only ever stored offsets.
         (GroupKind::Classic, "") => Some(doctor::GroupKind::OffsetsOnly),
         (GroupKind::Classic, "consumer") => Some(doctor::GroupKind::Classic),
         (GroupKind::Classic, "connect") => Some(doctor::GroupKind::Connect),

@@ -1,4 +1,6 @@
 //! Carries out plans and reads the results back. A change counts as done only if the cluster shows it.
+//!
+//! A *stop* is the user's request to end the command, as with Ctrl-C.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -76,6 +78,7 @@ enum Reply {
 }
 
 impl Reply {
+    /// Tells a refusal by the cluster from an error after which the change may have happened.
     fn from_result(result: Result<(), ClientError>) -> Self {
         let Err(error) = result else { return Self::Done };
         let is_unanswered =
@@ -111,6 +114,7 @@ pub fn write(
     if plan.deletion == Deletion::WithGroup {
         let deleted = delete_groups(cluster, &[&plan.group]).remove(&plan.group);
         if let Some(Err(reason)) = deleted {
+            // Only an error code of the cluster proves that the group, and so each old offset, is still there.
             let is_refused = reason.code().is_some();
             let failed = |partition| Outcome { partition, result: Err(reason.clone()), is_refused };
             return Ok(plan.touched().into_iter().map(failed).collect());
@@ -122,6 +126,7 @@ pub fn write(
 
     if !wanted.is_empty() {
         let answer = committer.commit(cluster, &plan.group, &wanted);
+        // A committer that evicts the members, or is a guest of the group, commits again if a rebalance comes between.
         let may_have_retried = !matches!(committer, Committer::Outside | Committer::Retaining(_));
         for (partition, reply) in replies_by_partition(answer, wanted.keys()) {
             let reply = match reply {
@@ -250,6 +255,7 @@ fn allow_time_after_stop(cluster: &mut Cluster) {
     }
 }
 
+/// Adds to a reason that the change may or may not have happened.
 fn in_doubt(reason: Reason) -> Reason {
     Reason { message: format!("the outcome is unknown: {}", reason.message), ..reason }
 }
@@ -270,6 +276,7 @@ fn read_back(
     wanted: &BTreeMap<TopicPartition, Committed>,
     replies: Replies,
 ) -> Vec<Outcome> {
+    // A refused change has left the old offset in place, so if all were refused there is nothing to read.
     let is_all_refused = replies.values().all(|reply| matches!(reply, Reply::Refused(_)));
     let fetched = if is_all_refused {
         Ok(groups::Commits::new())

@@ -1,6 +1,8 @@
 //! Collects the groups and topics of any cluster for metrics.
 //!
 //! What cannot be read is missing and counted. A broker that does not answer hides its own groups and partitions, and no others.
+//!
+//! A *skip* is a number of records that a group has passed without reading them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -145,6 +147,7 @@ impl Exported {
         }
         let lag = match facts.lag() {
             Lag::Behind(count) => Some(count),
+            // A group beyond the end of the log has no record left to read.
             Lag::BeyondEnd(_) => Some(0),
             Lag::Never => None,
             Lag::Unknown(reason) => {
@@ -156,6 +159,7 @@ impl Exported {
         Some(GroupPartition { partition: facts.partition.partition.0, offset, lag })
     }
 
+    /// Adds the metrics of all topics. A log whose ends could not be read counts as missing.
     fn add_topics(&mut self, metadata: &Metadata, logs: &Logs) {
         for topic in &metadata.topics {
             let partitions = topic.partitions.iter().map(|partition| {
@@ -187,6 +191,7 @@ fn partition_metrics(
         start: log.map(|log| log.start.offset.0),
         end: log.map(|log| log.end.offset.0),
         leader: partition.leader,
+        // In Kafka, the first replica in the list is the preferred leader.
         preferred_leader: partition.replicas.first().copied(),
         replicas: partition.replicas.len(),
         in_sync: partition.in_sync.len(),

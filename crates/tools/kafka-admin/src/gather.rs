@@ -1,4 +1,6 @@
 //! Collects the facts for plans: what a target means in this cluster, and the state of the group to change.
+//!
+//! A [`Landmark`] is the timestamp by which a position is found in another log. A [`Doubt`] says why a copied offset may miss records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -264,6 +266,7 @@ pub fn copy(
     for (from, source) in sources {
         let to = map.apply(from);
         let is_renamed = !map.keeps(from);
+        // A leader epoch is valid only in the topic and the cluster that it comes from.
         if origin != Origin::SameCluster || is_renamed {
             foreign.insert(to.clone());
         }

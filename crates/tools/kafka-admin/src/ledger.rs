@@ -2,6 +2,9 @@
 //! whether the offset has moved. The caller passes the log batch by batch. The memory depends on the number of partitions.
 //!
 //! The log is compacted, so it may have fewer commits than were made.
+//!
+//! A *series* is a group's commits in a row since its members last changed, which can reveal a consumer without membership. A [`Trace`]
+//! has a group's latest moves and members. *Rounds* are the rebalances of a classic group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -170,6 +173,7 @@ impl Ledger {
         log_facts.partition = log;
         log_facts.bytes += u64::try_from(batch.size_bytes()).unwrap_or(u64::MAX);
         log_facts.records += records;
+        // `unreadable` counts batches, not records.
         if last_unreadable.is_some() {
             log_facts.unreadable += 1;
             log_facts.last_unreadable = last_unreadable;
@@ -402,6 +406,7 @@ impl OffsetStats {
             self.replaced = Some(Replaced::Offset(before));
         }
 
+        // The first commit in the log has no earlier offset to advance from.
         let has_advanced = facts.commits > 1 && offset > before;
         if has_advanced {
             facts.moves += 1;

@@ -1,6 +1,7 @@
 //! Tells from the commits of a group without members whether a consumer is still at work, as after `assign()`.
 //!
 //! The log does not say who commits. A tool commits once or twice; a consumer does so again and again, and does not go back.
+//! A *series* is the commits that follow each other without a long pause.
 
 use milepost_model::Timestamp;
 
@@ -51,6 +52,7 @@ impl Series {
         }
     }
 
+    /// Whether the series has more than one commit, the last of them at `since` or later.
     pub(crate) fn has_repeated_since(self, since: Timestamp) -> bool {
         self.commits > 1 && self.last >= since
     }

@@ -1,6 +1,7 @@
 //! Finds how long the next record of each partition has been waiting: the lag in time.
 //!
 //! That takes a Fetch for each position, so commands that show it without being asked limit the number of them.
+//! A *watch* is a command that shows groups again and again. Each of its rounds is a *refresh*.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -178,6 +179,7 @@ impl RecordTimes {
         groups: &[GroupFacts],
         now: Timestamp,
     ) -> BTreeMap<TopicPartition, BTreeSet<Offset>> {
+        // Emptying the cache bounds its memory, and only costs new lookups.
         if self.known.len() >= KNOWN_MAX {
             self.known.clear();
         }
@@ -267,6 +269,7 @@ impl RecordTimes {
         let (absent_at, _) = ends[first_with_record - 1];
         let present_at = ends.get(first_with_record).map_or(now, |(time, _)| *time);
         let written_ms = absent_at.0.midpoint(present_at.0);
+        // The age must be at least 1, because 0 means that nothing waits.
         Some(NextRecord { timestamp: None, age_ms: (now.0 - written_ms).max(1) })
     }
 }

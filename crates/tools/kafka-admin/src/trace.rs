@@ -1,4 +1,6 @@
 //! The last commits and members of some groups, from the log of committed offsets. They show how a group usually moves.
+//!
+//! A *move* is a commit that has changed an offset. A *membership* is the set of a group's members from some time on.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -53,6 +55,7 @@ impl Traces {
         self.groups.get(group)
     }
 
+    /// Adds a move to the trace of a group. Once the traces have [`PARTITIONS_MAX`] partitions, further partitions are ignored.
     pub(crate) fn note_move(
         &mut self,
         group: &str,
@@ -75,6 +78,7 @@ impl Traces {
         thin(moves);
     }
 
+    /// Forgets the moves of a partition whose offset was deleted or has expired.
     pub(crate) fn note_removal(&mut self, group: &str, partition: &TopicPartition) {
         let Some(trace) = self.groups.get_mut(group) else { return };
         if trace.moves.remove(partition).is_some() {
@@ -91,6 +95,7 @@ impl Traces {
     ) {
         let Some(Trace { memberships, .. }) = self.groups.get_mut(group) else { return };
         let last = memberships.back();
+        // The times in a trace must not go back, even if a clock does.
         let time = last.map_or(time, |(last_time, _)| time.max(*last_time));
         let mut members = last.map(|(_, members)| members.clone()).unwrap_or_default();
         change(&mut members);
@@ -107,6 +112,7 @@ impl Traces {
 
 /// Drops at most one move, to keep the latest [`DENSE_MOVES`] and a sparse selection of earlier ones. Call it after each new move.
 fn thin(moves: &mut Vec<Move>) {
+    // With just one move beyond the dense part, that move is the first sparse one, and stays.
     if moves.len() <= DENSE_MOVES + 1 {
         return;
     }
@@ -117,6 +123,7 @@ fn thin(moves: &mut Vec<Move>) {
     let dropped = if is_near_previous {
         newest_sparse
     } else if moves.len() > 2 * DENSE_MOVES {
+        // The sparse part is full, so its oldest move goes.
         0
     } else {
         return;

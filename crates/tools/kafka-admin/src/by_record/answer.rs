@@ -1,4 +1,6 @@
-//! What a search finds, what that rests on, and why it finds nothing.
+//! What a search for a position in a mirrored log finds, what that rests on, and why it finds nothing.
+//!
+//! The *source* is the original log, and the *target* its mirror. A *mark* is the fingerprints of a few records before the position.
 
 use milepost_client::{ClientError, TopicPartition};
 use milepost_model::Offset;

@@ -56,13 +56,16 @@ pub(super) type Take<'a> = dyn FnMut(Offset, Fingerprint) -> ControlFlow<()> + '
 
 /// One partition, with the ends that it had when it was opened.
 pub(super) trait Log {
+    /// Returns the first offset of the log.
     fn start(&self) -> Offset;
 
+    /// Returns the offset at which a reader with this isolation stops.
     fn end(&self, isolation: Isolation) -> Offset;
 
     /// Returns an offset before which all records are older than this time.
     fn since(&mut self, time_ms: i64) -> Result<Offset, Refusal>;
 
+    /// Passes the records in a range of offsets to `take`, in order.
     fn read(
         &mut self,
         range: Range<Offset>,

@@ -1,4 +1,6 @@
 //! The fingerprints of records before a position, as an export stores them.
+//!
+//! A *mark* is the fingerprints of a few consecutive records. A search finds the position in a mirror by looking for these records.
 
 use milepost_client::Isolation;
 use milepost_model::Offset;
@@ -39,6 +41,7 @@ impl Marks {
         for distance in DISTANCES {
             marks.push(log.last(Offset(end.0.saturating_sub(distance)), RECORDS)?);
         }
+        // In a short log, the older marks lie before the first record, and so are empty.
         marks.retain(|mark| !mark.is_empty());
         marks.dedup();
         Ok(Self { version: VERSION, offset: position.0, partition_count, marks })

@@ -1,4 +1,6 @@
 //! Reads the logs of a real cluster for marks and searches.
+//!
+//! A *mark* is the fingerprints of a few records before a position. A search looks for them in the *target*, a mirror of the source.
 
 use std::ops::{ControlFlow, Range};
 use std::time::Duration;
@@ -101,6 +103,7 @@ impl<'a> Remote<'a> {
         Ok(Policy { gaps, has_append_time })
     }
 
+    /// Fetches the bounds of a partition, and returns it as a log that a search can read.
     fn open(&mut self, partition: &TopicPartition) -> Result<Opened<'_, 'a>, ClientError> {
         let bounds = offsets::bounds(self.cluster, [partition.clone()])?.remove(partition);
         let bounds = bounds.ok_or_else(|| unanswered("ListOffsets", partition))??;
@@ -139,6 +142,7 @@ impl Log for Opened<'_, '_> {
         let asked = [(self.partition.clone(), Moment::Time(Timestamp(time_ms)))].into();
         let found = offsets::list(self.remote.cluster, &asked)?.remove(&self.partition);
         let found = found.ok_or_else(|| unanswered("ListOffsets", &self.partition))?;
+        // If no record is that late, all records up to the end are older.
         Ok(found.unwrap_or(self.bounds.end.offset).max(self.start()))
     }
 

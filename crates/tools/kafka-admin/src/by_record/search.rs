@@ -1,5 +1,8 @@
 //! The two rules that find a position in a mirrored log: by marks, and by unread records. The comment of the parent module explains
 //! both with an example. The rules read only through the trait [`Log`].
+//!
+//! The *source* is the original log, and the *target* its mirror. A *mark* is the fingerprints of a few consecutive records before the
+//! group's position in the source.
 
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
@@ -157,6 +160,7 @@ fn locate_by_unread(
     let position = marks.position();
     let records = read_source(marks, policy, source)?;
 
+    // A target that sets its own timestamps may date a record earlier than the source does, because its clock may be behind.
     let skew_ms = if policy.has_append_time { SKEW_MS } else { 0 };
     let scan_start = target.since(records.since_ms.saturating_sub(skew_ms))?;
     let scan = scan_target(target, scan_start, &records, policy)?;
@@ -287,6 +291,7 @@ fn collect_fingerprints(
     Ok(fingerprints)
 }
 
+/// Returns the oldest timestamp in a mark. An empty mark gives `i64::MAX`, so that any record counts as older.
 fn oldest_ms(mark: &[Fingerprint]) -> i64 {
     mark.iter().map(|record| record.time_ms).min().unwrap_or(i64::MAX)
 }

@@ -1,4 +1,7 @@
 //! Writes the map of `milepost-consumer` for a later offset. `kafka/done.rs` of that crate has the format.
+//!
+//! The *map* is commit metadata that lists the records after the committed offset which the consumer has finished. It consists of *runs*:
+//! numbers of consecutive records, which alternate between unfinished and finished ones.
 
 use std::ops::Range;
 
@@ -21,6 +24,7 @@ pub fn finished_from(group: &str, partition: &TopicPartition, old: &Committed, o
     let mut text = format!("{DONE_MAP_PREFIX}1:{offset}:{newest_ms}:");
     let mut end = offset.0;
     for range in ranges.iter().filter(|range| range.end > offset.0) {
+        // The new map begins at the new offset, so a range that begins earlier is cut there.
         let start = range.start.max(offset.0);
         let runs = encode_run(start - end) + &encode_run(range.end - start);
         if text.len() + runs.len() > TEXT_BYTES_MAX {
@@ -29,6 +33,7 @@ pub fn finished_from(group: &str, partition: &TopicPartition, old: &Committed, o
         text += &runs;
         end = range.end;
     }
+    // No range was written, and a map without finished records is not valid.
     if end == offset.0 {
         return String::new();
     }
@@ -61,6 +66,7 @@ fn decode<'a>(
     Some((newest_ms, ranges))
 }
 
+/// Encodes the length of a run in the form that [`decode_run`] reads.
 fn encode_run(length: i64) -> String {
     let letter = char::from(b'a' + (length % LETTERS) as u8);
     if length < LETTERS { letter.into() } else { format!("{}{letter}", length / LETTERS) }
@@ -70,10 +76,12 @@ fn encode_run(length: i64) -> String {
 /// and `2i` is 60.
 pub(super) fn decode_run(run: &str) -> Option<i64> {
     let letter = run.bytes().last().filter(u8::is_ascii_lowercase)?;
+    // The leading zero makes a missing quotient parse as 0.
     let high: u32 = format!("0{}", &run[..run.len() - 1]).parse().ok()?;
     Some(i64::from(high) * LETTERS + i64::from(letter - b'a'))
 }
 
+/// Returns the checksum of a map. It covers the group and the partition, so that a map is not valid if it is copied elsewhere.
 fn checksum(group: &str, partition: &TopicPartition, text: &str) -> String {
     format!("{:08x}", crc32c::crc32c(format!("{group}:{partition}:{text}").as_bytes()))
 }

@@ -27,6 +27,7 @@ pub struct StreamsMetadata {
 pub(super) fn decode(bytes: &[u8]) -> Option<StreamsMetadata> {
     let (version, rest) = bytes.split_first()?;
     let (time, rest) = take_i64(rest)?;
+    // Version 1 has only the time. Version 2 adds the values of the processors.
     if !(1..=2).contains(version) || time < UNKNOWN || (*version == 1 && !rest.is_empty()) {
         return None;
     }
@@ -41,6 +42,7 @@ fn processors(bytes: &[u8]) -> Option<BTreeMap<String, i64>> {
         return Some(processors);
     }
     let (count, mut rest) = take_length(bytes)?;
+    // The bytes cannot hold that many entries, so they are the metadata of another program.
     if count > rest.len() / ENTRY_MIN_BYTES {
         return None;
     }

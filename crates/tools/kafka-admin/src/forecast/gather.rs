@@ -1,4 +1,6 @@
 //! Collects the facts for a forecast. What the user may not read stays unknown.
+//!
+//! A [`Start`] is the position from which a group will read a partition, with the ends of its log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,6 +86,7 @@ fn rate_by_timestamps(start: &Start, first: Option<Found>, now: Timestamp) -> Op
     if ms < PRODUCTION_MIN_MS {
         return None;
     }
+    // The end of the log was read before the search by time, so the record that was found may lie after it.
     Some(rate(first.offset.min(log.end), log.end, ms))
 }
 
@@ -102,6 +105,7 @@ struct Sizes {
 }
 
 impl Sizes {
+    /// Returns the mean size in the partition's own sample or, if it has none, in the samples of its topic.
     fn bytes_per_offset(&self, partition: &TopicPartition) -> Option<f64> {
         let sample = self.partitions.get(partition).or_else(|| self.topics.get(&*partition.topic))?;
         Some(sample.bytes / sample.offsets)

@@ -157,5 +157,6 @@ fn loss_by_age(limit: f64, age: f64, records: f64, production: Option<f64>, spee
     // After the backlog, the next record is the first one that is written from now on, which is then `backlog_seconds` old.
     let ageing_per_second = 1.0 - speed / production;
     let seconds = backlog_seconds + (limit - backlog_seconds) / ageing_per_second;
+    // At a speed of 1, the distance is the time in seconds.
     Some(When::covering(seconds, 1.0))
 }

@@ -2,6 +2,8 @@
 //!
 //! [`forecast`] is a pure function of the facts that [`gather`] collects and of the history. It assumes that the group reads from now on
 //! at its recorded pace, and that the logs grow as they did in the last hour. What the facts do not show stays `None`.
+//!
+//! A group's *pace* is how many records it can read in a second, and *production* is how many its logs get in a second.
 
 pub mod gather;
 mod loss;
@@ -120,6 +122,7 @@ pub fn forecast(group: &str, facts: &[Facts], history: &History, now: Timestamp)
     let mut reading_ms = None;
     let mut catch_up = None;
     if records.is_some() {
+        // The time for reading counts only the records that wait now, as if the logs did not grow.
         reading_ms = finish_time(&whole, &parts, |_| Some(0.0)).and_then(When::ms);
         catch_up = finish_time(&whole, &parts, |work| work.production);
     }
@@ -174,6 +177,7 @@ impl Work {
             total_pace * own_production / total_production
         } else {
             // The group keeps up with the new records, and divides the rest of its pace in proportion to the backlogs.
+            // The divisor is at least 1, because the group may have no backlog at all.
             own_production + (total_pace - total_production) * self.records / whole.records.max(1.0)
         };
         // The group reads a partition no faster than the history has shown for that partition.
@@ -197,6 +201,7 @@ fn sum_if_known(mut numbers: impl Iterator<Item = Option<i64>>) -> Option<i64> {
     numbers.try_fold(0_i64, |sum, number| Some(sum.saturating_add(number?)))
 }
 
+/// Estimates the stored bytes of the records to read. Without such records, it needs no sample of their size.
 fn unread_bytes(facts: &Facts) -> Option<i64> {
     match facts.start.records()? {
         0 => Some(0),

@@ -2,6 +2,7 @@
 //!
 //! A group that keeps up only shows how fast its producers write. Its own pace shows while it has a backlog: between two samples in which
 //! it read only records that were already there at the first. The progress between two samples is called a stride here.
+//! A *jump* is an event, such as a reset, that changed the position without reading.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -99,6 +100,7 @@ impl Pace {
         let group_strides: Vec<Stride> = group_strides.into_values().collect();
         let mut measured = latest_with_backlog(&group_strides);
         let mut basis = Basis::Backlog;
+        // The group never had a backlog, so its fastest stride is the best lower bound of its pace.
         if measured.is_empty() {
             let fastest = group_strides
                 .into_iter()
@@ -159,12 +161,14 @@ fn strides(
 
         let next_jump = jumps.get(jumps.partition_point(|time| *time < from));
         let has_jump = next_jump.is_some_and(|time| *time <= until);
+        // A negative offset is no position, so the step from it is no reading.
         let is_progress = before.0 >= 0 && before < after && until.0.saturating_sub(from.0) <= STRIDE_MAX_MS;
         if is_progress && !has_jump {
             strides.push(Stride {
                 from,
                 until,
                 per_second: rate(before, after, until.0 - from.0),
+                // The group did not even reach the end that the log had when the stride began, so it never waited for records.
                 has_backlog: end_at(from).is_some_and(|end| after < end),
             });
         }

@@ -43,6 +43,7 @@ impl Start {
     #[must_use]
     pub fn unread(&self) -> Option<Range<Offset>> {
         let log = self.log.as_ref().ok()?;
+        // Retention may have deleted the records at the position, and the group can read only those that are left.
         Some(self.offset?.max(log.start)..log.end)
     }
 

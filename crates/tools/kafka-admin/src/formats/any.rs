@@ -33,6 +33,7 @@ pub fn read(path: &Path) -> Result<OffsetFile, String> {
     parse(&mut std::io::BufReader::new(file)).map_err(|why| format!("{}: {why}", path.display()))
 }
 
+/// Reads offsets in any format. Refuses conflicting rows, and snapshots of other systems than Kafka.
 fn parse(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
     match read_any(input)? {
         OffsetFile::Rows(rows) => {

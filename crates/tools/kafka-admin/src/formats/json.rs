@@ -128,6 +128,7 @@ fn object_to_row(object: &Map<String, Value>, group: Option<&str>) -> Result<Opt
     for (name, value) in object {
         match value {
             Value::String(text) => cells.push((name, formula::marked(text))),
+            // A null offset means that the partition has no committed offset, which a table shows as a dash.
             Value::Null if name.to_ascii_lowercase().ends_with("offset") => {
                 cells.push((name, NOTHING.into()));
             }

@@ -224,6 +224,7 @@ pub fn write(out: &mut dyn Write, rows: &[OffsetRow]) -> std::io::Result<()> {
 
 /// Returns a name, in quotes if Kafka's tool would quote it.
 fn quote_if_needed(name: &str) -> Cow<'_, str> {
+    // Blanks, quotes, `#` and control characters all come before the comma in ASCII.
     let is_plain = |letter: char| letter > ',' && letter != '\\';
     if name.encode_utf16().count() <= PLAIN_UNITS_MAX && name.chars().all(is_plain) {
         return Cow::Borrowed(name);

@@ -54,6 +54,7 @@ pub(super) fn read(text: &str) -> Result<Rows, String> {
 /// Converts a line of a table. Returns `None` if it has no committed offset.
 fn read_row(line: &str, columns: &Columns, starts: &[usize]) -> Result<Option<OffsetRow>, String> {
     let fields = split_at_columns(line, starts)?;
+    // Our tables show an empty name as `''`, and some characters as escapes. Taken literally, these would name another group.
     if fields.iter().any(|field| field.contains('\\') || *field == EMPTY_NAME) {
         return Err("tables escape some names; export with --format csv instead".to_owned());
     }

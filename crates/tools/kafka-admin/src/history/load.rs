@@ -2,6 +2,9 @@
 //!
 //! For that, a recorder in memory continues the kept history from its cursor. It therefore reads little, its events are exact, and it
 //! marks only the gaps that the kept history would have too.
+//!
+//! A *kept* history is one in a folder or topic. It has three logs of *chunks*, one for each [`Tier`]: events, coarse samples and fine
+//! samples. Its *cursor*, which is stored among the samples, says how far its recorder has read `__consumer_offsets`.
 
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
@@ -96,6 +99,7 @@ fn read_samples(
     times: &Range<Timestamp>,
     reader: &mut Reader,
 ) -> Result<(), HistoryError> {
+    // A sample may have only the differences from earlier ones, so reading begins before the wanted times.
     let from = tier.lookback_ms().map(|lookback_ms| times.start.plus_ms(-lookback_ms));
     let mut first_written_after = None;
     logs.read(tier, from, &mut |header, chunk| {
@@ -197,6 +201,7 @@ impl OffsetsLogTail {
     /// Returns the number of offsets that are not read yet.
     #[must_use]
     pub fn left(&self) -> usize {
+        // The log may have grown since its end was looked up, so the recorder can be beyond that end.
         let unread =
             self.ends.iter().map(|(log, end)| (end.0 - self.recorder.next_offset(log.partition).0).max(0));
         usize::try_from(unread.sum::<i64>()).unwrap_or(usize::MAX)

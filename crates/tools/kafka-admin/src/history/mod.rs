@@ -178,6 +178,7 @@ impl History {
     }
 }
 
+/// Converts the value of a record to a change. A record without a value is the tombstone of an offset.
 fn change(value: Option<&OffsetCommitValue<'_>>) -> Change {
     let Some(value) = value else { return Change::Removed };
     let committed = Committed {

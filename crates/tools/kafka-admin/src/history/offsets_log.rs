@@ -149,6 +149,7 @@ fn broker_retention(cluster: &mut Cluster) -> Option<Retention> {
 impl ClusterContext<'_> {
     /// Returns the retention of a group's offsets from the cache, or else from the cluster.
     fn cached_retention(&mut self, group: &str) -> Option<Retention> {
+        // Emptying the cache bounds its memory, and only costs new requests.
         if self.cache.group_retentions.len() >= GROUPS_MAX {
             self.cache.group_retentions.clear();
         }

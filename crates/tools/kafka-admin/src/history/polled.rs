@@ -1,4 +1,6 @@
 //! The histories of other systems than Kafka. Each server has a folder with the same three logs as the history of a Kafka cluster.
+//!
+//! An [`Address`] names what is recorded on a server. A [`Note`] is one entry of a log, such as an event or a sample of positions.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -175,6 +177,7 @@ impl Recording {
         self.append(&notes, now)
     }
 
+    /// Packs the notes into chunks, and appends each to the log of its tier.
     fn append(&mut self, notes: &[(Tier, Note)], now: Timestamp) -> Result<(), HistoryError> {
         for tier in Tier::ALL {
             let tier_notes = notes.iter().filter(|(note_tier, _)| *note_tier == tier).map(|(_, note)| note);

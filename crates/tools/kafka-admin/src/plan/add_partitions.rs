@@ -48,6 +48,7 @@ impl PartitionsPlan {
     #[must_use]
     pub fn moved_keys_percent(&self) -> usize {
         let moved = self.new - gcd(self.old, self.new);
+        // Adding half of the divisor rounds to the nearest percent.
         (100 * moved + self.new / 2) / self.new.max(1)
     }
 }

@@ -109,6 +109,7 @@ fn plan_move(facts: &Facts, partition: &TopicPartition, copied: &Copied) -> Resu
     }
 
     let (new, clamped) = clamp_commit(&wanted, &log);
+    // A clamped offset is not the copied one, so its leader epoch must come from the log.
     if clamped.is_some() {
         epoch = EpochSource::Log;
     }

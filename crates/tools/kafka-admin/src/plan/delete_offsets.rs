@@ -57,6 +57,7 @@ pub fn plan(group: &GroupFacts, choice: &Choice, deletion: Deletion) -> Result<O
     };
     let (chosen, remaining): (Vec<_>, Vec<_>) = group.partitions.iter().partition(|facts| is_chosen(facts));
 
+    // Brokers delete single offsets even while the group has members, so the plan treats the group as empty.
     let mut plan = OffsetPlan::new(&group.group, Presence::Empty);
     for facts in chosen {
         let Some(committed) = facts.position.committed() else { continue };
@@ -73,6 +74,7 @@ pub fn plan(group: &GroupFacts, choice: &Choice, deletion: Deletion) -> Result<O
     }
 
     if deletion == Deletion::WithGroup {
+        // The deletion of the group takes all its offsets, so the remaining ones are committed again although they do not change.
         plan.deletion = deletion;
         plan.unchanged = Unchanged::Renewed;
         plan.presence = Presence::from_description(group.description.as_ref());

@@ -42,6 +42,7 @@ pub fn rebase(
         }
         planned.old = Some(current.clone());
     }
+    // The new metadata lists the records that the consumer has finished, and is derived from the old commits, which have just changed.
     plan.carry_finished();
 
     for (partition, old) in &plan.forgets {

@@ -1,4 +1,7 @@
 //! The plan of every command that writes committed offsets: the old and the new offset of each partition.
+//!
+//! A share group has *start offsets* in place of committed ones. Records after a start offset may be *finished* already: acknowledged,
+//! rejected or given up. `milepost-consumer` can also finish records after its offset, and lists them in the metadata of the commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -330,6 +333,7 @@ impl OffsetPlan {
         })
     }
 
+    /// Returns the progress of a share group in a partition. Returns `None` for any other group, or if the progress is unknown.
     pub(super) fn progress(&self, partition: &TopicPartition) -> Option<Progress> {
         self.share.as_ref()?.get(partition).copied()
     }
@@ -462,6 +466,7 @@ impl OffsetPlan {
             let (Some(old), Some(log)) = (&planned.old, &planned.log) else { continue };
             let low = old.offset.min(planned.new.offset);
             let high = old.offset.max(planned.new.offset);
+            // Only the records that the log has can tell their times.
             let offset = match end {
                 SpanEnd::From => low.max(log.start.offset),
                 SpanEnd::To => Offset(high.min(log.end.offset).0 - 1),

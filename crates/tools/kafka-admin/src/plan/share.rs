@@ -41,6 +41,7 @@ fn progress(facts: &PartitionFacts, later: &ShareOffsets) -> Option<Progress> {
         Some(Ok(Some(later_start))) => later_start.lag,
         _ => None,
     };
+    // Without a lag, any number of records may be open.
     Some(Progress { finished_max, open_max: later_lag.unwrap_or(i64::MAX) })
 }
 

@@ -1,4 +1,5 @@
 //! Judges from the commits after a live move whether the move has held. milepost sees only members and commits, not what consumers process.
+//! A *live move* changes the offsets of a group whose consumers are running. During its *pause*, none of them can read the partition.
 //!
 //! The hard part is the *late commit*: a consumer finishes the records that it polled before the move, and commits them afterwards.
 //! Take a rewind from 5200 to 100:

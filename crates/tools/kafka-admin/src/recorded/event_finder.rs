@@ -1,4 +1,6 @@
 //! Finds the events in batches of `__consumer_offsets` that a command reads anyway.
+//!
+//! An *event* is a change of a group's offsets that is no ordinary progress, such as a reset or an expiry.
 
 use std::collections::BTreeSet;
 

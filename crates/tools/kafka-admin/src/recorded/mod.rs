@@ -1,5 +1,8 @@
 //! What a recorded [`History`] means for an administrator: earlier positions, skips, progress, and events in words. Only
 //! [`Earlier::check_topics`] and the counting of skipped records ask a cluster. Everything else is pure.
+//!
+//! An *event* is a change of a group's offsets that is no ordinary progress, such as a reset. It has a *move* for each partition that it
+//! changed. A *place* is the history's name for a partition.
 
 pub mod event_finder;
 pub mod past;
@@ -51,6 +54,7 @@ impl Earlier {
         Ok(())
     }
 
+    /// Sets the earlier position of a partition, and remembers the id of its topic. `None` means that the partition had no offset.
     fn set(&mut self, place: &Place, position: Option<&Position>) {
         let partition = partition(place);
         if let Some(topic_id) = position.and_then(|position| position.topic_id) {

@@ -1,4 +1,6 @@
 //! The target `position@TIME`: where a group was at a time, and how exactly that is known.
+//!
+//! A history has *samples* of the positions, taken at intervals. A *gap* is a time for which it may lack events, such as a move back.
 
 use milepost_history::{History, PastPosition};
 use milepost_model::Timestamp;
@@ -45,6 +47,7 @@ pub fn positions(
     }
     past_positions.retain(|place, _| is_selected(topics, place));
 
+    // A history is cut if its reader had to drop events or samples, because there were too many.
     let has_every_commit = density == Density::EveryCommit && !history.is_cut;
     let mut earlier = Earlier::default();
     let mut doubts = Doubts::default();
@@ -76,6 +79,7 @@ pub fn positions(
             }
         }
     }
+    // The positions already include a deletion at exactly that time, so only later ones count.
     earlier.leave_out_deleted(history, &group.group, time.plus_ms(1));
 
     let subject = format!("{} at {}", shown_name(&group.group), write_time(time));
@@ -111,6 +115,7 @@ impl Doubts {
         };
     }
 
+    /// Writes the remarks as sentences that begin with `subject`.
     fn in_words(&self, subject: &str) -> Exactness {
         let names = |names: &[String]| few(names.iter().map(String::as_str));
         let mut notes = Vec::new();

@@ -1,4 +1,6 @@
 //! Summarises the ordinary progress of a group between its events, for a table or a chart.
+//!
+//! An *event* is a change of offsets that is no progress, such as a reset. A *sample* is an offset or a log's end at one time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -159,11 +161,13 @@ pub fn sums(history: &History, group: &str, since: Timestamp, count: usize) -> V
     let partitions = recorded_series(history, group);
     let first_samples = partitions.values().filter_map(|series| series.offsets.first());
     let Some(first_time) = first_samples.map(|(time, _)| *time).min() else { return Vec::new() };
+    // The chart cannot begin before the group's first sample.
     let since = first_time.max(since);
 
     let sample_times: BTreeSet<Timestamp> =
         partitions.values().flat_map(Series::times).filter(|time| *time >= since).collect();
     let span_ms = sample_times.last().map_or(0, |last| last.0 - since.0);
+    // The added millisecond keeps the period above 0, even if there is only one sample.
     let period_ms = span_ms / i64::try_from(count.max(1)).unwrap_or(1) + 1;
     let mut last_in_period: BTreeMap<i64, Timestamp> = BTreeMap::new();
     for time in sample_times {

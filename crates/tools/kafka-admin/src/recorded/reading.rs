@@ -1,4 +1,6 @@
 //! Works out which offsets of a partition a group has read: the offsets between the end of each event and the beginning of the next.
+//!
+//! An *event* is a change of offsets that is no ordinary progress, such as a reset. It has a *move* for each partition that it changed.
 
 use std::ops::Range;
 
@@ -59,6 +61,7 @@ impl ReadOffsets {
                 None => moved.began,
             };
             reading_from = began.or(next.map(|next| next.offset));
+            // Only a first commit with no offset before it shows where the group started.
             if read.last.is_none() && event.kind == EventKind::Start {
                 read.first = reading_from.unwrap_or_default();
             }
@@ -84,6 +87,7 @@ impl ReadOffsets {
     pub(super) fn read_until(&self, offset: Offset) -> Offset {
         let previous_range = self.ranges.iter().rfind(|range| range.start < offset);
         let previous_end = previous_range.map_or(Offset::ZERO, |range| range.end);
+        // No event has skipped the offsets before the group's first position. A range that reaches `offset` means that there was no jump.
         previous_end.max(self.first).min(offset)
     }
 

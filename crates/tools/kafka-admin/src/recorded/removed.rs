@@ -1,4 +1,7 @@
 //! Offsets that were deleted or have expired.
+//!
+//! A *removal* is an event of the history in which offsets were deleted or expired. A *skip* is a range of offsets that a group has
+//! passed without reading. An event of the kind `Overtaken` is a loss of records to retention. It changes no offset, and so is ignored.
 
 use std::collections::BTreeMap;
 
@@ -103,6 +106,7 @@ fn removals_in_effect<'a>(
     removals
 }
 
+/// Says where a group was before a removal, and which records it has skipped since.
 fn skip_in_words(skip: &Skip<'_>) -> String {
     let offsets = std::slice::from_ref(&skip.offsets);
     let verb = if skip.is_bound { "may have skipped up to" } else { "skipped" };

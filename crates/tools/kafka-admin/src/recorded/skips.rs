@@ -1,4 +1,6 @@
 //! Converts the skips of a history to facts for `doctor`, and counts the records that were skipped.
+//!
+//! A *skip* is a range of offsets that a group has not read, or may not have read, because of an event such as a reset or an expiry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
@@ -41,6 +43,7 @@ pub fn unread(history: &History, skip: &Skip<'_>, committed: Option<Offset>) -> 
 #[must_use]
 pub fn facts(skip: &Skip<'_>) -> SkipFacts {
     let is_undoable = is_undoable(skip);
+    // In the other cases the event only left the group without a usable position, and the group's next commit made the skip.
     let is_caused_by_event =
         is_undoable || skip.is_deleted || matches!(skip.event.kind, EventKind::Start | EventKind::Reset);
     let cause_prefix = if is_caused_by_event { "" } else { "the first commit after " };
@@ -102,6 +105,7 @@ pub(crate) fn count_records_left(
             };
             let Log::Ends { start: log_start, end: log_end, .. } = partitions[index].log else { continue };
 
+            // Only the skipped offsets that the log still has can be counted.
             let start = log_start.max(skip.offsets.start);
             let end = log_end.min(skip.offsets.end);
             if !(1..=COUNTED_OFFSETS_MAX).contains(&(end.0 - start.0)) {

@@ -1,4 +1,8 @@
 //! Events and gaps in words.
+//!
+//! An *event* is a change of a group's offsets that is no ordinary progress. It has a *move* for each partition that it changed. In an
+//! event of the kind `Overtaken`, retention has deleted unread records, and the move leads to the new start of the log. A *gap* is a time
+//! for which a history may lack events.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -41,6 +45,7 @@ pub const fn noun(kind: EventKind) -> &'static str {
 /// Names a client by its principal, client id and host, as far as they are known.
 #[must_use]
 pub fn who(actor: &Actor) -> String {
+    // Kafka writes the address of a client with a slash before it.
     let client = match actor.host.trim_start_matches('/') {
         "" => actor.client_id.clone(),
         host => format!("{} on {host}", actor.client_id),

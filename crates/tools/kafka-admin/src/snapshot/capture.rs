@@ -171,6 +171,7 @@ fn group_rows(
     places.into_values().map(|place| row(Some(place))).collect()
 }
 
+/// Returns the entry for a partition without a committed offset, with nothing but the id of its topic.
 fn empty_place(partition: &TopicPartition, ids: &BTreeMap<String, String>) -> Place {
     Place {
         partition: partition.clone(),

@@ -99,6 +99,7 @@ pub fn write(out: &mut dyn Write, snapshot: &Snapshot) -> io::Result<()> {
     }
     for reader in &snapshot.readers {
         let line = serde_json::to_string(reader)?;
+        // The limit for reading counts the line end too, so a longer line could be written but never read back.
         if line.len() as u64 >= READER_BYTES_MAX - 1 {
             return Err(io::Error::other(format!(
                 "{} needs more than {READER_BYTES_MAX} bytes",
@@ -200,6 +201,7 @@ pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, Stri
     Ok(snapshot)
 }
 
+/// Converts a line of the file to a row, and refuses impossible values.
 fn to_row(line: RowLine) -> Result<Row, String> {
     let place = match (line.topic, line.partition) {
         (None, None) => None,
@@ -208,6 +210,7 @@ fn to_row(line: RowLine) -> Result<Row, String> {
                 None => None,
                 Some(offset) if offset >= 0 => Some(Committed {
                     offset: Offset(offset),
+                    // Kafka writes -1 for "no leader epoch".
                     leader_epoch: line.leader_epoch.filter(|epoch| *epoch >= 0).map(LeaderEpoch),
                     metadata: line.metadata.unwrap_or_default(),
                 }),

@@ -97,6 +97,7 @@ impl Store {
     /// If a snapshot has this name already, or the file cannot be written.
     pub fn save(&self, snapshot: &Snapshot) -> Result<PathBuf, StoreError> {
         let path = self.path(&snapshot.header.name)?;
+        // A saved snapshot is never replaced, so `replaces` is false.
         match self.write(&path, false, |out| lines::write(out, snapshot)) {
             Ok(()) => Ok(path),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.exists() => {

@@ -1,4 +1,4 @@
-//! A watched group.
+//! A watched group. A *refresh* is one round of a watch, in which it collects the facts about all groups again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

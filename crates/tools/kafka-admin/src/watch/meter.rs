@@ -1,4 +1,7 @@
 //! The rate at which an offset moves.
+//!
+//! A *refresh* is one round of a watch, and gives one reading of the offset. A *rhythm* is the interval of an offset that moves rarely
+//! but regularly, as for a consumer that commits once a minute.
 
 use std::time::Duration;
 

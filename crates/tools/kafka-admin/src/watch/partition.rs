@@ -1,4 +1,7 @@
 //! One partition of a watched group.
+//!
+//! A *refresh* is one round of a watch, in which it collects the facts again. A partition is *late* if its next record has been waiting
+//! for longer than the interval between the group's commits explains.
 
 use std::time::Duration;
 
@@ -90,6 +93,7 @@ impl WatchedPartition {
     /// Returns how long a record may wait for the commit of a group that keeps up. That is longer if the group commits rarely.
     #[must_use]
     pub fn usual_wait_seconds(&self) -> f64 {
+        // The rhythm is the time between rare commits. The next one counts as overdue only after one and a half times as long.
         KEEPS_UP_SECONDS + 1.5 * self.consumed.rhythm().unwrap_or(0.0)
     }
 

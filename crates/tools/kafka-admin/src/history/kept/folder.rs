@@ -1,6 +1,9 @@
 //! Reads a history in a folder, and changes nothing. Each log is a sequence of files with whole chunks. A file is named
 //! `TIER-NUMBER-TIME.mph`, after its number in the sequence and the time of its first chunk. Only the last file of a log grows, so only
 //! its end can be torn by an interrupted write. After damage, reading goes on with the next intact chunk.
+//!
+//! A history has three logs, one for each [`Tier`]: events, coarse samples and fine samples. A *chunk* is the unit that is appended, with
+//! a header and a checksum. The *cursor*, which is stored among the samples, says how far the recorder has read `__consumer_offsets`.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -230,6 +233,7 @@ fn is_torn(tail: &[u8]) -> bool {
         let Ok(header) = ChunkHeader::parse(&written[start..]) else { return false };
         tail[start..].get(..header.size_bytes).is_some_and(|chunk| ChunkHeader::verify(chunk).is_ok())
     });
+    // Bytes 4 to 7 of a header are the length of its chunk.
     let with_corrected_length = [&tail[..4], &(tail.len() as u32).to_be_bytes(), &tail[8..]].concat();
     !has_later_chunk && ChunkHeader::verify(&with_corrected_length).is_err()
 }

@@ -1,4 +1,7 @@
 //! Appends to a history in a folder, and removes its oldest files. Only the owner can read what it creates.
+//!
+//! A history has three logs, one for each [`Tier`]. Each log is a sequence of files with *chunks*, the units that the recorder appends.
+//! A file's end is *torn* if a write was interrupted there.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::Write as _;
@@ -100,6 +103,7 @@ impl FolderWriter {
 impl Writer for FolderWriter {
     fn append(&mut self, chunks: Vec<Chunk>) -> Result<(), HistoryError> {
         let Some(&Chunk { tier, written, .. }) = chunks.first() else { return Ok(()) };
+        // The repair waits for the first append, so that a recorder that fails to start leaves the folder as it was.
         if !self.is_repaired {
             self.repair()?;
         }

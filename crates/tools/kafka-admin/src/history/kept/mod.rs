@@ -1,4 +1,7 @@
 //! The three logs of a history in a folder or a topic. One recorder appends to them, while any number of commands read.
+//!
+//! Each log has a [`Tier`]: events, coarse samples or fine samples. A *chunk* is the unit that is appended, with a header and a checksum.
+//! The *cursor*, which is stored among the samples, says how far the recorder has read `__consumer_offsets`.
 
 mod folder;
 mod folder_writer;

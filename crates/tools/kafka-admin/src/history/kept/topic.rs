@@ -1,4 +1,7 @@
 //! A history in a topic: each log is a partition, and each chunk a record with the time at which it was written.
+//!
+//! A history has three logs, one for each [`Tier`]: events, coarse samples and fine samples. A *chunk* is the unit that is appended, with
+//! a header and a checksum. The *cursor*, which is stored among the samples, says how far the recorder has read `__consumer_offsets`.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -150,6 +153,7 @@ impl Logs for TopicLogs {
 
     fn read(&mut self, tier: Tier, from: Option<Timestamp>, visit: Visit<'_>) -> Result<(), HistoryError> {
         let Range { start, end } = self.offsets[tier as usize];
+        // ListOffsets gives negative times special meanings, and no chunk is from before 1970 anyway.
         let Some(time) = from.filter(|time| *time > Timestamp(0)) else {
             return self.read_from(tier, start, visit);
         };
@@ -173,6 +177,7 @@ pub(super) struct TopicWriter {
 }
 
 impl TopicWriter {
+    /// Opens the topic for appending, and creates it if necessary. Also returns the logs that it has, for reading.
     pub(super) fn open(
         cluster: &mut Cluster,
         name: &str,
@@ -259,6 +264,7 @@ fn create(cluster: &mut Cluster, mut topic: NewTopic) -> Result<Option<String>, 
     let mut optional = OPTIONAL.iter();
     let mut costs = Vec::new();
     while let Err(error) = topics::create(cluster, &topic) {
+        // Somebody else has created the topic since it was looked up.
         if error.is_existing_topic() {
             break;
         }
@@ -279,9 +285,11 @@ fn create(cluster: &mut Cluster, mut topic: NewTopic) -> Result<Option<String>, 
     Ok(Some(format!("the cluster refused settings for the topic {}: {}", topic.name, costs.join("; "))))
 }
 
+/// Returns the settings for the topic of a history, which has a partition for each log.
 fn new_topic(name: &str, limits: Limits) -> NewTopic {
     let configs = [
         ("cleanup.policy", "delete".to_owned()),
+        // The retention applies to all three logs, so it is the longest one. The writer deletes older chunks of each log itself.
         ("retention.ms", limits.retention_ms.max(limits.fine_retention_ms).to_string()),
         // Kafka applies this limit to each partition.
         ("retention.bytes", (limits.size_bytes / Tier::ALL.len() as u64).to_string()),

@@ -1,4 +1,7 @@
 //! A recorder together with the writer that stores its chunks.
+//!
+//! The recorder turns commits into *events*, such as resets, and into regular *samples* of the positions. It packs both into *chunks*,
+//! the units that are appended to a history. Retention has *overtaken* a group if it has deleted records that the group had not read.
 
 use milepost_client::{ClientError, Cluster, Metadata, offsets};
 use milepost_history::{Context, Event, LogEnds, Recorder};

@@ -83,6 +83,7 @@ impl Following {
             self.note_unseen_removals(durable, cluster, host)?;
         }
 
+        // A fetch without records has waited at the broker already, and after a large one more records are ready.
         if (1..SMALL_FETCH_BYTES).contains(&bytes) {
             cluster.pause(FETCH_PAUSE)?;
         }

@@ -2,6 +2,9 @@
 //!
 //! The recording follows `__consumer_offsets`, or polls if it cannot read that topic. While the cluster is unreachable nothing is lost,
 //! because the recording goes on where it was. After a failed write it begins again from what the history has, as after a crash.
+//!
+//! A history is stored in *chunks*. It has *events*, such as resets, regular *samples* of the positions, and a *cursor*, which says how
+//! far the recorder has read `__consumer_offsets`.
 
 mod durable_recorder;
 mod fetching;
@@ -153,6 +156,7 @@ impl Recording {
     /// Tells the user why the recording waits, unless the previous step has failed for the same reason.
     fn report_problem(&mut self, error: &ClientError, host: &mut dyn Host) {
         let problem = Some(error.to_string());
+        // A stop is the user's own wish, and no problem to report.
         if !matches!(error, ClientError::Stopped) && problem != self.problem {
             host.on_note(&format!("the recording waits: {error}"));
             self.problem = problem;
@@ -263,6 +267,7 @@ impl Session {
         if matches!(outcome, Err(StepError::Writing(_))) {
             return outcome;
         }
+        // The time until which the history is complete moves only when the recorder has caught up.
         if self.durable.recorder.through() != through_before {
             self.has_caught_up = true;
         }

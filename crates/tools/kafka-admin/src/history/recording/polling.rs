@@ -1,4 +1,6 @@
 //! Polls the committed offsets of all groups, for a user who may not read `__consumer_offsets`.
+//!
+//! A *gap* is a note in the history that events may be missing. A *probe* is a new attempt to read `__consumer_offsets`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
