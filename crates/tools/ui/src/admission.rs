@@ -1,4 +1,7 @@
 //! Lets a request in: it answers the probes, asks the guard, finds out who the person is, and passes the request on to the routes.
+//!
+//! The *probes* are `/livez` and `/readyz`. The *guard* refuses requests that another site makes a browser send. A [`Frame`] has what
+//! every view shows around its content, such as the person's name. A [`Collector`] caches what one login of the cluster has read.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! What is known about one place at one time. The list, the webhooks and the metrics are all made from boards.
+//!
+//! A *place* is one cluster or address that the page shows. A *poll* reads its positions, and a *check* applies the rules of `doctor`.
 
 use std::sync::{Arc, Weak};
 

@@ -1,4 +1,8 @@
 //! The cache of all that one principal has read. All open pages of that principal share it.
+//!
+//! A *principal* is one login: that of the profile, or that of a person. A *place* is one cluster or address that the page shows.
+//! A *poll* reads its positions, a *check* applies the rules of `doctor`, and a [`Board`] has the last result of both.
+//! *Marks* are acknowledgements and silences.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -128,6 +132,7 @@ pub(crate) struct Collector {
 
 impl Collector {
     pub(crate) fn new(source: Arc<dyn Source>, interval: Duration) -> Self {
+        // Polls take at most half of the time, and a twentieth of a processor.
         let poll_pace = Pace { interval, rest: 2, cpu_rest: 20, wait: WAIT };
         // `doctor` reads `__consumer_offsets`, so it runs for at most a fiftieth of the time.
         let check_pace = Pace { interval: slow_interval(interval), rest: 50, cpu_rest: 0, wait: WAIT };
@@ -171,6 +176,7 @@ impl Collector {
         self.places[index].poll.watch(|| self.source.poll(index));
     }
 
+    /// Checks the groups with new events, and then all readers of a place, each if it is due. `news_due` is when the former is next due.
     fn check_if_due(&self, index: usize, news_due: &mut Instant) {
         let cache = &self.places[index];
 

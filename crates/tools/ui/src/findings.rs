@@ -1,5 +1,8 @@
 //! The one list of findings of a place. It merges the findings of the poll, those of the check, and those about what milepost cannot see,
-//! such as `poll-failed`. The list of readers, the view of a reader, the webhooks and the metrics all read it. Pure.
+//! such as `poll-failed`. The list of readers, the view of a reader, the webhooks and the metrics all read it. This module does no I/O.
+//!
+//! A *place* is one cluster or address that the page shows. A *poll* reads its positions, and a *check* applies the rules of `doctor`.
+//! *Marks* are acknowledgements and silences.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,6 +26,7 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
+    /// Merges the findings of the last poll and the last check, and applies the marks to them.
     pub(crate) fn new(
         place: &Place,
         poll: &Seen<Statuses>,

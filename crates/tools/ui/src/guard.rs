@@ -1,4 +1,4 @@
-//! Refuses requests that another site makes a browser send. Pure: headers in, a reason out.
+//! Refuses requests that another site makes a browser send. It looks only at their methods and headers.
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -57,6 +57,7 @@ impl std::fmt::Display for Proxy {
     }
 }
 
+/// How the page is reached, which decides the host names and origins that are its own.
 pub(crate) struct Guard {
     pub(crate) has_tls: bool,
     pub(crate) proxy: Option<Proxy>,
@@ -81,6 +82,7 @@ impl Guard {
 
         let origin = header("origin");
         let has_foreign_origin = origin.is_some_and(|origin| !self.is_own_origin(origin, host));
+        // A browser sends `none` if the person has typed the URL or opened a bookmark.
         let is_from_other_site =
             header("sec-fetch-site").is_some_and(|site| !matches!(site, "same-origin" | "none"));
         let is_reading = matches!(*method, Method::GET | Method::HEAD);

@@ -1,4 +1,7 @@
-//! Filters, sorts and counts the lines of the list. Pure.
+//! Filters, sorts and counts the lines of the list. This module does no I/O.
+//!
+//! A [`Board`] is what is known of one cluster, and `source` is its index. A *lane* is one partition, shard or stream of a reader.
+//! A finding is *open* until somebody acknowledges or silences it.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
@@ -123,6 +126,7 @@ impl<'a> Line<'a> {
         self.has_lost() || (self.has_skipped() && self.open_findings().any(is_loss_due))
     }
 
+    /// Whether the reader has an open finding about missed records, skipped records or lost offsets.
     fn is_losing(&self) -> bool {
         self.has_lost() || self.has_skipped() || self.has_lost_offsets()
     }
@@ -170,6 +174,7 @@ impl<'a> Line<'a> {
         self.row.lanes.iter().any(|lane| match lane.loss.why().or(lane.unknown_limit) {
             // The warning of a near loss needs no rates, so it does not need a forecast either.
             None | Some(Why::NoRates | Why::FarAhead) => false,
+            // Without a position in the log, nothing can be measured. Any other reason matters only while records may wait.
             Some(Why::NoPosition) => true,
             Some(_) => lane.lag.amount() != Some(0),
         })
@@ -295,6 +300,7 @@ impl Index {
         Arc::clone(lock(&self.orders).entry(sort).or_insert_with(sort_entries))
     }
 
+    /// Returns the searchable text of each entry. The texts are made when the first person uses the filter.
     fn texts(&self, boards: &[Board]) -> &[String] {
         let text =
             |entry: &Entry| Line::from_entry(boards, entry).searchable_text(&boards[entry.source].place);

@@ -1,5 +1,5 @@
 //! What people have said about findings. An acknowledgement is for findings that somebody has seen, and ends with them. A silence is
-//! for a time, and also covers findings that have not begun. Pure.
+//! for a time, and also covers findings that have not begun. Both are called *marks*. This module does no I/O.
 
 use std::collections::BTreeSet;
 

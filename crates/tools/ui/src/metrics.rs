@@ -1,4 +1,4 @@
-//! The metrics of all places, from the polls of the page, and the probes.
+//! The metrics of all clusters and servers, from the polls of the page, and the probes of liveness and readiness.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -46,6 +46,7 @@ impl Metrics {
     }
 }
 
+/// Returns the series for all findings of one cluster, including those that are acknowledged or silenced.
 pub(crate) fn finding_series(board: &Board) -> FindingSeries {
     let mut series = FindingSeries::default();
     for finding in board.findings.all().flat_map(|(_, findings)| findings) {

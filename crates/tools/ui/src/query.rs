@@ -34,6 +34,7 @@ pub(crate) struct Query {
     pub(crate) event: Option<String>,
     pub(crate) snapshot: Option<String>,
     pub(crate) skip: Option<String>,
+    /// Stands for [`ChangeRequest::force`].
     pub(crate) drastic: Option<bool>,
     pub(crate) live: Option<bool>,
     pub(crate) only_back: Option<bool>,
@@ -50,6 +51,7 @@ pub(crate) enum Show {
     Unknown,
 }
 
+/// The column by which the list is sorted. `Trouble` puts first the readers that lose records, or are nearest to that.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Sort {

@@ -50,6 +50,7 @@ impl<T> Clone for Seen<T> {
     }
 }
 
+/// A value that many requests read, and that at most one thread refreshes at a time.
 pub(crate) struct Shared<T> {
     pace: Pace,
     state: Mutex<State<T>>,
@@ -100,6 +101,7 @@ impl<T: Send + Sync + 'static> Shared<T> {
     /// Runs `read` on a thread of its own, if a refresh is due and none runs.
     pub(crate) fn refresh(self: &Arc<Self>, read: impl FnOnce() -> Result<T, Problem> + Send + 'static) {
         let mut state = lock(&self.state);
+        // A watching thread makes the regular refreshes.
         if state.is_watched && !state.is_outdated {
             return;
         }

@@ -1,4 +1,8 @@
 //! What the looks so far have shown of one reader. This file only keeps the clocks; `verdict` compares them with limits.
+//!
+//! A *look* is one observation of a reader, and a *lane* is one of its partitions. The clocks are those of a [`Wait`]: time is *attended*
+//! while the reader is at work, *filling* while it may wait for a full batch, and *unattended* while nothing reads the lane.
+//! A [`Rhythm`] is how long the records of a topic usually wait, and a reader is *prompt* if that is seconds.
 
 use std::collections::BTreeMap;
 
@@ -41,6 +45,7 @@ pub struct Behaviour {
     pub(super) stops: Stops,
     /// Since when the reader has been further behind than the team's lag limit.
     pub(super) over_limit_since_ms: Option<i64>,
+    /// The findings of the last look, which stay while the reader cannot be read.
     #[serde(skip)]
     pub(super) last_findings: Vec<Finding>,
 }
@@ -200,6 +205,7 @@ impl Behaviour {
         let mut member_ids: Vec<u32> = observation.member_ids.iter().copied().map(short_id).collect();
         member_ids.sort_unstable();
         let lacks_any = |ids: &[u32], others: &[u32]| others.iter().any(|id| ids.binary_search(id).is_err());
+        // The members at the very first look have not just come.
         let has_member_come = last_look_ms.is_some() && lacks_any(&self.member_ids, &member_ids);
         let has_member_left = lacks_any(&member_ids, &self.member_ids);
         if has_member_come || has_member_left {
@@ -311,12 +317,14 @@ impl Behaviour {
             }
 
             let limit_ms = standstill_limit_ms(rhythm, state);
+            // The clocks start at the first look that shows the record, because it may have only just arrived.
             let Some(wait) = &mut state.wait else {
                 state.wait = Some(Box::new(Wait::new(change.now_ms, rhythm.is_known())));
                 continue;
             };
             has_waited |= lane.holder != Holder::Nobody;
 
+            // A reader that fills one batch from all lanes commits them together. If it has passed this lane over, the total is no excuse.
             let total_lag = if wait.is_overtaken { None } else { Some(total_lag) };
             let is_filling = lane.distance().is_some_and(|lag| rhythm.is_filling(lag, total_lag));
             let has_hung = rhythm.is_prompt() && wait.attended_ms >= HUNG_MS;
@@ -366,11 +374,13 @@ fn run_clocks(wait: &mut Wait, lane: &LaneObservation<'_>, change: &Change, stan
         // The consumer has lost its membership because it hangs, so it is still at this record.
         wait.count_attended(change.length_ms, false);
     } else if change.presence == Presence::Untold && standstill.is_filling {
+        // Only commits show that this reader runs, and it makes none while its batch fills.
         wait.filling_ms += change.length_ms;
     } else {
         wait.count_unattended(change.length_ms);
     }
 
+    // An advance in any lane shows that the reader is not stopped.
     if change.advance_gap_ms.is_some() {
         wait.end_stop();
     }

@@ -1,4 +1,7 @@
 //! Whether retention is about to reach a lane: by the share of a limit that is used, and by whether the reader is gaining.
+//!
+//! A *look* is one observation of a reader, and a *lane* is one of its partitions. A [`Margin`] is what is left of a limit of retention.
+//! A reader is *gaining* if its margin grows, or if its lag shrinks fast enough to be gone in time.
 
 use milepost_positions::Unit;
 use serde::{Deserialize, Serialize};
@@ -90,12 +93,14 @@ impl Nearest {
         if self.margin.unit == Unit::Milliseconds { Some(self.margin.left) } else { None }
     }
 
+    /// Whether so little of the limit is left that a loss is near.
     fn is_near(&self) -> bool {
         let is_short = self.left_ms().is_some_and(|left_ms| left_ms <= DAY_MS);
         let near_share = if is_short { SHORT_NEAR_SHARE } else { NEAR_SHARE };
         self.left_share <= near_share
     }
 
+    /// Whether the loss is so near that its finding is critical.
     fn is_critical(&self) -> bool {
         match self.left_ms() {
             Some(left_ms) => self.left_share <= NEAR_SHARE && left_ms <= CRITICAL_MS,
@@ -144,6 +149,7 @@ pub(super) fn note(
         if danger.is_gaining(&nearest, lag, now_ms) {
             return Risk::None;
         }
+        // A reader that runs may have a commit on the way, which one look cannot show.
         if may_be_reading && now_ms - danger.entered_ms < SECOND_LOOK_MS {
             return Risk::Unconfirmed;
         }
@@ -151,6 +157,7 @@ pub(super) fn note(
         danger.turning_share = share;
     }
 
+    // A finding that has been critical stays so until it ends.
     danger.is_critical |= nearest.is_critical();
     Risk::Confirmed
 }
@@ -167,6 +174,7 @@ pub(super) fn note_during_loss(
         *slot = None;
         return;
     };
+    // An earlier finding about a near loss ends here, and this look becomes the entry.
     if slot.as_ref().is_none_or(|danger| danger.since_ms.is_some()) {
         *slot = Some(Box::new(Danger::new(nearest.left_share, lag, now_ms)));
     }

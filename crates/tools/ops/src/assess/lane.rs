@@ -1,4 +1,8 @@
 //! What the looks so far have shown of one lane.
+//!
+//! A *look* is one observation of a reader, and a *lane* is one of its partitions. A [`Rhythm`] is how long the records of a topic usually
+//! wait, and a reader is *prompt* if that is seconds. A [`Probe`] is an earlier end of the log, which measures how long the reader takes
+//! to get there.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +23,7 @@ const BEHIND_MIN_MS: i64 = MINUTE_MS;
 /// A reader that stays at the end for this long after a commit has held nothing back.
 const REST_MS: i64 = 10 * SECOND_MS;
 
+/// The memory of one lane of a reader.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct LaneState {
     /// The number of the position, or a checksum of its text.
@@ -196,6 +201,7 @@ impl LaneState {
         }
         advance.filling_ms = advance.filling_ms.max(wait.filling_ms);
 
+        // One long wait may be an accident, so the rhythm allows for a slow lane only from its second long wait.
         if wait_ms <= PROMPT_MS {
             self.pace = Pace::Prompt;
         } else if self.pace == Pace::Unknown {
@@ -227,6 +233,7 @@ impl LaneState {
             return None;
         }
 
+        // The commit came at some time after the last look that showed the wait, so only the time until that look is certain.
         let latency_ms = probe.seen_ms - probe.time_ms;
         self.has_backlog &= latency_ms > behind_after_ms(rhythm);
         self.arrived_after_ms = Some(probe.time_ms);
@@ -288,6 +295,7 @@ impl LaneState {
         }
         self.arrived_after_ms = Some(now_ms);
 
+        // Only a reader that has been seen to commit shows that it reads to the end. Another may just have been placed there.
         let Some(advanced_ms) = self.advanced_ms else { return };
         if lane.lag.is_some_and(|lag| lag.amount == 0) {
             rhythm.has_reached_end = true;

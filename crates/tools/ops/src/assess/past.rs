@@ -1,5 +1,8 @@
 //! The behaviour of a Kafka group that nobody has watched, from its recorded commits. They are replayed as looks, so `doctor` learns
 //! and judges exactly as a process that polls does.
+//!
+//! A *look* is one observation of a reader, and a *lane* is one of its partitions. A [`Behaviour`] is what the looks have shown, and the
+//! *rhythm* in it is how long the records of a topic usually wait.
 
 use std::sync::Arc;
 
@@ -66,11 +69,13 @@ impl Behaviour {
             return;
         }
 
+        // The replay becomes the base, and what the real looks have shown is added to it.
         let watched = std::mem::replace(self, replayed);
         self.has_past = true;
         self.continue_looks_of(&watched);
         self.over_limit_since_ms = watched.over_limit_since_ms;
         self.last_findings = watched.last_findings;
+        // The usual stops come from the side that covers more time. The present stop always comes from the replay.
         if watched.stops.learned_ms() > self.stops.learned_ms() {
             let replayed_stops = std::mem::replace(&mut self.stops, watched.stops);
             self.stops.take_present(&replayed_stops);
@@ -114,6 +119,7 @@ impl Behaviour {
 impl Source {
     /// Adds to a replayed topic what the real looks have shown of it.
     fn add_watched(&mut self, watched: Self) {
+        // The replayed rhythm serves only while the real looks have not learned one. A topic without lanes was not replayed at all.
         if watched.rhythm.is_known() || self.lanes.is_empty() {
             self.rhythm = watched.rhythm;
         }

@@ -4,6 +4,9 @@
 //! - It commits by time. Then most of its waits are long.
 //! - It commits by size. Then its steps are never small, and a record may wait all night for its batch to fill.
 //! - It delays each record, as the reader of a retry topic does. Then no record is ever done soon after it arrived.
+//!
+//! A *look* is one observation of a reader, and a *lane* is one of its partitions. A *step* is the distance that a position advances
+//! between two looks. A *latency* is the time from the arrival of a record until the commit that passes it.
 
 use std::collections::VecDeque;
 
@@ -29,6 +32,7 @@ const RESTS_NEEDED: u8 = 3;
 /// A batch that takes this long to fill shows that the reader does hold records back.
 const SLOW_FILLING_MS: i64 = 20 * SECOND_MS;
 
+/// What the commits of a reader have shown of its habits in one topic.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Rhythm {
     /// The lengths of the latest waits, the newest last.
@@ -75,12 +79,14 @@ pub(super) struct Advance {
 }
 
 impl Advance {
+    /// Notes the latency of one lane, and keeps the longest.
     pub(super) fn note_latency(&mut self, latency_ms: i64) {
         if self.latency_ms.is_none_or(|longest_ms| latency_ms > longest_ms) {
             self.latency_ms = Some(latency_ms);
         }
     }
 
+    /// Notes the distance that one lane has advanced.
     pub(super) fn note_step(&mut self, step: i64) {
         if self.smallest_step.is_none_or(|smallest| step < smallest) {
             self.smallest_step = Some(step);
@@ -99,6 +105,7 @@ impl Rhythm {
         if let Some(latency_ms) = advance.latency_ms {
             push_within(&mut self.latencies_ms, latency_ms, LATENCIES_KEPT);
         }
+        // The reader has held records back for a batch, which outweighs its earlier rests at the end of the log.
         if advance.filling_ms >= SLOW_FILLING_MS {
             self.rests_in_a_row = 0;
         }
@@ -120,6 +127,7 @@ impl Rhythm {
         if is_small_batch && advance.filling_ms > PROMPT_MS {
             self.regular_ms.note(advance.wait_ms * FAR_LONGER, now_ms);
         }
+        // A lane that is always slow needs its long limit, even if the other lanes make the topic look prompt.
         if advance.slow_lane_wait_ms > 0 {
             self.regular_ms.note(advance.slow_lane_wait_ms * FAR_LONGER, now_ms);
         }
@@ -136,6 +144,7 @@ impl Rhythm {
             return;
         }
 
+        // A long wait of a prompt reader is an exception, so it does not raise the regular limit.
         let regular_ms = if self.is_prompt() { 0 } else { self.longest_wait_ms() * FAR_LONGER };
         self.regular_ms.note(regular_ms, now_ms);
         // One long wait among ten is an accident, and two are a habit.
@@ -158,6 +167,7 @@ impl Rhythm {
         self.total_steps.settle(members_changed_ms, now_ms);
     }
 
+    /// Whether enough commits have been seen to tell what is usual.
     pub(super) fn is_known(&self) -> bool {
         self.waits_ms.len() == WAITS_KEPT && !self.latencies_ms.is_empty()
     }
@@ -184,6 +194,7 @@ impl Rhythm {
 
     /// Returns the longest wait that the reader's regular habits explain.
     pub(super) fn regular_limit_ms(&self) -> i64 {
+        // `regular_ms` gets the usual waits only once there are enough of them. Until then, the waits so far stand in.
         let so_far_ms = if self.is_known() { 0 } else { self.longest_wait_ms() * FAR_LONGER };
         self.regular_ms.largest().max(so_far_ms).max(self.delay_ms() * 3 / 2)
     }
@@ -196,6 +207,7 @@ impl Rhythm {
     /// Whether the reader may be waiting for enough records to fill a batch.
     /// `total_lag` is the lag of all lanes, and is `None` if one of them has advanced during this wait.
     pub(super) fn is_filling(&self, lane_lag: u64, total_lag: Option<u64>) -> bool {
+        // A reader that keeps reading to the very end does not wait for full batches.
         if self.rests_in_a_row >= RESTS_NEEDED {
             return false;
         }
@@ -268,6 +280,7 @@ impl Steps {
         }
     }
 
+    /// Returns the smallest step of the last weeks, including the unsettled one.
     fn smallest(&self) -> Option<i64> {
         let unsettled = self.unsettled.map(|(step, _)| step);
         [self.settled.smallest(), unsettled].into_iter().flatten().min()

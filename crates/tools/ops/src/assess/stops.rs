@@ -1,4 +1,6 @@
 //! Whether a reader always runs, and otherwise how long it usually stops.
+//!
+//! A *look* is one observation of a reader. An *advance* is a look at which one of its positions has moved forward.
 
 use std::collections::VecDeque;
 
@@ -126,6 +128,7 @@ impl Stops {
     /// Learns from the time that an advance has ended, `gap_ms` after the advance before it.
     fn end_stop(&mut self, interval: &Interval, gap_ms: i64) {
         let stop = std::mem::take(&mut self.present);
+        // A stop that the very first advance ends may have begun long before the first look.
         let was_seen_from_start = self.advances > 0;
         self.advances = self.advances.saturating_add(1);
 
@@ -168,10 +171,12 @@ impl Stops {
         self.ran_at_finding_ms = self.ran_ms;
     }
 
+    /// Marks the present stop as an incident, so that its length is not learned as usual.
     pub(super) fn note_finding(&mut self) {
         self.present.has_finding = true;
     }
 
+    /// Whether the reader has run for so much of its past that any longer stop is unusual.
     pub(super) const fn always_runs(&self) -> bool {
         self.ran_ms >= RAN_MIN_MS
             && self.advances >= ADVANCES_MIN

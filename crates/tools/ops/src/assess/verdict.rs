@@ -1,4 +1,8 @@
 //! Compares the clocks of a reader with limits, and decides which findings hold.
+//!
+//! A *look* is one observation of a reader, and a *lane* is one of its partitions. The clocks are those of a [`Wait`]: time is *attended*
+//! while the reader is at work, and *unattended* while nothing reads the lane. A [`Rhythm`] is how long the records of a topic usually
+//! wait, and a reader is *prompt* if that is seconds. The parent module explains the whole.
 
 use std::collections::BTreeMap;
 
@@ -34,6 +38,7 @@ struct Judge<'a> {
     observation: &'a Observation<'a>,
     /// The team's own limit on how far this reader may be behind.
     lag_limit_ms: Option<i64>,
+    /// Whether the reader has been watched for long enough that a running consumer would have committed.
     has_second_look: bool,
     /// Whether a commit may come at any moment.
     may_be_reading: bool,
@@ -94,6 +99,7 @@ pub(super) fn judge(
     judge.check_stopped(behaviour);
     judge.check_lag_limit(behaviour);
     judge.keep_findings_of_unread_lanes(&behaviour.last_findings);
+    // A stop with a finding must not be learned as a usual stop.
     if behaviour.waits().any(Wait::has_finding) {
         behaviour.stops.note_finding();
         judge.assessment.undecided = None;
@@ -129,11 +135,13 @@ impl<'a> Judge<'a> {
             wait.is_stuck = false;
         }
         if !wait.is_stuck {
+            // Without a known rhythm, no wait is known to be normal, so any wait is suspect.
             let suspect_ms = if is_rhythm_known { SUSPECT_MS.max(rhythm.regular_limit_ms()) } else { 0 };
             self.note_undecided(lane, wait, suspect_ms, limit_ms);
             return;
         }
 
+        // A stuck lane is one incident, so it does not count as stopped too.
         wait.is_stopped = false;
         let is_prompt = is_rhythm_known && rhythm.is_prompt();
         let mut finding = wording::stuck(self.observation, lane, wait, is_failing, is_prompt);
@@ -181,6 +189,7 @@ impl<'a> Judge<'a> {
     /// Remembers the lane that has stood still for longest, among those that have stood for `suspect_ms` but are not stuck yet.
     fn note_undecided(&mut self, lane: &LaneObservation<'_>, wait: &Wait, suspect_ms: i64, limit_ms: i64) {
         let is_held = self.observation.presence == Presence::Running && lane.holder != Holder::Nobody;
+        // A lane that no running member has, or whose member is busy with a backlog elsewhere, has a reason to stand still.
         if !is_held || wait.attended_ms < suspect_ms || wait.has_yielded {
             return;
         }
@@ -359,6 +368,7 @@ impl<'a> Judge<'a> {
             return;
         }
 
+        // A new finding dates from the moment at which the record's wait passed the limit.
         let since_ms = since_ms.unwrap_or(self.observation.time_ms - (time_lag_ms - limit_ms));
         behaviour.over_limit_since_ms = Some(since_ms);
         let finding = wording::behind_limit(self.observation, lane, time_lag_ms, limit_ms, since_ms);
@@ -399,6 +409,7 @@ fn is_failing(wait: &Wait, rhythm: &Rhythm, limit_ms: i64, now_ms: i64) -> bool 
     if wait.unattended_ms >= STOPPED_MS {
         return true;
     }
+    // A reader that delays each record on purpose gets that delay, and half as much again.
     if failing_for_ms >= DEPLOYMENT_MAX_MS.max(rhythm.delay_ms() * 3 / 2) {
         return true;
     }

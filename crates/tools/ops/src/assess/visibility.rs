@@ -26,7 +26,7 @@ pub struct Obstacles<'a> {
     pub check_refusal: Option<&'a str>,
     /// Whether the recorder of this process is behind.
     pub is_recorder_behind: bool,
-    /// Why this process cannot keep offsets.
+    /// Why this process cannot renew the offsets that it keeps from expiring.
     pub renewal_failure: Option<&'a str>,
 }
 

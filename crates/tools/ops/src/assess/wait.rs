@@ -1,5 +1,7 @@
 //! The wait of the record at one position. Time in which milepost could not read the lane does not count, because the reader may
 //! not have reached the broker either.
+//!
+//! A *look* is one observation of a reader, and a *lane* is one of its partitions. The *rhythm* is how long the records of a topic usually wait.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +16,7 @@ const FAILURES_APART_MAX_MS: i64 = 6 * MINUTE_MS;
 /// A reader that has been back for this long is no longer stopped, even if it has not committed yet.
 const BACK_MS: i64 = 2 * MINUTE_MS;
 
+/// The clocks of a record that waits for its reader.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Wait {
     /// The first look at which the record waited.
@@ -100,6 +103,7 @@ impl Wait {
         self.back_ms = 0;
     }
 
+    /// Ends the lane's stop and its finding `stopped`, because the reader is back.
     pub(super) fn end_stop(&mut self) {
         self.unattended_ms = 0;
         self.is_stopped = false;
@@ -108,6 +112,7 @@ impl Wait {
     /// Restarts the attended time, because the lane's member has been busy with a backlog.
     /// Such a member serves its partitions in turns, and a turn can take long.
     pub(super) fn yield_turn(&mut self) {
+        // A lane that is stuck stays so until its position moves.
         if !self.is_stuck {
             self.attended_ms = 0;
             self.has_yielded = true;
@@ -118,6 +123,7 @@ impl Wait {
     pub(super) fn note_attempts(&mut self, has_started: bool, has_ended: bool, now_ms: i64) {
         let failures = &mut self.failures;
         let is_over = failures.starts > 0 && now_ms - failures.last_start_ms > FAILURES_APART_MAX_MS;
+        // A stuck lane keeps its row of failures, because its finding rests on that row.
         if is_over && !self.is_stuck {
             *failures = Failures::default();
         }

@@ -1,4 +1,6 @@
 //! The texts and the commands of the findings that `verdict` decides on.
+//!
+//! A *look* is one observation of a reader, and a *lane* is one of its partitions, shards or streams.
 
 use milepost_doctor::{Command, Finding, Fix, RuleInfo, Severity, Subject, moment, over_time};
 use milepost_model::Timestamp;
@@ -55,6 +57,7 @@ pub(super) fn other_lanes(observation: &Observation<'_>, count: usize) -> String
     }
 }
 
+/// Returns the finding `stuck`, with the commands that show and skip the record. `is_prompt` says that the reader usually moves within seconds.
 pub(super) fn stuck(
     observation: &Observation<'_>,
     lane: &LaneObservation<'_>,
@@ -99,12 +102,14 @@ pub(super) fn stuck(
     finding
 }
 
+/// Returns the advice for a member that stands still in several lanes, where a skip might hit the wrong record.
 pub(super) fn fix_for_unknown_record() -> Fix {
     let words = "this member stands still in several places, and any of these records may be the cause; read its log to find that record, \
         and then restart the member, or pass the record with milepost group skip";
     Fix::ByHand(words.to_owned())
 }
 
+/// Returns the finding `stopped` for the worst lane. `others` is the number of further lanes that are stopped.
 pub(super) fn stopped(
     observation: &Observation<'_>,
     lane: &LaneObservation<'_>,
@@ -133,6 +138,7 @@ pub(super) fn stopped(
     finding
 }
 
+/// Returns the finding that retention is about to delete unread records of a lane.
 pub(super) fn near_loss(
     observation: &Observation<'_>,
     lane: &LaneObservation<'_>,
@@ -140,6 +146,7 @@ pub(super) fn near_loss(
     danger: &Danger,
 ) -> Finding {
     let margin = nearest.margin;
+    // A limit that is used up may delete records at once, even a limit of size, which otherwise gives no time.
     let left_ms = if margin.left <= 0 { Some(0) } else { nearest.left_ms() };
     let when = match left_ms {
         Some(..SECOND_MS) => "any time now".to_owned(),
@@ -171,6 +178,7 @@ pub(super) fn near_loss(
     finding
 }
 
+/// Returns the finding that a record has waited for longer than the team's own limit.
 pub(super) fn behind_limit(
     observation: &Observation<'_>,
     lane: &LaneObservation<'_>,

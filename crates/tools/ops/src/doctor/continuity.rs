@@ -105,6 +105,7 @@ impl Examined {
     }
 }
 
+/// Whether the time of the last commit is known in each partition in which the group has an offset.
 fn knows_all_commit_times(group: &GroupFacts) -> bool {
     group
         .partitions

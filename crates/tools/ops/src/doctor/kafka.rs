@@ -1,4 +1,8 @@
 //! Checks one Kafka cluster.
+//!
+//! A [`Checkup`] collects the facts for the rules. What could not be checked is noted there as a *miss*, and the user sees it as *unseen*.
+//! The [`Ledger`] is what `__consumer_offsets` still has. A *suspect* is a group that may be stuck or stopped. A *renewal* is a commit
+//! that milepost repeats for a *kept* group, so that its offsets do not expire.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -162,6 +166,7 @@ fn findings(session: &Session, checkup: &Checkup, watch: Option<&Watch>, outages
     rule_findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let Some(watch) = watch else { return rule_findings };
 
+    // The 0 is the number of groups that are known to be missing. Only a process with earlier polls can count those.
     let mut found =
         visibility::findings(&Obstacles { poll_gaps: &outages.sentences(0), ..Obstacles::default() });
     found.extend(watch.monitor.findings().cloned());
@@ -267,7 +272,7 @@ fn read_logs(
         return Ok((LedgerRead::default(), recorded));
     }
 
-    // The event_finder derives the events of a history from the records of `__consumer_offsets`.
+    // An `EventFinder` derives the events of a history from the records of `__consumer_offsets`.
     let mut event_finder = None;
     if recorded.sources.is_empty() {
         let retention_ms = checkup.facts.cluster.offsets_retention_ms;
@@ -275,6 +280,7 @@ fn read_logs(
     }
     let behind = checkup.facts.groups.iter().filter(|group| group.partitions.iter().any(suspects::has_lag));
     let ledger = Ledger::tracing(behind.map(|group| group.group.clone()));
+    // The *home* of a group is the partition of `__consumer_offsets` that has its commits.
     // Without a recorded history, only the topic tells of the groups that are gone, and those may be in any of its partitions.
     let partitions = match checkup.offsets_topic() {
         Some(topic) if event_finder.is_some() && scope.groups.is_empty() => topic.partitions().collect(),

@@ -221,6 +221,7 @@ impl Examination {
     pub fn undecided_sentence(&self) -> Option<String> {
         let readers = self.undecided();
         let (first, others) = readers.split_first()?;
+        // The value of `--for` is in seconds, and has ten to spare.
         let mut sentence = format!(
             "cannot tell yet whether {} is stuck: {} has stood still for {} while records wait; --for {} watches it until it counts as stuck",
             shown_name(&first.reader),

@@ -1,4 +1,6 @@
 //! Checks addresses in any systems, with the rules that compare them.
+//!
+//! A *pipeline* is the set of addresses that one command names. A *look* is one poll of their readers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

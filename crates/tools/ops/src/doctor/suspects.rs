@@ -1,4 +1,7 @@
 //! Finds the groups that may be stuck or stopped, and collects what is recorded about their past.
+//!
+//! A *lane* is one partition of a group. The past has two sources: the [`Ledger`], which is what `__consumer_offsets` still has, and the
+//! samples of a recorded history. A [`Trace`] is the commits and members of one group in the ledger.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -50,6 +53,7 @@ fn end_offset(partition: &PartitionFacts) -> Option<Offset> {
     if let Log::Ends { end, .. } = partition.log { Some(end) } else { None }
 }
 
+/// Whether the group has a committed offset before the end of the log. An unknown offset or end gives `false`.
 pub(super) fn has_lag(partition: &PartitionFacts) -> bool {
     match (committed_offset(partition), end_offset(partition)) {
         (Some(offset), Some(end)) => offset < end,

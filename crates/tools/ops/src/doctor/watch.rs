@@ -1,4 +1,7 @@
 //! The looks of one run of `doctor` at the groups of a Kafka cluster.
+//!
+//! A *check* reads all selected groups. A *look* reads some of them again, because one reading cannot tell a consumer that hangs from one
+//! that is about to commit. The groups that get such looks are the *suspects*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -102,6 +105,7 @@ impl Watch {
         self.look_at_suspects(cluster)
     }
 
+    /// Takes another look at all suspects, with a fresh budget for lookups of times.
     fn look_at_suspects(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         let suspects = self.suspects.clone();
         let names: Vec<&str> = suspects.iter().map(String::as_str).collect();
@@ -134,6 +138,7 @@ impl Watch {
             let until_second_look = SECOND_LOOK.saturating_sub(first_look.elapsed());
             cluster.pause(LOOK_INTERVAL.min(until_second_look))?;
             self.look_at_suspects(cluster)?;
+            // The pause has lasted until the time of the second look, so no further look is needed.
             if until_second_look <= LOOK_INTERVAL {
                 return Ok(());
             }

@@ -1,4 +1,6 @@
 //! How much a group will read, and how long that takes: on request, and in each plan.
+//!
+//! A *plan* lists the offsets that a command is about to write. The *pace* is how fast the history shows the group to read.
 
 mod plans;
 mod sentences;
@@ -119,6 +121,7 @@ fn present_status(
             Protection::new(&group.group, hold).sentence()
         ));
     }
+    // One group has gone in, so there is exactly one status.
     Ok(statuses.remove(0))
 }
 

@@ -1,4 +1,6 @@
 //! The line of a plan that says what the group has to read afterwards. It is a courtesy, so it never fails a plan, and does not wait long.
+//!
+//! A *plan* lists the offsets that a command is about to write. The *pace* is how fast the history shows the group to read.
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -52,6 +54,7 @@ pub(crate) fn for_plans(
     }
 }
 
+/// Returns a line for each plan. Without a history, a line still says how much the group reads, but not how long that takes.
 fn forecast_each_group(
     session: &Session,
     cluster: &mut Cluster,

@@ -1,4 +1,6 @@
 //! A forecast in words.
+//!
+//! The *pace* is how fast the history shows a group to read: while it had a backlog, or else at its *peak*.
 
 use milepost_doctor::size;
 use milepost_kafka_admin::counted;
@@ -30,6 +32,7 @@ pub(super) fn line(forecast: &Forecast, why_no_history: Option<&str>) -> String 
         }
     }
 
+    // Where the group has no offset, the forecast counts the whole log, although the consumer's settings decide that.
     match sum_over_partitions(forecast, Origin::Earliest, Start::records) {
         0 => line,
         count => format!("{line}; {count} of the records only with auto.offset.reset=earliest"),

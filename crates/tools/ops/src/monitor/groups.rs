@@ -1,4 +1,7 @@
 //! The status of a Kafka group, as a function of its facts, its rates and the retention of its topics.
+//!
+//! A *lane* is one partition of the group. A *hold* keeps the unread records of a group beyond their retention, up to a size. Its
+//! *given-up* offsets are those that retention has deleted all the same, in partitions where the group had no offset.
 
 use milepost_client::{TopicPartition, groups};
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
@@ -65,6 +68,7 @@ pub(super) fn status(
         Measured::known_or(longest_wait_ms, why_no_estimate)
     };
 
+    // The loss of the group is the earliest among its lanes, and among these causes that no lane shows.
     let has_hold_given_up = hold.is_some_and(|hold| hold.given_up_offsets > 0);
     let loss_apart_from_lanes = if has_hold_given_up {
         When::At(now.0)
@@ -82,6 +86,7 @@ pub(super) fn status(
     let are_offsets_kept =
         hold.is_some() || (watched.unknown.is_none() && facts.partitions.iter().all(cannot_expire));
 
+    // A deleted topic is not a failure of the poll.
     let mut log_errors = facts.partitions.iter().filter_map(|partition| partition.log.as_ref().err());
     let log_error = log_errors.find(|reason| !reason.is_gone());
 
@@ -178,6 +183,7 @@ fn lane(
 fn add_commit_metadata(lane: &mut Lane, committed: &groups::Committed) {
     if let Some(CommitMetadata::Done(done)) = commit_metadata::decode(committed) {
         let ranges = done.ranges.iter().take(DONE_RANGES_MAX);
+        // The ranges of the metadata include their last offset, and those of a lane end after it.
         lane.done =
             ranges.map(|range| (range.first.0.unsigned_abs(), range.last.0.unsigned_abs() + 1)).collect();
         lane.note = Some(format!("{} later records are done", done.done));

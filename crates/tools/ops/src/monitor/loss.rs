@@ -105,6 +105,7 @@ fn time_of_loss(
         return When::At(now.0);
     }
 
+    // An age of 0 without a timestamp means that a fetch has found no record after the position.
     let has_only_markers = facts.next_record.is_some_and(|next| next.timestamp.is_none() && next.age_ms == 0);
     let first_unread = if position < log.start.offset {
         // `has_lost` has taken the one deleted offset for the marker of a transaction.
@@ -115,6 +116,7 @@ fn time_of_loss(
     } else {
         position
     };
+    // The group has read everything, and nothing new arrives.
     if first_unread == log.end.offset && rates.production() == Some(0.0) {
         return When::Never;
     }
@@ -134,6 +136,7 @@ fn time_of_loss(
     // Consumers that use `assign()` read without being members, which only their commits show.
     let is_reading = may_have_members || rates.keeps_moving();
     let speed = if is_reading { rates.consumption() } else { Some(0.0) };
+    // The `false` says that `speed` is the present pace, and not a lower bound of what the group could do.
     let loss = Loss::estimate(&forecast_facts, rates.production(), speed, false, now);
     let has_backlog = first_unread < log.end.offset;
 
@@ -221,6 +224,7 @@ pub(super) fn when_hold_is_full(hold: &Hold, watched: &WatchedGroup, now: Timest
         return Some(When::Unknown(Why::NoRates));
     }
 
+    // Future offsets are taken to be as large as those that the hold keeps already.
     let room_bytes = hold.max_bytes.saturating_sub(hold.unread_bytes);
     let room_offsets = room_bytes as f64 * hold.spanned_offsets as f64 / hold.unread_bytes as f64;
     let left_ms = (room_offsets / offsets_per_second * 1000.0) as i64;
@@ -239,6 +243,7 @@ fn backlog_growth_per_second(rates: &WatchedPartition) -> Option<f64> {
     Some((production - consumption).max(0.0))
 }
 
+/// Whether the lag is 0, or is small and does not grow.
 fn keeps_up(rates: &WatchedPartition) -> bool {
     matches!(rates.catch_up(), Some(watch::CatchUp::Even | watch::CatchUp::KeepsUp))
 }

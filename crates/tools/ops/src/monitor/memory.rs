@@ -1,4 +1,6 @@
 //! The behaviours of all readers of one place, and the file that keeps them across a restart.
+//!
+//! A [`Behaviour`] is what the observations so far have shown of a reader. A *lane* is one of the reader's partitions, shards or streams.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -36,6 +38,7 @@ pub enum Owner<'a> {
 impl Owner<'_> {
     const ADDRESSES_PREFIX: &'static str = "readers-";
 
+    /// Returns the name of the owner's file. For `AllAddresses`, it is only the prefix that the files of addresses share.
     fn file_name(self) -> String {
         match self {
             Self::Cluster(brokers) => format!("groups-{:016x}", stable_hash([brokers])),
@@ -59,6 +62,7 @@ pub struct Memory {
     saving: Option<Saving>,
 }
 
+/// What a memory knows about one reader.
 #[derive(Default)]
 struct Remembered {
     behaviour: Behaviour,

@@ -5,6 +5,9 @@
 //! settings and skips take a pass over the history, so [`crate::doctor`] gives them at a slower pace.
 //!
 //! The module `loss` explains how the time until a loss is found.
+//!
+//! A *hold* is a setting of milepost's own server that keeps the unread records of a group beyond their retention. Such a group is
+//! *protected*. A *keeper* is a reader that milepost has made only to keep a system from deleting records.
 
 mod groups;
 mod loss;
@@ -210,6 +213,7 @@ impl Monitor {
             outages.note_groups(cluster, &groups);
 
             for group in &mut groups {
+                // Kafka describes a group that does not exist as an empty one, so a mistyped name would pass unnoticed.
                 let is_absent = group.partitions.is_empty()
                     && Presence::from_description(group.description.as_ref()) == Presence::Absent;
                 if is_absent && scope.selection.is_by_name() {
@@ -448,6 +452,7 @@ impl Monitor {
     }
 }
 
+/// Returns the readers of a poll that have `kafka://` addresses, by the server of their cluster.
 fn kafka_groups_by_server(poll: &Poll) -> BTreeMap<String, AddressedGroups<'_>> {
     let mut by_server = BTreeMap::new();
     for (index, (_, reader)) in poll.readers().enumerate() {

@@ -1,4 +1,7 @@
 //! Turns the facts about a group, or about a reader with an address, into an [`Observation`] for [`crate::assess`].
+//!
+//! A *lane* is one partition, shard or stream of a reader. A *margin* is what is left of a limit of retention. A *hold* keeps the unread
+//! records of a group beyond their retention.
 
 use milepost_client::groups::{GroupDescription, GroupKind, Hold};
 use milepost_doctor::Finding;
@@ -46,6 +49,7 @@ pub(super) fn observe_group<'a>(
         observation.lanes.extend(observe_partition(partition, description, retention, now));
     }
 
+    // The rules about positions run only if they have something to find.
     let is_outside = |partition: &PartitionFacts| {
         matches!(partition.standing(), PositionStatus::BelowStart | PositionStatus::BeyondEnd)
     };
@@ -56,6 +60,7 @@ pub(super) fn observe_group<'a>(
     observation
 }
 
+/// Returns whether a program reads for the group.
 fn presence_of_group(description: &GroupDescription) -> Presence {
     // While a command of milepost pauses the group, its members get nothing.
     if description.guest().is_some() {
@@ -91,6 +96,7 @@ fn observe_partition<'a>(
     let number = |offset: Offset| u64::try_from(offset.0).ok();
     lane.position = Some(Place { number: number(offset), text: None });
     lane.start = number(log.start.offset);
+    // The records of an open transaction are not readable yet, so the lane ends before them.
     lane.end = number(log.stable_end.unwrap_or(log.end.offset));
     lane.lag = partition.lag().behind().map(|lag| Measure::exact(lag.unsigned_abs(), Unit::Offsets));
     lane.age_ms = partition.next_record.map(|next| next.age_ms);
@@ -126,6 +132,7 @@ fn holder<'a>(partition: &PartitionFacts, description: &'a GroupDescription) -> 
 /// Returns whether a group at `offset` has a record that it should read.
 fn waiting_in_log(partition: &PartitionFacts, offset: Offset, log: &LogFacts) -> Waiting {
     let next = offset.max(log.start.offset);
+    // An age of 0 means that a fetch has found only markers of transactions.
     let has_only_markers = partition.next_record.is_some_and(|record| record.age_ms == 0);
     if offset == log.end.offset || has_only_markers {
         return Waiting::Nothing;
@@ -222,6 +229,7 @@ fn observe_lane(lane: &model::Lane) -> Option<LaneObservation<'_>> {
         model::Position::Never | model::Position::Finished => return None,
     };
     let lag = lane.lag.first().copied();
+    // A lag that is only an estimate or an upper bound does not prove that a record waits.
     let waiting = match (lag, lane.due) {
         (Some(Measure { amount: 0, quality: Quality::Exact, .. }), _) => Waiting::Nothing,
         (Some(Measure { amount: 1.., quality: Quality::Exact | Quality::AtLeast, .. }), Due::Now) => {

@@ -1,4 +1,7 @@
 //! The status of a reader with an address, as a function of its last polls.
+//!
+//! A *lane* is one partition, shard or stream of the reader. A [`Margin`] is what is left of a limit at which the system deletes records,
+//! or the position itself. A *keeper* is a reader that milepost has made only to keep a system from deleting records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -78,6 +81,7 @@ struct Rates {
     produced: Option<f64>,
 }
 
+/// Returns the status of a reader. Without `earlier`, it has no rates and no trends.
 fn status(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderStatus {
     let lanes: Vec<Lane> =
         reader.lanes.iter().map(|lane| lane_status(reader, lane, earlier, now_ms)).collect();
@@ -156,6 +160,7 @@ fn add_rates(status: &mut ReaderStatus, earlier: Option<Earlier<'_>>) {
 
 /// Measures the rates by how far the positions and the ends have moved. This needs places that are numbers.
 fn rates_from_places(status: &ReaderStatus, earlier: Earlier<'_>) -> Rates {
+    // Only the places of the earlier lanes are used, so the time 0 has no effect.
     let lanes_before: Vec<Lane> =
         earlier.reader.lanes.iter().map(|lane| lane_status(earlier.reader, lane, None, 0)).collect();
     // A lane that has come or gone would look like a jump of the sums.
@@ -176,6 +181,7 @@ fn rates_from_lag(status: &ReaderStatus, earlier: Earlier<'_>) -> Option<Rates> 
     Some(Rates { consumed: earlier.growth_per_second(0, shrinkage), produced: Some(0.0) })
 }
 
+/// Returns the status of a reader in one lane.
 fn lane_status(reader: &Reader, lane: &model::Lane, earlier: Option<Earlier<'_>>, now_ms: i64) -> Lane {
     let point = |place: &Place| Point { text: Some(place.to_string()), number: place.number() };
     let position = match &lane.position {
@@ -306,6 +312,7 @@ fn time_after(now_ms: i64, span_ms: f64) -> When {
     When::At(now_ms.saturating_add(span_ms as i64))
 }
 
+/// Returns the reason for a lane that has no lag in any unit.
 fn why_no_lag(lane: &model::Lane) -> Why {
     match (&lane.position, &lane.end) {
         (Position::Unknown(_), _) | (_, Known::Unknown(_)) => Why::NotRead,

@@ -41,6 +41,7 @@ impl Retention {
         self.deletion.is_some_and(Deletion::has_limit)
     }
 
+    /// Whether the topic is known to be compacted. Only such a topic has a limit for tombstones.
     pub(super) fn is_compacted(self) -> bool {
         self.deletion.is_some_and(|deletion| deletion.tombstones_after_ms.is_some())
     }

@@ -45,6 +45,7 @@ impl Timeline {
         self.lookups.insert(index, Lookup { offset, asked_ms: asked.0, found_ms: found.map(|time| time.0) });
     }
 
+    /// Whether the timeline has so many lookups that it takes no more. The next poll begins a new one.
     pub(super) fn is_full(&self) -> bool {
         self.lookups.len() >= LOOKUPS_KEPT_MAX
     }
@@ -69,6 +70,7 @@ impl Timeline {
     /// Returns the earliest time that an offset can have, or `None` while the lookups are not precise enough.
     pub(super) fn time(&self, offset: Offset, retention_ms: i64, now: Timestamp) -> Option<Timestamp> {
         let earliest_ms = self.bounds(offset, now).earliest_ms?;
+        // `is_lowest` is false, because the usual precision is enough for an answer.
         if self.next_lookup(offset, false, retention_ms, now).is_some() {
             return None;
         }

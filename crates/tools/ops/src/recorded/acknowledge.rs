@@ -1,4 +1,7 @@
 //! Stores what people accept where the history is, so that it holds for everybody who reads that.
+//!
+//! An *acknowledgement* ends the finding about a skip, a lost offset, an overwritten move or a gap in the history. A move is *overwritten*
+//! if a *renewal*, a commit that milepost repeats so that an offset does not expire, has put the old offset back.
 
 use std::ops::ControlFlow;
 
@@ -174,6 +177,7 @@ pub(crate) fn acknowledge_own_moves(
 ) -> Result<(), Error> {
     let mut parts = Vec::new();
     for plan in plans {
+        // A share group has no history.
         let is_share_group = plan.share.is_some();
         if !is_share_group {
             parts.extend(in_parts(forward_moves(plan, operation)));
@@ -190,6 +194,7 @@ pub(crate) fn acknowledge_own_moves(
     let metadata = cluster.metadata(Some(if named.is_none() { &[DEFAULT_TOPIC] } else { &[] }))?;
     let cluster_id = offsets_log::cluster_id(&metadata);
 
+    // Unless the user has named a history, each default location gets the acknowledgement, because a recorder may use either.
     let mut locations = Vec::new();
     if let Some(named) = named {
         locations.push(named);

@@ -44,6 +44,7 @@ impl Found {
 
     /// Returns the recent gaps in the recorded history of a group that may hide a skip, and that nobody has acknowledged.
     pub(super) fn open_gaps<'a>(&'a self, group: &'a str, now: Timestamp) -> impl Iterator<Item = &'a Gap> {
+        // What `__consumer_offsets` still has is no recording, so nobody expects it to be without gaps.
         let is_recorded = self.sources.iter().any(|source| *source != Source::OffsetsLog);
         self.history.gaps_of(group).filter(move |gap| {
             let is_recent = now < gap.until.plus_ms(SKIP_LASTS_MS);
@@ -51,6 +52,7 @@ impl Found {
         })
     }
 
+    /// Whether a gap is a fault of the recording, and not a normal part of it.
     fn is_worth_reporting(&self, gap: &Gap) -> bool {
         // A gap without a start is the time before the recording began.
         let Some(from) = gap.from else { return false };
@@ -64,6 +66,7 @@ impl Found {
         }
     }
 
+    /// Whether somebody has acknowledged the gaps of this group up to the end of this gap.
     fn is_acknowledged(&self, gap: &Gap, group: &str) -> bool {
         self.history.acknowledgements.iter().any(|acknowledgement| {
             // Only an acknowledgement without ranges is about gaps.

@@ -1,4 +1,7 @@
 //! Finds the history of a cluster, and reads what a command needs from it. Every command gets a history through [`load()`].
+//!
+//! A history has three *tiers*: the events, the coarse samples of positions, and the fine samples. A *recorder* is a process that writes
+//! them into a folder or a topic, and such a history is *kept*. A *gap* is a time in which events may be missing.
 
 pub mod acknowledge;
 mod blindness;

@@ -1,4 +1,7 @@
 //! Finds the moves that our own renewals have overwritten, and that nobody has made again. The log of operations has them.
+//!
+//! A *renewal* commits the offset of a group again, so that it does not expire. If somebody moves the group between the renewal's read
+//! and its write, the renewal puts the old offset back.
 
 use milepost_client::Cluster;
 use milepost_doctor::OverwrittenFacts;
@@ -78,6 +81,7 @@ fn last_event<'a>(
     place: &Place,
     renewal: Timestamp,
 ) -> Option<&'a Event> {
+    // Neither retention that overtakes the group nor a plain renewal changes its offset.
     let moves = |event: &&Event| {
         event.kind != EventKind::Overtaken && !event.is_renewal() && event.move_in(place).is_some()
     };

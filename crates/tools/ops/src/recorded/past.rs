@@ -106,6 +106,7 @@ impl Past {
             return Err(Error::Failed(format!("the history ends before {time}; use an earlier time")));
         }
 
+        // `__consumer_offsets` has each commit, while the other sources have only samples of them.
         let has_every_commit = is_single_group && found.sources == [Source::OffsetsLog];
         let density = if has_every_commit { Density::EveryCommit } else { Density::Sampled };
         Ok(Self { target: target.clone(), history: found.history, density })

@@ -1,4 +1,8 @@
 //! What happened to readers with addresses. The log of operations has milepost's own moves, and the recorder the rest.
+//!
+//! The *recorder* is a process that polls readers, and a [`Note`] is one event or sample that it has written. A *lane* is one partition,
+//! shard or stream of a reader. A *snapshot* has the positions of a reader before a move, and a *keeper* is a reader that milepost makes
+//! before a move, so that the system keeps the data that an undo needs.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -330,6 +334,7 @@ fn replacement_notice(note: &Note) -> Option<Finding> {
     Some(finding(&READER_REPLACED, note, Some(difference.lane.clone()), message))
 }
 
+/// Makes a finding about the reader of a recorded event, which holds since that event.
 fn finding(info: &RuleInfo, note: &Note, lane: Option<String>, message: String) -> Finding {
     let subject = Subject { group: Some(note.address.to_string()), topic: lane, partition: None };
     let mut finding = info.finding(subject, message);
@@ -362,6 +367,7 @@ impl Undoable {
             skip_target.is_some_and(|target| step.from.compare(target) == Some(Ordering::Less));
         match step.effect {
             Effect::Skips(_) => self.is_taking_back || is_before_skip_target,
+            // The direction of this step is not known, so it counts only if the undo makes an undone change again.
             Effect::Changes => self.is_taking_back,
             Effect::Nothing | Effect::Replays(_) => false,
         }

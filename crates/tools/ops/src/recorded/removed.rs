@@ -161,6 +161,7 @@ impl Removed {
 
         for removed in self.by_group.values_mut().flatten().filter(|removed| removed.waiting_records == 1) {
             let is_record = are_records.get(&place(removed)).copied();
+            // If the record could not be read, it may still be a marker.
             removed.is_in_doubt |= is_record.is_none();
             if is_record == Some(false) || removed.deleted_records > 0 {
                 removed.waiting_records = 0;
@@ -171,6 +172,7 @@ impl Removed {
     }
 }
 
+/// Whether the cluster has refused a request for lack of a permission.
 fn is_forbidden(reason: &Reason) -> bool {
     reason.code().is_some_and(|code| code.contains("AUTHORIZATION"))
 }

@@ -1,4 +1,6 @@
 //! Reads the history that milepost's server keeps.
+//!
+//! A history has three *tiers*, each a log of *chunks*: the events, the coarse samples of positions, and the fine samples.
 
 use std::ops::Range;
 
@@ -118,6 +120,7 @@ impl Loading<'_> {
         }
     }
 
+    /// Lists the server as the source. The server is read first, so a list that is not empty has it already.
     fn note_server_as_source(&mut self) {
         if self.found.sources.is_empty() {
             self.found.sources.push(Source::Server);

@@ -1,4 +1,7 @@
 //! The offsets that a group has skipped and not read since, for `consume --skipped` and `group replay`.
+//!
+//! A skip is *confirmed* if somebody has asked milepost for it, or has acknowledged it. It is *unverified* if the history shows the move,
+//! but no evidence that records were left unread.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -249,6 +252,7 @@ fn skips_and_resets(history: &History) -> Vec<Skip<'_>> {
                 continue;
             }
             let Some((before, after)) = moved.offsets() else { continue };
+            // A reset shows only how far the offset has moved, so the range is an upper bound of what was left unread.
             skips.push(Skip {
                 event,
                 place: &moved.place,
@@ -309,6 +313,7 @@ fn read_logs(cluster: &mut Cluster, skips: &[Skip<'_>]) -> Result<milepost_kafka
 
     let recorded_topic_ids = skips.iter().filter_map(|skip| {
         let moved = skip.event.move_in(skip.place)?;
+        // After a removal of the offset, the position that counts is the one at which the group has resumed.
         let position = match &moved.resumed {
             Some(resumed) => &resumed.position,
             None => moved.after.as_ref()?,

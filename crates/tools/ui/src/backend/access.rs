@@ -1,4 +1,6 @@
 //! The sources of a page: that of the profile, and one for each user of the cluster who logs in.
+//!
+//! A [`Source`] reads and changes positions with the rights of one login.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -47,6 +49,7 @@ fn cluster_login(setup: Arc<Setup>, mechanisms: Vec<String>) -> LogIn {
         let principal = try_mechanisms(&setup, &mechanisms, &user)?;
 
         let mut sources_by_user = lock(&sources_by_user);
+        // A source ends with the last session that uses it, and its password is then forgotten too.
         sources_by_user.retain(|_, open| open.source.strong_count() > 0);
         let existing = match sources_by_user.get(name) {
             Some(open) if is_same_secret(&open.password, password) => open.source.upgrade(),

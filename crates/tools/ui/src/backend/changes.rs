@@ -1,4 +1,6 @@
 //! Plans a change for the page, and keeps the plan until the click.
+//!
+//! A [`Subject`] is the reader to change, with the person's session. A *live* move changes the offsets of a group while its consumers run.
 
 use std::time::Duration;
 
@@ -89,6 +91,7 @@ fn describe(session: &Session, prepared: &mut Prepared, change: &mut Change) -> 
     change.warnings = Remark::fold(prepared.warnings());
     change.remedies = prepared.refusals().into_iter().map(|refusal| refusal.remedy).collect();
     change.unread = prepared.unread().map(|unread| unread.amount);
+    // The page changes one reader at a time, so there is at most one forecast.
     change.forecast = prepared.forecasts()?.pop().map(|forecast| forecast.message);
 
     let document = prepared.document();

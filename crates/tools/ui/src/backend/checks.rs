@@ -1,4 +1,7 @@
 //! Runs the check of `doctor` on settings and histories, and sorts its results by reader.
+//!
+//! A *place* is one cluster or address that the page shows, and a *pipeline* is all addresses of one profile. A *gap* is something that
+//! the check could not see.
 
 use std::collections::BTreeSet;
 
@@ -58,6 +61,7 @@ pub(super) fn check_groups(
 
     let checked = Checked::new(examined, &notes);
     let Examined { facts, found, flags, .. } = &checked.examined;
+    // Every message begins with the empty address, and all gaps of this check belong to this one cluster.
     let mut checks = with_only_gaps(&checked, "");
     for group in &facts.groups {
         checks.readers.insert(group.group.clone(), check_without_findings(&checked, group));
@@ -94,6 +98,7 @@ fn check_without_findings(checked: &Checked, group: &GroupFacts) -> Check {
     }
 }
 
+/// Converts a skip for the page. A skip by retention gets no event, so that each further run of retention is no news for a webhook.
 fn convert_skip(skip: &doctor::SkipFacts) -> Skip {
     Skip {
         lane: format!("{}:{}", skip.topic, skip.partition),

@@ -22,6 +22,7 @@ pub(super) fn read(subject: &Subject, document: &Document) -> Result<Value, Prob
     let session = &subject.session;
     let selection = Selection::named(&subject.name);
 
+    // A subject without an address is a Kafka group.
     match (document, &subject.address) {
         (Document::Describe, None) => describe_group(subject),
         (Document::Describe, Some(address)) => describe_reader(subject, address),

@@ -106,6 +106,7 @@ fn identity(found: &doctor::Finding) -> u64 {
     stable_hash([topic, &partition, severity, &extent])
 }
 
+/// Whether a finding is a critical one of a rule about lost or skipped records.
 fn is_certain_loss(found: &doctor::Finding) -> bool {
     let mut rules_of_systems = SYSTEMS.iter().flat_map(|system| system.rules);
     let is_loss = match rules_of_systems.find(|rule| rule.info.id == found.rule) {

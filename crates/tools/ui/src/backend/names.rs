@@ -1,4 +1,5 @@
-//! The names of places. They do not depend on the order of addresses, so links and roles stay valid.
+//! The names of places, which are the clusters and servers that a page shows.
+//! They do not depend on the order of addresses, so links and roles stay valid.
 
 use milepost_ops::Error;
 

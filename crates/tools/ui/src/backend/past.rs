@@ -1,4 +1,6 @@
 //! What happened to a reader: the events and samples of `group history`.
+//!
+//! A [`Story`] is all of that for one reader, as its view shows it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -94,6 +96,7 @@ pub(super) fn group_story(
 
 /// Returns the newest events of a group together with the gaps in its history, the oldest first.
 fn group_events(history: &History, causes: &Causes, group: &str, now: Timestamp) -> Vec<Event> {
+    // An unverified skip looks like ordinary use, so it does not mark its event.
     let ids_with_skips: BTreeSet<String> = history
         .skips(now)
         .iter()
@@ -133,6 +136,7 @@ fn gap_as_event(gap: &milepost_history::Gap) -> Event {
     Event { time_ms: gap.until.0, kind: "gap", message: words::gap(gap), id: None, has_skipped: false }
 }
 
+/// Converts the sums of a group at one time. They lack the end of the logs, which is the position plus the lag.
 fn group_sample(sums: &progress::Sums) -> Sample {
     let mut sample =
         Sample { time_ms: sums.time.0, position: sums.offsets, lag: sums.lag, ..Sample::default() };
@@ -164,6 +168,7 @@ fn fold_overtakings(events: &[Event]) -> Vec<Event> {
 
 /// Reads the events of a reader in another system than Kafka, and its samples of the last `span_ms`. The story has no check yet.
 pub(super) fn reader_story(subject: &Subject, address: &Address, span_ms: i64) -> Result<Story, Problem> {
+    // The history is read without a limit, because the rows of progress would otherwise displace events.
     let history = readers::history(&subject.session, std::slice::from_ref(address), None, usize::MAX)?;
     let positions = readers::positions(&subject.session, address, clock::now().plus_ms(-span_ms))?;
 

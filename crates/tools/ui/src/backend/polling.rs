@@ -1,4 +1,6 @@
 //! Polls one cluster or address, and keeps the connection between polls. The same polls give the metrics.
+//!
+//! A *place* is one such cluster or address. A *check* is a run of the rules of `doctor`, which comes less often than a poll.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -160,6 +162,7 @@ impl Polling {
         };
 
         let mut statuses = self.read_groups(&mut connection.cluster, only_group)?;
+        // The `true` stands for Kafka, whose findings name a group and not an address.
         self.add_findings(&mut statuses, true);
 
         self.connection = Some(connection);

@@ -1,4 +1,7 @@
 //! Reads and changes the places of a page with the rights of one principal: the profile's login, or that of a person.
+//!
+//! A *place* is one cluster or address that the page shows. A *poll* reads its positions, and a *check* applies the rules of `doctor`.
+//! *Marks* are acknowledgements and silences. A person's [`Reach`] says whether their roles let a change use other topics and groups.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -97,6 +100,7 @@ impl PlaceState {
     }
 }
 
+/// The last check of one pipeline, which all its places share.
 #[derive(Default)]
 struct LastCheck {
     /// When the check ended, and its result.
@@ -526,6 +530,7 @@ fn are_findings_gone(
     !present.any(|finding| acknowledgement.covers(finding))
 }
 
+/// Returns the names of the groups with a finding about lost offsets.
 fn groups_without_offsets(checks: &BTreeMap<String, Check>) -> impl Iterator<Item = String> {
     checks.iter().filter(|(_, check)| check.has_lost_offsets()).map(|(name, _)| name.clone())
 }
@@ -541,6 +546,7 @@ fn add_rows_for_gone_groups(statuses: &mut Statuses, mut names: BTreeSet<String>
 
     let now_ms = clock::now().0;
     statuses.rows.extend(names.into_iter().map(|name| ReaderStatus {
+        // Kafka describes a group that does not exist with this state.
         state: Some("Dead".to_owned()),
         lag: Lag::NeverCommitted,
         loss: When::Never,

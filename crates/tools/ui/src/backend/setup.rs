@@ -1,4 +1,6 @@
 //! The clusters and servers that a page shows. They are fixed at the start, so no request can lead the page to another server or file.
+//!
+//! Each of them is a *place*, and an argument `source` is the index of one. A *pipeline* is all addresses of one profile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -206,6 +208,7 @@ impl Setup {
         Ok(())
     }
 
+    /// Adds the session's Kafka cluster as a place, which shows all its groups or only one.
     fn add_kafka(&mut self, session: &Session, only_group: Option<String>) -> Result<(), Error> {
         let brokers = session.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
         let address = match &only_group {
@@ -260,6 +263,7 @@ impl Setup {
                 }
                 Origin::Other { pipeline, .. } => {
                     let mut pipeline = self.pipelines[*pipeline].clone();
+                    // Each Kafka cluster of the profile has a recorder of its own.
                     pipeline.keep(|address| !is_kafka(address));
                     Recorded::Others(Box::new(pipeline))
                 }

@@ -1,5 +1,7 @@
 //! Keeps each acknowledgement and each silence in a file of its own. The acknowledged skips of Kafka groups are not here: the history
 //! has them, so that the command line sees them too.
+//!
+//! Both kinds are called *marks*. An acknowledgement ends with its findings, and a silence at a set time.
 
 use std::sync::{Arc, Mutex};
 
@@ -36,6 +38,7 @@ impl StoredMarks {
             silences: Files::in_session(session, "silence"),
             loaded: Mutex::default(),
         };
+        // Nothing has been polled yet, so no acknowledgement is known to have lost its findings.
         stored.reload(|_| false);
         stored
     }
@@ -66,6 +69,7 @@ impl StoredMarks {
         self.reload_after(written)
     }
 
+    /// Takes back the acknowledgement of a rule, for a reader or for the place itself.
     pub(super) fn withdraw(&self, place: &Place, reader: Option<&str>, rule: &str) -> Result<(), Problem> {
         let files = self.acknowledgements.clone()?;
         let removed = files.remove(&file_name(place, reader, rule));
@@ -92,6 +96,7 @@ impl StoredMarks {
 
     /// Reads the files again, whether or not a change to them has succeeded, and returns the result of that change.
     fn reload_after(&self, change: Result<(), String>) -> Result<(), Problem> {
+        // Only a check can tell that findings are gone, so this reload ends no acknowledgement for that reason.
         self.reload(|_| false);
         change.map_err(Problem::new)
     }

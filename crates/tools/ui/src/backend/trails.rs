@@ -1,4 +1,6 @@
 //! What the last polls showed of each reader: for spark lines, for charts without a history, and for readers that a poll misses.
+//!
+//! A [`Story`] is the past of one reader as its view shows it. The *target* of a sample is the argument of `group reset` that leads back there.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU64;
@@ -108,6 +110,7 @@ impl Dot {
 }
 
 impl Trail {
+    /// Adds a poll, and drops the oldest one if the trail is full. After a gap, the trail begins anew.
     fn add(&mut self, row: &ReaderStatus) {
         let follows_gap = self.dots.back().is_some_and(|last| row.read_ms - last.time_ms >= GAP_MS);
         if follows_gap {

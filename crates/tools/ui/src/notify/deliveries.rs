@@ -55,6 +55,7 @@ struct Delivery {
 pub(crate) struct Deliveries(Arc<Mutex<BTreeMap<String, Delivery>>>);
 
 impl Deliveries {
+    /// Registers a webhook, so that its metrics exist before its first message.
     pub(super) fn add(&self, name: &str) {
         lock(&self.0).insert(name.to_owned(), Delivery::default());
     }

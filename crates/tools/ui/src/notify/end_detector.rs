@@ -1,7 +1,10 @@
-//! Decides whether an alert has ended, and how. Pure.
+//! Decides whether an alert has ended, and how. This module does no I/O.
 //!
 //! An alert can vanish from the boards only because a poll has failed. So it ends only on evidence: a poll or check that would have
 //! shown its finding, and does not.
+//!
+//! A [`Board`] has the last *poll* of a cluster, which reads positions, and its last *check*, which applies the rules of `doctor`.
+//! A *row* is the status of one reader in a poll, and a *lane* is one of its partitions, shards or streams.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -157,6 +160,7 @@ impl<'a> EndDetector<'a> {
         if reader.is_some() && row.is_none() {
             return absent_from_poll(Outcome::Gone);
         }
+        // Only the alert of a near loss has a lane.
         if let (Some(row), Some(lane)) = (row, &alert.lane) {
             return outcome_of_near_loss(board, row, lane).map_or(Evidence::None, absent_from_poll);
         }

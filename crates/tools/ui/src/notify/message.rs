@@ -1,4 +1,6 @@
-//! The body of a message, as JSON for programs and in the format of Slack. Pure.
+//! The body of a message, as JSON for programs and in the format of Slack. This module does no I/O.
+//!
+//! An [`Alert`] stands for all findings of one rule about one reader. Each *line* of a message is one change of an alert.
 
 use std::collections::BTreeMap;
 
@@ -31,6 +33,7 @@ pub(super) enum Format {
     Slack,
 }
 
+/// One message to a webhook, before it has a format.
 pub(super) struct Message<'a> {
     /// The URL of the page's list of readers, which ends with a slash.
     pub(super) page: &'a str,
@@ -114,6 +117,7 @@ impl Message<'_> {
         format!("{}{}", self.page, query.link(path))
     }
 
+    /// Returns the body for programs, with as many alerts as fit into `bytes_max`.
     fn json(&self) -> Value {
         let summary = self.summary();
 
@@ -123,6 +127,7 @@ impl Message<'_> {
         let mut bytes = 0;
         for news in self.lines {
             let alert = self.alert_as_json(news);
+            // The extra byte is the comma between two alerts.
             bytes += alert.to_string().len() + 1;
             if bytes > room {
                 break;
@@ -161,6 +166,7 @@ impl Message<'_> {
         })
     }
 
+    /// Returns the body for Slack: the summary, the first alerts, and a link to the rest.
     fn slack(&self) -> Value {
         let summary = self.summary();
         let mut blocks = vec![slack_text_block(&summary)];

@@ -1,4 +1,7 @@
 //! Notifications: tells webhooks when a finding begins and ends. Each webhook has a thread, so a dead one delays nothing else.
+//!
+//! A [`Board`] is all that is known of one cluster at one time. An [`Alert`] stands for all findings of one rule about one reader.
+//! A webhook has *heard* an alert once it has accepted a message about it.
 
 mod alerts;
 mod deliveries;
@@ -289,6 +292,7 @@ impl Route {
                     pause_after_failure = PAUSE_MIN;
                 }
                 Err(Undelivered { why, retry_after }) => {
+                    // The receiver does not say which size it takes, so the messages shrink until one fits.
                     if why == TOO_LARGE {
                         bytes_max = (bytes_max / 4).max(JSON_BYTES_MIN);
                     }

@@ -1,4 +1,4 @@
-//! Decides what one webhook hears, and when. Pure.
+//! Decides what one webhook hears, and when. This module does no I/O.
 //!
 //! The tracker keeps the alerts that the receiver has heard. A message is the difference between those and the present alerts, so
 //! nothing queues up for a dead receiver. With the default delays of 30 and 300 seconds, one alert goes like this:
@@ -109,6 +109,7 @@ impl Tracker {
         }
     }
 
+    /// Returns the open alerts that the receiver has heard, which is all that is saved for a restart.
     pub(super) fn heard(&self) -> Vec<&Heard> {
         self.heard.values().collect()
     }
@@ -187,6 +188,7 @@ impl Tracker {
         }
     }
 
+    /// Whether a heard alert is news again, because it is more severe or has a further event.
     fn has_worsened(&self, heard: &Heard, alert: &Alert, now_ms: i64) -> bool {
         if alert.severity > heard.alert.severity {
             return true;

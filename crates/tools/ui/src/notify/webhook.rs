@@ -22,6 +22,7 @@ const ANSWER_BYTES_MAX: u64 = 1 << 20;
 /// The longest pause that a receiver gets by asking, so that one wrong header does not end all alerts.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
 const NAME_BYTES_MAX: usize = 64;
+/// The reason after a status 413. The sender recognises this text, and shrinks its messages.
 pub(super) const TOO_LARGE: &str = "it answered with the status 413, so the next message is smaller";
 
 /// A message that a receiver has not accepted.
