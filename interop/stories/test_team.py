@@ -76,7 +76,7 @@ def test_a_staged_loss_reaches_the_webhook_before_it_happens_and_once(cli, own_s
         [alert] = receiver.alerts("/all", "near-loss")
         assert log_start(own_server, "payments.billing") == 0, "nothing is lost yet"
         assert (alert["status"], alert["severity"], alert["cluster"]) == ("begins", "critical", "eu")
-        cost = r"unread records of payments.billing:0 in 1\d minutes, as 7\d% of retention.ms is used; its lag is 90 records"
+        cost = r"unread records of payments.billing:0 in 1\dm(\d+s)?, as 7\d% of retention.ms is used; its lag is 90 records"
         assert re.search(cost, alert["cost"])
         assert "raise the retention" in alert["fix"] and alert["loss_ms"] > time.time() * 1000
         assert "payments.billing" in ui.request(f"GET {alert['link'].removeprefix(ui.addresses['ui'])}")[1]

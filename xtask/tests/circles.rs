@@ -34,7 +34,6 @@ const CRATES_WITH_SHARED_PARENTS: &[&str] = &[
     "schemas",
     "server",
     "properties",
-    "systems",
     "transactions",
     "ui",
 ];

@@ -381,7 +381,7 @@ fn a_thousand_findings_are_one_message_with_names_as_text() {
             .unwrap()
             .starts_with("https://page.test/k/reader?name=%3C%21channel%3E")
     );
-    assert_eq!(slack["text"], "milepost: paused begins for 1,000 readers in eu");
+    assert_eq!(slack["text"], "milepost: paused begins for 1000 readers in eu");
     let blocks = slack["blocks"].as_array().unwrap();
     assert!(blocks.len() <= 50 && slack.to_string().contains("992 more on the page"));
     assert_eq!(blocks[2]["text"]["type"], "plain_text");

@@ -163,7 +163,7 @@ fn history_card(
     may_move: bool,
 ) -> Markup {
     const SPANS: [(Span, &str); 4] =
-        [(Span::Hour, "1h"), (Span::Day, "24h"), (Span::Week, "7d"), (Span::Quarter, "90 d")];
+        [(Span::Hour, "1h"), (Span::Day, "24h"), (Span::Week, "7d"), (Span::Quarter, "90d")];
     let chosen_span = query.span.unwrap_or_default();
     let movable_reader = may_move.then_some(&detail.key);
     html! {
