@@ -117,7 +117,15 @@ pub(super) fn shift(text: &str) -> Option<String> {
 
 /// An ISO 8601 duration of days, hours, minutes and seconds: `P2DT1H30M`.
 pub(super) fn duration(text: &str) -> Option<String> {
-    let span = text.to_ascii_lowercase().strip_prefix('p')?.replace('t', "");
+    let lower_case = text.to_ascii_lowercase();
+    let parts = lower_case.strip_prefix('p')?;
+    let (date, time) = parts.split_once('t').unwrap_or((parts, ""));
+    // Before the `T`, an `M` means months. Kafka's tool refuses them, and our `m` would mean minutes.
+    if date.contains('m') {
+        return None;
+    }
+
+    let span = format!("{date}{time}");
     let is_span = span.ends_with(['d', 'h', 'm', 's'])
         && span.chars().all(|letter| letter.is_ascii_digit() || "dhms.".contains(letter));
     is_span.then(|| format!("@-{span}"))
@@ -196,7 +204,9 @@ mod tests {
         for (read, text, ours) in known {
             assert_eq!(read(text).as_deref(), Some(ours), "{text}");
         }
-        for (read, text) in [(duration as Read, "1h"), (duration, "PT"), (shift, "x"), (moment, "soon")] {
+        for (read, text) in
+            [(duration as Read, "1h"), (duration, "PT"), (duration, "P1M"), (shift, "x"), (moment, "soon")]
+        {
             assert_eq!(read(text), None, "{text}");
         }
     }
