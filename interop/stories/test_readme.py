@@ -47,7 +47,7 @@ def test_getting_started_works(own_server, pytestconfig, tmp_path):
         "milepost serve &": serve,
         "kill -9 $!": kill,
     }
-    assert reader.follow(DOCS / "getting-started.md", not_run) > 4
+    assert reader.follow(DOCS / "start-server.md", not_run) > 4
 
 
 def test_the_page_of_records_works(own_server, pytestconfig, tmp_path):
