@@ -4,6 +4,7 @@ import contextlib
 import datetime
 import json
 import shlex
+import shutil
 import time
 
 import pytest
@@ -170,6 +171,7 @@ def test_move_cluster(reader, new_server, written_ms):
         new.end()
 
 
+@pytest.mark.skipif(shutil.which("curl") is None, reason="no curl on this machine")
 def test_alerts(reader, cli):
     start = "milepost ui --record --notify notify.toml --metrics 9308 --lag-limit 'billing=5m'"
     check = "curl -s http://127.0.0.1:9308/metrics | grep behind-limit"
@@ -198,6 +200,7 @@ def test_alerts(reader, cli):
         wait_until(lambda: any("behind-limit" in text and "billing" in text for text in heard()), "the webhook heard no alert")
 
 
+@pytest.mark.skipif(shutil.which("jq") is None, reason="no jq on this machine")
 def test_scripts(reader):
     reader.follow(GUIDES / "scripts.md")
 
