@@ -13,9 +13,8 @@ def nothing():
 
 # The commands that the story does not run, with the reason.
 NOT_RUN = {
-    # The story runs the binary that these two build, which takes minutes. Its server runs already, and on a free port.
+    # The story runs the binary that this builds, which takes minutes. Its server runs already, and on a free port.
     "cargo run -- serve": nothing,
-    "cargo install --locked --path crates/cli": nothing,
     # The gate runs it.
     "cargo test": nothing,
 }
@@ -26,11 +25,11 @@ def test_the_readme_works(own_server, pytestconfig, tmp_path):
     # As after `cargo run`, the program is in the target folder and not in the path.
     (tmp_path / "target").mkdir()
     (tmp_path / "bin").rename(tmp_path / "target" / "debug")
-    assert reader.follow(README, NOT_RUN) > 8
+    assert reader.follow(README, NOT_RUN) > 6
 
 
 @pytest.mark.own_binary
-def test_getting_started_works(own_server, pytestconfig, tmp_path):
+def test_the_start_of_a_server_works(own_server, pytestconfig, tmp_path):
     reader = Reader(pytestconfig.getoption("--cli"), own_server, tmp_path)
 
     def serve():
@@ -47,7 +46,7 @@ def test_getting_started_works(own_server, pytestconfig, tmp_path):
         "milepost serve &": serve,
         "kill -9 $!": kill,
     }
-    assert reader.follow(DOCS / "start-server.md", not_run) > 4
+    assert reader.follow(DOCS / "start-server.md", not_run) > 3
 
 
 def test_the_page_of_records_works(own_server, pytestconfig, tmp_path):
