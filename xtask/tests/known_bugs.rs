@@ -1,4 +1,4 @@
-//! `contributing/known-kafka-bugs.md` and the list of security holes in `docs/security.md` name tests that exist, and every test that is
+//! `contributing/known-kafka-bugs.md` and the list of security holes in `contributing/known-holes.md` name tests that exist, and every test that is
 //! named after a ticket or a CVE.
 
 use std::collections::BTreeSet;
@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 const TICKETS: [&str; 3] = ["kafka_", "redpanda_", "cve_"];
 
 /// The pages, and how many rows their tables have at least.
-const PAGES: [(&str, usize); 2] = [("contributing/known-kafka-bugs.md", 40), ("docs/security.md", 20)];
+const PAGES: [(&str, usize); 2] =
+    [("contributing/known-kafka-bugs.md", 40), ("contributing/known-holes.md", 20)];
 
 /// How the headings of the tables begin.
 const HEADINGS: [&str; 2] = ["| ticket |", "| hole |"];
