@@ -465,7 +465,7 @@ def test_a_dead_broker_greys_only_its_own_groups(page: Page, pytestconfig: pytes
 
 @pytest.mark.full_tier_only
 def test_ten_thousand_groups(own: Cli, own_server: Server) -> None:
-    """Prints the figures of docs/ui.md."""
+    """Prints the figures of docs/ui-details.md."""
 
     def polls_in(seconds: int) -> int:
         count = lambda: len(re.findall(r'api=ListGroups .*client_id="milepost-ui"', own_server.whole_log()))  # noqa: E731

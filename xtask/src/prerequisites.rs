@@ -87,6 +87,7 @@ const SLOW: &[Prerequisite] = &[
     CHROMIUM,
     Prerequisite::package("nginx", "PATH=\"$PATH:/usr/sbin\" nginx -v", "nginx-light"),
     Prerequisite::package("curl", "curl --version", "curl"),
+    Prerequisite::package("jq", "jq --version", "jq"),
     Prerequisite::package("strace", "strace --version", "strace"),
     Prerequisite::package("kcat", "kcat -V", "kcat"),
     Prerequisite::package("GnuPG (gpg, gpg-agent)", "gpg-agent --version", "gnupg"),

@@ -1,4 +1,4 @@
-//! Security holes that other servers had. Each test has the number of one and shows its guard. `docs/security.md` lists all of them,
+//! Security holes that other servers had. Each test has the number of one and shows its guard. `contributing/known-holes.md` lists all of them,
 //! also those whose tests are in the crates with the guard.
 
 mod buffers;
