@@ -51,7 +51,7 @@ fn main() -> ExitCode {
     trials.extend(engine::trials("postgres", &database.as_ref().map(Database::fresh)));
     if let Ok(address) = std::env::var("STORE") {
         let environment =
-            Environment { request_time_max: Duration::from_secs(60), ..Environment::of_this_process() };
+            Environment { request_time_max: Duration::from_secs(60), ..Environment::from_process() };
         trials.extend(conformance("yours", Ok(open_store(&address, &environment).unwrap())));
     }
     let conclusion = libtest_mimic::run(&arguments, trials);
