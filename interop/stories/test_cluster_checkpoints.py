@@ -63,7 +63,8 @@ def test_a_store_that_refuses_deletions_shows_everywhere_until_it_is_mended(stor
     wait_until(lambda: warning in cluster.run("cluster", "status").ok(), "the status has no warning", pause_seconds=2)
     report = cluster.run("doctor")
     assert report.code == 11 and warning in report.out and "deletions are forbidden" in " ".join(report.out.split()), report
-    assert warning in cluster.server.whole_log()
+    # The server writes this line at its next check of the tasks.
+    wait_until(lambda: warning in cluster.server.whole_log(), "the log has no warning")
     cluster.commit(1)
 
     query(stores.server, "drop trigger refuse on milepost_objects")
