@@ -153,7 +153,7 @@ def test_the_guide_to_a_replay(reader: Reader) -> None:
     write(reader, orders(0, 70), 3 * HOUR_MS)
     write(reader, orders(70, 100), 20 * MINUTE_MS)
     stop_at(reader.server, "billing", "orders", [100])
-    assert reader.follow(GUIDES / "replay.md") > 3
+    assert reader.follow(GUIDES / "replay.md") == 3
     assert next_records(reader) == orders(70, 100)
 
 

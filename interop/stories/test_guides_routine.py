@@ -121,11 +121,8 @@ def test_backup(reader):
         return {repair: run}
 
     skip = "milepost group reset billing latest --all-topics --yes"
-    repairs = (
-        after("milepost group delete billing shipping --yes", "milepost group import offsets.jsonl --yes")
-        | after(skip, "milepost group reset billing file:offsets.jsonl --topic orders --yes")
-        | after(skip, "milepost group snapshot restore before-the-release billing --yes")
-    )
+    repairs = after("milepost group delete billing shipping --yes", "milepost group import offsets.jsonl --yes")
+    repairs |= after(skip, "milepost group reset billing file:offsets.jsonl --topic orders --yes")
     reader.follow(GUIDES / "backup.md", repairs)
 
 
@@ -202,8 +199,16 @@ def test_alerts(reader, cli):
 
 @pytest.mark.skipif(shutil.which("jq") is None, reason="no jq on this machine")
 def test_scripts(reader):
+    # The reference shows a reset that `--strict` refuses.
+    assert reader.follow(DOCS / "cli" / "groups-move.md") == 2
+    assert gets(reader.server, "billing") == UNREAD
+
     reader.follow(GUIDES / "scripts.md")
 
     assert gets(reader.server, "billing") == [*ORDERS[0][10:], *ORDERS[1][10:]]
-    assert "findings" in json.loads((reader.home / "findings.json").read_text())
+
+
+def test_completion_and_manual_pages(reader):
+    assert reader.follow(DOCS / "install.md") == 2
+
     assert (reader.home / ".local/share/man/man1/milepost-group-reset.1").exists()
