@@ -162,7 +162,15 @@ def test_the_undo_of_a_reset(reader: Reader) -> None:
     move_from_outside(reader.server, "billing", "orders", 100)
     write(reader, orders(100, 105))
     stop_at(reader.server, "billing", "orders", [105])
-    assert reader.follow(section(reader, GUIDES / "undo.md", "Undo a reset")) == 3
+    history = "milepost group history billing --columns what,details,id"
+
+    def with_one_progress_row() -> str:
+        # The clock decides into how many rows the history divides the progress.
+        lines = reader.shell(history).splitlines()
+        progress = [line for line in lines if line.startswith("progress ")]
+        return "\n".join([*(line for line in lines if line not in progress), progress[-1]])
+
+    assert reader.follow(section(reader, GUIDES / "undo.md", "Undo a reset"), {history: with_one_progress_row}) == 2
     assert next_records(reader) == orders(10, 105)
 
 
