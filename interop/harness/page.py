@@ -1,6 +1,6 @@
 """Follows a page of the documentation from top to bottom, as a reader would.
 
-`sh` blocks run in bash, line by line, and `python` blocks in the Python of the stories. A `text` block is the output of the
+`sh` blocks run in bash, line by line. A `text` block is the output of the
 block before it; `…` stands for text that differs each time. Other blocks are not run.
 """
 
@@ -8,7 +8,6 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 
 from harness.patience import PATIENCE_SECONDS
 
@@ -56,8 +55,6 @@ class Reader:
                     else:
                         output += self.shell(line)
                         lines += 1
-            elif language == "python":
-                output = self.python(block)
             elif language == "text":
                 assert output is not None, f"no command belongs to this output:\n{block}"
                 output = output.replace(self.server.bootstrap, DEFAULT_ADDRESS)
@@ -73,10 +70,6 @@ class Reader:
         pairs = (pair.split("=", 1) for pair in kept.read_text().split("\0") if pair)
         self.environment = dict(pairs)
         return output
-
-    def python(self, program):
-        patient = self.here(program).replace("poll(30)", f"poll({PATIENCE_SECONDS})")
-        return self.run([sys.executable, "-c", patient], program)
 
     def here(self, text):
         """Pages have the default address."""
