@@ -494,7 +494,7 @@ fn a_pass_waits_for_the_removal_of_files_with_the_same_names() {
     // The files of many deleted partitions are removed first, one at each poll.
     let deleted: Vec<_> = (2..=250).map(|number| create(&mut set, number, config())).collect();
     for id in deleted.iter() {
-        _ = put(&mut set, *id, 100, "key", Some("value"))
+        _ = put(&mut set, *id, 100, "key", Some("value"));
     }
     for id in deleted.iter() {
         set.delete_partition(*id);

@@ -25,7 +25,7 @@ fn roomy() -> PartitionConfig {
 fn dirty(set: &mut LogSet, number: u8, batches: &[Vec<u8>]) -> TopicPartition {
     let id = create(set, number, roomy());
     for batch in batches.iter() {
-        _ = append(set, id, batch).expect("appends")
+        _ = append(set, id, batch).expect("appends");
     }
     set.request_cleaning(id, now(1));
     settle(set, now(1));
@@ -120,7 +120,7 @@ fn an_internal_log_is_cleaned_while_a_users_log_waits_for_its_job() {
     assert!(!set.clean_briefly(now(1), STEP_BYTES), "the cleaner does not spin");
     set.create_partition(internal, "internal-0", LogKind::Internal, config()).unwrap();
     for value in ["old", "new"] {
-        _ = put(&mut set, internal, 1, "key", Some(value))
+        _ = put(&mut set, internal, 1, "key", Some(value));
     }
     set.request_cleaning(internal, now(1));
     settle(&mut set, now(1));

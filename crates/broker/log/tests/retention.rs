@@ -147,7 +147,7 @@ fn each_poll_checks_some_logs() {
     let config = PartitionConfig { retention_ms: Some(1000), ..config() };
     let ids: Vec<_> = (0..200).map(|number| create(&mut set, number, config.clone())).collect();
     for id in ids.iter() {
-        _ = append(&mut set, *id, &batch_at(START_MS, &[VALUE])).unwrap()
+        _ = append(&mut set, *id, &batch_at(START_MS, &[VALUE])).unwrap();
     }
     settle(&mut set, now(1));
     let at = now(60_000);

@@ -242,7 +242,7 @@ fn large_compressed_batches_keep_their_place(other: &mut Connection) {
     assert!(bomb.len() < 10_000);
     let sent = [&large, &small, &unreadable, &bomb, &small];
     for batch in sent.iter() {
-        _ = other.send(9, &produce_request("large", batch))
+        _ = other.send(9, &produce_request("large", batch));
     }
     let answers = sent.map(|_| {
         let frame = other.receive().expect("an answer");

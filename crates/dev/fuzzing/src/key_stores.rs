@@ -16,7 +16,7 @@ fn parse(input: &[u8]) {
     if let Ok(certificates) = authorities(input, "") {
         assert!(!certificates.is_empty());
         for certificate in certificates.iter() {
-            _ = Validity::from_certificate(certificate)
+            _ = Validity::from_certificate(certificate);
         }
     }
     if let Ok(found) = identities(input, Passwords::default()) {
