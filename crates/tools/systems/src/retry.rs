@@ -25,7 +25,7 @@ pub(crate) enum Attempt<T> {
     /// Another attempt may help. This outcome is the result only if no time is left for that.
     Again(T),
     /// As `Again`, but the server has asked for at least this pause.
-    #[cfg(any(feature = "connect", feature = "pulsar"))]
+    #[cfg(any(feature = "connect", feature = "nats", feature = "pulsar"))]
     After(T, Duration),
 }
 
@@ -58,7 +58,7 @@ impl Retries {
         loop {
             let (outcome, pause) = match attempt() {
                 Attempt::Again(outcome) => (outcome, backoff),
-                #[cfg(any(feature = "connect", feature = "pulsar"))]
+                #[cfg(any(feature = "connect", feature = "nats", feature = "pulsar"))]
                 Attempt::After(outcome, requested) => (outcome, backoff.max(requested)),
                 Attempt::Done(outcome) => {
                     self.has_given_up.store(false, Ordering::Relaxed);
@@ -118,7 +118,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    #[cfg(any(feature = "connect", feature = "pulsar"))]
+    #[cfg(any(feature = "connect", feature = "nats", feature = "pulsar"))]
     fn no_attempt_comes_before_the_time_that_the_server_names() {
         let retries = Retries::new(&Context::default());
         for (asked, expected_count) in [(PAUSE_MIN * 2, 2), (Duration::MAX, 1)] {
