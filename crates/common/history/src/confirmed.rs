@@ -1,7 +1,7 @@
 //! Finds the skips that nobody has chosen or accepted. The server's metrics, `doctor`, the exporter and the page all get them here.
 //!
 //! A *skip* is a range of offsets that a group has passed, perhaps unread. A command of milepost shows a *plan* before it moves a group, so
-//! whoever confirms the plan has chosen its skips. A commit is *from outside* if no member of the group made it. A *live move* changes the
+//! the user who confirms it accepts its skips. A commit is *from outside* if no member of the group made it. A *live move* changes the
 //! offsets of a running group, and an *overtaking* is the start of a log passing a group's offset.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -411,7 +411,7 @@ impl OffsetStats {
         if has_advanced {
             facts.moves += 1;
         }
-        // Whoever moves a group back while its members are away does so on purpose, so that counts as no rewind.
+        // A user who moves a group back while it has no members does so on purpose, so the move is not a rewind.
         if offset < before && !is_group_empty {
             facts.rewinds += 1;
             facts.last_rewind = Some((before, offset, time));

@@ -105,7 +105,7 @@ impl<'a> Row<'a> {
         if event.actor.as_ref().is_some_and(|actor| is_mirror(&actor.client_id)) {
             return None;
         }
-        // Whoever goes on committing steadily is a mirror or a consumer, and no person.
+        // A client that keeps committing steadily is a mirror or a consumer, not a person.
         if self.last.is_continued || self.length >= usize::from(Move::LONG_ROW) {
             return Some(Evidence::Unverified);
         }

@@ -57,7 +57,8 @@ mod tests {
         let with = |has_reader| {
             findings(&RULE, |facts| {
                 let partition = &mut facts.groups[0].partitions[0];
-                (partition.position, partition.has_reader) = (Position::Never, has_reader);
+                partition.position = Position::Never;
+                partition.has_reader = has_reader;
             })
         };
         assert_eq!(with(true), ["t:0 has no committed offset"]);

@@ -253,8 +253,12 @@ fn the_model_catches_weaker_rules() {
             Some(case.copy().ok()?.offset)
         }),
         ("no allowance for the target's clock", |mut case| {
-            case.policy.has_append_time.then_some(())?;
-            case.target.records.iter_mut().for_each(|record| record.print.time_ms -= SKEW_MS);
+            if !case.policy.has_append_time {
+                return None;
+            }
+            for record in &mut case.target.records {
+                record.print.time_ms -= SKEW_MS;
+            }
             Some(case.copy().ok()?.offset)
         }),
     ];

@@ -22,7 +22,8 @@ struct Played {
 
 impl Played {
     fn new(partitions: &[(i64, i64)]) -> Self {
-        let (recorder, reader) = (Recorder::new(Settings::new("c", 1)), Reader::new(Query::for_group("g")));
+        let recorder = Recorder::new(Settings::new("c", 1));
+        let reader = Reader::new(Query::for_group("g"));
         let mut played = Self { recorder, reader, minute: 0, partitions: partitions.to_vec() };
         played.record(Members::Active);
         played

@@ -23,7 +23,7 @@ const CHANGE_SHARE_MIN: f64 = 0.02;
 /// What the looks say about when the unread records of a lane arrived.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Arrival {
-    /// They arrived at most so many milliseconds ago.
+    /// They arrived within this number of milliseconds before now.
     Within(i64),
     /// They arrived before the first look. The reader is nearly done if it has moved lately, and needs only two more such steps.
     Unseen { is_nearly_done: bool },

@@ -246,7 +246,7 @@ impl<'a> Judge<'a> {
             danger::note_during_loss(&mut state.danger, nearest, lane.distance(), now_ms);
             return;
         }
-        // A margin that could not be measured is no evidence that the danger is over.
+        // If milepost could not measure the margin, it cannot tell that the danger is over.
         if nearest.is_none() && (lane.has_unknown_margin || state.misplacement.is_some()) {
             return;
         }

@@ -49,7 +49,7 @@ pub use status::{
     position_and_end_sums, reader_name,
 };
 
-/// The most groups that are watched. The history of so many groups still fits into memory beside other programs.
+/// The maximum number of watched groups. Their history still fits into memory beside other programs.
 pub const READERS_MAX: usize = 50_000;
 
 /// The groups to poll.

@@ -45,7 +45,7 @@ impl Timeline {
         self.lookups.insert(index, Lookup { offset, asked_ms: asked.0, found_ms: found.map(|time| time.0) });
     }
 
-    /// Whether the timeline has so many lookups that it takes no more. The next poll begins a new one.
+    /// Whether the timeline has reached its limit of lookups. The next poll begins a new one.
     pub(super) fn is_full(&self) -> bool {
         self.lookups.len() >= LOOKUPS_KEPT_MAX
     }

@@ -206,7 +206,7 @@ impl Loading<'_> {
         Ok(locations)
     }
 
-    /// Opens the history at a location, or returns `None` if there is none that this session may read.
+    /// Opens the history at a location, or returns `None` if it does not exist or this session lacks the right to read it.
     fn open_kept(&mut self, location: Location, is_named: bool) -> Result<Option<Kept>, Error> {
         // The cluster's permissions do not guard a folder, so it would show topics that a person who has logged in may not see.
         if matches!(location, Location::Folder(_)) && self.session.identity.login.is_some() {

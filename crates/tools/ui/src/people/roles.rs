@@ -87,7 +87,7 @@ impl Roles {
                     Some(look) => grants(look),
                     None => self.may_look_by_default(reader),
                 };
-                // Whoever may see the records of a reader, or move it, may also look at it.
+                // The right to see a reader's records, or to move the reader, includes the right to view the reader.
                 may_look || grants(&role.records) || grants(&role.moves)
             }
             Act::SeeRecords => grants(&role.records),

@@ -59,7 +59,7 @@ impl SavedEnds {
         }
 
         self.failure = self.replace(&rows).err();
-        // Whoever kills the command gets no warning at its end, so the first save names the snapshot.
+        // A killed command prints no final warning, so the first save names the snapshot.
         if self.saved.is_empty() && self.failure.is_none() {
             self.session.status(&format!(
                 "the snapshot {} has the ends of the partitions without an offset",

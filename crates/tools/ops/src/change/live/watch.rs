@@ -75,7 +75,7 @@ impl Watches {
             return Ok(());
         }
 
-        // The offsets are read before the members, so that whoever has made a commit is among the members.
+        // This reads the offsets before the members, so that the list includes each member that has committed.
         let offsets = committed(cluster, group)?;
         let description = match pause {
             Some(pause) => pause.check(cluster)?,

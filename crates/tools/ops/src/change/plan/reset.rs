@@ -80,7 +80,7 @@ fn plan_for_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Re
     let mut change = ReaderChange::plan(pipeline, options, wanted, choice)?;
     let is_latest = matches!(Target::parse(&reset.target, clock::now()), Ok(Target::Latest));
     for groups in change.clusters.values_mut() {
-        // Whoever asks for the end of the log means to pass all records, and needs no warning of it.
+        // A user who asks for the end of the log intends to skip all records, and needs no warning.
         if !is_latest {
             groups.report(group_warnings::late_first_offsets);
         }
@@ -165,7 +165,7 @@ fn plan_for_groups(
     }
 
     let mut change = GroupChange::new(session, cluster, planned.plans)?;
-    // Whoever asks for the end of the log means to pass all records, and needs no warning of it.
+    // A user who asks for the end of the log intends to skip all records, and needs no warning.
     if *target != Target::Latest {
         change.report(group_warnings::late_first_offsets);
     }

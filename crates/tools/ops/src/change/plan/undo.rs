@@ -372,7 +372,7 @@ fn refuse_repeated_skip(event: &Event, effects: &Effects, is_named: bool) -> Res
     if effects.skipped_again == 0 {
         return Ok(());
     }
-    // Whoever names an event accepts losing what that event has brought back, but not what other events have.
+    // A user who names an event accepts losing the records that it brought back, but not those of other events.
     let affects_other_events = effects.brought_back_by_others > 0;
     if is_named && !affects_other_events {
         return Ok(());

@@ -13,8 +13,10 @@ use super::{SECOND_NS, done};
 
 fn planned(of_stream: &Value, of_consumer: &Value, to: u64) -> Result<Plan, Problem> {
     let reader = read(of_stream, of_consumer);
-    let (facts, log): (Facts, Log) = (reader.native.get().unwrap(), reader.lanes[0].native.get().unwrap());
-    let (from, lowest) = (sequence_after(&reader.lanes[0].position).unwrap(), facts.config.opt_start_seq);
+    let facts: Facts = reader.native.get().unwrap();
+    let log: Log = reader.lanes[0].native.get().unwrap();
+    let from = sequence_after(&reader.lanes[0].position).unwrap();
+    let lowest = facts.config.opt_start_seq;
     Move { stream: "A", log: &log, facts: &facts, from, to, lowest, is_restore: false }.plan()
 }
 

@@ -182,15 +182,15 @@ fn the_judge_finds_planted_errors() {
         })
     };
     assert!(is_found("not noticed", |history| history.events.retain(|event| event.kind != EventKind::Jump)));
-    assert!(is_found("false claim", |history| history
-        .events
-        .iter_mut()
-        .flat_map(|event| &mut event.moves)
-        .for_each(|moved| moved.began = moved.after.as_ref().map(|after| after.offset))));
-    assert!(is_found("false claim", |history| history
-        .events
-        .iter_mut()
-        .flat_map(|event| &mut event.moves)
-        .for_each(|moved| (moved.delivery, moved.began) =
-            (Delivery::Nothing, moved.after.as_ref().map(|after| after.offset)))));
+    assert!(is_found("false claim", |history| {
+        for moved in history.events.iter_mut().flat_map(|event| &mut event.moves) {
+            moved.began = moved.after.as_ref().map(|after| after.offset);
+        }
+    }));
+    assert!(is_found("false claim", |history| {
+        for moved in history.events.iter_mut().flat_map(|event| &mut event.moves) {
+            moved.delivery = Delivery::Nothing;
+            moved.began = moved.after.as_ref().map(|after| after.offset);
+        }
+    }));
 }

@@ -38,10 +38,9 @@ impl Watcher {
         self.settings.seed += 1;
         let mut restore = Restore::new(self.settings.clone(), None);
         for tier in Tier::ALL {
-            self.stored
-                .iter()
-                .filter(|stored| stored.tier == tier)
-                .for_each(|stored| restore.take(&stored.bytes).unwrap());
+            for stored in self.stored.iter().filter(|stored| stored.tier == tier) {
+                restore.take(&stored.bytes).unwrap();
+            }
         }
         let mut recorder = restore.finish(&mut Budget::new(usize::MAX)).unwrap();
         if self.settings.is_polling {
@@ -61,7 +60,8 @@ impl Watcher {
                 now.wall,
             );
         }
-        for consumer in consumers.iter().filter(|_| self.settings.is_polling) {
+        let polled_consumers = if self.settings.is_polling { consumers } else { &[] };
+        for consumer in polled_consumers {
             let positions = (0..).zip(&consumer.lanes).filter_map(|(index, lane)| {
                 let (offset, has_epoch) = lane.committed?;
                 Some((

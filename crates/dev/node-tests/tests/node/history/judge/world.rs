@@ -114,9 +114,9 @@ impl World {
     fn pass(&mut self) {
         self.broker.pass_ms(STEP_MS.unsigned_abs() - 1);
         if !self.outage.contains(&self.broker.now().wall.0) {
-            self.watchers
-                .iter_mut()
-                .for_each(|watcher| watcher.look(&mut self.broker, &self.logs, &self.consumers));
+            for watcher in &mut self.watchers {
+                watcher.look(&mut self.broker, &self.logs, &self.consumers);
+            }
         }
         self.broker.pass_ms(1);
     }
@@ -159,7 +159,9 @@ impl World {
                 self.trace.push(format!("purge to {}", self.logs[0].start));
             }
             57 => {
-                self.consumers.iter_mut().for_each(|consumer| consumer.stop(&mut self.broker));
+                for consumer in &mut self.consumers {
+                    consumer.stop(&mut self.broker);
+                }
                 self.broker.kill();
                 let ends = self.logs.iter().map(|log| log.end).collect();
                 self.restarts.push(Restart { time_ms: self.broker.now().wall.0, ends });
