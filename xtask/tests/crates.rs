@@ -19,13 +19,28 @@ pub(crate) fn short_name(package: &str) -> &str {
     package.strip_prefix("milepost-").unwrap_or(package)
 }
 
-/// The folder of each crate, by its short name.
-pub(crate) fn folders() -> BTreeMap<String, PathBuf> {
+fn packages() -> Vec<Value> {
     let metadata = cargo(&["metadata", "--format-version=1", "--no-deps"]);
     let metadata: Value = serde_json::from_str(&metadata).unwrap();
+    metadata["packages"].as_array().unwrap().clone()
+}
 
+/// The names of the packages for which `cargo test` builds something.
+pub(crate) fn packages_with_tests() -> Vec<String> {
+    let mut names = Vec::new();
+    for package in packages() {
+        let targets = package["targets"].as_array().unwrap();
+        if targets.iter().any(|target| target["test"] == true || target["doctest"] == true) {
+            names.push(package["name"].as_str().unwrap().to_owned());
+        }
+    }
+    names
+}
+
+/// The folder of each crate, by its short name.
+pub(crate) fn folders() -> BTreeMap<String, PathBuf> {
     let mut folders = BTreeMap::new();
-    for package in metadata["packages"].as_array().unwrap() {
+    for package in packages() {
         let name = short_name(package["name"].as_str().unwrap());
         let manifest = Path::new(package["manifest_path"].as_str().unwrap());
         folders.insert(name.to_owned(), manifest.parent().unwrap().to_owned());

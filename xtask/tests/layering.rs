@@ -282,7 +282,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "systems",
         ],
     ),
-    ("xtask", &[]),
+    ("features", &[]),
+    // `cargo xtask` shares the build of the tests.
+    ("xtask", &["features"]),
 ];
 
 /// Crates that must not depend on an async runtime, not even indirectly: the node and all below it, the embedded library, and the
