@@ -69,6 +69,8 @@ pub struct Statuses {
     pub findings: Arc<BTreeMap<String, Vec<Finding>>>,
     /// The readers for which no warning can precede a loss.
     pub unguarded: Unguarded,
+    /// The Kafka groups with a finding that is held back until a later poll confirms it.
+    pub unconfirmed: BTreeSet<String>,
 }
 
 impl Statuses {

@@ -164,6 +164,7 @@ impl Polling {
         let mut statuses = self.read_groups(&mut connection.cluster, only_group)?;
         // The `true` stands for Kafka, whose findings name a group and not an address.
         self.add_findings(&mut statuses, true);
+        statuses.unconfirmed = self.monitor.memory().unconfirmed().map(str::to_owned).collect();
 
         self.connection = Some(connection);
         self.last_success = Instant::now();

@@ -21,6 +21,8 @@ use crate::model::{Acknowledged, Check, ReaderStatus, SKIPPED, Statuses, Why};
 pub(super) enum Evidence {
     /// The boards cannot tell, so the finding may still hold.
     None,
+    /// The poll holds a finding about the reader back, which may be the finding of the alert.
+    Unconfirmed,
     /// A poll or check at this time would have shown the finding, and did not.
     Absent { time_ms: i64, outcome: Outcome },
     /// The finding still holds, but a person has acknowledged or silenced it.
@@ -146,6 +148,12 @@ impl<'a> EndDetector<'a> {
         };
         if is_incomplete {
             return Evidence::None;
+        }
+
+        // After a start without saved rhythms, a finding that has held all the time needs its second poll again.
+        if is_decided_by_polls(&alert.rule) && reader.is_some_and(|name| statuses.unconfirmed.contains(name))
+        {
+            return Evidence::Unconfirmed;
         }
 
         // An expiry ends the warning of that expiry, which is no good news.

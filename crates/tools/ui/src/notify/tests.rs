@@ -20,6 +20,7 @@ struct World {
     rows: Vec<ReaderStatus>,
     /// What the poll finds about the reader `g`.
     polled: Vec<Finding>,
+    unconfirmed: Vec<String>,
     checks: Checks,
     is_away: bool,
     system: &'static str,
@@ -34,6 +35,7 @@ impl World {
             now_ms: 0,
             rows: Vec::new(),
             polled: Vec::new(),
+            unconfirmed: Vec::new(),
             checks: Checks::default(),
             is_away: false,
             system: place().system,
@@ -68,7 +70,8 @@ impl World {
             unguarded.add(row);
         }
         let findings = Arc::new([("g".to_owned(), self.polled.clone())].into());
-        Statuses { rows: self.rows.clone(), problems: Vec::new(), findings, unguarded }
+        let unconfirmed = self.unconfirmed.iter().cloned().collect();
+        Statuses { rows: self.rows.clone(), problems: Vec::new(), findings, unguarded, unconfirmed }
     }
 
     fn find(&mut self, name: &str, findings: Vec<Finding>) {
@@ -135,6 +138,28 @@ fn a_danger_begins_worsens_and_ends_once_each() {
     assert_eq!(world.hears(600), "near-loss ends for 1 reader in eu");
     world.restart();
     assert_eq!(world.hears(600), "");
+}
+
+#[test]
+fn a_finding_that_awaits_its_second_poll_neither_ends_an_alert_nor_delays_its_end() {
+    let mut world = World::new();
+    world.lose_in(None);
+    world.polled = vec![finding("beyond-log-end", Severity::Critical)];
+    assert_eq!(world.hears(100), "beyond-log-end begins for 1 reader in eu");
+
+    world.restart();
+    world.polled.clear();
+    world.unconfirmed.push("g".to_owned());
+    assert_eq!(world.hears(600), "");
+
+    let mut heard = String::new();
+    for _ in 0..10 {
+        world.unconfirmed.clear();
+        heard += &world.hears(100);
+        world.unconfirmed.push("g".to_owned());
+        heard += &world.hears(2);
+    }
+    assert_eq!(heard, "beyond-log-end ends for 1 reader in eu");
 }
 
 #[test]

@@ -233,6 +233,13 @@ impl Tracker {
             }
             let kind = match ends.evidence(&heard.alert) {
                 Evidence::None => continue,
+                // The absence goes on, because suspicions that are never confirmed would otherwise keep an alert open for ever.
+                Evidence::Unconfirmed => {
+                    if let Some(absence) = earlier_absences.get(id) {
+                        self.absences.insert(*id, *absence);
+                    }
+                    continue;
+                }
                 Evidence::Acknowledged(by) => Kind::Acknowledged(by),
                 Evidence::Absent { time_ms, outcome } => {
                     let new_absence = Absence { since_ms: time_ms, outcome: heard.fate };
