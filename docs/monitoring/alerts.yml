@@ -120,7 +120,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} took over from a server that failed"
   # `milepost exporter` and `milepost ui --metrics` judge the readers. These alerts take their severity from the finding, and a
-  # silence on the page ends them.
+  # silence on the page ends them. The part of an expression after `or` fires if no topic, partition or cause is known.
   - name: kafka-groups
     rules:
       - alert: ExporterMissing
@@ -136,38 +136,53 @@ groups:
           summary: "A cluster does not answer the exporter {{ $labels.instance }}, so nothing guards its readers"
       - alert: GroupStandsStill
         expr: >
-          label_replace(milepost_finding{rule="stuck",severity!="notice"} == 1,
-          "consumergroup", "$1", "reader", "(.*)")
+          label_replace(
+            milepost_partition_finding{rule="stuck"} == 1
+            or ignoring (topic, partition) milepost_finding{rule="stuck",severity!="notice"} == 1,
+            "consumergroup", "$1", "reader", "(.*)")
         annotations:
-          summary: "{{ $labels.reader }} is stuck"
+          summary: "{{ $labels.reader }} is stuck{{ if $labels.topic }} in {{ $labels.topic }}:{{ $labels.partition }}{{ end }}"
       - alert: GroupHasNoMembers
         expr: >
           label_replace(milepost_finding{rule="stopped",severity!="notice"} == 1,
           "consumergroup", "$1", "reader", "(.*)")
         annotations:
           summary: "{{ $labels.reader }} is stopped, and records wait"
+      # The finding is about the whole group. On the last day, the alert names each topic in which records wait.
       - alert: GroupOffsetsExpireSoon
         expr: >
-          label_replace(milepost_finding{rule="near-expiry",severity!="notice"} == 1,
-          "consumergroup", "$1", "reader", "(.*)")
+          label_replace(milepost_finding{rule="near-expiry",system="kafka",severity!="notice"} == 1, "consumergroup", "$1", "reader", "(.*)")
+          * ignoring (system, reader, rule, severity, topic) group_right (system, reader, rule, severity)
+          group without () (milepost_consumergroup_expiry_timestamp_seconds - time() < 24 * 3600)
+          or ignoring (topic)
+          label_replace(milepost_finding{rule="near-expiry",severity!="notice"} == 1, "consumergroup", "$1", "reader", "(.*)")
         annotations:
-          summary: "The offsets of {{ $labels.reader }} expire soon"
-      # It ends with the undo, with `milepost group acknowledge`, or after seven days.
+          summary: "The offsets of {{ $labels.reader }}{{ if $labels.topic }} in {{ $labels.topic }}{{ end }} expire soon"
+      # It ends with the undo, with `milepost group acknowledge`, or after seven days. A skip is critical exactly if it is certain.
       - alert: GroupSkippedRecords
         expr: >
-          label_replace(milepost_finding{rule="skipped-records",severity!="notice"} == 1,
-          "group", "$1", "reader", "(.*)")
+          label_replace(
+            max without (partition) (
+              label_replace(milepost_partition_finding{rule="skipped-records",severity="critical"}, "evidence", "certain", "", "")
+              or label_replace(milepost_partition_finding{rule="skipped-records",severity="warning"}, "evidence", "possible", "", "")
+            ) == 1
+            or ignoring (topic, evidence) milepost_finding{rule="skipped-records",severity!="notice"} == 1,
+            "group", "$1", "reader", "(.*)")
         annotations:
-          summary: "{{ $labels.reader }} has skipped records, or may have"
+          summary: "{{ $labels.reader }} has skipped records{{ if $labels.topic }} of {{ $labels.topic }}{{ end }}, or may have"
       - alert: ReaderLosesRecordsSoon
         expr: milepost_finding{rule=~"near-loss|below-log-start",severity!="notice"} == 1
         for: 1m
         annotations:
           summary: "Retention deletes unread records of {{ $labels.reader }}, or soon will"
+      # The finding names the topic that is furthest behind. Topics can take turns, so each keeps its alert for 15 minutes.
       - alert: GroupLagGrows
         expr: >
-          label_replace(milepost_finding{rule="behind-limit",system="kafka",severity!="notice"} == 1,
-          "consumergroup", "$1", "reader", "(.*)")
+          label_replace(
+            max without (partition) (max_over_time(milepost_partition_finding{rule="behind-limit"}[15m])) == 1
+            and ignoring (topic) milepost_finding{rule="behind-limit"} == 1
+            or ignoring (topic) milepost_finding{rule="behind-limit",system="kafka",severity!="notice"} == 1,
+            "consumergroup", "$1", "reader", "(.*)")
         annotations:
           summary: "{{ $labels.reader }} is further behind than its lag limit allows"
       - alert: ReaderFarBehind
@@ -181,10 +196,13 @@ groups:
         annotations:
           summary: "The history of {{ $labels.instance }} lacks the newest commits"
       - alert: HistoryBlind
-        expr: milepost_finding{rule="blind-history",severity!="notice"} == 1
+        expr: >
+          (milepost_finding{rule="blind-history",system="kafka",reader="",severity!="notice"} == 1)
+          * ignoring (system, rule, severity, cause) group_right (system, rule, severity) (milepost_exporter_history_blind == 1)
+          or ignoring (cause) milepost_finding{rule="blind-history",severity!="notice"} == 1
         for: 2m
         annotations:
-          summary: "The history that {{ $labels.instance }} reads may lack skips"
+          summary: "The history that {{ $labels.instance }} reads may lack skips{{ if $labels.cause }}: {{ $labels.cause }}{{ end }}"
       - alert: MilepostFinding
         expr: >
           milepost_finding{severity!="notice",

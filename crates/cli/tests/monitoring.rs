@@ -14,7 +14,8 @@ const OPERATIONS: &str = include_str!("../../../docs/operations.md");
 const OF_PROMETHEUS: [&str; 3] = ["instance", "job", "le"];
 
 /// The metrics that only `milepost exporter` has. Other tests read them from a running one.
-const OF_EXPORTER: [(&str, &[&str]); 6] = [
+const OF_EXPORTER: [(&str, &[&str]); 7] = [
+    ("milepost_partition_finding", &["system", "reader", "rule", "severity", "topic", "partition"]),
     ("milepost_finding", &["system", "reader", "rule", "severity"]),
     ("milepost_reader_time_lag_seconds", &["system", "reader"]),
     ("milepost_exporter_up", &[]),

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use milepost_client::TopicPartition;
 use milepost_metrics::{Health, Parts, Source, write_process};
+use milepost_model::PartitionIndex;
 use milepost_ops::export::FindingSeries;
 
 use crate::board::Board;
@@ -52,8 +54,21 @@ pub(crate) fn finding_series(board: &Board) -> FindingSeries {
     for finding in board.findings.all().flat_map(|(_, findings)| findings) {
         let reader = finding.subject.as_deref().unwrap_or_default();
         series.add(board.place.system, reader, finding.rule, finding.severity.into(), finding.is_open());
+
+        if board.place.is_kafka()
+            && !reader.is_empty()
+            && let Some(partition) = finding.lane.as_deref().and_then(parse_partition)
+        {
+            series.add_partition(reader, partition, finding.rule, finding.severity.into(), finding.is_open());
+        }
     }
     series
+}
+
+/// Parses the name of a lane of Kafka, such as `orders:0`. Returns `None` for a whole topic.
+fn parse_partition(lane: &str) -> Option<TopicPartition> {
+    let (topic, index) = lane.rsplit_once(':')?;
+    Some(TopicPartition::new(topic, PartitionIndex(index.parse().ok()?)))
 }
 
 impl Source for Metrics {

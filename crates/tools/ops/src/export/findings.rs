@@ -1,10 +1,11 @@
-//! The list of findings as a metric.
+//! The list of findings as metrics.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use milepost_doctor::{Finding, Severity};
+use milepost_client::TopicPartition;
+use milepost_doctor::{Finding, Severity, Subject};
 use milepost_metrics::{Label, Metric, Page};
 use milepost_systems::System;
 
@@ -13,14 +14,20 @@ const FINDING: Metric = Metric::gauge(
     &["system", "reader", "rule", "severity"],
     "1 while a finding of this rule holds for this reader, or for the cluster if the reader is empty; 0 while it is silenced.",
 );
+const PARTITION_FINDING: Metric = Metric::gauge(
+    "milepost_partition_finding",
+    &["system", "reader", "rule", "severity", "topic", "partition"],
+    "1 while a warning or critical finding about a Kafka group names this partition; 0 while it is silenced.",
+);
 
 /// The alerts depend on these series, so a small limit on the series of groups leaves room for this many.
 const SERIES_MIN: usize = 10_000;
 
-/// One series for each rule and reader, with the worst severity among its findings.
+/// One series for each rule and reader, with the worst severity among its findings, and one for each partition that they name.
 #[derive(Clone, Debug, Default)]
 pub struct FindingSeries {
     worst: BTreeMap<SeriesKey, Worst>,
+    worst_in_partition: BTreeMap<(SeriesKey, TopicPartition), Worst>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,11 +59,40 @@ impl FindingSeries {
         *worst = new.max(*worst);
     }
 
+    /// Adds the partition that a finding about a Kafka group names. The finding itself needs [`FindingSeries::add`].
+    pub fn add_partition(
+        &mut self,
+        group: &str,
+        partition: TopicPartition,
+        rule: &'static str,
+        severity: Severity,
+        is_open: bool,
+    ) {
+        // No alert fires for a notice, and a large cluster can have a notice for every partition of every group.
+        if severity == Severity::Notice {
+            return;
+        }
+
+        let key = SeriesKey { system: "kafka", reader: group.to_owned(), rule };
+        let new = Worst { is_open, severity };
+        let worst = self.worst_in_partition.entry((key, partition)).or_insert(new);
+        *worst = new.max(*worst);
+    }
+
+    /// Adds an open finding, with its partition if it names one. Only findings about Kafka do.
+    fn add_open(&mut self, system: &'static str, finding: &Finding) {
+        let Finding { subject, rule, severity, .. } = finding;
+        self.add(system, subject.group.as_deref().unwrap_or_default(), rule, *severity, true);
+
+        if let Subject { group: Some(group), topic: Some(topic), partition: Some(index) } = subject {
+            self.add_partition(group, TopicPartition::new(topic.as_str(), *index), rule, *severity, true);
+        }
+    }
+
     /// Adds open findings about a Kafka cluster and its groups.
     pub fn add_cluster_findings<'a>(&mut self, findings: impl IntoIterator<Item = &'a Finding>) {
         for finding in findings {
-            let group = finding.subject.group.as_deref().unwrap_or_default();
-            self.add("kafka", group, finding.rule, finding.severity, true);
+            self.add_open("kafka", finding);
         }
     }
 
@@ -66,20 +102,38 @@ impl FindingSeries {
             let reader = finding.subject.group.as_deref().unwrap_or_default();
             // The finding about a Kafka group has the plain name of that group, which shows no system.
             let system = System::for_text(reader).map_or("kafka", |system| system.name);
-            self.add(system, reader, finding.rule, finding.severity, true);
+            self.add_open(system, finding);
         }
     }
 
-    /// Writes the series, the worst first. It writes at most `series_max` of them, or 10,000 if that is more.
+    /// Writes the series, the worst first. Each metric gets at most `series_max` of them, or 10,000 if that is more.
     pub fn write(&self, page: &mut Page<'_>, series_max: usize) -> fmt::Result {
-        let mut entries: Vec<_> = self.worst.iter().collect();
-        entries.sort_by_key(|(_, worst)| Reverse(**worst));
-        entries.truncate(series_max.max(SERIES_MIN));
-
-        let series = entries.into_iter().map(|(key, worst)| {
+        let of_readers = worst_first(&self.worst, series_max).into_iter().map(|(key, worst)| {
             let labels = [key.system, &key.reader, key.rule, worst.severity.word()].map(Label::from);
             (labels, worst.is_open.into())
         });
-        page.write(&FINDING, series)
+        page.write(&FINDING, of_readers)?;
+
+        let partitions = worst_first(&self.worst_in_partition, series_max);
+        let of_partitions = partitions.into_iter().map(|((key, partition), worst)| {
+            let labels = [
+                Label::Text(key.system),
+                Label::Text(&key.reader),
+                Label::Text(key.rule),
+                Label::Text(worst.severity.word()),
+                Label::Text(&partition.topic),
+                Label::Number(partition.partition.0),
+            ];
+            (labels, worst.is_open.into())
+        });
+        page.write(&PARTITION_FINDING, of_partitions)
     }
+}
+
+/// Returns the series for which one metric has room.
+fn worst_first<Key>(series: &BTreeMap<Key, Worst>, series_max: usize) -> Vec<(&Key, &Worst)> {
+    let mut entries: Vec<_> = series.iter().collect();
+    entries.sort_by_key(|(_, worst)| Reverse(**worst));
+    entries.truncate(series_max.max(SERIES_MIN));
+    entries
 }

@@ -164,8 +164,9 @@ impl Watcher {
         let mut parts = milepost_metrics::Parts::default();
         parts.add(None, move |page| series.write(page, usize::MAX));
         let mut metrics = View::new();
-        for line in parts.to_string().lines().filter(|line| line.ends_with("} 1") && !line.contains("notice"))
-        {
+        let text = parts.to_string();
+        let of_readers = text.lines().filter(|line| line.starts_with("milepost_finding{"));
+        for line in of_readers.filter(|line| line.ends_with("} 1") && !line.contains("notice")) {
             let labels: Vec<&str> = line.split('"').skip(1).step_by(2).collect();
             metrics.insert((labels[1].to_owned(), labels[2].to_owned(), labels[3].to_owned()));
         }
