@@ -3,6 +3,8 @@
 import contextlib
 import gzip
 import pathlib
+import re
+import struct
 import subprocess
 import tarfile
 
@@ -12,7 +14,7 @@ from harness import wire
 from harness.database import programs
 from harness.patience import wait_until
 from harness.systems.postgres import postgres
-from stories.test_cluster_moving import asked, stores  # noqa: F401
+from stories.test_cluster_moving import Stores, asked, stores  # noqa: F401
 
 pytestmark = pytest.mark.own_binary
 
@@ -60,6 +62,49 @@ def test_a_store_of_0_1_3_opens_whole(stores):  # noqa: F811
     with restored_dump("0.1.3", 5) as address:
         keeps_the_content_of_level_5(stores, address)
         opens_whole(stores, address, 5)
+
+
+def test_the_store_of_0_1_4_has_a_chain_of_manifests_and_pieces() -> None:
+    dump = gzip.decompress((RELEASED / "0.1.4" / "store-level-6.sql.gz").read_bytes()).decode()
+    objects = {key: bytes.fromhex(content) for key, content in re.findall(r"(?m)^(\S+)\t.*\\x([0-9a-f]+)", dump)}
+    newest = max(key for key in objects if key.startswith("checkpoint/"))
+    magic, version, _files, _size, earlier_manifests = struct.unpack_from("<4sBQQI", objects[newest])
+    assert (magic, version) == (b"MPck", 3) and earlier_manifests > 0
+    assert any(key.startswith("piece/") for key in objects)
+
+
+@pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
+@pytest.mark.parametrize("stores", ["postgres"], indirect=True)
+def test_a_store_of_0_1_4_opens_whole(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:  # noqa: F811
+    # `check` copies each of the 4,200 partitions to a temporary folder, which takes a minute on some disks.
+    if pathlib.Path("/dev/shm").is_dir():
+        monkeypatch.setenv("TMPDIR", "/dev/shm")
+    with restored_dump("0.1.4", 6) as address:
+        keeps_the_content_of_level_6(stores, address)
+        keeps_the_content_of_level_5(stores, address)
+        opens_whole(stores, address, 6)
+
+
+def keeps_the_content_of_level_6(stores: Stores, address: str) -> None:  # noqa: F811
+    """`tests/released/make_shared_data.py` describes the chain of manifests and the jump without a commit."""
+    server = stores.single("--store", address, "--node", "a")
+    server.settings |= {"offsets.topic.num.partitions": 1, **NOTHING_EXPIRES}
+
+    def run(*arguments: str) -> list[str]:
+        return stores.run(*arguments, "--bootstrap", server.bootstrap, "--timeout", "60s").lines()
+
+    # `check` reads all files. A consumer reads only some, because the server copies each to its disk.
+    stores.run("check", "--store", address).ok()
+    # The second start reads the manifest that this version has added to the chain at its stop.
+    for _ in range(2):
+        server.join()
+        for partition in range(0, 4_200, 300):
+            records = run("consume", "wide", "--until-end", "--partition", str(partition))
+            assert records == (["first", "second"] if partition == 0 else ["first"])
+        ends = run("topic", "describe", "wide", "--format", "csv", "--no-headers", "--columns", "START,END")
+        assert ends == ["0,2"] + ["0,1"] * 4_199
+        assert run("consume", "--skipped", "mailing") == ["letters-0-0", "letters-0-1"]
+        assert server.stop() == 0
 
 
 def keeps_the_content_of_level_5(stores, address):  # noqa: F811

@@ -50,7 +50,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: milepost
-          image: milepost:0.1.4
+          image: milepost:0.1.5
           command: [milepost, ui]
           args:
             - --profile=team

@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 import urllib.parse
 import urllib.request
 from collections.abc import Callable, Iterable
@@ -155,23 +156,29 @@ class Webhook(http.server.HTTPServer):
         wait_until(has_arrived, f"no message says that {rule} of {reader} {status}")
 
 
-def acknowledge_on_page(url: str, reader: str, rule: str) -> None:
-    def ask(form: bytes | None) -> str:
-        headers = {"Origin": url, "X-User": USER}
-        request = urllib.request.Request(f"{url}/acknowledge?name={reader}&rule={rule}", form, headers)
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
-            return str(response.read().decode())
+def ask_page(url: str, path: str, form: bytes | None = None) -> str:
+    request = urllib.request.Request(url + path, form, {"Origin": url, "X-User": USER})
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
+        return str(response.read().decode())
 
-    [seen] = re.findall(r'name="seen" value="(\d+)"', ask(None))
-    ask(urllib.parse.urlencode({"seen": seen, "reason": "known to the team"}).encode())
+
+def acknowledge_on_page(url: str, reader: str, rule: str) -> None:
+    path = f"/acknowledge?name={reader}&rule={rule}"
+    [seen] = re.findall(r'name="seen" value="(\d+)"', ask_page(url, path))
+    ask_page(url, path, urllib.parse.urlencode({"seen": seen, "reason": "known to the team"}).encode())
+
+
+def create_topic_near_loss(server: Server) -> None:
+    """The topic `orders` has two records, which retention deletes in half an hour, after two and a half."""
+    server.run("topic", "create", "orders", "--partitions", "1", "--config", "retention.ms=9000000")
+    write(Producer(server.client), "orders", 0, [("k", "first"), ("k", "second")], time_ms=int(time.time() * 1000) - 7_200_000)
 
 
 def page(program: str, target: Path, work: Path) -> None:
     """A webhook hears of four groups. `accepted` is then acknowledged, `retired` is deleted, and `ahead` and `slow` stay open."""
     os.environ["MILEPOST_SNAPSHOTS"] = str(work / "snapshots")
     server = Server(program, work / "watched", SETTINGS)
-    server.run("topic", "create", "orders", "--partitions", "1", "--config", "retention.ms=1800000")
-    write(Producer(server.client), "orders", 0, [("k", "first"), ("k", "second")], time_ms=0)
+    create_topic_near_loss(server)
     commit_as_tool(server.address, "slow", "orders", 0, 0)
     for group in ("accepted", "ahead", "retired"):
         commit_as_tool(server.address, group, "orders", 0, 99)

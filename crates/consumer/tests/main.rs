@@ -4,6 +4,9 @@
 #[path = "../../../tests/released/0.1.3/consumer.rs"]
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_0_1_3;
+#[path = "../../../tests/released/0.1.4/consumer.rs"]
+#[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
+mod api_of_0_1_4;
 #[path = "../../../tests/released/66985419/consumer.rs"]
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_66985419;

@@ -4,6 +4,9 @@
 #[path = "../../../tests/released/0.1.3/testing.rs"]
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_0_1_3;
+#[path = "../../../tests/released/0.1.4/testing.rs"]
+#[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
+mod api_of_0_1_4;
 #[path = "../../../tests/released/34f7b88d/testing.rs"]
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_34f7b88d;

@@ -81,7 +81,7 @@ spec:
                     app.kubernetes.io/name: milepost
       containers:
         - name: milepost
-          image: milepost:0.1.4
+          image: milepost:0.1.5
           command: [milepost, serve]
           args:
             - --store=$(STORE)

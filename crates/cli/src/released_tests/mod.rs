@@ -12,6 +12,7 @@ use milepost_config::{
     TOPIC_SETTINGS, UNSERVED_SETTINGS, Unserved,
 };
 use milepost_doctor::Severity;
+use milepost_positions::{Measure, Unit};
 
 use crate::{exit_code, help_tests};
 use record::{Facts, check};
@@ -151,4 +152,24 @@ fn addresses_keep_their_schemes_options_and_settings() {
         (system.name.to_owned(), facts.collect())
     };
     check("addresses.txt", &milepost_systems::SYSTEMS.iter().map(facts).collect());
+}
+
+/// The columns `LAG`, `KEEPS` and `MARGIN` of other systems print these amounts, also in CSV.
+#[test]
+fn amounts_keep_their_form() {
+    let amounts = [0, 1, 840, 1_500, 30_000, 312_000, 12_000_000, 90_000_000, 604_800_000, 5_000_000_000];
+    let mut today = Facts::new();
+    for unit in [Unit::Offsets, Unit::Messages, Unit::Entries, Unit::Bytes, Unit::Milliseconds] {
+        for amount in amounts {
+            let measures = [
+                Measure::exact(amount, unit),
+                Measure::at_most(amount, unit),
+                Measure::at_least(amount, unit),
+                Measure::about(amount, unit),
+            ];
+            let texts = measures.iter().map(ToString::to_string).collect();
+            today.insert(format!("{} {amount}", unit.name()), texts);
+        }
+    }
+    check("amounts.txt", &today);
 }

@@ -59,10 +59,32 @@ fn environment_variables_stay() {
     check("variables.txt", &names.map(|name| (name, Vec::new())).collect());
 }
 
+/// The metrics that a source defines, with their types and labels.
+fn defined_metrics(source: &str) -> Facts {
+    let definition = Regex::new(r#"Metric::(\w+)\(\s*"(\w+)",\s*(&\[[^\]]*\]|\w+)"#).unwrap();
+    let mut metrics = Facts::new();
+    for found in definition.captures_iter(source) {
+        let (_, [kind, name, list_or_constant]) = found.extract();
+        let list = if list_or_constant.starts_with('&') {
+            list_or_constant.to_owned()
+        } else {
+            let mut lists = matches(source, &format!("^const {list_or_constant}: [^=]+=([^;]+);"));
+            assert_eq!(lists.len(), 1, "the labels of {name} need one constant {list_or_constant}");
+            lists.pop_first().unwrap()
+        };
+
+        let mut facts = vec![kind.to_owned()];
+        facts.extend(matches(&list, r#""(\w+)""#).iter().map(|label| format!("label {label}")));
+        metrics.insert(name.to_owned(), facts);
+    }
+    metrics
+}
+
 #[test]
-fn the_metrics_of_the_exporter_stay() {
-    let names = literals(&["crates/tools/ops/src/export"], "(?:milepost|kafka)_[a-z_]+");
-    check("exporter-metrics.txt", &names.into_iter().map(|name| (name, Vec::new())).collect());
+fn the_metrics_of_the_exporter_keep_their_types_and_labels() {
+    let mut today = defined_metrics(&source("crates/tools/ops/src/export"));
+    today.extend(defined_metrics(&source("crates/tools/ui/src")));
+    check("exporter-metrics.txt", &today);
 }
 
 #[test]

@@ -3,6 +3,8 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
+use crate::commands::released::word;
+use crate::commands::released_page::{BEYOND_END, server_with_groups};
 use crate::commands::support::{Server, eventually};
 
 /// The series with these beginnings, in the order of the page.
@@ -51,4 +53,18 @@ fn the_exporter_shows_what_the_server_itself_shows() {
     });
     exporter.signal("TERM");
     assert_eq!(exporter.end().code, 0);
+}
+
+#[test]
+fn a_finding_has_one_series_for_its_group_and_one_for_its_partition() {
+    let server = server_with_groups(&[("ahead", BEYOND_END)]);
+    let mut exporter = server.spawn(&["exporter", "--listen", "0", "--interval", "0.2"]);
+    let address = word(&exporter.line(), "listen=");
+
+    let labels = r#"system="kafka",reader="ahead",rule="beyond-log-end",severity="critical""#;
+    let of_group = format!("milepost_finding{{{labels}}} 1");
+    let of_partition = format!(r#"milepost_partition_finding{{{labels},topic="orders",partition="0"}} 1"#);
+    eventually("the finding has both series", || series(&address, &[&of_group, &of_partition]).len() == 2);
+    exporter.signal("TERM");
+    exporter.end().ok();
 }

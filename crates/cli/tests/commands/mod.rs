@@ -42,6 +42,7 @@ mod released_data;
 mod released_decisions;
 mod released_inputs;
 mod released_interfaces;
+mod released_monitor;
 mod released_page;
 mod scale;
 mod serve;

@@ -1,8 +1,10 @@
-//! The running program has the columns and HTTP routes of the releases. The unit tests in `src/released_tests` check the rest.
+//! The running program has the CSV, warnings and HTTP routes of the releases. The unit tests in `src/released_tests` check the rest.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::sync::LazyLock;
 
+use regex::Regex;
 use serde_json::Value;
 
 use crate::commands::exporter::series;
@@ -54,6 +56,36 @@ const REPORTS_OF_ADDRESSES: &[&str] = &[
     "group list ADDRESS",
     "group peek ADDRESS",
     "group reset ADDRESS 1 --dry-run",
+];
+
+/// Commands with values in columns that the other reports leave empty.
+const REPORTS_WITH_MORE_VALUES: &[&str] = &[
+    "group describe billing --commit-times",
+    "group members live",
+    "group reset moved 0 --topic orders --dry-run",
+    "group state live",
+];
+
+/// The columns that hold sentences for people or the local user, and those that have a value only after some time.
+const COLUMNS_WITHOUT_FORM: &[&str] =
+    &["DETAILS", "FIX", "FOUND", "LOSS-AT-PACE", "PRODUCED/S", "WHO", "WHY"];
+
+/// The patterns of the parts of a value that vary, with their names in the record. Earlier patterns apply first.
+const FORMS: &[(&str, &str)] = &[
+    (r"^[\w-]{22}$|^[0-9a-f]{8}$|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "<id>"),
+    (r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", "<time>"),
+    (r"\d{8}T\d{9}Z", "<compact time>"),
+    (r"\b(\d+(ms|s|m|h|d)){1,2}\b", "<duration>"),
+    (r"\d+", "<n>"),
+];
+
+/// Plans with warnings or refusals. `json.txt` has the list of all codes.
+const PLANS_WITH_REMARKS: &[&str] = &[
+    "group create other 0 --topic orders",
+    "group reset --match bill* 0 --topic orders",
+    "group reset ADDRESS 99",
+    "group reset billing 99 --topic orders",
+    "group reset billing 99 --topic orders --strict",
 ];
 
 /// Requests to the page. The fields of the documents of commands are in `json.txt`.
@@ -108,16 +140,25 @@ fn headings(server: &Server, command: &str, more: &[&str]) -> Vec<String> {
     first.split(',').map(str::to_owned).collect()
 }
 
+/// Makes the snapshot and the backup that the reports need.
+fn prepare_reports(server: &Server) {
+    server.run(&["group", "snapshot", "create", "--all", "--name", "first"]).ok();
+    let [data, backup] = ["data", "backup"].map(|name| server.folder.path().join(name).display().to_string());
+    server.run(&["backup", "--data-dir", &data, &backup]).ok();
+}
+
+/// Replaces `BACKUP` and `ADDRESS` in a command.
+fn filled(server: &Server, command: &str) -> String {
+    let backup = server.folder.path().join("backup").display().to_string();
+    command.replace("BACKUP", &backup).replace("ADDRESS", &format!("kafka://{}/billing", server.bootstrap))
+}
+
 #[test]
 fn columns_keep_their_places_in_csv() {
     let server = server();
-    server.run(&["group", "snapshot", "create", "billing", "--name", "first"]).ok();
-    let [data, backup] = ["data", "backup"].map(|name| server.folder.path().join(name).display().to_string());
-    server.run(&["backup", "--data-dir", &data, &backup]).ok();
-    let address = format!("kafka://{}/billing", server.bootstrap);
-    let filled = |command: &str| command.replace("BACKUP", &backup).replace("ADDRESS", &address);
+    prepare_reports(&server);
     let mut today: Facts = (REPORTS.iter().chain(REPORTS_OF_ADDRESSES))
-        .map(|command| ((*command).to_owned(), headings(&server, &filled(command), &[])))
+        .map(|command| ((*command).to_owned(), headings(&server, &filled(&server, command), &[])))
         .collect();
     // Without an authorizer and a cluster, only the error about an unknown column lists the columns of these commands.
     for [noun, verb] in [["acl", "list"], ["cluster", "status"]] {
@@ -129,6 +170,85 @@ fn columns_keep_their_places_in_csv() {
         *names = names.iter().zip(1..).map(|(name, place)| format!("{place} {name}")).collect();
     }
     released_interfaces::check("columns.txt", &today);
+}
+
+/// Returns a value with names in place of the parts that vary.
+fn form_of(value: &str) -> String {
+    static PATTERNS: LazyLock<Vec<(Regex, &str)>> =
+        LazyLock::new(|| FORMS.iter().map(|(pattern, name)| (Regex::new(pattern).unwrap(), *name)).collect());
+
+    let mut form = value.to_owned();
+    for (pattern, name) in PATTERNS.iter() {
+        form = pattern.replace_all(&form, *name).into_owned();
+    }
+    form
+}
+
+#[test]
+fn a_form_hides_the_amount_but_not_the_notation() {
+    for [value, same_form, other_form] in [
+        ["1m30s", "840ms", "1.5 min"],
+        ["1500", "7", "1,500"],
+        ["2026-01-02T03:04:05.678Z", "2027-11-12T13:14:15.000Z", "2026-01-02T03:04:05Z"],
+    ] {
+        assert_eq!(form_of(value), form_of(same_form));
+        assert_ne!(form_of(value), form_of(other_form));
+    }
+}
+
+#[test]
+fn values_keep_their_form_in_csv() {
+    let server = server();
+    server.run(&["group", "create", "moved", "0", "--topic", "orders", "--yes"]).ok();
+    prepare_reports(&server);
+    server.run(&["group", "reset", "moved", "1", "--topic", "orders", "--yes"]).ok();
+    server.run(&["topic", "config", "orders", "--set", "max.message.bytes=500000", "--yes"]).ok();
+    let mut member = server.spawn(&["consume", "orders", "--group", "live", "--from", "earliest"]);
+    assert_eq!(member.line(), "a");
+
+    let mut today = Facts::new();
+    let mut add_first_row = |command: &str| {
+        let line = filled(&server, command) + " --format csv";
+        let output = server.run(&Vec::from_iter(line.split(' '))).stdout;
+        let mut table = csv::Reader::from_reader(output.as_bytes());
+        let Some(row) = table.records().next() else { return };
+        let row = row.unwrap();
+
+        let forms = today.entry(command.to_owned()).or_default();
+        for (column, value) in table.headers().unwrap().iter().zip(&row) {
+            if !COLUMNS_WITHOUT_FORM.contains(&column) {
+                forms.push(format!("{column}={}", form_of(value)));
+            }
+        }
+    };
+    for command in REPORTS_WITH_MORE_VALUES {
+        add_first_row(command);
+    }
+    member.signal("TERM");
+    member.end();
+    for command in REPORTS.iter().chain(REPORTS_OF_ADDRESSES) {
+        add_first_row(command);
+    }
+    released_interfaces::check("csv-values.txt", &today);
+}
+
+#[test]
+fn plans_keep_the_codes_of_their_warnings_and_refusals() {
+    let server = server();
+    let mut today = Facts::new();
+    for command in PLANS_WITH_REMARKS {
+        let line = filled(&server, command) + " --dry-run --format json";
+        let ran = server.run(&Vec::from_iter(line.split(' ')));
+        let plan: Value = serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{command}: {ran:?}"));
+
+        let facts = today.entry((*command).to_owned()).or_default();
+        for list in ["warnings", "refusals"] {
+            for remark in plan[list].as_array().unwrap() {
+                facts.push(format!("{list} {}, remedy {}", remark["code"], remark["remedy"]));
+            }
+        }
+    }
+    released_interfaces::check("warnings.txt", &today);
 }
 
 #[test]
@@ -164,7 +284,7 @@ fn request(address: &str, method: &str, path: &str, body: &str) -> Vec<String> {
     facts
 }
 
-fn add_fields(path: &str, value: &Value, facts: &mut Vec<String>) {
+pub(crate) fn add_fields(path: &str, value: &Value, facts: &mut Vec<String>) {
     let fact = match value {
         Value::Object(fields) => {
             return fields

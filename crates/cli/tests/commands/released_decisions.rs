@@ -6,7 +6,7 @@ use crate::commands::released_data::{open, restart, rows, unpack};
 use crate::commands::released_interfaces::releases;
 use crate::commands::support::{Server, eventually};
 
-const RELEASE: &str = "0.1.3";
+const RELEASES: [&str; 2] = ["0.1.3", "0.1.4"];
 const FOLDER: &str = "folder-level-5";
 /// A time before all releases, so that commands show their events at any age.
 const SINCE: &str = "--since 2020-01-01T00:00:00Z";
@@ -27,77 +27,94 @@ fn acknowledgements(server: &Server, flags: &[&str]) -> Vec<String> {
 
 #[test]
 fn retention_keeps_the_unread_records_of_a_protected_group() {
-    let server = restart(open(RELEASE, FOLDER), &["log.retention.check.interval.ms=50"]);
-    eventually("retention has deleted records", || rows(&server, "topic describe held", "START") != ["0"]);
+    for release in RELEASES {
+        let server = restart(open(release, FOLDER), &["log.retention.check.interval.ms=50"]);
+        eventually("retention has deleted records", || {
+            rows(&server, "topic describe held", "START") != ["0"]
+        });
 
-    let kept = server.run(&["consume", "held", "--until-end"]).lines();
-    assert_eq!(kept, ["held-0-2", "held-0-3", "held-0-4"]);
-    assert_eq!(rows(&server, "group protect", "GROUP,PROTECTED-IN,LIMIT"), ["audit,held,5.0 MB"]);
-    assert_eq!(rows(&server, "group retention audit", "RETENTION"), ["never"]);
+        let kept = server.run(&["consume", "held", "--until-end"]).lines();
+        assert_eq!(kept, ["held-0-2", "held-0-3", "held-0-4"]);
+        assert_eq!(rows(&server, "group protect", "GROUP,PROTECTED-IN,LIMIT"), ["audit,held,5.0 MB"]);
+        assert_eq!(rows(&server, "group retention audit", "RETENTION"), ["never"]);
+    }
 }
 
 #[test]
 fn a_jump_keeps_the_offsets_that_the_group_was_not_given() {
-    let server = open(RELEASE, FOLDER);
-    let events = rows(&server, &format!("group history shipping {SINCE}"), "WHAT");
-    assert!(events.contains(&"jump".to_owned()), "{events:?}");
-    assert_eq!(open_skips(&server, "shipping", &[]), ["parcels-0-1", "parcels-0-2", "parcels-0-3"]);
+    for release in RELEASES {
+        let server = open(release, FOLDER);
+        let events = rows(&server, &format!("group history shipping {SINCE}"), "WHAT");
+        assert!(events.contains(&"jump".to_owned()), "{events:?}");
+        assert_eq!(open_skips(&server, "shipping", &[]), ["parcels-0-1", "parcels-0-2", "parcels-0-3"]);
+    }
 }
 
 #[test]
 fn skips_that_were_accepted_on_a_server_stay_accepted() {
-    let server = open(RELEASE, FOLDER);
-    assert_eq!(open_skips(&server, "payroll", &[]), ["wages-2-1", "wages-2-2"]);
-    assert_eq!(acknowledgements(&server, &[]), ["User:ANONYMOUS (ann): paid by hand"]);
+    for release in RELEASES {
+        let server = open(release, FOLDER);
+        assert_eq!(open_skips(&server, "payroll", &[]), ["wages-2-1", "wages-2-2"]);
+        assert_eq!(acknowledgements(&server, &[]), ["User:ANONYMOUS (ann): paid by hand"]);
+    }
 }
 
 #[test]
 fn skips_that_were_accepted_in_the_folder_of_a_recorder_stay_accepted() {
-    let server = open(RELEASE, FOLDER);
-    let recorded = server.folder.path().join("recorded");
-    unpack(RELEASE, "recorded-acknowledged", &recorded);
+    for release in RELEASES {
+        let server = open(release, FOLDER);
+        let recorded = server.folder.path().join("recorded");
+        unpack(release, "recorded-acknowledged", &recorded);
 
-    let flags = ["--recorded", recorded.to_str().unwrap()];
-    assert_eq!(open_skips(&server, "payroll", &flags), ["wages-2-1", "wages-2-2"]);
-    assert_eq!(acknowledgements(&server, &flags), ["ann: paid in cash", "ann: test records"]);
+        let flags = ["--recorded", recorded.to_str().unwrap()];
+        assert_eq!(open_skips(&server, "payroll", &flags), ["wages-2-1", "wages-2-2"]);
+        assert_eq!(acknowledgements(&server, &flags), ["ann: paid in cash", "ann: test records"]);
+    }
 }
 
 #[test]
 fn the_log_of_operations_explains_events_and_leads_to_snapshots() {
-    let server = open(RELEASE, FOLDER);
-    unpack(RELEASE, "operations", &server.folder.path().join("snapshots"));
-    let expected = [
-        "ann,create,audit,done,-",
-        "ann,protect,audit,done,-",
-        "ann,reset,payroll,done,test records",
-        "ann,reset,search,done,build the index again",
-        "ann,undo,search,done,-",
-    ];
-    assert_eq!(rows(&server, &format!("group operations {SINCE}"), "WHO,WHAT,GROUPS,STATE,REASON"), expected);
+    for release in RELEASES {
+        let server = open(release, FOLDER);
+        unpack(release, "operations", &server.folder.path().join("snapshots"));
+        let expected = [
+            "ann,create,audit,done,-",
+            "ann,protect,audit,done,-",
+            "ann,reset,payroll,done,test records",
+            "ann,reset,search,done,build the index again",
+            "ann,undo,search,done,-",
+        ];
+        assert_eq!(
+            rows(&server, &format!("group operations {SINCE}"), "WHO,WHAT,GROUPS,STATE,REASON"),
+            expected
+        );
 
-    let events = rows(&server, &format!("group history search {SINCE}"), "DETAILS");
-    assert!(events.iter().any(|event| event.contains("build the index again")), "{events:?}");
+        let events = rows(&server, &format!("group history search {SINCE}"), "DETAILS");
+        assert!(events.iter().any(|event| event.contains("build the index again")), "{events:?}");
 
-    let log = server.run(&["group", "operations", "search", "--format", "json"]).json();
-    let reset = &log["operations"][0];
-    let undo = &log["operations"][1];
-    assert_eq!(undo["undoes"].as_str().unwrap(), reset["id"]);
-    server.run(&["group", "snapshot", "restore", undo["snapshot"].as_str().unwrap(), "--yes"]).ok();
-    assert_eq!(rows(&server, "group describe search", "TOPIC,COMMITTED"), ["events,10"]);
+        let log = server.run(&["group", "operations", "search", "--format", "json"]).json();
+        let reset = &log["operations"][0];
+        let undo = &log["operations"][1];
+        assert_eq!(undo["undoes"].as_str().unwrap(), reset["id"]);
+        server.run(&["group", "snapshot", "restore", undo["snapshot"].as_str().unwrap(), "--yes"]).ok();
+        assert_eq!(rows(&server, "group describe search", "TOPIC,COMMITTED"), ["events,10"]);
+    }
 }
 
 #[test]
 fn fingerprints_find_the_next_record_in_a_mirror() {
-    let server = open(RELEASE, FOLDER);
-    server.run(&["group", "delete", "search", "--yes"]).ok();
-    let export = releases().join(RELEASE).join("export-fingerprints.jsonl");
-    let import =
-        ["group", "import", export.to_str().unwrap(), "--map-topic", "*=old.*", "--by-record", "--yes"];
-    server.run(&import).ok();
+    for release in RELEASES {
+        let server = open(release, FOLDER);
+        server.run(&["group", "delete", "search", "--yes"]).ok();
+        let export = releases().join(release).join("export-fingerprints.jsonl");
+        let import =
+            ["group", "import", export.to_str().unwrap(), "--map-topic", "*=old.*", "--by-record", "--yes"];
+        server.run(&import).ok();
 
-    let unread = server.run(&["consume", "old.events", "--group", "search", "--until-end"]).lines();
-    let expected: Vec<String> = (20..30).map(|number| format!("events-0-{number}")).collect();
-    assert_eq!(unread, expected);
+        let unread = server.run(&["consume", "old.events", "--group", "search", "--until-end"]).lines();
+        let expected: Vec<String> = (20..30).map(|number| format!("events-0-{number}")).collect();
+        assert_eq!(unread, expected);
+    }
 }
 
 /// Only Kafka has share groups, so `interop/stories/test_released_shares.py` restores the snapshot.
@@ -106,7 +123,7 @@ fn a_snapshot_shows_the_start_offsets_of_a_share_group() {
     let server = Server::start();
     let snapshots = server.folder.path().join("snapshots");
     std::fs::create_dir(&snapshots).unwrap();
-    let saved = releases().join(RELEASE).join("snapshot-share.jsonl");
+    let saved = releases().join("0.1.3").join("snapshot-share.jsonl");
     std::fs::copy(saved, snapshots.join("released.jsonl")).unwrap();
 
     let shown = rows(&server, "group snapshot show released", "GROUP,TOPIC,PARTITION,COMMITTED");

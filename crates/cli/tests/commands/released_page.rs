@@ -15,19 +15,19 @@ use serde_json::Value;
 
 use crate::commands::doctor_history::ago;
 use crate::commands::exporter::series;
-use crate::commands::released::word;
+use crate::commands::released::{add_fields, word};
 use crate::commands::released_data::unpack;
 use crate::commands::released_interfaces::{self, Facts, releases};
 use crate::commands::support::{PATIENCE, Running, Server, eventually};
 
-const RELEASE: &str = "0.1.3";
+const RELEASES: [&str; 2] = ["0.1.3", "0.1.4"];
 /// An offset beyond the end of `orders`. A group that commits it has the finding `beyond-log-end`.
-const BEYOND_END: i64 = 99;
+pub(crate) const BEYOND_END: i64 = 99;
 /// The fields of a message or alert whose values depend on the time, a port or the wording.
 const VARYING_FIELDS: [&str; 6] = ["cost", "fix", "loss_ms", "since_ms", "summary", "time_ms"];
 
 /// A server with these groups. Its topic `orders` has two records, which retention deletes in half an hour, after two and a half.
-fn server_with_groups(offsets: &[(&str, i64)]) -> Server {
+pub(crate) fn server_with_groups(offsets: &[(&str, i64)]) -> Server {
     let server = Server::start();
     server.run(&["topic", "create", "orders", "--partitions", "1", "--config", "retention.ms=9000000"]).ok();
     let record = format!("{{\"value\": \"old\", \"timestamp\": {}}}\n", ago(7_200_000).0);
@@ -106,8 +106,8 @@ fn find_alert<'a>(messages: &'a [Value], reader: &str, status: &str) -> Option<&
     alerts(messages).find(|alert| alert["reader"] == reader && alert["status"] == status)
 }
 
-fn released_messages() -> Vec<Value> {
-    let lines = fs::read_to_string(releases().join(RELEASE).join("webhook.jsonl")).unwrap();
+fn released_messages(release: &str) -> Vec<Value> {
+    let lines = fs::read_to_string(releases().join(release).join("webhook.jsonl")).unwrap();
     lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
@@ -129,15 +129,19 @@ fn spawn_ui(server: &Server, webhook: &Webhook, flags: &[&str]) -> Running {
 }
 
 /// A running page, which ends with the test.
-struct Page {
+pub(crate) struct Page {
     process: Running,
-    address: String,
-    metrics: String,
+    pub(crate) address: String,
+    pub(crate) metrics: String,
 }
 
 impl Page {
     fn start(server: &Server, webhook: &Webhook) -> Self {
-        let mut process = spawn_ui(server, webhook, &["--metrics", "0"]);
+        Self::when_ready(spawn_ui(server, webhook, &["--metrics", "0"]))
+    }
+
+    /// Waits for the ready line of `milepost ui --metrics`.
+    pub(crate) fn when_ready(mut process: Running) -> Self {
         let ready = process.line();
         Self { process, address: word(&ready, "ui=http://"), metrics: word(&ready, "metrics=") }
     }
@@ -160,7 +164,7 @@ impl Drop for Page {
 }
 
 /// The whole response to a request of the user `ann`.
-fn request(address: &str, line: &str, body: &str) -> String {
+pub(crate) fn request(address: &str, line: &str, body: &str) -> String {
     let headers = format!("Host: {address}\r\nOrigin: http://{address}\r\nX-User: ann\r\nConnection: close");
     let request = format!("{line} HTTP/1.1\r\n{headers}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     let mut stream = TcpStream::connect(address).unwrap();
@@ -203,14 +207,16 @@ fn messages_for_webhooks_keep_their_fields() {
     assert_eq!(status(&page.address, &format!("POST {path}"), &page.acknowledgement_form(path)), "200");
     server.run(&["group", "delete", "retired", "--yes"]).ok();
 
-    let released = released_messages();
-    for alert in alerts(&released) {
-        let today = webhook.wait_for(alert["reader"].as_str().unwrap(), alert["status"].as_str().unwrap());
-        assert_has_fields(&today, alert);
+    for released in RELEASES.map(released_messages) {
+        for alert in alerts(&released) {
+            let today =
+                webhook.wait_for(alert["reader"].as_str().unwrap(), alert["status"].as_str().unwrap());
+            assert_has_fields(&today, alert);
+        }
+        // The first message is the test, and the second one has alerts.
+        assert_has_fields(&webhook.messages[0], &released[0]);
+        assert_has_fields(&webhook.messages[1], &released[1]);
     }
-    // The first message is the test, and the second one has alerts.
-    assert_has_fields(&webhook.messages[0], &released[0]);
-    assert_has_fields(&webhook.messages[1], &released[1]);
 }
 
 /// An acknowledgement names the address of its cluster and lasts for a week, so it gets this server's address and the present time.
@@ -228,11 +234,17 @@ fn renew_acknowledgements(folder: &Path, server: &Server) {
 
 #[test]
 fn the_state_of_a_released_page_keeps_old_and_acknowledged_findings_silent() {
+    for release in RELEASES {
+        continue_with_state(release);
+    }
+}
+
+fn continue_with_state(release: &str) {
     // Since the release stopped, `slow` has caught up, and `new` has got a finding.
     let offsets = [("slow", 2), ("accepted", BEYOND_END), ("ahead", BEYOND_END), ("new", BEYOND_END)];
     let server = server_with_groups(&offsets);
     let state = server.folder.path().join("snapshots/page");
-    unpack(RELEASE, "page", &state);
+    unpack(release, "page", &state);
     renew_acknowledgements(&state, &server);
     let mut webhook = Webhook::start();
     let _page = Page::start(&server, &webhook);
@@ -245,7 +257,7 @@ fn the_state_of_a_released_page_keeps_old_and_acknowledged_findings_silent() {
     readers.sort_unstable();
     assert_eq!(readers, ["new", "slow"]);
 
-    let released = released_messages();
+    let released = released_messages(release);
     let begun = find_alert(&released, "slow", "begins").unwrap();
     assert_eq!(ended["id"], begun["id"]);
     assert_eq!(ended["since_ms"], begun["since_ms"]);
@@ -270,10 +282,29 @@ fn the_page_of_a_team_keeps_its_routes_and_metrics() {
         (format!("GET /acknowledge?{finding}"), ""),
         (format!("POST /acknowledge?{finding}"), form.as_str()),
         (format!("POST /withdraw?{finding}"), ""),
+        ("GET /findings".to_owned(), ""),
+        (format!("GET /silence?{finding}"), ""),
+        (
+            "POST /silence?cluster=shop".to_owned(),
+            "readers=ahead&rule=beyond-log-end&duration=2h&reason=planned",
+        ),
     ] {
         let answered = status(&page.address, &line, body);
         today.insert(line, vec![answered]);
     }
+
+    let mut document = Value::Null;
+    eventually("the page lists a sent alert and the silenced finding", || {
+        let response = request(&page.address, "GET /api/findings", "");
+        document = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
+        let findings = document["findings"].as_array().unwrap();
+        let is_silenced = findings.iter().any(|finding| finding["acknowledged"]["until_ms"].is_i64());
+        is_silenced && document["sent"][0].is_object()
+    });
+    add_fields("", &document, today.entry("GET /api/findings".to_owned()).or_default());
+    let line = "POST /unsilence?cluster=shop";
+    let silence = format!("silence={}", document["silences"][0]["id"].as_str().unwrap());
+    today.insert(line.to_owned(), vec![status(&page.address, line, &silence)]);
 
     let up = r#"milepost_exporter_up{cluster_name="shop"} 1"#;
     eventually("the metrics have the cluster", || !series(&page.metrics, &[up]).is_empty());

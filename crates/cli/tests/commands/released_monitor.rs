@@ -1,0 +1,138 @@
+//! The page continues with the silences, the rhythms and the kept groups of a release.
+//!
+//! `tests/released/make_monitor_data.py` says what the data contains.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use milepost_ops::assess::Behaviour;
+use milepost_ops::state::stable_hash;
+use serde_json::{Value, json};
+
+use crate::commands::doctor_history::ago;
+use crate::commands::exporter::series;
+use crate::commands::released_data::{open, restart, rows, unpack};
+use crate::commands::released_page::{Page, request};
+use crate::commands::support::{Server, eventually};
+
+const RELEASE: &str = "0.1.4";
+const DAY_MS: i64 = 86_400_000;
+
+/// The server that the released page has watched, with the state of that page beside it.
+fn monitored_server() -> Server {
+    let server = open(RELEASE, "folder-monitored");
+    unpack(RELEASE, "monitor", &state_folder(&server));
+    server
+}
+
+fn state_folder(server: &Server) -> PathBuf {
+    server.folder.path().join("snapshots/page")
+}
+
+fn silence_files(server: &Server) -> Vec<PathBuf> {
+    let paths = fs::read_dir(state_folder(server)).unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.extension().is_some_and(|extension| extension == "silence")).collect()
+}
+
+fn read_json(path: &Path) -> Value {
+    serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
+}
+
+fn start_page(server: &Server, flags: &[&str]) -> Page {
+    let words = ["ui", "--listen", "0", "--metrics", "0", "--interval", "0.2"];
+    Page::when_ready(server.spawn(&[&words, flags].concat()))
+}
+
+/// Requires every field of a released value, at any depth.
+fn assert_contains(today: &Value, released: &Value, path: &str) {
+    let Some(fields) = released.as_object() else {
+        assert_eq!(today, released, "{path}");
+        return;
+    };
+    for (name, released_field) in fields {
+        let field = today.get(name).unwrap_or_else(|| panic!("{path}.{name} is missing"));
+        assert_contains(field, released_field, &format!("{path}.{name}"));
+    }
+}
+
+#[test]
+fn silences_cover_the_same_readers_and_rules() {
+    let server = monitored_server();
+    let mut released = Vec::new();
+    // A silence names the address of its cluster and has an end, so it gets this server's address and another day.
+    for path in silence_files(&server) {
+        let mut file = read_json(&path);
+        file["content"]["address"] = json!(server.bootstrap);
+        file["content"]["until_ms"] = json!(ago(0).0 + DAY_MS);
+        fs::write(path, file.to_string()).unwrap();
+        released.push(file["content"].take());
+    }
+    let page = start_page(&server, &[]);
+
+    // The silence of `ahead` is for another rule.
+    for (reader, value) in [("ahead", " 1"), ("payments.eu", " 0"), ("search", " 0")] {
+        let labels = format!(r#"reader="{reader}",rule="beyond-log-end""#);
+        for metric in ["milepost_finding{", "milepost_partition_finding{"] {
+            eventually(&format!("{metric}{labels}}} has the value{value}"), || {
+                let lines = series(&page.metrics, &[metric]);
+                lines.iter().any(|line| line.contains(&labels) && line.ends_with(value))
+            });
+        }
+    }
+
+    let response = request(&page.address, "GET /api/findings", "");
+    let document: Value = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
+    let shown = document["silences"].as_array().unwrap();
+    assert_eq!(shown.len(), 3, "{shown:?}");
+    for silence in released {
+        let today = shown.iter().find(|today| today["readers"] == silence["readers"]).unwrap();
+        for field in ["rule", "user", "reason", "time_ms", "until_ms"] {
+            assert_eq!(today[field], silence[field], "{field}");
+        }
+    }
+}
+
+#[test]
+fn rhythms_are_read_whole_and_need_not_be_learned_again() {
+    let server = monitored_server();
+    // The file is named after the address of its cluster, which each silence has too.
+    let file_of = |address: &str| {
+        state_folder(&server).join(format!("groups-{:016x}.behaviour", stable_hash([address])))
+    };
+    let silence = read_json(&silence_files(&server)[0]);
+    let file = file_of(&server.bootstrap);
+    fs::rename(file_of(silence["content"]["address"].as_str().unwrap()), &file).unwrap();
+
+    let released = read_json(&file)["content"].take();
+    let behaviours: BTreeMap<String, Behaviour> = serde_json::from_value(released.clone()).unwrap();
+    assert_contains(&json!(behaviours), &released, "");
+
+    let _page = start_page(&server, &[]);
+    eventually("the page has saved the rhythms", || read_json(&file)["content"] != released);
+    let waits = |content: &Value| {
+        content["billing"]["sources"]["bills"]["rhythm"]["waits_ms"].as_array().unwrap().clone()
+    };
+    let released_waits = waits(&released);
+    let saved_waits = waits(&read_json(&file)["content"]);
+    assert_eq!(released_waits.len(), 10);
+    // The group's last commit may be newer than the file. Its wait then takes the place of the oldest one.
+    assert!(
+        saved_waits == released_waits || saved_waits.starts_with(&released_waits[1..]),
+        "{saved_waits:?}"
+    );
+}
+
+/// After the expiry, only the file of the release names the group, and shows that its topic is still the same.
+#[test]
+fn offsets_of_a_kept_group_that_have_expired_during_the_upgrade_are_restored() {
+    let settings = ["offsets.retention.minutes=1", "log.cleaner.backoff.ms=86400000"];
+    let server = restart(open(RELEASE, "folder-expired"), &settings);
+    unpack(RELEASE, "monitor", &state_folder(&server));
+    let has_group = || rows(&server, "group list", "GROUP").contains(&"kept".to_owned());
+    assert!(!has_group());
+
+    let _page = start_page(&server, &["--keep-offsets", "kept"]);
+    eventually("the offsets are back", has_group);
+    assert_eq!(rows(&server, "group describe kept", "TOPIC,PARTITION,COMMITTED"), ["parcels,0,3"]);
+}
