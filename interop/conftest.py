@@ -1,11 +1,14 @@
 """The fixtures and options of all stories. `cargo xtask stories` passes the options."""
 
+import contextlib
 import json
 import os
 import pathlib
 import shutil
+import signal
 import tempfile
 import uuid
+from collections.abc import Callable, Iterator
 
 import pytest
 
@@ -13,8 +16,9 @@ from harness import asked as requests
 from harness import capabilities
 from harness import packages as package_maker
 from harness import server as servers
-from harness import tiers
+from harness import suites
 from harness.cli import Cli
+from harness.kafka_pool import KafkaPool
 from harness.member import Clients
 from harness.programs import NEEDED_OPTIONS, PROGRAMS
 from harness.results import Results
@@ -39,21 +43,24 @@ def pytest_addoption(parser):
     group.addoption("--rust", help="the folder of the Rust client programs")
     group.addoption("--tools-class-path", help="the class path of Kafka's command-line tools")
     group.addoption("--store-server", help="the program of a server compatible with S3, for clusters")
-    group.addoption("--tier", choices=tiers.TIERS, default="full", help="which stories run, and with how many cycles")
-    group.addoption("--only-slow", action="store_true", help="leave out the stories of the default tier")
+    group.addoption("--suite", choices=list(suites.SUITES), help="run only the stories of this entry of suites.toml")
     group.addoption("--counts", help="the file for the numbers of passed, failed and skipped stories")
     group.addoption("--results", help="the file for the results of each client")
-    group.addoption("--earlier-results", help="the results of the default tier, which --results then includes")
 
 
 def pytest_configure(config):
+    # Stories send these signals. Under nohup or in the background, their programs would inherit that they are ignored.
+    # A handler, in contrast, is not inherited.
+    for number in (signal.SIGHUP, signal.SIGINT):
+        if signal.getsignal(number) == signal.SIG_IGN:
+            signal.signal(number, lambda *_: None)
     # With several workers, only the process that started them receives all results.
     if config.getoption("--results") and not hasattr(config, "workerinput"):
-        config.pluginmanager.register(Results(config.getoption("--results"), config.getoption("--earlier-results")))
+        config.pluginmanager.register(Results(config.getoption("--results")))
 
 
 def pytest_collection_modifyitems(config, items):
-    tiers.select(config, items)
+    suites.select(config, items)
     if config.getoption("--kafka"):
         skip = pytest.mark.skip(reason="only milepost guarantees this")
         for item in items:
@@ -68,14 +75,15 @@ def pytest_terminal_summary(terminalreporter, config):
         stats = terminalreporter.stats
         count = lambda *kinds: sum(len(stats.get(kind, [])) for kind in kinds)
         counts = {"passed": count("passed"), "failed": count("failed", "error"), "skipped": count("skipped")}
-        counts["unexpected_skips"] = tiers.report_unexpected_skips(terminalreporter)
+        counts["unexpected_skips"] = suites.report_unexpected_skips(terminalreporter)
         with open(path, "w") as out:
             json.dump(counts, out)
 
 
 @pytest.fixture(scope="session")
-def full_tier(pytestconfig):
-    return pytestconfig.getoption("--tier") == "full"
+def long_run() -> bool:
+    """Whether stories play several times as many cycles. `--length long` of `cargo xtask` sets the variable."""
+    return os.environ.get("TEST_LENGTH") == "long"
 
 
 @pytest.fixture(scope="session")
@@ -104,7 +112,6 @@ def new_server(pytestconfig):
         made.append(one)
         return one
 
-    make.made = made
     yield make
     for one in made:
         one.end()
@@ -112,32 +119,18 @@ def new_server(pytestconfig):
         shutil.rmtree(folder, ignore_errors=True)
 
 
-@pytest.fixture(autouse=True)
-def asked(request, new_server):
-    """Records which APIs the story's client used."""
-    story = requests.Story(new_server.made)
-    yield
-    request.node.user_properties += [("asked", one) for one in story.asked()]
-
-
 @pytest.fixture
 def kafka_server(pytestconfig):
-    """Starts real Kafka brokers to compare with: `kafka_server(settings=…)`."""
-    xtask = pytestconfig.getoption("--kafka-beside")
-    if not xtask:
-        pytest.skip("no JDK with Maven on this machine")
-    made = []
-    folder = tempfile.mkdtemp(prefix="story-")
+    """Starts real Kafka brokers for this story only: `kafka_server(settings=…)`."""
+    with contextlib.closing(KafkaPool(pytestconfig)) as pool:
+        yield pool.start
 
-    def make(settings=None):
-        one = servers.Kafka([xtask, "kafka"], os.path.join(folder, f"kafka-{len(made)}"), settings)
-        made.append(one)
-        return one.start()
 
-    yield make
-    for one in made:
-        one.end()
-    shutil.rmtree(folder, ignore_errors=True)
+@pytest.fixture(scope="module")
+def shared_kafka(pytestconfig: pytest.Config) -> Iterator[Callable[[dict[str, str]], servers.Kafka]]:
+    """A running Kafka broker that a worker shares among the stories of a file: `shared_kafka(settings)`."""
+    with contextlib.closing(KafkaPool(pytestconfig)) as pool:
+        yield pool.shared
 
 
 @pytest.fixture
@@ -153,8 +146,8 @@ def examples(pytestconfig: pytest.Config) -> pathlib.Path:
 @pytest.fixture(scope="session")
 def server(new_server, pytestconfig, against_kafka):
     """A running server that many stories share. A story that stops or breaks its server uses `own_server`."""
-    # The gate runs the slow stories separately, so their clients test the network threads.
-    has_threads = pytestconfig.getoption("--only-slow") and not against_kafka and servers.THREADS_VARIABLE not in os.environ
+    # Every client runs in this suite, so each of them also tests the network threads.
+    has_threads = pytestconfig.getoption("--suite") == "clients" and not against_kafka and servers.THREADS_VARIABLE not in os.environ
     return new_server({servers.THREADS_SETTING: "2"} if has_threads else None).start()
 
 

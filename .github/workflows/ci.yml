@@ -5,6 +5,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -18,5 +19,16 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/toolchains
-      # The slow stories mount file systems and create networks, so they need root.
-      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/run
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/milepost-gate
+            ~/.cache/go-build
+            ~/.cargo/registry
+            ~/go/pkg/mod
+          key: gate-${{ hashFiles('Cargo.*', '.ci/*', '.github/actions/**', 'interop/**/pom.xml', 'interop/go/go.sum', 'interop/js/*.json', 'interop/requirements.txt') }}
+          restore-keys: gate-
+      # Some stories mount file systems and create networks, so they need root.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" bash .ci/run
+      - name: Let the cache read what root has written
+        run: sudo chown --recursive "$USER" ~/.cache ~/.cargo ~/go

@@ -5,21 +5,48 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+  workflow_call:
 
 permissions:
   contents: read
 
 jobs:
-  full-tier:
+  suites:
+    strategy:
+      fail-fast: false
+      # A test of xtask compares this list with interop/suites.toml.
+      matrix:
+        suite:
+          - clients
+          - server
+          - clusters
+          - commands
+          - history
+          - monitoring
+          - live
+          - systems
+          - pulsar
+          - other-systems
+          - library
+          - test-mode
+          - frameworks
+          - sweep-on-kafka
+          - packages
+          - bench
+          - features
+          - release
+        # The gate has more seeds and cycles here than for each change.
+        include:
+          - suite: gate
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - uses: ./.github/actions/toolchains
-      # The slow stories mount file systems and create networks, so they need root.
-      - run: sudo --preserve-env env "PATH=$PATH" cargo xtask test --tier full
+      # Some stories mount file systems and create networks, so they need root.
+      - run: sudo --preserve-env env "PATH=$PATH" cargo xtask test ${{ matrix.suite }} --length long
 
   advisories:
     runs-on: ubuntu-24.04

@@ -18,6 +18,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - name: Check that the tag is the version
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - name: Update the package lists, from which the container image gets its shells
@@ -43,19 +44,14 @@ jobs:
           name: packages-${{ matrix.runner }}
           path: target/packages
 
-  advisories:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          persist-credentials: false
-      # The newest version, because the format of the advisories changes.
-      - run: cargo install --locked --debug cargo-deny
-      - run: cargo deny --workspace --locked check advisories
+  gate:
+    uses: ./.github/workflows/ci.yml
+
+  suites-and-advisories:
+    uses: ./.github/workflows/nightly.yml
 
   draft:
-    needs: [packages, advisories]
+    needs: [packages, gate, suites-and-advisories]
     runs-on: ubuntu-24.04
     permissions:
       attestations: write
@@ -66,6 +62,7 @@ jobs:
       URL: ${{ github.server_url }}/${{ github.repository }}/releases/download/${{ github.ref_name }}
     steps:
       - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: actions/download-artifact@v4
         with:
           path: target/packages

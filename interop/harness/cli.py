@@ -6,7 +6,6 @@ import signal
 import subprocess
 import tempfile
 
-from harness import asked
 from harness.patience import PATIENCE_SECONDS
 from harness.screen import Screen
 
@@ -77,7 +76,6 @@ class Cli:
         self.running = []
 
     def run(self, *arguments, stdin=""):
-        asked.told("milepost")
         ended = subprocess.run(
             [self.binary, *arguments],
             env=self.environment,
@@ -89,7 +87,6 @@ class Cli:
         return Ran(ended.returncode, ended.stdout, ended.stderr)
 
     def start(self, *arguments):
-        asked.told("milepost")
         process = subprocess.Popen(
             [self.binary, *arguments],
             env=self.environment,
@@ -104,7 +101,6 @@ class Cli:
 
     def screen(self, *arguments, width=120, height=20, **variables):
         """Starts the program on a terminal."""
-        asked.told("milepost")
         environment = {**self.environment, "TERM": "xterm-256color", **variables}
         one = Screen([self.binary, *arguments], environment, width, height)
         self.running.append(one)

@@ -5,13 +5,11 @@ import re
 import subprocess
 import threading
 
-from harness import asked
 from harness.patience import PATIENCE_SECONDS
 
 
 def run(*arguments, given="", code=0):
     """Runs kcat to its end. Returns what it printed, and what it said beside."""
-    asked.told("kcat")
     ended = subprocess.run(["kcat", *arguments], input=given, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
     assert ended.returncode == code, f"exit code {ended.returncode}: {ended.stderr}"
     return ended.stdout, ended.stderr
@@ -41,7 +39,6 @@ class Consumer:
     """A member of a group that prints what it reads until it is killed."""
 
     def __init__(self, server, group, topic, **settings):
-        asked.told("kcat")
         words = [word for key, value in settings.items() for word in ("-X", f"{key.replace('_', '.')}={value}")]
         # Without -q: the rebalances are told there.
         command = ["kcat", "-G", group, "-b", server.bootstrap, *words, *FORMAT[1:], topic]

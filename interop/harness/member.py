@@ -14,7 +14,7 @@ import threading
 import time
 from urllib.parse import quote, unquote
 
-from harness import asked, patience
+from harness import patience
 from harness.patience import PATIENCE_SECONDS
 from harness.programs import PROGRAMS
 from harness.verbs import VERBS
@@ -214,7 +214,6 @@ class Clients:
 
     def start(self, client, server, group=None, **settings):
         """Starts a client. Settings have Kafka's names, with underscores instead of dots."""
-        asked.told(client)
         command = [*self.program(client), "--bootstrap", server.bootstrap]
         if group is not None:
             command += ["--group", group]

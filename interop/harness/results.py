@@ -1,5 +1,4 @@
-"""Records the result of each story by client, and the APIs that each client used: the source of the tables of clients and APIs
-in docs/compatibility.md.
+"""Records the result of each story by client: the source of the table of clients in docs/compatibility.md.
 
 The file depends neither on times nor on the order of the stories: two full runs with the same results write the same bytes.
 """
@@ -31,24 +30,15 @@ TITLES = {**{client: program.title for client, program in PROGRAMS.items()}, "kc
 class Results:
     """A pytest plugin of the process that receives all results."""
 
-    def __init__(self, path, earlier_path=None):
+    def __init__(self, path):
         self.path = path
         self.stories = {}
         self.versions = dict.fromkeys(TITLES)
-        self.apis = {}
-        if earlier_path:
-            with open(earlier_path) as file:
-                earlier = json.load(file)
-            self.stories = {one["story"]: one for one in earlier["stories"]}
-            self.versions |= {one["client"]: one["version"] for one in earlier["clients"]}
-            self.apis = {api: {client: set(one) for client, one in used.items()} for api, used in earlier["apis"].items()}
 
     def pytest_runtest_logreport(self, report):
         told = dict(report.user_properties)
         for _, (client, version) in (one for one in report.user_properties if one[0] == "version"):
             self.versions[client] = version
-        for _, (client, api, version) in (one for one in report.user_properties if one[0] == "asked"):
-            self.apis.setdefault(api, {}).setdefault(client, set()).add(version)
         if "client" not in told or "column" not in told:
             return
         assert told["column"] in COLUMNS, f"no such column: {told['column']}"
@@ -68,9 +58,5 @@ class Results:
             for client, version in self.versions.items()
         ]
         stories = [self.stories[key] for key in sorted(self.stories)]
-        apis = {
-            api: {client: sorted(versions) for client, versions in sorted(used.items())}
-            for api, used in sorted(self.apis.items())
-        }
         with open(self.path, "w") as out:
-            json.dump({"columns": COLUMNS, "clients": clients, "stories": stories, "apis": apis}, out, indent=1)
+            json.dump({"columns": COLUMNS, "clients": clients, "stories": stories}, out, indent=1)

@@ -7,7 +7,6 @@ import time
 
 from confluent_kafka import Consumer, TopicPartition
 
-from harness import asked
 from harness.asked import BESIDE
 from harness.patience import PATIENCE_SECONDS
 
@@ -34,7 +33,6 @@ class WordCount:
     """One instance of the application. `server` may be killed and started meanwhile. A setting of None is left out."""
 
     def __init__(self, class_path, server, application, source, sink, folder, **settings):
-        asked.told("Kafka Streams")
         named = {key.replace("_", "."): value for key, value in settings.items()}
         own = {"application.id": application, "bootstrap.servers": server.bootstrap, "state.dir": folder}
         given = [f"{key}={value}" for key, value in {**SETTINGS, **own, **named}.items() if value is not None]

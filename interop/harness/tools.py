@@ -10,7 +10,7 @@ import tempfile
 import threading
 from urllib.parse import quote, unquote_plus
 
-from harness import asked, batches, wire
+from harness import batches, wire
 from harness.patience import PATIENCE_SECONDS
 
 PACKAGE = "org.apache.kafka.tools"
@@ -63,7 +63,6 @@ class ShareConsumer:
     """kafka-console-share-consumer: a member of a share group until it is closed, in a process of its own."""
 
     def __init__(self, class_path, server, topic, group):
-        asked.told("Kafka's tools")
         main = f"{PACKAGE}.consumer.ConsoleShareConsumer"
         flags = ["--bootstrap-server", server.bootstrap, "--topic", topic, "--group", group]
         self.process = subprocess.Popen(
@@ -122,7 +121,6 @@ class Tools:
         self.log = tempfile.TemporaryFile()
 
     def run(self, tool, arguments, typed=""):
-        asked.told("Kafka's tools")
         main = f"{PACKAGE}.{(TOOLS | OF_KAFKA)[tool]}"
         run = self._alone if tool in OWN_PROCESS else self._together
         return run(main, arguments, typed)

@@ -47,7 +47,6 @@ def test_compare(pytestconfig, tmp_path, server, workloads):
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.full_tier_only
 @pytest.mark.skipif(shutil.which("valgrind") is None, reason="no valgrind on this machine")
 def test_instructions(pytestconfig, tmp_path):
     program, milepost = pytestconfig.getoption("--bench"), pytestconfig.getoption("--milepost")

@@ -12,7 +12,7 @@ from harness.record_check import RecordCheck
 pytestmark = pytest.mark.own_binary
 
 
-@pytest.fixture(params=["milepost", pytest.param("kafka", marks=pytest.mark.full_tier_only)])
+@pytest.fixture(params=["milepost", "kafka"])
 def lenient(request, new_server, pytestconfig, tmp_path):
     """A server that takes records of a transaction without asking its coordinator."""
     settings = {"transaction.partition.verification.enable": "false"}

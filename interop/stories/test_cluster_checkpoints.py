@@ -87,7 +87,6 @@ def stuck_cluster(stores):  # noqa: F811
     return cluster, filled
 
 
-@pytest.mark.full_tier_only
 def test_checkpoints_end_again_when_the_topic_with_too_many_producers_is_deleted(stores):  # noqa: F811
     cluster, _ = stuck_cluster(stores)
     cluster.client.insist(lambda line: wire_admin.delete_topic(line, "pairs"))
@@ -99,7 +98,6 @@ def test_checkpoints_end_again_when_the_topic_with_too_many_producers_is_deleted
     assert len(set(pairs.read_values(cluster.client, "bulk", 9, 0, 100))) == 1
 
 
-@pytest.mark.full_tier_only
 def test_after_the_upgrade_a_checkpoint_holds_a_million_producers(stores):  # noqa: F811
     cluster, filled = stuck_cluster(stores)
     cluster.server.kill()

@@ -14,13 +14,11 @@ from harness import batches, misled, wire
 from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.programs import PROGRAMS
 from harness.server import free_port
-from harness.tiers import SLOW_CLIENTS
 
 pytestmark = pytest.mark.own_binary
 
 INVALID_COMMIT_OFFSET_SIZE = 28
 OTHER_ERROR = os.environ.get("GUARD_ERROR")
-CLIENTS = [pytest.param(name, marks=pytest.mark.full_tier_only if name in SLOW_CLIENTS else ()) for name in PROGRAMS]
 
 
 @pytest.fixture(scope="module")
@@ -40,7 +38,7 @@ def guarded(new_server):
 
 
 @pytest.mark.parametrize("commits", [True, False], ids=["manual", "automatic"])
-@pytest.mark.parametrize("library", CLIENTS)
+@pytest.mark.parametrize("library", PROGRAMS)
 def test_a_client_goes_on_after_a_foreign_commit_is_refused(library, commits, clients, guarded, name):
     server, proxy = guarded
     proxy.code, proxy.answers = OTHER_ERROR and int(OTHER_ERROR), []

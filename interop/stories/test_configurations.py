@@ -17,7 +17,7 @@ from harness.patience import wait_until
 from harness.secured import AUTHORITY, FIXTURES
 from harness.server import DidNotStart, Milepost, free_port
 
-pytestmark = [pytest.mark.own_binary, pytest.mark.slow]
+pytestmark = pytest.mark.own_binary
 
 FOLDER = pathlib.Path(__file__).parents[1] / "configurations"
 FILES = sorted(path.name for path in FOLDER.iterdir() if path.name != "server-jaas.conf")

@@ -18,8 +18,6 @@ from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.record_check import RecordCheck, UpTo
 from harness.server import Server
 
-pytestmark = pytest.mark.slow
-
 ORDERS = ("key", "any", "partition")
 # The text of the crate's own test: `billing` has finished 101, 102 and 105 to 164 of `orders-0`.
 MAP = "milepost:done=1:100:1700000000000:bcc2i:d6100a3e"
@@ -107,7 +105,6 @@ def kafka(kafka_server) -> Server:
     return kafka_server(settings=quick)
 
 
-@pytest.mark.full_tier_only
 @pytest.mark.parametrize("assignor", ["range", "roundrobin", "cooperative-sticky", "consumer"])
 def test_rolling_restarts_lose_and_repeat_nothing(assignor: str, kafka: Server, request: pytest.FixtureRequest) -> None:
     classic = (f"partition.assignment.strategy={assignor}", "heartbeat.interval.ms=500")
@@ -125,7 +122,6 @@ def test_rolling_restarts_lose_and_repeat_nothing(assignor: str, kafka: Server, 
         group.check.judge(group.read_on)
 
 
-@pytest.mark.full_tier_only
 def test_kills_lose_nothing(kafka: Server, request: pytest.FixtureRequest) -> None:
     choices, with_map = random.Random(47), 0
     with billing(request, kafka, 4) as group, kafka.connect() as connection:
@@ -143,7 +139,6 @@ def test_kills_lose_nothing(kafka: Server, request: pytest.FixtureRequest) -> No
         group.check.judge(group.read_on, replays=UpTo(len(group.check.written) * 100))
 
 
-@pytest.mark.full_tier_only
 @pytest.mark.parametrize("partitions", [1, 12])
 def test_large_records_take_little_more_memory_than_the_limit(partitions: int, kafka: Server, request: pytest.FixtureRequest) -> None:
     limit_mib = 64

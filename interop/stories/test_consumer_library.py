@@ -31,9 +31,6 @@ BAD_OFFSET = 50
 RECORDS_FOR_EACH_FAULT = 1000
 SESSION_SECONDS = 2
 SETTINGS = ("heartbeat.interval.ms=100", f"session.timeout.ms={SESSION_SECONDS * 1000}", "max.poll.interval.ms=3000")
-FULL = pytest.mark.full_tier_only
-
-pytestmark = pytest.mark.slow
 
 # An argument is the pause in seconds after each ten records.
 PRODUCE = """
@@ -88,7 +85,7 @@ def postgres() -> Iterator[Postgres]:
 
 @pytest.mark.parametrize(
     "example",
-    ["threads", *(pytest.param(name, marks=FULL) for name in ("tasks", "sqlite", "postgres", "tokio_postgres"))],
+    ["threads", "tasks", "sqlite", "postgres", "tokio_postgres"],
 )
 def test_the_sweep_finds_no_mistake_in_an_example(
     example: str, examples: pathlib.Path, cli: Cli, tmp_path: pathlib.Path, request: pytest.FixtureRequest
@@ -163,7 +160,7 @@ def cause_faults(faults: int, workers: list[Worker], server: Server, postgres: P
     return in_transaction
 
 
-@pytest.mark.parametrize("faults", [6, pytest.param(100, marks=FULL)])
+@pytest.mark.parametrize("faults", [6, 100])
 def test_killed_and_frozen_workers_store_each_record_once(
     faults: int, examples: pathlib.Path, postgres: Postgres, tmp_path: pathlib.Path, request: pytest.FixtureRequest
 ) -> None:
@@ -267,7 +264,6 @@ BODIES = {
 }
 
 
-@FULL
 @pytest.mark.parametrize("crate", BODIES)
 def test_a_fresh_project_uses_a_crate_from_a_git_url(crate: str, tmp_path: pathlib.Path) -> None:
     """It uses the last commit of this clone."""
@@ -285,14 +281,14 @@ def test_a_fresh_project_uses_a_crate_from_a_git_url(crate: str, tmp_path: pathl
 
 
 def test_an_outage_makes_no_dead_letter_and_the_letter_of_a_bad_record_can_be_sent_back(
-    examples: pathlib.Path, new_server, pytestconfig: pytest.Config, tmp_path: pathlib.Path, full_tier: bool
+    examples: pathlib.Path, new_server, pytestconfig: pytest.Config, tmp_path: pathlib.Path, long_run: bool
 ) -> None:
     """The example with the manual's settings. Its reports stand for writes to a database, which is down for a while."""
     server = new_server().start()
     cli = Cli(pytestconfig.getoption("--cli"), server)
     for topic in ("orders", "orders.dead"):
         cli.run("topic", "create", topic).ok()
-    outage_ends = time.monotonic() + (40 if full_tier else 2)
+    outage_ends = time.monotonic() + (40 if long_run else 2)
     check = RecordCheck()
 
     class Database(http.server.BaseHTTPRequestHandler):

@@ -132,13 +132,13 @@ def check_records(cluster: Failovers, program: Steady, acknowledged: set[str]) -
 
 
 @pytest.mark.timeout(900 + FAULTS * STALL_SECONDS_MAX)
-def test_clients_with_default_settings_survive_failovers(trial: tuple[Failovers, list[Steady]], full_tier: bool) -> None:
+def test_clients_with_default_settings_survive_failovers(trial: tuple[Failovers, list[Steady]], long_run: bool) -> None:
     cluster, programs = trial
     started = time.time()
     wait_until(lambda: not any(program.behind(started) for program in programs), "the clients did not start")
     pauses: Pauses = defaultdict(lambda: defaultdict(list))
     try:
-        play(cluster, programs, plan(random.Random(SEED), FAULTS or len(KINDS) * (4 if full_tier else 1)), pauses)
+        play(cluster, programs, plan(random.Random(SEED), FAULTS or len(KINDS) * (4 if long_run else 1)), pauses)
     finally:
         report(programs, pauses)
     acknowledged = [set(program.details("produced")) for program in programs]

@@ -58,9 +58,9 @@ def wait_for_expiry(service):
     wait_until(lambda: service.offsets() == [None, None], f"{service.name} did not expire", 1)
 
 
-def test_an_expiry_is_prevented_or_announced(kafka, full_tier):
+def test_an_expiry_is_prevented_or_announced(kafka, long_run):
     server, cli = kafka
-    off_seconds = RETENTION_SECONDS * (5 if full_tier else 1.4)
+    off_seconds = RETENTION_SECONDS * (5 if long_run else 1.4)
     with Receiver() as receiver:
         routes = pathlib.Path(cli.folder.name, "notify.toml")
         routes.write_text(f'[webhooks.pager]\nurl = "{receiver.url}/pager"\nseverity = "critical"\n')
@@ -163,7 +163,6 @@ def test_an_expiry_is_prevented_or_announced(kafka, full_tier):
     assert "--keep-offsets" in operations
 
 
-@pytest.mark.full_tier_only
 def test_kept_offsets_survive_kills_and_consumers_and_resets_at_any_moment(kafka):
     server, cli = kafka
     ui = Ui(cli, "--listen=0", "--record", "--keep-offsets=*")

@@ -99,7 +99,6 @@ def run_until_poison(server, processed, count):
     consumer.close()
 
 
-@pytest.mark.slow
 def test_a_crash_loop_is_announced_across_a_restart_and_its_fix_passes_only_the_bad_record(cli, own_server, receiver):
     with own_server.connect() as connection:
         team.fill(connection, "orders", 1, 20)

@@ -24,7 +24,7 @@ SETTINGS = {
 }
 
 
-@pytest.fixture(params=["milepost", pytest.param("kafka", marks=pytest.mark.slow)])
+@pytest.fixture(params=["milepost", "kafka"])
 def cluster(request, new_server, pytestconfig, against_kafka):
     """A server whose offsets expire after a minute, the command line, and whether a recorder keeps the history."""
     is_kafka = request.param == "kafka" or against_kafka

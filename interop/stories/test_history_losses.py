@@ -157,17 +157,12 @@ def test_an_undo_finds_the_offset_for_which_the_history_had_no_memory(scene, los
         ("coarse-1", 100, 1),
         ("events-0", 100, 1),
         ("events-0", 9, 1),
-        *(
-            pytest.param(log, place, bit, marks=pytest.mark.full_tier_only)
-            for log, place, bit in [
-                ("coarse-1", 0, 128),
-                ("coarse-1", 7, 1),
-                ("coarse-1", 11, 1),
-                ("coarse-1", 35, 128),
-                ("events-0", 4, 1),
-                ("events-0", 18, 1),
-            ]
-        ),
+        ("coarse-1", 0, 128),
+        ("coarse-1", 7, 1),
+        ("coarse-1", 11, 1),
+        ("coarse-1", 35, 128),
+        ("events-0", 4, 1),
+        ("events-0", 18, 1),
     ],
 )
 def test_a_damaged_chunk_on_the_server_stops_neither_recording_nor_doctor_nor_undo(scene, log, place, bit):

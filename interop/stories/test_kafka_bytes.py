@@ -17,15 +17,8 @@ SCRIPTS = sorted(FOLDER.glob("*.txt"))
 # Whatever a script says besides.
 SETTINGS = {"offsets.topic.num.partitions": "3"}
 
-# They let a minute pass for real, so they are told to a server only where there is time; the machine is told all of
-# them with a clock of its own (crates/broker/groups/tests/kafka_bytes.rs).
-SLOW = {"expiry_by_retention"}
 
-
-@pytest.fixture(
-    params=[pytest.param(path, marks=[pytest.mark.full_tier_only] if path.stem in SLOW else []) for path in SCRIPTS],
-    ids=lambda path: path.stem,
-)
+@pytest.fixture(params=SCRIPTS, ids=lambda path: path.stem)
 def script(request):
     return Script(request.param)
 

@@ -130,8 +130,8 @@ def test_every_word_is_counted_once(story):
     application.close()
 
 
-def test_killed_applications_count_every_word_once(story, full_tier):
-    for cycle in range(10 if full_tier else 2):
+def test_killed_applications_count_every_word_once(story, long_run):
+    for cycle in range(10 if long_run else 2):
         application = story.start()
         story.count_some()
         application.kill()
@@ -164,9 +164,9 @@ def test_an_application_takes_over_from_a_killed_one(story):
 
 
 @pytest.mark.own_binary
-def test_killed_servers_count_every_word_once(story, own_server, full_tier):
+def test_killed_servers_count_every_word_once(story, own_server, long_run):
     story.start()
-    for _ in range(10 if full_tier else 2):
+    for _ in range(10 if long_run else 2):
         story.count_some()
         own_server.kill()
         own_server.start()

@@ -99,8 +99,8 @@ def committed_after_restart(server, topic):
         return wait_until(answer)[(topic, 0)][0]
 
 
-def test_kill_at_random_moments(own_server, name, full_tier, against_kafka):
-    cycles = 3 if against_kafka else 50 if full_tier else 8
+def test_kill_at_random_moments(own_server, name, long_run, against_kafka):
+    cycles = 3 if against_kafka else 50 if long_run else 8
     seed = random.randrange(1 << 32)
     print(f"seed {seed}")
     moments = random.Random(seed)

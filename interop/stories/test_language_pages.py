@@ -27,7 +27,7 @@ PAGES = {
 
 
 @pytest.mark.parametrize("language", PAGES)
-def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, pytestconfig, full_tier, tmp_path):
+def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, pytestconfig, long_run, tmp_path):
     tool, consumer, line, bug = PAGES[language]
     if not shutil.which(tool):
         pytest.skip(f"no {tool} on this machine")
@@ -37,7 +37,7 @@ def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, p
         # A new release of a client must not break a story.
         "PIP_CONSTRAINT": str(pytestconfig.rootpath / "requirements.txt"),
         "GOTOOLCHAIN": "local",
-        "MILEPOST_SCENARIO": "" if full_tier else "lost-partition",
+        "MILEPOST_SCENARIO": "" if long_run else "lost-partition",
     }
     for kind, block in BLOCK.findall((DOCS / "testing" / f"{language}.md").read_text()):
         if kind == "sh":

@@ -22,7 +22,6 @@ from harness.record_check import UpTo, said
 from harness.streams import Counted, WordCount
 from harness.web import Web
 
-FULL = pytest.mark.full_tier_only
 PROTOCOLS = ["eager", "consumer"]
 
 
@@ -54,15 +53,16 @@ def rules(group):
 
 
 @pytest.mark.parametrize("group", [3], indirect=True)
-@pytest.mark.parametrize("mode", [*PROTOCOLS, pytest.param("cooperative", marks=FULL), pytest.param("static", marks=FULL)])
+@pytest.mark.parametrize("mode", [*PROTOCOLS, "cooperative", "static"])
 def test_a_live_move_is_a_reset_that_can_be_undone(group, mode):
     stuck(group, mode)
     group.consume(mode)
-    wait_until(lambda: len(group.members()) == 2)
+    # A cooperative librdkafka that is removed within a rebalance abandons a member id, for which the group waits 45 s.
+    wait_until(lambda: [bool(member["assigned"]) for member in group.members()] == [True, True])
     refused = group.run("reset", "20", "--all-topics", "--yes")
     assert refused.code == 1 and "add --live" in refused.err, refused
 
-    moved = group.move("reset", "20", "--all-topics")
+    moved = group.run("reset", "20", "--all-topics", "--live", "--watch", "15s", "--yes")
     assert "past the target" in moved.ok() and "repeats in all partitions" in moved.err, moved
     group.judge(skips=group.numbers(range(10, 20)))
     assert said("skips", moved.out) == 30 and "reset" in group.run("history").ok()
@@ -82,8 +82,7 @@ def client_modes():
         }
         for mode in MODES:
             if not lacks.get(mode):
-                in_gate = (client, mode) in [("aiokafka", "eager"), ("java", "consumer"), ("franz-go", "cooperative")]
-                yield pytest.param(client, mode, marks=pytest.mark.slow if in_gate else FULL)
+                yield client, mode
 
 
 @pytest.mark.parametrize("group", [2], indirect=True)
@@ -95,6 +94,17 @@ def test_each_client_follows_a_move_and_a_pause(group, clients, program, mode):
                 group.check.processed(int(value) for _, _, value in member.poll(1, seconds=0.3))
             except Refused as error:
                 print(error)
+
+    def judge_replay():
+        planned = group.numbers(range(15, 21))
+        if program != "krafka":
+            group.judge(replays=planned)
+            return
+        # A heartbeat of krafka can overtake the answer to its own join. The client takes the ILLEGAL_GENERATION for the loss
+        # of its partitions, and repeats its uncommitted records.
+        from_target = group.numbers(range(15, group.ends[0] + 1))
+        group.judge(replays=UpTo(4 * len(from_target)))
+        assert planned <= set(group.check.replayed()) <= from_target
 
     for number in range(2):
         settings = {
@@ -110,18 +120,18 @@ def test_each_client_follows_a_move_and_a_pause(group, clients, program, mode):
         group.write(20)
         group.judge()
         group.move("reset", "15", "--all-topics").ok()
-        group.judge(replays=group.numbers(range(15, 21)))
+        judge_replay()
         pause = group.pause()
         group.write(5)
         time.sleep(1)
         assert set(group.check.skipped()) == group.numbers(range(22, 27))
         pause.stop().ok()
-        group.judge(replays=group.numbers(range(15, 21)))
+        judge_replay()
     finally:
         group.stop()
 
 
-@pytest.mark.parametrize(("target", "by_address"), [("20", False), ("20", True), pytest.param("5", False, marks=FULL)])
+@pytest.mark.parametrize(("target", "by_address"), [("20", False), ("20", True), ("5", False)])
 def test_a_move_fails_if_the_program_commits_its_own_offsets(group, target, by_address):
     stuck(group, keeps_offsets=True)
     group.blocked |= {5, 20}
@@ -146,7 +156,6 @@ def test_the_snapshot_has_the_offsets_of_the_pause(group):
     group.judge(replays=frozenset(range(20, 31)))
 
 
-@pytest.mark.slow
 def test_the_page_offers_a_live_move(group):
     stuck(group)
     web = Web(group.cli, "--allow-changes")
@@ -183,7 +192,6 @@ def test_nobody_is_removed_without_the_right_to_commit(new_server, pytestconfig,
     server.end()
 
 
-@FULL
 def test_kafka_streams_is_evicted_and_goes_on(group, pytestconfig, tmp_path):
     sink = f"{group.name}-counts"
     group.cli.run("topic", "create", sink).ok()
@@ -221,7 +229,6 @@ while True:
 """
 
 
-@pytest.mark.slow
 def test_one_skip_ends_a_crash_loop(group):
     group.write(29)
     command = [sys.executable, "-c", CRASHES, group.server.bootstrap, group.name]
@@ -256,7 +263,7 @@ def test_a_skip_passes_only_the_record_that_it_has_shown(group):
 
 
 @pytest.mark.parametrize("mode", PROTOCOLS)
-@pytest.mark.parametrize("is_killed", [False, pytest.param(True, marks=FULL)])
+@pytest.mark.parametrize("is_killed", [False, True])
 def test_a_pause_shows_and_loses_nothing_where_no_offset_is_committed(group, mode, is_killed):
     group.consume(mode, policy="latest")
     wait_until(lambda: any(one["assigned"] for one in group.members()))
@@ -332,7 +339,6 @@ def test_a_move_leaves_without_writing_if_a_member_stays_away(group):
     group.judge()
 
 
-@pytest.mark.slow
 def test_a_missing_member_is_named_and_no_move_has_held(group):
     with_a_silent_member(group)
     running = group.cli.start("group", "reset", group.name, "5", "--all-topics", "--live", "--yes", "--strict")
@@ -346,7 +352,6 @@ def test_a_missing_member_is_named_and_no_move_has_held(group):
     group.judge(replays=frozenset(range(5, 10)))
 
 
-@FULL
 def test_a_person_can_say_that_a_member_is_dead(group):
     with_a_silent_member(group)
     screen = group.cli.screen("group", "skip", group.name, width=200, height=60)
@@ -380,7 +385,6 @@ def test_a_colleague_is_not_taken_for_the_program(group):
 
 
 @pytest.mark.own_binary
-@FULL
 def test_a_pause_says_when_it_has_lost_its_connection(group):
     stuck(group)
     pause = group.pause()

@@ -31,8 +31,6 @@ from harness.record_check import UpTo
 from harness.server import free_port
 from harness.systems import install
 
-pytestmark = pytest.mark.full_tier_only
-
 BACKLOG, BATCH = 400, 50
 HANDLER_SECONDS = 0.01
 # These join again only between two batches.

@@ -13,15 +13,11 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
 from harness.beside import Brokers, asks_for_passwords
 from harness.cli import Cli
 from harness.live import MODES
 from harness.patience import wait_until
 from harness.server import free_port
-
-pytestmark = pytest.mark.full_tier_only
 
 GROUPS, PARTITIONS, RECORDS = 20, 2, 50_000
 # Consumers read five records a second, so they never cover this distance during a move.

@@ -20,7 +20,7 @@ from harness.record_check import RecordCheck
 from harness.server import Server
 from harness.systems import install
 
-pytestmark = [pytest.mark.slow, pytest.mark.full_tier_only, pytest.mark.own_binary]
+pytestmark = pytest.mark.own_binary
 
 COUNT, DOUBLED, DELETED, FINAL = 10_000, 4_000, 300, 99_999
 LAGS = (0, 1, 37, 250, 500, 1_234, 4_321, 7_000)

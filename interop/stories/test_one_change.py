@@ -263,7 +263,6 @@ def pending(consumers: list[nats.Consumer]) -> list[int]:
     return [consumer.info()["num_pending"] for consumer in consumers]
 
 
-@pytest.mark.slow
 @address_as
 def test_flags_choose_nats_consumers_below_an_address(cli: Cli, consumers: list[nats.Consumer], flag: list[str]) -> None:
     audit, billing, refunds = consumers
@@ -275,7 +274,6 @@ def test_flags_choose_nats_consumers_below_an_address(cli: Cli, consumers: list[
     assert pending(consumers) == [9, 9, 10]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("source", ["profile", "variable"])
 def test_flags_move_no_nats_consumer_without_an_address_on_the_line(
     own: Cli, own_server: Server, consumers: list[nats.Consumer], source: str
@@ -296,7 +294,6 @@ def test_flags_move_no_nats_consumer_without_an_address_on_the_line(
     assert group.offsets() == ([0, 0] if profile else START)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("target", "verb"), [("2", "replays"), ("8", "skips")])
 def test_a_repeated_undo_in_nats_follows_the_rule_of_groups(cli: Cli, consumers: list[nats.Consumer], target: str, verb: str) -> None:
     consumer, check = consumers[0], RecordCheck()

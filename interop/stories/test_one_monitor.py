@@ -153,7 +153,6 @@ def near_losses(cli: Cli) -> dict[str, str]:
     return {one["group"]: one["says"] for one in document(cli, "doctor")["findings"] if one["rule"] == "near-loss"}
 
 
-@pytest.mark.slow
 def test_the_most_endangered_of_ten_thousand_groups_leads_at_once(own: Cli, own_server: Server) -> None:
     own.run("topic", "create", "calm", "--partitions", "6").ok()
     topic(own, "short")

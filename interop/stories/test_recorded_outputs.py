@@ -293,7 +293,6 @@ def test_views_are_as_recorded(transcript: Transcript, own_server: Server) -> No
     transcript.compare("views")
 
 
-@pytest.mark.slow
 def test_nats_is_as_recorded(cli: Cli, tmp_path: pathlib.Path) -> None:
     with nats.Server(nats.current(), tmp_path) as server, nats.Client(server) as js:
         js.stream("ORDERS")

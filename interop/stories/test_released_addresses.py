@@ -11,7 +11,7 @@ from harness.record_check import RecordCheck
 from harness.systems import nats
 from harness.systems.postgres import SlotRig, postgres
 
-pytestmark = [pytest.mark.slow, pytest.mark.own_binary]
+pytestmark = pytest.mark.own_binary
 
 RELEASED = pathlib.Path(__file__).parents[2] / "tests" / "released"
 

@@ -3,11 +3,7 @@
 import json
 import pathlib
 
-import pytest
-
 from stories.test_share_moves import kafka, new_queue  # noqa: F401
-
-pytestmark = pytest.mark.slow
 
 RELEASED = pathlib.Path(__file__).parents[2] / "tests" / "released"
 

@@ -20,7 +20,6 @@ from harness.systems.connect import Debezium, Worker
 from harness.systems.postgres import postgres
 
 pytestmark = [
-    pytest.mark.full_tier_only,
     pytest.mark.own_binary,
     pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine"),
 ]

@@ -13,7 +13,7 @@ from harness import wire, wire_admin
 from harness.patience import PATIENCE_SECONDS
 from harness.server import Server
 
-pytestmark = [pytest.mark.own_binary, pytest.mark.slow]
+pytestmark = pytest.mark.own_binary
 
 JUDGE = pathlib.Path(__file__).parents[1] / "java" / "JudgeSettings.java"
 # As in the judge.

@@ -157,7 +157,6 @@ def test_share_groups_are_reset_saved_and_restored(new_queue, tmp_path):
     a_snapshot_restores_a_deleted_group(new_queue("deleted"), tmp_path)
 
 
-@pytest.mark.full_tier_only
 def test_the_java_consumer_follows_a_reset_and_its_undo(pytestconfig, kafka, new_queue):
     queue = new_queue("java")
 

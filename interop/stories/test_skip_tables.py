@@ -26,7 +26,7 @@ from harness.streams import Counted, WordCount
 from harness.tools import ShareConsumer, Shell
 from stories.test_skips import SETTINGS, Scene, recorder
 
-pytestmark = [pytest.mark.full_tier_only, pytest.mark.own_binary]
+pytestmark = pytest.mark.own_binary
 
 OFFSETS = "__consumer_offsets"
 CLEANING = dict.fromkeys(["log.cleaner.backoff.ms", "log.retention.check.interval.ms", "offsets.retention.check.interval.ms"], "1000")

@@ -240,7 +240,6 @@ def test_our_server_notices_skips_and_its_fixes_bring_the_records_back(own: tupl
         list(pool.map(repair, scenes))
 
 
-@pytest.mark.slow
 def test_recorders_on_kafka_claim_only_what_they_see(kafka_server: Any, pytestconfig: pytest.Config, tmp_path: pathlib.Path) -> None:
     server = kafka_server(settings=dict(SETTINGS))
     cli = Cli(pytestconfig.getoption("--cli"), server)

@@ -13,13 +13,12 @@ import pytest
 
 from harness.packages import SOURCES, run
 
-pytestmark = [pytest.mark.own_binary, pytest.mark.slow]
+pytestmark = pytest.mark.own_binary
 
 FOLDER = pathlib.Path(__file__).parents[1]
 BILLING = [sys.executable, "-m", "mistakes.billing"]
 ROW = re.compile(r"^(\d+) .*?  (FOUND|not found|not judged)", re.MULTILINE)
 STYLES = ["synchronous", "asynchronous", "automatic", "stored-offsets", "cooperative", "consumer-protocol"]
-GATE_STYLES = ["automatic", "cooperative"]
 EVIDENCE = {
     1: r"its last commit is 59, the offset of that record\. That is mistake 1, commits one too low",
     2: r"committed offset 1, .* before it processed .* mistake 2",
@@ -29,7 +28,6 @@ EVIDENCE = {
     6: r"left its group \d+ times, because it exceeded max.poll.interval.ms \(2000\)\. That is mistake 6",
     7: r"began at the end of the log.* mistake 7",
 }
-FULL = pytest.mark.full_tier_only
 
 Sweep = Callable[..., subprocess.CompletedProcess[str]]
 
@@ -73,25 +71,25 @@ def numbers(ran: subprocess.CompletedProcess[str], status: str) -> set[int]:
     return {int(number) for number, found in ROW.findall(ran.stdout) if found == status}
 
 
-def cases(values: list[Any], in_gate: dict[str, list[Any]]) -> list[Any]:
-    return [pytest.param(one, value, marks=() if value in in_gate[one] else FULL) for one in in_gate for value in values]
+def in_both_languages(values: list[Any]) -> list[tuple[str, Any]]:
+    return [(language, value) for language in ("python", "java") for value in values]
 
 
-@pytest.mark.parametrize("language, mistake", cases(list(EVIDENCE), {"python": [3, 4, 5, 7], "java": [4]}))
+@pytest.mark.parametrize("language, mistake", in_both_languages(list(EVIDENCE)))
 def test_the_sweep_names_the_mistake(language: str, mistake: int, request: pytest.FixtureRequest) -> None:
     ran = request.getfixturevalue(language)(f"faulty-{mistake}")
     assert (ran.returncode, numbers(ran, "FOUND")) == (5, {mistake})
     assert re.search(EVIDENCE[mistake], ran.stdout)
 
 
-@pytest.mark.parametrize("language, mistake", cases(list(EVIDENCE), {"python": [], "java": []}))
+@pytest.mark.parametrize("language, mistake", in_both_languages(list(EVIDENCE)))
 def test_the_repair_passes(language: str, mistake: int, request: pytest.FixtureRequest) -> None:
     ran = request.getfixturevalue(language)(f"repaired-{mistake}")
     assert ran.returncode == 0 and mistake in numbers(ran, "not found")
 
 
-@pytest.mark.parametrize("number", [1, *(pytest.param(number, marks=FULL) for number in range(2, 6))])
-@pytest.mark.parametrize("language, style", cases(STYLES, {"python": GATE_STYLES, "java": ["consumer-protocol"]}))
+@pytest.mark.parametrize("number", range(1, 6))
+@pytest.mark.parametrize("language, style", in_both_languages(STYLES))
 def test_a_correct_consumer_passes(language: str, style: str, number: int, request: pytest.FixtureRequest) -> None:
     ran = request.getfixturevalue(language)(style, partitions=1 if number % 2 else 3)
     # Whether a newer commit follows the refused one depends on the speed of the machine.
@@ -121,10 +119,10 @@ def test_a_consumer_of_its_own_is_killed_and_the_printed_command_repeats_a_failu
         ("impatient", "slow-record", 2, "before it processed"),
         ("faulty-8", "no-fault", 8, "committed offset 61, but the log ends at 60"),
         ("faulty-9", "rebalance", 9, "committed but never processed"),
-        pytest.param("gathering", "no-fault,rebalance", 9, "committed but never processed", marks=FULL),
-        pytest.param("faulty-10", "shutdown", 10, "committed but never processed", marks=FULL),
+        ("gathering", "no-fault,rebalance", 9, "committed but never processed"),
+        ("faulty-10", "shutdown", 10, "committed but never processed"),
         ("faulty-11", "restart", 11, "skipped 1 record"),
-        pytest.param("replaying", "restart", 11, "FAIL replayed", marks=FULL),
+        ("replaying", "restart", 11, "FAIL replayed"),
         ("faulty-12", "failed-record", 12, "never processed 1 record (offset 2)"),
     ],
 )
@@ -138,11 +136,11 @@ def test_one_scenario_shows_the_mistake(name: str, scenario: str, mistake: int, 
     [
         ("faulty-13", "second-member", 13, "committed but never processed"),
         ("remembering", "second-member", 11, "FAIL replayed"),
-        pytest.param("faulty-13", "rebalance", 13, "has not consumed", marks=FULL),
-        pytest.param("faulty-13-consumer-protocol", "rebalance", 13, "has not consumed", marks=FULL),
-        pytest.param("counting", "gaps", 14, "counts the records", marks=FULL),
+        ("faulty-13", "rebalance", 13, "has not consumed"),
+        ("faulty-13-consumer-protocol", "rebalance", 13, "has not consumed"),
+        ("counting", "gaps", 14, "counts the records"),
         ("faulty-14", "gaps", 14, "its commits stop at offset 3"),
-        pytest.param("seeking-back-one-of-15", "failed-record", 12, "a record of another partition failed", marks=FULL),
+        ("seeking-back-one-of-15", "failed-record", 12, "a record of another partition failed"),
     ],
 )
 def test_a_mistake_that_needs_several_partitions(name: str, scenario: str, mistake: int, evidence: str, alone: Sweep) -> None:
@@ -165,9 +163,7 @@ def test_a_sweep_without_reports_says_so_and_fails_on_request(command: Sweep, py
     assert ran.returncode == 5 and "scenarios: no-fault\n" in ran.stdout and "FAIL no_reports" in ran.stdout
 
 
-@pytest.mark.parametrize(
-    "name", [STYLES[0], *(pytest.param(name, marks=FULL) for name in [*STYLES[1:], "repaired-3", "repaired-9", "repaired-11"])]
-)
+@pytest.mark.parametrize("name", [*STYLES, "repaired-3", "repaired-9", "repaired-11"])
 def test_a_correct_process_passes_all_scenarios(name: str, alone: Sweep) -> None:
     # After an exception, kafka-python commits the whole poll when it closes.
     also = "second-member,gaps" if name == "automatic" else "second-member,gaps,failed-record"
@@ -191,7 +187,6 @@ def test_the_table_says_what_the_test_lacks(command: Sweep, pytestconfig: pytest
         assert lack in ran.stdout
 
 
-@FULL
 def test_the_report_has_the_output_of_a_consumer_that_hangs(command: Sweep) -> None:
     consumer = "echo waiting for a lock; " + shlex.join([*BILLING, "never-commits", "--alone"])
     ran = command("--consumer", consumer, "--", *BILLING, "produce")

@@ -10,12 +10,12 @@ import pytest
 
 from harness import deployment, recipes
 
-pytestmark = [pytest.mark.own_binary, pytest.mark.slow, pytest.mark.full_tier_only, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.own_binary, pytest.mark.timeout(3600)]
 
 FOLDER = pathlib.Path(__file__).parents[1]
 BILLING = [sys.executable, "-m", "mistakes.billing"]
 FLAGS = ["--also=failed-record,second-member,gaps", "--forbid=no_reports"]
-SWEEPS = 5
+LONG_RUN_SWEEPS = 5
 FAULTY = {
     "faulty-13": "drops_kept_records",
     "faulty-13-consumer-protocol": "drops_kept_records",
@@ -56,10 +56,10 @@ def sweep(pytestconfig, command):
 
 
 @pytest.mark.parametrize("name", FAULTY)
-def test_a_program_that_does_harm_on_kafka_fails_each_sweep_with_its_name(name, kafka_server, pytestconfig):
+def test_a_program_that_does_harm_on_kafka_fails_each_sweep_with_its_name(name, kafka_server, pytestconfig, long_run):
     command = shlex.join([*BILLING, name, "--alone"])
     assert harm_on_kafka(kafka_server, command, FOLDER) != (0, 0)
-    for _ in range(SWEEPS):
+    for _ in range(LONG_RUN_SWEEPS if long_run else 1):
         passed, found = sweep(pytestconfig, command)
         # Two of these programs also commit a record whose handler has failed.
         assert not passed and FAULTY[name] in found and found <= {FAULTY[name], "commit_after_failure"}

@@ -9,9 +9,7 @@ import pytest
 from harness import recipes
 
 # A sweep starts its JVM about twenty times, which takes long on a busy machine.
-pytestmark = [pytest.mark.own_binary, pytest.mark.slow, pytest.mark.timeout(3600)]
-
-FULL = pytest.mark.full_tier_only
+pytestmark = [pytest.mark.own_binary, pytest.mark.timeout(3600)]
 
 Sweep = Callable[..., subprocess.CompletedProcess[str]]
 
@@ -28,7 +26,6 @@ def rows(ran: subprocess.CompletedProcess[str], status: str) -> set[int]:
     return {int(number) for number in re.findall(rf"^(\d+) .*?  {status}", ran.stdout, re.MULTILINE)}
 
 
-@FULL
 @pytest.mark.parametrize("title", recipes.TITLES)
 def test_a_recipe_passes(title: str, sweep: Sweep) -> None:
     ran = sweep(title)
@@ -37,7 +34,6 @@ def test_a_recipe_passes(title: str, sweep: Sweep) -> None:
     assert ("note unreported_topic" in ran.stdout) == (title == "Kafka Streams")
 
 
-@FULL
 def test_faust_gets_no_assignment_that_its_leader_has_not_made(sweep: Sweep) -> None:
     ran = sweep("Faust")
     assert ran.returncode == 0 and "not judged: the consumer has an assignor of its own" in ran.stdout
@@ -47,11 +43,11 @@ def test_faust_gets_no_assignment_that_its_leader_has_not_made(sweep: Sweep) -> 
     "title, scenario, mistake, fixed, faulty",
     [
         ("KafkaJS", "shutdown", 10, "eachBatchAutoResolve: false,", ""),
-        pytest.param("Parallel consumer", "restart", 11, "core:0.3.0.1", "core:0.3.0.0", marks=FULL),
-        pytest.param("FastStream", "failed-record", 12, "NACK_ON_ERROR", "ACK", marks=FULL),
-        pytest.param("FastStream", "slow-record", 2, "ack_policy=AckPolicy.NACK_ON_ERROR,", "", marks=FULL),
-        pytest.param("kafka-python", "restart", 11, "2.2.9", "2.2.7", marks=FULL),
-        pytest.param("Platformatic", "no-fault", 1, "1.27.0", "1.22.0", marks=FULL),
+        ("Parallel consumer", "restart", 11, "core:0.3.0.1", "core:0.3.0.0"),
+        ("FastStream", "failed-record", 12, "NACK_ON_ERROR", "ACK"),
+        ("FastStream", "slow-record", 2, "ack_policy=AckPolicy.NACK_ON_ERROR,", ""),
+        ("kafka-python", "restart", 11, "2.2.9", "2.2.7"),
+        ("Platformatic", "no-fault", 1, "1.27.0", "1.22.0"),
     ],
 )
 def test_a_bug_is_named_and_its_fix_passes(title: str, scenario: str, mistake: int, fixed: str, faulty: str, sweep: Sweep) -> None:
@@ -61,7 +57,6 @@ def test_a_bug_is_named_and_its_fix_passes(title: str, scenario: str, mistake: i
     assert ran.returncode == 0 and mistake in rows(ran, "not found")
 
 
-@FULL
 @pytest.mark.parametrize("boot, code, found", [("3.2.4", 5, {4}), ("3.2.5", 0, set())], ids=["3.1.3", "3.1.4"])
 def test_spring_kafka_sent_saved_offsets_after_newer_ones(boot: str, code: int, found: set[int], sweep: Sweep) -> None:
     cooperative = '"partition.assignment.strategy=org.apache.kafka.clients.consumer.CooperativeStickyAssignor",'

@@ -17,7 +17,6 @@ from harness.systems.connect import DATABASE_PASSWORD, PASSWORD, USER, Connector
 from harness.systems.postgres import Postgres, postgres
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.own_binary,
     pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine"),
 ]
@@ -359,7 +358,6 @@ def test_connect_and_debezium(cli: Cli, own_server: Milepost, tmp_path: pathlib.
     assert stored and not [one for one in stored if PASSWORD.encode() in one or DATABASE_PASSWORD.encode() in one]
 
 
-@pytest.mark.full_tier_only
 def test_connectors_start_over_and_change_their_names(cli: Cli, own_server: Milepost, tmp_path: pathlib.Path) -> None:
     cli.environment.update(CONNECT_USER=USER, CONNECT_PASSWORD=PASSWORD, MILEPOST_BOOTSTRAP=own_server.bootstrap)
     with postgres() as database, Worker(tmp_path, own_server.bootstrap).running() as worker:
@@ -367,7 +365,6 @@ def test_connectors_start_over_and_change_their_names(cli: Cli, own_server: Mile
         debezium_starts_over_under_a_new_name(cli, Debezium(worker, database.start(), "shop"))
 
 
-@pytest.mark.full_tier_only
 def test_debezium_with_two_positions_and_a_publication(cli: Cli, own_server: Milepost, tmp_path: pathlib.Path) -> None:
     cli.environment |= {"CONNECT_USER": USER, "CONNECT_PASSWORD": PASSWORD}
     with postgres() as database, Worker(tmp_path, own_server.bootstrap).running() as worker:

@@ -17,7 +17,7 @@ from harness.server import Server
 from harness.systems.conformance import conform
 from harness.systems.flink import KINDS, Flink, FlinkRig, State, append
 
-pytestmark = [pytest.mark.slow, pytest.mark.own_binary]
+pytestmark = pytest.mark.own_binary
 
 WARNING = "its commits look like Flink's"
 DAY_MS = 86_400_000
@@ -118,7 +118,6 @@ def test_the_state_of_a_real_job_is_read_checked_and_copied(cli: Cli, clients: C
     add_partitions(cli, server, name, savepoint)
 
 
-@pytest.mark.full_tier_only
 def test_every_kind_of_state_is_read_where_flink_wrote_it(cli: Cli, flink: Flink, server: Server, name: str) -> None:
     with server.connect() as connection:
         wire.create_topic(connection, name, 3)

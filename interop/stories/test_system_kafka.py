@@ -2,7 +2,6 @@
 
 import contextlib
 
-import pytest
 from confluent_kafka import Consumer
 
 from harness.patience import PATIENCE_SECONDS, wait_until
@@ -55,7 +54,6 @@ class KafkaRig(MovableRig):
         return "11"
 
 
-@pytest.mark.slow
 def test_kafka_conforms(cli, own_server, name):
     cli.environment["MILEPOST_BOOTSTRAP"] = own_server.bootstrap
     conform(cli, KafkaRig(cli, own_server.bootstrap, name))

@@ -13,7 +13,7 @@ from harness.patience import wait_until
 from harness.systems.conformance import conform
 from harness.systems.kinesis import CERTIFICATES, REGION, Application, Moto, running_moto, shard
 
-pytestmark = [pytest.mark.slow, pytest.mark.own_binary]
+pytestmark = pytest.mark.own_binary
 
 HOUR_MS = 3_600_000
 LAST_HASH_KEY = 2**128 - 2
@@ -150,7 +150,6 @@ def test_kcl_3_and_written_leases(cli: Cli) -> None:
         logins_are_checked(cli, moto)
 
 
-@pytest.mark.full_tier_only
 @pytest.mark.parametrize("version", [2, 3])
 def test_kcl_with_a_table_of_its_own(cli: Cli, version: int) -> None:
     with running_moto(cli) as moto:

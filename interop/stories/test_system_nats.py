@@ -22,7 +22,7 @@ from harness.server import free_port
 from harness.systems.conformance import Suite, conform
 from harness.systems.nats import OLD, SECOND_NS, Client, Consumer, Key, Server, cluster, current, operator_mode
 
-pytestmark = [pytest.mark.slow, pytest.mark.own_binary]
+pytestmark = pytest.mark.own_binary
 
 SECRET = "correct-horse"
 # Open messages count as a sign of a client for this long.
@@ -60,7 +60,7 @@ def findings(cli: Cli, address: str) -> set[tuple[str, str, str]]:
     return {(one["group"].split("/", 3)[3], one["rule"], one["severity"]) for one in found}
 
 
-@pytest.mark.parametrize("retention", ["limits", pytest.param("interest", marks=pytest.mark.full_tier_only)])
+@pytest.mark.parametrize("retention", ["limits", "interest"])
 def test_the_adapter_conforms(cli: Cli, js: Client, retention: str) -> None:
     js.stream("ORDERS", retention=retention)
     consumer = Consumer(js, "ORDERS", filter_subject="ORDERS.*")
@@ -305,7 +305,7 @@ def test_each_login_works(cli: Cli, tmp_path: pathlib.Path) -> None:
             logs_in(cli, filled(js, 1).address, secret, **of_milepost)
 
 
-@pytest.mark.parametrize("is_tls_first", [False, pytest.param(True, marks=pytest.mark.full_tier_only)])
+@pytest.mark.parametrize("is_tls_first", [False, True])
 def test_tls_with_a_client_certificate(cli: Cli, js: Client, tmp_path: pathlib.Path, is_tls_first: bool) -> None:
     files = {"cert_file": "server.pem", "key_file": "server-key.pem", "ca_file": "client-ca.pem"}
     tls = {name: str(FIXTURES / file) for name, file in files.items()} | {"verify": True, "handshake_first": is_tls_first}
@@ -356,7 +356,6 @@ def test_a_domain_is_reached_through_a_leaf_node(cli: Cli, tmp_path: pathlib.Pat
         assert "the option domain" in cli.run("group", "list", f"{leaf.address}?domain=other").err
 
 
-@pytest.mark.full_tier_only
 def test_a_push_consumer_moves_only_without_its_subscriber(cli: Cli, js: Client) -> None:
     consumer = filled(js, 3, deliver_subject="pushed", ack_policy="none")
     subscription = js.run(js.connection.subscribe("pushed"))
@@ -368,7 +367,6 @@ def test_a_push_consumer_moves_only_without_its_subscriber(cli: Cli, js: Client)
     assert consumer.info()["num_pending"] == 2
 
 
-@pytest.mark.full_tier_only
 def test_a_cluster_moves_consumers_and_deletes_what_a_work_queue_skips(cli: Cli, tmp_path: pathlib.Path) -> None:
     with cluster(tmp_path, 3) as (servers, js):
         js.stream("ORDERS", retention="interest", num_replicas=3)
@@ -394,7 +392,6 @@ print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss, file=sys.stderr)
 """
 
 
-@pytest.mark.full_tier_only
 @pytest.mark.parametrize("count", [1000, 10_000])
 def test_benchmark_of_many_consumers(cli: Cli, js: Client, count: int) -> None:
     """Each consumer has its own position and lag in a stream with max_age, so each would like a request for its margin."""

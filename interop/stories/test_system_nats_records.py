@@ -19,7 +19,7 @@ from harness.systems.conformance import Suite
 from harness.systems.nats import OLD, SECOND_NS, Client, Consumer, Server, cluster, current
 from harness.systems.sequences import ROUNDS, cases
 
-pytestmark = [pytest.mark.slow, pytest.mark.own_binary]
+pytestmark = pytest.mark.own_binary
 
 BRIEF_WAIT_NS = SECOND_NS // 10
 # When a consumer is deleted in a stream that spans more sequences than this, the server runs its periodic clean-up at once.
@@ -63,7 +63,7 @@ def widen(js: Client, stream: str) -> None:
         js.run(burst())
 
 
-@pytest.mark.parametrize("way_back", ["undo", pytest.param("reset", marks=pytest.mark.full_tier_only)])
+@pytest.mark.parametrize("way_back", ["undo", "reset"])
 def test_a_move_back_on_an_interest_stream_survives_the_clean_up(cli, js, way_back):
     js.stream("ORDERS", retention="interest", storage="memory")
     consumer, check = Consumer(js, "ORDERS", filter_subject="ORDERS.a"), RecordCheck()
@@ -316,7 +316,7 @@ def replays(document: Any) -> int:
     return sum(map(int, noted)) + (int(step["amount"]["amount"]) if step["effect"] == "replays" else 0)
 
 
-@pytest.mark.parametrize(("retention", "size", "seed"), cases(SET_UPS, in_ci=[("interest", 1), ("workqueue", 3)]))
+@pytest.mark.parametrize(("retention", "size", "seed"), cases(SET_UPS))
 def test_random_moves_that_are_undone_skip_nothing(cli, tmp_path, retention, size, seed):
     dice, check, claimed = random.Random(f"{retention} {size} {seed}"), RecordCheck(), 0
     with cluster(tmp_path, size) as (servers, js):

@@ -11,7 +11,7 @@ from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.record_check import RecordCheck, said
 from harness.systems.nats import OLD, SECOND_NS, Client, Consumer, Server, cluster, current
 
-pytestmark = [pytest.mark.slow, pytest.mark.own_binary]
+pytestmark = pytest.mark.own_binary
 
 LONG_WAIT_NS = PATIENCE_SECONDS * SECOND_NS
 
@@ -56,7 +56,7 @@ def js(tmp_path):
         yield client
 
 
-@pytest.mark.parametrize("size", [1, pytest.param(3, marks=pytest.mark.full_tier_only)])
+@pytest.mark.parametrize("size", [1, 3])
 @pytest.mark.parametrize("retention", ["limits", "interest", "workqueue"])
 def test_the_first_open_message_is_skipped_while_a_client_waits(cli, tmp_path, retention, size):
     with cluster(tmp_path, size) as (_, js):

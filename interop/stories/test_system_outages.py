@@ -17,10 +17,8 @@ from harness.server import free_port
 from harness.systems.nats import Client, Consumer, Server, current
 from harness.systems.postgres import Postgres, SlotRig, Subscription, postgres
 
-pytestmark = pytest.mark.slow
 
 needs_postgres = pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
-FULL = pytest.mark.full_tier_only
 
 
 def findings(cli, *arguments):
@@ -113,7 +111,6 @@ def test_jobs_that_no_filter_takes(cli, js):
     assert findings(cli, js.address) == {}
 
 
-@FULL
 def test_untaken_jobs_before_a_position_need_a_new_consumer(cli, js):
     js.stream("JOBS", retention="workqueue")
     worker = Consumer(js, "JOBS", filter_subject="JOBS.a")
@@ -125,7 +122,6 @@ def test_untaken_jobs_before_a_position_need_a_new_consumer(cli, js):
     assert findings(cli, js.address) == {}
 
 
-@FULL
 @pytest.mark.parametrize("level", ["account", "server"])
 def test_a_stream_with_the_retention_limits_that_fills_the_storage(cli, tmp_path, level):
     with small_storage(tmp_path, level) as (js, address):
@@ -139,7 +135,6 @@ def test_a_stream_with_the_retention_limits_that_fills_the_storage(cli, tmp_path
         assert consumer.publish(1) == consumer.consume(1) and findings(cli, address) == {}
 
 
-@FULL
 @pytest.mark.parametrize(("level", "max_bytes"), [("account", 480_000), ("server", 500_000)])
 def test_a_stream_that_discards_old_messages_blocks_nobody(cli, tmp_path, level, max_bytes):
     with small_storage(tmp_path, level) as (js, address):
@@ -150,7 +145,6 @@ def test_a_stream_that_discards_old_messages_blocks_nobody(cli, tmp_path, level,
         assert findings(cli, address) == {}
 
 
-@FULL
 def test_a_stream_with_room_for_small_messages_is_not_said_to_refuse_all(cli, js):
     js.stream("FILES", max_bytes=100_000, discard="new")
     consumer = Consumer(js, "FILES")
@@ -225,7 +219,7 @@ def test_a_loss_that_goes_on_is_reported_in_its_full_size(cli, js):
     assert max(map(int, amounts)) == len(check.skipped())
 
 
-@pytest.mark.parametrize("what", ["consumer", pytest.param("stream", marks=FULL)])
+@pytest.mark.parametrize("what", ["consumer", "stream"])
 def test_a_recreation_over_unread_messages_is_a_skip(cli, js, what):
     js.stream("ORDERS")
     consumer = Consumer(js, "ORDERS", deliver_policy="new")
@@ -308,7 +302,6 @@ def test_a_subscription_that_an_error_has_disabled_and_the_move_past_its_row(cli
     assert sorted(copy.catch_up()) == [1, 2, 3]
 
 
-@FULL
 @needs_postgres
 def test_a_first_copy_that_fails_and_a_plan_over_a_truncation(cli, database):
     copy = Subscription(database)
@@ -321,7 +314,6 @@ def test_a_first_copy_that_fails_and_a_plan_over_a_truncation(cli, database):
     wait_until(lambda: "subscription-failing" in findings(cli, f"{database.server}/copy"))
 
 
-@FULL
 @needs_postgres
 def test_a_first_copy_without_a_free_worker(cli, database):
     with postgres() as subscriber:
@@ -346,7 +338,6 @@ def test_a_plan_names_messages_and_prepared_transactions(cli, database):
     assert "passes 3 messages" in plan.out + plan.err and "prepared transactions" in plan.out + plan.err, plan
 
 
-@FULL
 @needs_postgres
 def test_a_keeper_stays_while_any_slot_beside_it_has_an_unknown_reader(cli, database):
     copy = Subscription(database)
@@ -377,7 +368,6 @@ def test_an_origin_that_is_ahead_of_the_restored_slot(cli, database):
     copy.check.judge(copy.catch_up, replays=frozenset({4}))
 
 
-@FULL
 @needs_postgres
 def test_an_undo_leaves_a_subscription_that_has_applied_more_than_it_confirmed(cli, database):
     copy = Subscription(database)
@@ -401,7 +391,6 @@ def test_an_undo_leaves_a_subscription_that_has_applied_more_than_it_confirmed(c
     assert sorted(copy.catch_up()) == [1, 2, 3, 4, 5, 6]
 
 
-@FULL
 @needs_postgres
 def test_a_move_to_the_end_of_a_busy_server(cli, database):
     copy = Subscription(database)
@@ -435,7 +424,6 @@ def test_a_physical_slot_that_is_lost(cli, database):
     assert "the slot standby" in findings(cli, database.server)["position-invalid"]["says"]
 
 
-@FULL
 @needs_postgres
 def test_a_slot_that_is_created_again_over_unread_rows(cli, database):
     rig = SlotRig(database, "billing")

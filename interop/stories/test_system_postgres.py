@@ -19,7 +19,7 @@ from harness.secured import AUTHORITY, FIXTURES
 from harness.systems.conformance import conform
 from harness.systems.postgres import Postgres, SlotRig, postgres, standby_of
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")]
+pytestmark = [pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")]
 
 PASSWORD = "a secret/with@signs"
 

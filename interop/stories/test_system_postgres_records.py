@@ -16,7 +16,7 @@ from harness.record_check import RecordCheck
 from harness.systems.postgres import Postgres, SlotRig, Subscription, postgres
 from harness.systems.sequences import ROUNDS, cases
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")]
+pytestmark = [pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")]
 
 # When a transaction commits that is open during a move.
 HOLES = (None, "after the move", "after the undo")
@@ -140,7 +140,7 @@ def test_keepers_are_counted_for_the_whole_command_and_a_new_plugin_stays(cli, d
     check.judge(read_on)
 
 
-@pytest.mark.parametrize(("seed",), cases([()], in_ci=[()]))
+@pytest.mark.parametrize(("seed",), cases([()]))
 def test_random_moves_of_a_subscription_that_are_undone_skip_nothing(cli, database, seed):
     dice, copy, replays = random.Random(seed), Subscription(database), 0
     for _ in range(ROUNDS):
@@ -169,7 +169,7 @@ def test_random_moves_of_a_subscription_that_are_undone_skip_nothing(cli, databa
     copy.check.judge(copy.catch_up, replays=replays)
 
 
-@pytest.mark.parametrize(("seed",), cases([()], in_ci=[()]))
+@pytest.mark.parametrize(("seed",), cases([()]))
 def test_random_moves_of_pg_recvlogical_that_are_undone_skip_nothing(cli, database, seed):
     dice, rig, check, replays = random.Random(seed), SlotRig(database, "billing"), RecordCheck(), 0
     position = 0

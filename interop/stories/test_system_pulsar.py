@@ -20,8 +20,6 @@ from harness.systems.conformance import Suite, conform
 from harness.systems.pulsar import CERTIFICATES, Client, Pulsar, Subscription, relay, started, token
 from harness.systems.sequences import ROUNDS, cases
 
-pytestmark = pytest.mark.slow
-
 # One in this many random sequences restarts the broker, which is slow. The others unload the topic.
 SEEDS_PER_RESTART = 25
 
@@ -423,7 +421,6 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Pulsar, C
         yield both
 
 
-@pytest.mark.full_tier_only
 def test_an_undo_survives_a_crash_of_the_broker(cli: Cli, shared: tuple[Pulsar, Client]) -> None:
     cli.environment["PULSAR_TOKEN"] = token("admin")
     after_an_undo_the_cursor_holds_its_entries(cli, *shared, is_killed=True)

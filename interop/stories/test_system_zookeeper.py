@@ -15,7 +15,7 @@ from harness.patience import wait_until
 from harness.systems.conformance import conform
 from harness.systems.zookeeper import OldKafka, ZooKeeperRig
 
-pytestmark = [pytest.mark.slow, pytest.mark.own_binary]
+pytestmark = pytest.mark.own_binary
 
 
 @pytest.fixture

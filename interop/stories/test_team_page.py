@@ -215,7 +215,6 @@ def usage(process):
     return ticks / os.sysconf("SC_CLK_TCK"), now, peak
 
 
-@pytest.mark.full_tier_only
 @pytest.mark.timeout(7200)
 def test_fifty_viewers(pytestconfig, new_server, tmp_path):
     """Prints the figures of docs/team.md. VIEWER_MINUTES says for how long."""

@@ -133,9 +133,9 @@ def test_a_transaction_that_takes_too_long_is_aborted(own_server, clients, clien
 
 
 @pytest.mark.own_binary
-def test_every_record_comes_out_once_through_crashes(own_server, clients, client, name, full_tier):
+def test_every_record_comes_out_once_through_crashes(own_server, clients, client, name, long_run):
     """Consume, transform, produce: through kill -9 at any moment each input comes out exactly once."""
-    cycles = 30 if full_tier else 4
+    cycles = 30 if long_run else 4
     seed = random.randrange(1 << 32)
     print(f"seed {seed}")
     moments = random.Random(seed)

@@ -398,7 +398,6 @@ def is_closed(port: int) -> bool:
         return probe.connect_ex(("127.0.0.1", port)) != 0
 
 
-@pytest.mark.full_tier_only
 def test_a_recorded_slot_of_a_profile_moves_and_goes_back_with_its_keeper(page: Page, own: Cli, own_server: Server) -> None:
     fill(own_server, "orders", 10, audit=3)
     with postgres() as database:
@@ -428,7 +427,6 @@ def test_a_recorded_slot_of_a_profile_moves_and_goes_back_with_its_keeper(page: 
         assert database.slot("billing", "confirmed_flush_lsn") == before
 
 
-@pytest.mark.full_tier_only
 def test_a_move_that_recreates_a_reader_needs_its_own_consent(own: Cli, tmp_path: pathlib.Path) -> None:
     with nats.Server(nats.OLD, tmp_path) as server:
         with nats.Client(server) as client:
@@ -442,7 +440,6 @@ def test_a_move_that_recreates_a_reader_needs_its_own_consent(own: Cli, tmp_path
             apply(page)
 
 
-@pytest.mark.full_tier_only
 def test_a_dead_broker_greys_only_its_own_groups(page: Page, pytestconfig: pytest.Config, tmp_path: pathlib.Path) -> None:
     with contextlib.ExitStack() as ends:
         brokers = Brokers(pytestconfig, str(tmp_path))
@@ -463,7 +460,6 @@ def test_a_dead_broker_greys_only_its_own_groups(page: Page, pytestconfig: pytes
         assert sorted(page.locator("tbody tr:not(.grey) th").all_inner_texts()) == well
 
 
-@pytest.mark.full_tier_only
 def test_ten_thousand_groups(own: Cli, own_server: Server) -> None:
     """Prints the figures of docs/ui-details.md."""
 

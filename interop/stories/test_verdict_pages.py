@@ -47,7 +47,7 @@ def test_the_page_about_mistakes_quotes_the_tested_consumers():
     assert len(quoted) > 28 and [line for line in quoted if line not in lines] == []
 
 
-def test_the_page_for_rust_needs_no_c_compiler_for_the_server(full_tier, tmp_path):
+def test_the_page_for_rust_needs_no_c_compiler_for_the_server(long_run, tmp_path):
     """The client is linked with the librdkafka of the Python package. That saves minutes, and leaves no C to compile."""
     library = next(pathlib.Path(confluent_kafka.__file__).parents[1].glob("confluent_kafka.libs/librdkafka*"), None)
     if library is None:
@@ -66,7 +66,7 @@ def test_the_page_for_rust_needs_no_c_compiler_for_the_server(full_tier, tmp_pat
         **os.environ,
         "MILEPOST": str(DOCS.parent),
         "CC": "false",
-        "MILEPOST_SCENARIO": "" if full_tier else "lost-partition",
+        "MILEPOST_SCENARIO": "" if long_run else "lost-partition",
         "CARGO_TARGET_DIR": str(DOCS.parent / "target/rust-page"),
         "LD_LIBRARY_PATH": str(library.parent),
     }

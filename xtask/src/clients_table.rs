@@ -1,22 +1,26 @@
-//! `cargo xtask clients-table`: compares the tables of clients and APIs in `docs/compatibility.md` with the results of the last
-//! full run of the stories. `--write` updates them; nobody edits them by hand.
+//! `cargo xtask clients-table`: compares the table of clients in `docs/compatibility.md` with the results of the
+//! last run of the suite `clients`. `--write` updates it; nobody edits it by hand.
 
 use std::fs;
 
 use clap::Args;
 use serde_json::Value;
 
-use crate::apis_table;
 use crate::process::TaskError;
 use crate::workspace::Workspace;
 
 /// The flags of `cargo xtask clients-table`.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Write both tables to docs/compatibility.md instead of comparing them
+    /// Write the table to docs/compatibility.md instead of comparing it
     #[arg(long)]
     write: bool,
 }
+
+/// The suite that runs every story of the table.
+pub(crate) const SUITE: &str = "clients";
+/// The report that has the results of each client.
+pub(crate) const RESULTS_FILE: &str = "clients.json";
 
 const BEGIN: &str =
     "<!-- clients-table: made by `cargo xtask clients-table --write` from a full run of the stories -->";
@@ -33,39 +37,33 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     fs::write(&path, filled).map_err(TaskError::file(&path))
 }
 
-/// Fails if the tables differ from the results of the last full run of the stories.
+/// Fails if the table differs from the results of the last run of its suite.
 pub(crate) fn check(workspace: &Workspace) -> Result<(), TaskError> {
     let results = results(workspace)?;
     let table = Table::read(&results)?;
     if let Some(client) = table.clients.iter().find(|client| client.version.is_none()) {
         return Err(TaskError::Unexpected(format!(
-            "no story ran with {}; provide what cargo xtask test --tier ci needs, and run it",
+            "no story ran with {}; provide what cargo xtask test clients needs, and run it",
             client.name
         )));
     }
     let (_, page) = page(workspace)?;
     let (_, present, _) = around(&page)?;
     let wanted = table.render();
-    let untrue = apis_table::untrue(&page, &results)?;
-    if present == wanted && untrue.is_empty() {
+    if present == wanted {
         return Ok(());
     }
-    if present != wanted {
-        println!("the table of clients in docs/compatibility.md should read:\n{wanted}");
-    }
-    for line in untrue.iter() {
-        println!("the table of APIs in docs/compatibility.md is wrong: {line}");
-    }
+    println!("the table of clients in docs/compatibility.md should read:\n{wanted}");
     Err(TaskError::Unexpected(
         "docs/compatibility.md differs from the results of the stories; run: cargo xtask clients-table --write".to_owned(),
     ))
 }
 
-/// The page with both tables updated from the results.
+/// The page with the table updated from the results.
 fn fill(page: &str, results: &Value) -> Result<String, TaskError> {
     let (before, _, after) = around(page)?;
     let table = Table::read(results)?.render();
-    apis_table::fill(&format!("{before}{table}{after}"), results)
+    Ok(format!("{before}{table}{after}"))
 }
 
 fn page(workspace: &Workspace) -> Result<(std::path::PathBuf, String), TaskError> {
@@ -75,7 +73,7 @@ fn page(workspace: &Workspace) -> Result<(std::path::PathBuf, String), TaskError
 }
 
 fn results(workspace: &Workspace) -> Result<Value, TaskError> {
-    let path = workspace.story_results();
+    let path = workspace.reports().join(SUITE).join(RESULTS_FILE);
     let text = fs::read_to_string(&path).map_err(TaskError::file(&path))?;
     serde_json::from_str(&text).map_err(|error| TaskError::Unexpected(format!("{}: {error}", path.display())))
 }

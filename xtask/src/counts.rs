@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::process::TaskError;
 
-/// Whether a skip that the tier does not expect fails the run.
+/// Whether an unexpected skip fails the run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Skips {
     /// It fails the run.
@@ -22,7 +22,7 @@ pub(crate) struct Counts {
     passed: u64,
     failed: u64,
     skipped: u64,
-    /// A part of `skipped`. No tier expects a skipped Rust test.
+    /// A part of `skipped`. A skipped Rust test is always unexpected.
     unexpected_skips: u64,
 }
 
@@ -79,7 +79,7 @@ impl Counts {
             format!("{} failed", self.failed)
         } else if skips == Skips::Refused && self.has_unexpected_skips() {
             format!(
-                "{} skipped, which this tier does not expect; provide what they need, or pass --allow-skips",
+                "{} skipped unexpectedly; provide what they need, or pass --allow-skips",
                 self.unexpected_skips
             )
         } else if self.passed == 0 && (skips == Skips::Refused || self.skipped == 0) {

@@ -7,7 +7,7 @@ use std::process::Command;
 use clap::Args;
 
 use crate::process::{self, TaskError};
-use crate::stories::{Profile, build_binary};
+use crate::stories::Profile;
 use crate::workspace::Workspace;
 use crate::{prerequisites, programs};
 
@@ -36,7 +36,7 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     let workspace = Workspace::find()?;
     prerequisites::check_stores()?;
     let store_server = programs::build_versitygw(&workspace)?;
-    let program = options.program.clone().map_or_else(|| build_binary(&workspace, Profile::Release), Ok)?;
+    let program = options.program.clone().map_or_else(|| Profile::Release.build(&workspace), Ok)?;
     process::run(
         Command::new("python3")
             .env("PYTHONPATH", workspace.root.join("interop"))

@@ -1,4 +1,4 @@
-//! Sets up the clients of the stories, and the store that they share with the Rust tests. It leaves out what the tier does not
+//! Sets up the clients of the stories, and the store that they share with the Rust tests. It leaves out what the suite does not
 //! use, and what has no toolchain on this machine.
 
 use std::panic;
@@ -6,13 +6,12 @@ use std::path::PathBuf;
 use std::thread::{self, ScopedJoinHandle};
 use std::time::Instant;
 
-use crate::prerequisites::{GO, JAVA, LIBRDKAFKA_TOOLS, NODE};
+use crate::prerequisites::{GO, JAVA, LIBRDKAFKA_TOOLS, NODE, Need};
 use crate::process::TaskError;
-use crate::tier::Tier;
 use crate::workspace::Workspace;
 use crate::{java, javascript, programs, python};
 
-/// The clients that the tier uses and this machine can run.
+/// The clients that the suite uses and this machine can run.
 pub(crate) struct Kit {
     /// Python with pytest and the Python clients.
     pub(crate) python: PathBuf,
@@ -21,23 +20,27 @@ pub(crate) struct Kit {
 }
 
 type Options = Vec<(&'static str, PathBuf)>;
-type SetUp = fn(&Workspace, Tier) -> Result<Options, TaskError>;
+type SetUp = fn(&Workspace, &[Need]) -> Result<Options, TaskError>;
 
 impl Kit {
-    /// Downloads and builds whatever is missing or outdated. The languages run side by side, because each waits for downloads.
-    pub(crate) fn set_up(workspace: &Workspace, tier: Tier) -> Result<Self, TaskError> {
-        let is_slow = tier != Tier::Default;
-        let languages: [(&str, bool, SetUp); 4] = [
-            ("Java", JAVA.is_met(), set_up_java),
-            ("JavaScript", is_slow && NODE.is_met(), set_up_javascript),
-            ("Go", is_slow && GO.is_met(), set_up_go),
-            ("Rust", is_slow && LIBRDKAFKA_TOOLS.is_met(), set_up_rust),
+    /// Downloads and builds whatever is missing or outdated. The parts run side by side, because each waits for downloads.
+    pub(crate) fn set_up(workspace: &Workspace, needs: &[Need]) -> Result<Self, TaskError> {
+        let parts: [(&str, bool, SetUp); 5] = [
+            ("the Java clients", JAVA.is_met(), set_up_java),
+            ("the JavaScript clients", needs.contains(&Need::JsClients) && NODE.is_met(), set_up_javascript),
+            ("the Go clients", needs.contains(&Need::GoClients) && GO.is_met(), set_up_go),
+            (
+                "the Rust clients",
+                needs.contains(&Need::CompiledClients) && LIBRDKAFKA_TOOLS.is_met(),
+                set_up_rust,
+            ),
+            ("the S3 server", needs.contains(&Need::S3) && GO.is_met(), set_up_s3),
         ];
         thread::scope(|scope| {
-            let threads: Vec<_> = (languages.into_iter().filter(|(_, is_wanted, _)| *is_wanted))
-                .map(|(name, _, set_up)| scope.spawn(move || timed(name, || set_up(workspace, tier))))
+            let threads: Vec<_> = (parts.into_iter().filter(|(_, is_wanted, _)| *is_wanted))
+                .map(|(name, _, set_up)| scope.spawn(move || timed(name, || set_up(workspace, needs))))
                 .collect();
-            let python = timed("Python", || python::set_up(workspace))?;
+            let python = timed("the Python clients", || python::set_up(workspace))?;
             let options = threads.into_iter().map(joined).collect::<Result<Vec<_>, _>>()?.concat();
             Ok(Self { python, options })
         })
@@ -49,38 +52,47 @@ pub(crate) fn joined<T>(thread: ScopedJoinHandle<'_, T>) -> T {
     thread.join().unwrap_or_else(|panic| panic::resume_unwind(panic))
 }
 
-fn timed<T>(language: &str, set_up: impl FnOnce() -> Result<T, TaskError>) -> Result<T, TaskError> {
-    println!("setting up the clients in {language}");
+fn timed<T>(part: &str, set_up: impl FnOnce() -> Result<T, TaskError>) -> Result<T, TaskError> {
+    println!("setting up {part}");
     let start = Instant::now();
     let made = set_up()?;
-    println!("the clients in {language} are ready after {} s", start.elapsed().as_secs());
+    println!("set up {part} in {} s", start.elapsed().as_secs());
     Ok(made)
 }
 
-fn set_up_java(workspace: &Workspace, tier: Tier) -> Result<Options, TaskError> {
+fn set_up_java(workspace: &Workspace, needs: &[Need]) -> Result<Options, TaskError> {
     let mut options = vec![
         ("--java-class-path", java::set_up_clients(workspace)?.into()),
         ("--tools-class-path", java::set_up_tools(workspace)?.into()),
-    ];
-    if tier != Tier::Default {
-        options.push(("--old-java-class-path", java::set_up_old_client(workspace)?.into()));
         // A Kafka broker runs wherever Kafka's tools run.
-        options.push(("--kafka-beside", workspace.this_program.clone()));
+        ("--kafka-beside", workspace.this_program.clone()),
+    ];
+    if needs.contains(&Need::OldJavaClient) {
+        options.push(("--old-java-class-path", java::set_up_old_client(workspace)?.into()));
     }
     Ok(options)
 }
 
-fn set_up_javascript(workspace: &Workspace, _: Tier) -> Result<Options, TaskError> {
-    Ok(vec![("--javascript", javascript::set_up(workspace)?)])
+fn set_up_javascript(workspace: &Workspace, needs: &[Need]) -> Result<Options, TaskError> {
+    let folder = javascript::set_up(workspace)?;
+    if needs.contains(&Need::CompiledClients) {
+        javascript::build_confluent_client(&folder)?;
+    }
+    Ok(vec![("--javascript", folder)])
 }
 
-fn set_up_go(workspace: &Workspace, _: Tier) -> Result<Options, TaskError> {
-    Ok(vec![
-        ("--go", programs::build_go(workspace)?),
-        ("--store-server", programs::build_versitygw(workspace)?),
-    ])
+fn set_up_go(workspace: &Workspace, needs: &[Need]) -> Result<Options, TaskError> {
+    let mut packages = vec!["./franz-go", "./sarama", "./kafka-go", "./steady", "./busy"];
+    if needs.contains(&Need::Containers) {
+        packages.push("./testcontainers");
+    }
+    Ok(vec![("--go", programs::build_go(workspace, &packages)?)])
 }
 
-fn set_up_rust(workspace: &Workspace, _: Tier) -> Result<Options, TaskError> {
+fn set_up_rust(workspace: &Workspace, _: &[Need]) -> Result<Options, TaskError> {
     Ok(vec![("--rust", programs::build_rust(workspace)?)])
+}
+
+fn set_up_s3(workspace: &Workspace, _: &[Need]) -> Result<Options, TaskError> {
+    Ok(vec![("--store-server", programs::build_versitygw(workspace)?)])
 }

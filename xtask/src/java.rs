@@ -47,14 +47,27 @@ fn compile(
 ) -> Result<String, TaskError> {
     fs::create_dir_all(classes).map_err(TaskError::file(classes))?;
     let class_path = format!("{}/*:{}", jars.display(), classes.display());
+    let sources: Vec<PathBuf> =
+        programs.iter().map(|program| workspace.root.join("interop/java").join(program)).collect();
+
+    // The copies lie among the jars, so that new dependencies remove them.
+    let copies: Vec<PathBuf> =
+        programs.iter().map(|program| jars.join(format!("{program}.compiled"))).collect();
+    if sources.iter().zip(&copies).all(|(source, copy)| same_text(source, copy)) {
+        return Ok(class_path);
+    }
+
     process::run(
         Command::new("javac")
             .args(["-Xlint:all,-processing", "-Werror", "-cp"])
             .arg(&class_path)
             .arg("-d")
             .arg(classes)
-            .args(programs.iter().map(|program| workspace.root.join("interop/java").join(program))),
+            .args(&sources),
     )?;
+    for (source, copy) in sources.iter().zip(&copies) {
+        fs::copy(source, copy).map_err(TaskError::file(copy))?;
+    }
     Ok(class_path)
 }
 

@@ -21,7 +21,8 @@ pub(crate) fn set_up(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     let fetched = folder.join("fetched-lock.json");
     if !same_text(&source.join(LOCK), &fetched) {
         copy(&source, &folder, |name| name.ends_with(".json"))?;
-        fetch(&folder)?;
+        let install = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
+        process::run(Command::new("npm").current_dir(&folder).args(install))?;
         // Written last, so that an interrupted download is repeated.
         fs::copy(source.join(LOCK), &fetched).map_err(TaskError::file(&fetched))?;
     }
@@ -29,16 +30,23 @@ pub(crate) fn set_up(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     Ok(folder)
 }
 
-fn fetch(folder: &Path) -> Result<(), TaskError> {
+/// Builds the native part of Confluent's client in the folder of [`set_up`], which can take minutes.
+pub(crate) fn build_confluent_client(folder: &Path) -> Result<(), TaskError> {
+    // A new download of the packages removes this file.
+    let stamp = folder.join("node_modules/.confluent-built");
+    if stamp.exists() {
+        return Ok(());
+    }
     process::run(
         Command::new("npm")
             .current_dir(folder)
-            .args(["ci", "--no-audit", "--no-fund", "--loglevel=error"])
+            .args(["rebuild", "@confluentinc/kafka-javascript", "--loglevel=error"])
             // If npm finds no prebuilt binary of Confluent's client, it builds it from source. This makes it link the libraries
             // of this machine instead of downloading its own.
             .env("CKJS_LINKING", "dynamic")
             .envs(QUICK_C_BUILD),
-    )
+    )?;
+    fs::write(&stamp, "").map_err(TaskError::file(&stamp))
 }
 
 fn copy(from: &Path, to: &Path, wanted: impl Fn(&str) -> bool) -> Result<(), TaskError> {

@@ -1,12 +1,10 @@
-//! Developer commands, one module each: `test` runs the tests, `stories` only those with real clients, `clients-table`
-//! compares their results with `docs/compatibility.md`, `kafka` starts a real Kafka broker on loopback, `pictures` draws the
-//! pictures of the documentation, `faults` plays faults on real clusters, and `package` makes the packages for users.
+//! Developer commands, one module each. `cargo xtask --help` lists them.
 //!
 //! Each command runs other programs and reports the result. It must never hold logic that the product needs. Developers and
 //! `.ci/run` call them; the stories call `kafka`.
 #![expect(clippy::print_stdout, reason = "these commands report to the person who runs them")]
 
-mod apis_table;
+mod check;
 mod clients_table;
 mod counts;
 mod faults;
@@ -23,8 +21,8 @@ mod python;
 mod rust_tests;
 mod steps;
 mod stories;
+mod suites;
 mod test;
-mod tier;
 mod workspace;
 
 use std::process::ExitCode;
@@ -40,13 +38,15 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run the tests of a tier: the Rust tests, then the stories with real clients
+    /// Format, lint and test what a change touches, and name the suites that it needs
+    Check(check::Options),
+    /// Run the tests of the gate, or named suites
     Test(test::Options),
     /// Run only the stories with real clients
     Stories(stories::Options),
     /// Play faults on real clusters under load, and check the history
     Faults(faults::Options),
-    /// Compare the tables of clients and APIs in the documentation with the last full run of the stories
+    /// Compare the table of clients in the documentation with the last run of the suite `clients`
     ClientsTable(clients_table::Options),
     /// Start a real Kafka broker on loopback, in the foreground
     Kafka(kafka::Options),
@@ -58,6 +58,7 @@ enum Command {
 
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().command {
+        Command::Check(options) => check::run(&options),
         Command::Test(options) => test::run(&options),
         Command::Stories(options) => stories::run_alone(&options),
         Command::Faults(options) => faults::run(&options),

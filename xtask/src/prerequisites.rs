@@ -2,9 +2,10 @@
 
 use std::process::Command;
 
+use serde::Deserialize;
+
 use crate::counts::Skips;
 use crate::process::{self, TaskError};
-use crate::tier::Tier;
 
 /// A toolchain, a system tool or a privilege.
 pub(crate) struct Prerequisite {
@@ -58,7 +59,7 @@ pub(crate) const CHROMIUM: Prerequisite = Prerequisite::package(
     "chromium",
 );
 
-/// What every tier needs beside Rust and a C compiler, without which this program cannot be built.
+/// What every suite needs beside Rust and a C compiler, without which this program cannot be built.
 const BASIC: &[Prerequisite] = &[
     PYTHON,
     JAVA,
@@ -67,37 +68,36 @@ const BASIC: &[Prerequisite] = &[
     Prerequisite::given("the program kill (procps)", "env kill -l"),
 ];
 
-/// What the stores of clusters and their faults need.
-const STORES: &[Prerequisite] = &[
-    GO,
+const POSTGRES: Prerequisite = Prerequisite::package(
+    "PostgreSQL (initdb)",
     // Debian keeps the programs of each version in a folder of its own.
-    Prerequisite::package(
-        "PostgreSQL (initdb)",
-        "initdb --version || ls /usr/lib/postgresql/*/bin/initdb",
-        "postgresql",
-    ),
-    Prerequisite::package("iproute2 (ip)", "ip -Version", "iproute2"),
+    "initdb --version || ls /usr/lib/postgresql/*/bin/initdb",
+    "postgresql",
+);
+const ROOT: &[Prerequisite] = &[
     Prerequisite::given("root, for mounts, network namespaces and containers", "[ \"$(id -u)\" = 0 ]"),
+    Prerequisite::package("iproute2 (ip)", "ip -Version", "iproute2"),
 ];
-
-/// What the other slow stories need.
-const SLOW: &[Prerequisite] = &[
-    NODE,
-    LIBRDKAFKA_TOOLS,
-    CHROMIUM,
-    Prerequisite::package("nginx", "PATH=\"$PATH:/usr/sbin\" nginx -v", "nginx-light"),
+const NGINX: Prerequisite =
+    Prerequisite::package("nginx", "PATH=\"$PATH:/usr/sbin\" nginx -v", "nginx-light");
+const SHELL_TOOLS: &[Prerequisite] = &[
     Prerequisite::package("curl", "curl --version", "curl"),
     Prerequisite::package("jq", "jq --version", "jq"),
     Prerequisite::package("strace", "strace --version", "strace"),
     Prerequisite::package("kcat", "kcat -V", "kcat"),
+];
+const OLD_NATS: Prerequisite = Prerequisite::package(
+    "a NATS server before version 2.14 (nats-server)",
+    "PATH=\"$PATH:/usr/sbin\" nats-server --version",
+    "nats-server",
+);
+const PROMETHEUS: Prerequisite =
+    Prerequisite::package("Prometheus (prometheus)", "prometheus --version", "prometheus");
+const PACKAGE_TOOLS: &[Prerequisite] = &[
     Prerequisite::package("GnuPG (gpg, gpg-agent)", "gpg-agent --version", "gnupg"),
-    Prerequisite::package(
-        "a NATS server before version 2.14 (nats-server)",
-        "PATH=\"$PATH:/usr/sbin\" nats-server --version",
-        "nats-server",
-    ),
     Prerequisite::package("Nix (nix)", "nix --version", "nix-bin"),
-    Prerequisite::package("Prometheus (prometheus)", "prometheus --version", "prometheus"),
+];
+const CONTAINERS: &[Prerequisite] = &[
     Prerequisite::package("Podman (podman)", "podman --version", "podman"),
     Prerequisite::package("iptables", "iptables --version", "iptables"),
     Prerequisite::package(
@@ -107,29 +107,70 @@ const SLOW: &[Prerequisite] = &[
     ),
     Prerequisite::package("docker-compose", "docker-compose --version", "docker-compose"),
 ];
+const VALGRIND: Prerequisite = Prerequisite::package("Valgrind (valgrind)", "valgrind --version", "valgrind");
 
-/// What only the full tier needs.
-const FULL: &[Prerequisite] =
-    &[Prerequisite::package("Valgrind (valgrind)", "valgrind --version", "valgrind")];
+/// What a suite can ask for in `interop/suites.toml`. `interop::Kit` builds the clients and the S3 server.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Need {
+    Browser,
+    /// Confluent's client for JavaScript, and the Rust clients. Both builds compile librdkafka.
+    CompiledClients,
+    Containers,
+    GoClients,
+    JsClients,
+    Nats,
+    OldJavaClient,
+    PackageTools,
+    Postgres,
+    Prometheus,
+    Root,
+    S3,
+    ShellTools,
+    Valgrind,
+}
 
-/// Checks what a tier needs.
-pub(crate) fn check(tier: Tier, skips: Skips) -> Result<(), TaskError> {
-    match tier {
-        Tier::Default => require(&[BASIC], skips),
-        Tier::Ci => require(&[BASIC, STORES, SLOW], skips),
-        Tier::Full => require(&[BASIC, STORES, SLOW, FULL], skips),
+impl Need {
+    fn prerequisites(self) -> &'static [Prerequisite] {
+        match self {
+            // npm downloads the checker of accessibility.
+            Self::Browser => &[CHROMIUM, NGINX, NODE],
+            Self::CompiledClients => &[LIBRDKAFKA_TOOLS],
+            Self::Containers => CONTAINERS,
+            Self::GoClients | Self::S3 => &[GO],
+            Self::JsClients => &[NODE],
+            // The stories build the current server with Go.
+            Self::Nats => &[GO, OLD_NATS],
+            Self::OldJavaClient => &[JAVA],
+            Self::PackageTools => PACKAGE_TOOLS,
+            Self::Postgres => &[POSTGRES],
+            Self::Prometheus => &[PROMETHEUS],
+            Self::Root => ROOT,
+            Self::ShellTools => SHELL_TOOLS,
+            Self::Valgrind => &[VALGRIND],
+        }
     }
+}
+
+/// Checks what all stories need, and these needs.
+pub(crate) fn check(needs: &[Need], skips: Skips) -> Result<(), TaskError> {
+    let mut lists = vec![BASIC];
+    lists.extend(needs.iter().map(|need| need.prerequisites()));
+    require(&lists, skips)
 }
 
 /// Checks what `cargo xtask faults` needs.
 pub(crate) fn check_stores() -> Result<(), TaskError> {
-    require(&[STORES], Skips::Allowed)
+    require(&[Need::S3, Need::Postgres, Need::Root].map(Need::prerequisites), Skips::Allowed)
 }
 
 /// Names all that is missing in one message, which is an error unless skips are allowed.
 fn require(lists: &[&[Prerequisite]], skips: Skips) -> Result<(), TaskError> {
-    let mut missing: Vec<&Prerequisite> =
-        lists.iter().copied().flatten().filter(|prerequisite| !prerequisite.is_met()).collect();
+    let mut missing: Vec<&Prerequisite> = lists.iter().copied().flatten().collect();
+    missing.sort_by_key(|prerequisite| prerequisite.name);
+    missing.dedup_by_key(|prerequisite| prerequisite.name);
+    missing.retain(|prerequisite| !prerequisite.is_met());
+
     let packages: Vec<&str> =
         missing.iter().flat_map(|prerequisite| prerequisite.packages.split_whitespace()).collect();
     if !packages.is_empty() && std::env::var_os("CI").is_some_and(|value| value == "true") {
@@ -178,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_tier_never_calls_apt_get() {
+    fn a_suite_without_needs_never_calls_apt_get() {
         assert!(BASIC.iter().all(|prerequisite| prerequisite.packages.is_empty()));
     }
 }

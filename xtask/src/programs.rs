@@ -11,8 +11,8 @@ use crate::workspace::Workspace;
 /// Builds librdkafka without optimisation, which takes most of its build time. No story needs a fast client.
 pub(crate) const QUICK_C_BUILD: [(&str, &str); 2] = [("CFLAGS", "-O0 -g0"), ("CXXFLAGS", "-O0 -g0")];
 
-/// Builds the Go clients and returns their folder.
-pub(crate) fn build_go(workspace: &Workspace) -> Result<PathBuf, TaskError> {
+/// Builds these packages of `interop/go`, and returns their folder.
+pub(crate) fn build_go(workspace: &Workspace, packages: &[&str]) -> Result<PathBuf, TaskError> {
     let folder = workspace.interop_cache().join("go");
     fs::create_dir_all(&folder).map_err(TaskError::file(&folder))?;
     process::run(
@@ -22,7 +22,7 @@ pub(crate) fn build_go(workspace: &Workspace) -> Result<PathBuf, TaskError> {
             .env("GOTOOLCHAIN", "local")
             .args(["build", "-mod=readonly", "-o"])
             .arg(&folder)
-            .args(["./franz-go", "./sarama", "./kafka-go", "./steady", "./busy", "./testcontainers"]),
+            .args(packages),
     )?;
     Ok(folder)
 }

@@ -1,14 +1,36 @@
 //! Builds and runs the Rust tests: with nextest where it is installed, because it runs several test programs at once, and
-//! otherwise with `cargo test`. The commands name the whole workspace where they can, so that they use the same features and the same build.
+//! otherwise with `cargo test`.
 
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use clap::ValueEnum;
+
 use crate::counts::Counts;
 use crate::process::{self, TaskError};
-use crate::tier::Tier;
 use crate::workspace::Workspace;
+
+/// How many cycles and seeds the tests play.
+#[derive(Clone, Copy, Default, ValueEnum)]
+pub(crate) enum Length {
+    /// As many as the budgets of the gate and the suites allow
+    #[default]
+    Normal,
+    /// Several times as many
+    Long,
+}
+
+impl Length {
+    /// Tells the Rust tests or stories that this command runs.
+    pub(crate) fn pass_to(self, command: &mut Command) {
+        let value = match self {
+            Self::Normal => "normal",
+            Self::Long => "long",
+        };
+        command.env("TEST_LENGTH", value);
+    }
+}
 
 /// The packages whose tests run.
 #[derive(Clone, Copy)]
@@ -31,19 +53,20 @@ pub(crate) fn build(workspace: &Workspace) -> Result<(), TaskError> {
 }
 
 /// Runs the tests that need no other server, and the examples of the documentation.
-pub(crate) fn run(workspace: &Workspace, tier: Tier, packages: Packages) -> Result<Ran, TaskError> {
+pub(crate) fn run(workspace: &Workspace, length: Length, packages: Packages) -> Result<Ran, TaskError> {
     let has_nextest = process::succeeds(workspace.cargo().args(["nextest", "--version"]));
     let mut commands = Vec::new();
-    for arguments in command_lines(packages, &workspace.non_default_packages, has_nextest) {
+    for arguments in command_lines(packages, &workspace.non_default_packages(), has_nextest) {
         let mut cargo = workspace.cargo();
-        cargo.env("TEST_TIER", tier.name()).args(arguments.split(' '));
+        length.pass_to(&mut cargo);
+        cargo.args(arguments.split(' '));
         commands.push(cargo);
     }
     Ran::run_all(commands, workspace.target.join("rust-tests.log"))
 }
 
 /// The arguments of each run of cargo.
-fn command_lines(packages: Packages, non_default: &[String], has_nextest: bool) -> Vec<String> {
+fn command_lines(packages: Packages, non_default: &[&str], has_nextest: bool) -> Vec<String> {
     let mut nextest = "nextest run --workspace --color=never".to_owned();
     let mut cargo_test = "test --no-fail-fast".to_owned();
     match packages {
@@ -65,11 +88,12 @@ fn command_lines(packages: Packages, non_default: &[String], has_nextest: bool) 
     }
 }
 
-/// Runs the tests on real stores. They share their servers, so nextest, with a process for each test, does not suit them.
-pub(crate) fn run_on_stores(workspace: &Workspace) -> Result<Ran, TaskError> {
+/// Runs the test programs with this name, which `cargo test` leaves out. Their tests share real servers, so
+/// nextest, with a process for each test, does not suit them.
+pub(crate) fn run_program(workspace: &Workspace, program: &str) -> Result<Ran, TaskError> {
     let mut cargo = workspace.cargo();
-    cargo.args(["test", "--workspace", "--test", "servers"]);
-    Ran::run_all(vec![cargo], workspace.target.join("store-tests.log"))
+    cargo.args(["test", "--workspace", "--no-fail-fast", "--test", program]);
+    Ran::run_all(vec![cargo], workspace.target.join(format!("{program}-tests.log")))
 }
 
 impl Ran {

@@ -11,17 +11,16 @@ pub(crate) struct Steps {
 }
 
 struct Step {
-    name: &'static str,
+    name: String,
     took: Duration,
     failed: bool,
 }
 
 impl Steps {
-    /// Runs one step. Returns its error and also records it, so that a caller may run the next step and still fail at the
-    /// end.
+    /// Runs one step. It also prints and records the error, so that a caller may go on and still fail at the end.
     pub(crate) fn run<T>(
         &mut self,
-        name: &'static str,
+        name: &str,
         work: impl FnOnce() -> Result<T, TaskError>,
     ) -> Result<T, TaskError> {
         println!("\n=== {name}");
@@ -30,8 +29,13 @@ impl Steps {
         if let Err(error) = &outcome {
             eprintln!("xtask: {name}: {error}");
         }
-        self.done.push(Step { name, took: start.elapsed(), failed: outcome.is_err() });
+        self.done.push(Step { name: name.to_owned(), took: start.elapsed(), failed: outcome.is_err() });
         outcome
+    }
+
+    /// Runs a step whose failure does not stop the next one. [`Self::verdict`] reports it.
+    pub(crate) fn attempt(&mut self, name: &str, work: impl FnOnce() -> Result<(), TaskError>) {
+        let _recorded = self.run(name, work);
     }
 
     /// Prints the minutes that each step took.
@@ -46,7 +50,8 @@ impl Steps {
 
     /// An error that names the steps that failed, if any did.
     pub(crate) fn verdict(&self) -> Result<(), TaskError> {
-        let failed: Vec<&str> = self.done.iter().filter(|step| step.failed).map(|step| step.name).collect();
+        let failed: Vec<&str> =
+            self.done.iter().filter(|step| step.failed).map(|step| step.name.as_str()).collect();
         if failed.is_empty() { Ok(()) } else { Err(TaskError::Steps(failed.join(", "))) }
     }
 }

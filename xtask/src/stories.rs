@@ -6,21 +6,45 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::{Args, ValueEnum};
+use serde::Deserialize;
 
 use crate::counts::{Counts, Skips};
 use crate::interop::Kit;
-use crate::prerequisites;
 use crate::process::{self, TaskError};
-use crate::tier::{Part, Tier};
+use crate::rust_tests::Length;
+use crate::suites::{Suite, Suites};
 use crate::workspace::Workspace;
+use crate::{clients_table, prerequisites};
 
 /// How the binary is built that the stories run.
-#[derive(Clone, Copy, ValueEnum)]
+#[derive(Clone, Copy, Default, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
 pub(crate) enum Profile {
     /// As users build it
     Release,
     /// As the Rust tests build it: quicker, and with checks for overflow
+    #[default]
     Dev,
+}
+
+impl Profile {
+    /// Builds the programs that the stories run, and returns the binary of milepost.
+    pub(crate) fn build(self, workspace: &Workspace) -> Result<PathBuf, TaskError> {
+        let flags = match self {
+            // Examples turn on the features of the tests, so cargo reuses the build of `cargo test`.
+            Self::Dev => ["--workspace", "--bins", "--examples"],
+            Self::Release => ["--release", "--package", "milepost-cli"],
+        };
+        process::run(workspace.cargo().arg("build").args(flags))?;
+        Ok(self.binary(workspace))
+    }
+
+    fn binary(self, workspace: &Workspace) -> PathBuf {
+        match self {
+            Self::Dev => workspace.target.join("debug/milepost"),
+            Self::Release => workspace.target.join("release/milepost"),
+        }
+    }
 }
 
 /// The server under test.
@@ -37,12 +61,12 @@ const PYTEST_TESTS_FAILED: i32 = 1;
 
 /// One run of the stories.
 pub(crate) struct Request<'a> {
-    /// Which stories run, and with how many cycles.
-    pub(crate) tier: Tier,
-    /// Whether those of the default tier are left out.
-    pub(crate) part: Part,
-    /// The binary of milepost. Some stories use its command line as a client, whichever server is under test.
-    pub(crate) binary: &'a Path,
+    /// The suite whose stories run; `None` for all stories.
+    pub(crate) suite: Option<&'a Suite>,
+    /// How many cycles they play.
+    pub(crate) length: Length,
+    /// The build of milepost. Some stories use its command line as a client, whichever server is under test.
+    pub(crate) profile: Profile,
     /// The server under test.
     pub(crate) against: Server,
     /// Further arguments of pytest.
@@ -52,14 +76,17 @@ pub(crate) struct Request<'a> {
 /// The flags of `cargo xtask stories`.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Which stories run, and with how many cycles
-    #[arg(long, value_enum, default_value_t = Tier::Full)]
-    tier: Tier,
+    /// Run only stories of this suite or of `gate`, and set up only what they need
+    #[arg(long)]
+    suite: Option<String>,
+    /// How many cycles the stories play
+    #[arg(long, value_enum, default_value_t)]
+    length: Length,
     /// The server under test; every story not marked `own_binary` must pass against Kafka too
     #[arg(long, value_enum, default_value_t = Server::Milepost)]
     against: Server,
     /// How to build the binary of milepost
-    #[arg(long, value_enum, default_value_t = Profile::Release)]
+    #[arg(long, value_enum, default_value_t)]
     profile: Profile,
     /// Arguments for pytest after `--`, such as `-k zombie`
     #[arg(last = true)]
@@ -69,13 +96,17 @@ pub(crate) struct Options {
 /// `cargo xtask stories`. It allows skips, because the chosen stories may need only some of the tools.
 pub(crate) fn run_alone(options: &Options) -> Result<(), TaskError> {
     let workspace = Workspace::find()?;
-    prerequisites::check(options.tier, Skips::Allowed)?;
-    let kit = Kit::set_up(&workspace, options.tier)?;
-    let binary = build_binary(&workspace, options.profile)?;
+    let suites = Suites::read(&workspace.root)?;
+    let suite = options.suite.as_deref().map(|name| suites.find(name)).transpose()?;
+    let needs = suite.map_or_else(|| suites.all_needs(), |suite| suite.needs.clone());
+    prerequisites::check(&needs, Skips::Allowed)?;
+    let kit = Kit::set_up(&workspace, &needs)?;
+    options.profile.build(&workspace)?;
+
     let request = Request {
-        tier: options.tier,
-        part: Part::Whole,
-        binary: &binary,
+        suite,
+        length: options.length,
+        profile: options.profile,
         against: options.against,
         pytest_arguments: &options.pytest_arguments,
     };
@@ -84,64 +115,45 @@ pub(crate) fn run_alone(options: &Options) -> Result<(), TaskError> {
     counts.verdict(Skips::Allowed)
 }
 
-/// Builds the binary that the stories run.
-pub(crate) fn build_binary(workspace: &Workspace, profile: Profile) -> Result<PathBuf, TaskError> {
-    let mut build = workspace.cargo();
-    match profile {
-        Profile::Dev => {
-            // These are the packages and features of `cargo run` and `cargo test`.
-            process::run(build.args(["build", "--bin", "milepost"]))?;
-            tested_binary(workspace)
-        }
-        Profile::Release => {
-            process::run(build.args(["build", "--release", "--package", "milepost-cli"]))?;
-            Ok(workspace.target.join("release/milepost"))
-        }
-    }
-}
-
-/// The binary that `cargo test` has built for the tests of the command line.
-pub(crate) fn tested_binary(workspace: &Workspace) -> Result<PathBuf, TaskError> {
-    let binary = workspace.target.join("debug/milepost");
-    fs::metadata(&binary).map_err(TaskError::file(&binary))?;
-    Ok(binary)
-}
-
 /// Runs the stories and counts the results. A failed story is not an error here; an error means that they could not run.
 pub(crate) fn run(workspace: &Workspace, kit: &Kit, request: &Request<'_>) -> Result<Counts, TaskError> {
-    let counts_file = workspace.interop_cache().join("counts.json");
-    remove(&counts_file)?;
+    // A run of chosen stories, or one against Kafka, must not replace the reports of a whole suite.
+    let is_whole = matches!(request.against, Server::Milepost) && request.pytest_arguments.is_empty();
+    let report_name = match request.suite {
+        Some(suite) if is_whole => &suite.name,
+        _ => "chosen",
+    };
+    let reports = workspace.reports().join(report_name);
+    make_empty(&reports)?;
+    let counts_file = reports.join("counts.json");
+
+    let binary = request.profile.binary(workspace);
     let mut command = Command::new(&kit.python);
     command.current_dir(workspace.root.join("interop")).args(["-m", "pytest", "stories"]);
     // pytest would take the paths in the options for tests, and use the `pyproject.toml` above them.
     command.args(["--config-file", "pytest.ini"]);
     command.env("INTEROP_CACHE", workspace.interop_cache());
     command.arg("--counts").arg(&counts_file);
-    command.arg("--tier").arg(request.tier.name()).arg("--cli").arg(request.binary);
+    command.arg("--junitxml").arg(reports.join("times.xml"));
+    command.arg("--results").arg(reports.join(clients_table::RESULTS_FILE));
+    request.length.pass_to(&mut command);
+    command.arg("--cli").arg(&binary);
     command.arg("--packager").arg(&workspace.this_program);
     match request.against {
-        Server::Milepost => command.arg("--milepost").arg(request.binary),
+        Server::Milepost => command.arg("--milepost").arg(&binary),
         Server::Kafka => command.arg("--kafka").arg(&workspace.this_program),
     };
     for (option, value) in &kit.options {
         command.arg(option).arg(value);
     }
-    // The Rust tests have built it.
+    // Only the development build has it.
     let bench = workspace.target.join("debug/bench");
     if bench.exists() {
         command.arg("--bench").arg(bench);
     }
-    if request.part == Part::Slow {
-        command.arg("--only-slow").arg("--earlier-results").arg(workspace.default_story_results());
-    }
-    // A run of chosen stories, or one against another server, gives no results for the tables of clients.
-    if matches!(request.against, Server::Milepost) && request.pytest_arguments.is_empty() {
-        let results = match request.tier {
-            Tier::Default => workspace.default_story_results(),
-            Tier::Ci | Tier::Full => workspace.story_results(),
-        };
-        remove(&results)?;
-        command.arg("--results").arg(results);
+    if let Some(suite) = request.suite {
+        command.arg("--suite").arg(&suite.name);
+        command.args(suite.workers.map(|workers| format!("--numprocesses={workers}")));
     }
     command.args(request.pytest_arguments);
     check_complete(process::run(&mut command))?;
@@ -156,8 +168,11 @@ fn check_complete(outcome: Result<(), TaskError>) -> Result<(), TaskError> {
     }
 }
 
-fn remove(path: &Path) -> Result<(), TaskError> {
-    if path.exists() { fs::remove_file(path).map_err(TaskError::file(path)) } else { Ok(()) }
+fn make_empty(folder: &Path) -> Result<(), TaskError> {
+    if folder.exists() {
+        fs::remove_dir_all(folder).map_err(TaskError::file(folder))?;
+    }
+    fs::create_dir_all(folder).map_err(TaskError::file(folder))
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! `cargo xtask test`: runs the tests of a tier. It checks the machine, sets up the clients while the Rust tests build, and runs
-//! the Rust tests beside the stories with real clients.
+//! `cargo xtask test`: runs the tests of the gate, or named suites. It checks the machine, and sets up the
+//! clients while Rust compiles.
 
 use std::thread;
 
@@ -8,25 +8,28 @@ use clap::Args;
 use crate::counts::{Counts, Skips};
 use crate::interop::{self, Kit};
 use crate::process::TaskError;
-use crate::rust_tests::{Packages, Ran};
+use crate::rust_tests::{Length, Packages};
 use crate::steps::Steps;
-use crate::stories::{self, Profile, Request, Server};
-use crate::tier::{Part, Tier};
+use crate::stories::{self, Request, Server};
+use crate::suites::{GATE, Suite, Suites};
 use crate::workspace::Workspace;
 use crate::{clients_table, prerequisites, rust_tests};
 
 /// The flags of `cargo xtask test`.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Which tests run; the stories of `full` use the release build
-    #[arg(long, value_enum, default_value_t = Tier::Default)]
-    tier: Tier,
+    /// The suites to run; `gate` is all Rust tests and the gate's stories
+    #[arg(value_name = "SUITE", default_value = GATE)]
+    suites: Vec<String>,
+    /// List the suites, and run nothing
+    #[arg(long, exclusive = true)]
+    list: bool,
+    /// How many cycles and seeds the tests play
+    #[arg(long, value_enum, default_value_t)]
+    length: Length,
     /// Leave out the Rust tests of plain `cargo test`, which has run before
     #[arg(long)]
     after_cargo_test: bool,
-    /// With `--tier ci`: leave out the tests of the default tier, which has run before
-    #[arg(long)]
-    only_slow: bool,
     /// Pass although tests are skipped because this machine lacks something
     #[arg(long)]
     allow_skips: bool,
@@ -35,66 +38,103 @@ pub(crate) struct Options {
 /// Runs the tests. All of them run even if one fails, so that one run shows every failure.
 pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     let workspace = Workspace::find()?;
-    let (tier, part) = (options.tier, part(options, &workspace)?);
-    let skips = if options.allow_skips { Skips::Allowed } else { Skips::Refused };
-    let packages = if options.after_cargo_test { Packages::NonDefault } else { Packages::All };
-    let mut steps = Steps::default();
-    // The caller prints this error, so it is not a step.
-    prerequisites::check(tier, skips)?;
-    let kit = steps.run("build of the Rust tests, set-up of the clients", || prepare(&workspace, tier))?;
-    let binary = match tier {
-        Tier::Default | Tier::Ci => stories::tested_binary(&workspace)?,
-        Tier::Full => steps.run("release build", || stories::build_binary(&workspace, Profile::Release))?,
-    };
+    let suites = Suites::read(&workspace.root)?;
+    if options.list {
+        for suite in suites.beyond_gate() {
+            println!("{:18}{}", suite.name, suite.about);
+        }
+        return Ok(());
+    }
 
-    let mut total = Counts::default();
-    let mut judge = |counts: Result<Counts, TaskError>| {
-        let counts = counts.inspect_err(|_| total.note_failure())?;
-        total += counts;
-        counts.verdict(skips)
-    };
-    // `steps` records the outcome of each step.
-    if tier != Tier::Default {
-        let _ = steps.run("Rust tests on real stores", || {
-            judge(rust_tests::run_on_stores(&workspace).and_then(Ran::report))
+    let chosen = options.suites.iter().map(|name| suites.find(name)).collect::<Result<Vec<_>, _>>()?;
+    let needs: Vec<_> = chosen.iter().flat_map(|suite| suite.needs.iter().copied()).collect();
+    let skips = if options.allow_skips { Skips::Allowed } else { Skips::Refused };
+    prerequisites::check(&needs, skips)?;
+
+    let mut run =
+        Run { workspace: &workspace, options, skips, steps: Steps::default(), total: Counts::default() };
+    for suite in chosen {
+        run.suite(suite);
+    }
+    run.steps.print();
+    println!("\nRust tests and stories:\n{}", run.total);
+    run.steps.verdict()
+}
+
+/// One run of the command, with its results so far.
+struct Run<'a> {
+    workspace: &'a Workspace,
+    options: &'a Options,
+    skips: Skips,
+    steps: Steps,
+    total: Counts,
+}
+
+impl Run<'_> {
+    fn suite(&mut self, suite: &Suite) {
+        let workspace = self.workspace;
+        let name = &suite.name;
+        let Ok(kit) = self.steps.run(&format!("{name}: build and set-up"), || prepare(workspace, suite))
+        else {
+            self.total.note_failure();
+            return;
+        };
+
+        if let Some(program) = &suite.rust_test {
+            self.count(&format!("{name}: Rust tests"), || {
+                rust_tests::run_program(workspace, program)?.report()
+            });
+        }
+
+        let request = Request {
+            suite: Some(suite),
+            length: self.options.length,
+            profile: suite.profile,
+            against: Server::Milepost,
+            pytest_arguments: &[],
+        };
+        let run_stories = || stories::run(workspace, &kit, &request);
+        if name == GATE {
+            self.beside_rust_tests(run_stories);
+        } else {
+            self.count(&format!("{name}: stories"), run_stories);
+        }
+
+        // The table shows all clients, so it differs from a run with skips.
+        if name == clients_table::SUITE && !self.total.has_unexpected_skips() {
+            self.steps.attempt("the table in docs/compatibility.md", || clients_table::check(workspace));
+        }
+    }
+
+    /// Stories often wait, so the Rust tests use the processors meanwhile.
+    fn beside_rust_tests(&mut self, run_stories: impl FnOnce() -> Result<Counts, TaskError>) {
+        let workspace = self.workspace;
+        let length = self.options.length;
+        let packages = if self.options.after_cargo_test { Packages::NonDefault } else { Packages::All };
+        thread::scope(|scope| {
+            let rust = scope.spawn(|| rust_tests::run(workspace, length, packages));
+            self.count("gate: stories", run_stories);
+            self.count("gate: rest of the Rust tests", || interop::joined(rust)?.report());
         });
     }
-    let request = Request { tier, part, binary: &binary, against: Server::Milepost, pytest_arguments: &[] };
-    // Both kinds of tests often wait, so together they keep the processors busy.
-    thread::scope(|scope| {
-        let rust = (part == Part::Whole).then(|| scope.spawn(|| rust_tests::run(&workspace, tier, packages)));
-        let _ = steps.run("stories with real clients", || judge(stories::run(&workspace, &kit, &request)));
-        if let Some(rust) = rust {
-            let _ =
-                steps.run("rest of the Rust tests", || judge(interop::joined(rust).and_then(Ran::report)));
-        }
-    });
-    // The tables show all stories, so they differ from a run with skips.
-    if tier != Tier::Default && !total.has_unexpected_skips() {
-        let _ = steps.run("tables in docs/compatibility.md", || clients_table::check(&workspace));
+
+    /// Runs tests as one step, and adds their results to the total.
+    fn count(&mut self, step: &str, tests: impl FnOnce() -> Result<Counts, TaskError>) {
+        self.steps.attempt(step, || {
+            let counts = tests().inspect_err(|_| self.total.note_failure())?;
+            self.total += counts;
+            counts.verdict(self.skips)
+        });
     }
-    steps.print();
-    println!("\nRust tests and stories:\n{total}");
-    steps.verdict()
 }
 
-fn part(options: &Options, workspace: &Workspace) -> Result<Part, TaskError> {
-    let problem = if !options.only_slow {
-        return Ok(Part::Whole);
-    } else if options.tier != Tier::Ci {
-        format!("--only-slow does not work with the tier {}; pass --tier ci", options.tier.name())
-    } else if !workspace.default_story_results().exists() {
-        "--only-slow needs the results of the default tier; run cargo xtask test first".to_owned()
-    } else {
-        return Ok(Part::Slow);
-    };
-    Err(TaskError::Unexpected(problem))
-}
-
-fn prepare(workspace: &Workspace, tier: Tier) -> Result<Kit, TaskError> {
+fn prepare(workspace: &Workspace, suite: &Suite) -> Result<Kit, TaskError> {
     thread::scope(|scope| {
-        let kit = scope.spawn(|| Kit::set_up(workspace, tier));
-        rust_tests::build(workspace)?;
+        let kit = scope.spawn(|| Kit::set_up(workspace, &suite.needs));
+        if suite.name == GATE {
+            rust_tests::build(workspace)?;
+        }
+        suite.profile.build(workspace)?;
         interop::joined(kit)
     })
 }

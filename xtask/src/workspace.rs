@@ -14,8 +14,16 @@ pub(crate) struct Workspace {
     /// The path of this program. Read at the start: `cargo test` may replace the file, and then the operating system reports
     /// the path as deleted.
     pub(crate) this_program: PathBuf,
-    /// The packages that plain `cargo test` leaves out, such as the simulation.
-    pub(crate) non_default_packages: Vec<String>,
+    /// The members of the workspace.
+    pub(crate) packages: Vec<Package>,
+}
+
+/// A member of the workspace.
+pub(crate) struct Package {
+    pub(crate) name: String,
+    folder: PathBuf,
+    /// Whether plain `cargo test` covers it.
+    is_default: bool,
 }
 
 impl Workspace {
@@ -37,7 +45,7 @@ impl Workspace {
             root: folder("workspace_root")?,
             target: folder("target_directory")?,
             this_program,
-            non_default_packages: non_default_packages(&metadata)?,
+            packages: packages(&metadata)?,
         })
     }
 
@@ -51,31 +59,41 @@ impl Workspace {
         self.target.join("interop")
     }
 
-    /// The results of the last full run of the stories, by client.
-    pub(crate) fn story_results(&self) -> PathBuf {
-        self.interop_cache().join("results.json")
+    /// The folder for the counts, times and results of the last run of each suite.
+    pub(crate) fn reports(&self) -> PathBuf {
+        self.target.join("reports")
     }
 
-    /// The results of the last run of the default tier, which a run of the slow stories completes.
-    pub(crate) fn default_story_results(&self) -> PathBuf {
-        self.interop_cache().join("results-default.json")
+    /// The packages that plain `cargo test` leaves out, such as the simulation.
+    pub(crate) fn non_default_packages(&self) -> Vec<&str> {
+        let left_out = self.packages.iter().filter(|package| !package.is_default);
+        left_out.map(|package| package.name.as_str()).collect()
+    }
+
+    /// The name of the innermost package that contains a file, which is named from the root.
+    pub(crate) fn package_with(&self, file: &str) -> Option<&str> {
+        let path = self.root.join(file);
+        let around = self.packages.iter().filter(|package| path.starts_with(&package.folder));
+        let innermost = around.max_by_key(|package| package.folder.components().count())?;
+        Some(&innermost.name)
     }
 }
 
-fn non_default_packages(metadata: &serde_json::Value) -> Result<Vec<String>, TaskError> {
+fn packages(metadata: &serde_json::Value) -> Result<Vec<Package>, TaskError> {
     let missing = |what: &str| TaskError::Unexpected(format!("cargo metadata does not name {what}"));
     let packages = metadata["packages"].as_array().ok_or_else(|| missing("the packages"))?;
     let default_ids =
         metadata["workspace_default_members"].as_array().ok_or_else(|| missing("the default members"))?;
 
-    let mut names = Vec::new();
+    let mut members = Vec::new();
     for package in packages {
-        if !default_ids.contains(&package["id"]) {
-            let name = package["name"].as_str().ok_or_else(|| missing("a package"))?;
-            names.push(name.to_owned());
-        }
+        let name = package["name"].as_str().ok_or_else(|| missing("a package"))?;
+        let manifest = package["manifest_path"].as_str().map(Path::new);
+        let folder = manifest.and_then(Path::parent).ok_or_else(|| missing("the folder of a package"))?;
+        let is_default = default_ids.contains(&package["id"]);
+        members.push(Package { name: name.to_owned(), folder: folder.to_owned(), is_default });
     }
-    Ok(names)
+    Ok(members)
 }
 
 fn cargo_at(folder: &Path) -> Command {
@@ -90,10 +108,18 @@ mod tests {
 
     #[test]
     fn cargo_test_leaves_out_no_part_of_the_product() {
-        let mut left_out = Workspace::find().unwrap().non_default_packages;
+        let workspace = Workspace::find().unwrap();
+        let mut left_out = workspace.non_default_packages();
         left_out.sort();
-        let expected =
-            ["bench", "milepost-fuzzing", "milepost-measure", "milepost-sim", "milepost-storage", "xtask"];
+        let expected = [
+            "bench",
+            "milepost-features",
+            "milepost-fuzzing",
+            "milepost-measure",
+            "milepost-sim",
+            "milepost-storage",
+            "xtask",
+        ];
         assert_eq!(left_out, expected);
     }
 }

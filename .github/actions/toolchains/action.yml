@@ -1,5 +1,5 @@
 name: toolchains
-description: Installs the toolchains of all tiers. The tests install the system tools themselves, because runners set CI=true.
+description: Installs the toolchains of the gate and the suites. The tests install the system tools themselves, because runners set CI=true.
 
 runs:
   using: composite

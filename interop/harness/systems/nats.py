@@ -191,8 +191,13 @@ class Consumer(MovableRig):
         client.api(pause, {"pause_until": "2200-01-01T00:00:00Z"})
         inbox = client.connection.new_inbox()
         subscription = client.run(client.connection.subscribe(inbox))
-        client.run(client.connection.publish(f"$JS.API.CONSUMER.MSG.NEXT.{self.stream}.{self.name}", b"1", inbox))
-        wait_until(lambda: self.info()["num_waiting"] == 1, "the request did not wait")
+
+        def request_waits() -> bool:
+            client.run(client.connection.publish(f"$JS.API.CONSUMER.MSG.NEXT.{self.stream}.{self.name}", b"1", inbox))
+            return bool(self.info()["num_waiting"] > 0)
+
+        # A cluster can drop a request, for example if the leader does not know its inbox yet. Real clients ask again too.
+        wait_until(request_waits, "the request did not wait", 1)
         yield
         client.run(subscription.unsubscribe())
         wait_until(lambda: self.info()["num_waiting"] == 0, "the request did not end")

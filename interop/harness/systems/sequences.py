@@ -1,19 +1,13 @@
 """The seeds of the random sequences of moves."""
 
 import os
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 
-import pytest
-
-# The variable SEQUENCES sets the number of sequences for each set-up in the full tier.
+# The variable SEQUENCES sets the number of sequences for each set-up.
 SEEDS = range(int(os.environ.get("SEQUENCES", "1")))
 ROUNDS = 3
 
 
-def cases(set_ups: Iterable[tuple[object, ...]], in_ci: Collection[tuple[object, ...]] = ()) -> list[object]:
-    """Each set-up with each seed. Only the first seed of the set-ups `in_ci` runs outside the full tier."""
-    return [
-        pytest.param(*set_up, seed, marks=() if seed == 0 and set_up in in_ci else pytest.mark.full_tier_only)
-        for seed in SEEDS
-        for set_up in set_ups
-    ]
+def cases(set_ups: Iterable[tuple[object, ...]]) -> list[tuple[object, ...]]:
+    """Each set-up with each seed."""
+    return [(*set_up, seed) for seed in SEEDS for set_up in set_ups]

@@ -16,10 +16,10 @@ const PARTITIONS: i32 = 10;
 /// The maximum memory of a description. It covers some hundred groups at a time, and never the whole document.
 const MEMORY_MAX_BYTES: u64 = 256 << 20;
 
-/// The number of groups: in the full tier the number that the command line is designed for, otherwise a tenth of it.
+/// The number of groups: in a long run the number that the command line is designed for, otherwise a tenth of it.
 fn groups() -> usize {
-    match std::env::var("TEST_TIER").as_deref() {
-        Ok("full") => 10_000,
+    match std::env::var("TEST_LENGTH").as_deref() {
+        Ok("long") => 10_000,
         _ => 1_000,
     }
 }

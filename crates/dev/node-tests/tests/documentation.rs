@@ -16,7 +16,7 @@ fn table(page: &str, heading: &str) -> Vec<String> {
     lines.take_while(|line| line.starts_with('|')).map(first_three).collect()
 }
 
-/// The stories fill the last column of the table of APIs, and `cargo xtask clients-table` compares it.
+/// Further columns are written by hand.
 fn first_three(line: &str) -> String {
     let cells: Vec<&str> = line.split(" | ").take(3).collect();
     format!("{} |", cells.join(" | ").trim_end_matches(" |"))
@@ -106,7 +106,7 @@ fn the_table_of_apis_is_the_one_served() {
         })
         .collect();
     assert!(
-        table(COMPATIBILITY, "| API | key | versions | seen from |") == expected,
+        table(COMPATIBILITY, "| API | key | versions |") == expected,
         "the table of APIs in docs/compatibility.md should read:\n{}",
         expected.join("\n")
     );

@@ -1,7 +1,7 @@
 //! The whole broker on a disk that loses power, and on a store far away that servers take over from each other: many seeds, and
 //! the proof that bugs would be noticed.
 //!
-//! `SIM_SEEDS` sets the number of seeds, `TEST_TIER=full` runs all of them, and `SIM_SEED` replays one.
+//! `SIM_SEEDS` sets the number of seeds, `TEST_LENGTH=long` runs all of them, and `SIM_SEED` replays one.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -14,12 +14,12 @@ use milepost_sim::{
 };
 
 /// Seeds of a full run, and of an ordinary one.
-const FULL_SEEDS: u64 = 1000;
+const LONG_SEEDS: u64 = 1000;
 const ORDINARY_SEEDS: u64 = 150;
 /// Within how many seeds each planted bug must be noticed.
 const BUG_SEEDS: u64 = 200;
 
-/// Seeds with restores in an ordinary run. A full run has [`FULL_SEEDS`].
+/// Seeds with restores in an ordinary run. A full run has [`LONG_SEEDS`].
 const RESTORE_SEEDS: u64 = 30;
 
 /// Seeds that are played twice.
@@ -33,8 +33,8 @@ fn seeds(ordinary: u64) -> Vec<u64> {
     if let Some(seed) = number("SIM_SEED") {
         return vec![seed];
     }
-    let is_full = env::var("TEST_TIER").is_ok_and(|tier| tier == "full");
-    let count = number("SIM_SEEDS").unwrap_or(if is_full { FULL_SEEDS } else { ordinary });
+    let is_long = env::var("TEST_LENGTH").is_ok_and(|length| length == "long");
+    let count = number("SIM_SEEDS").unwrap_or(if is_long { LONG_SEEDS } else { ordinary });
     once_failed().into_iter().chain(0..count).collect()
 }
 

@@ -20,7 +20,7 @@ pub(crate) struct Missing(pub(crate) &'static str);
 
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} not found: see cargo xtask test --tier ci", self.0)
+        write!(f, "{} not found: see cargo xtask test clusters", self.0)
     }
 }
 
