@@ -7,6 +7,7 @@
 use std::error::Error;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Instant;
@@ -41,7 +42,11 @@ pub(crate) fn work(store: &OffsetStore, path: &str, handle: impl Fn(&str) -> Out
                 let Some((number, line)) = lines.next() else { break };
                 let (line, report, handle) = (line?, report.clone(), &handle);
                 let token = tracker.deliver(&file, number, None, Instant::now())?;
-                scope.spawn(move || report.send((token, handle(&line))));
+                scope.spawn(move || {
+                    // A thread that panics must report too, or the loop would wait for it for ever.
+                    let outcome = catch_unwind(AssertUnwindSafe(|| handle(&line)));
+                    report.send((token, outcome.unwrap_or_else(|_| Err("the handler panicked".into()))))
+                });
                 running += 1;
             }
             if running == 0 {
