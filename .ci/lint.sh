@@ -12,7 +12,7 @@ files() {
         grep --invert-match --line-regexp --fixed-strings --file .ci/lint-exempt.txt --file <(git ls-files --deleted) || true
 }
 
-[[ -x $TOOLS/bin/pip ]] || python3 -m venv "$TOOLS"
+[[ -x $TOOLS/bin/pip && -x $TOOLS/bin/python ]] || python3 -m venv --clear "$TOOLS"
 "$TOOLS/bin/pip" install --quiet --disable-pip-version-check "${PACKAGES[@]}"
 
 files '*.py' | xargs --no-run-if-empty "$TOOLS/bin/ruff" check --no-cache --config .ci/ruff.toml

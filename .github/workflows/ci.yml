@@ -27,7 +27,6 @@ jobs:
             ~/.cargo/registry
             ~/go/pkg/mod
           key: gate-${{ hashFiles('Cargo.*', '.ci/*', '.github/actions/**', 'interop/**/pom.xml', 'interop/go/go.sum', 'interop/js/*.json', 'interop/requirements.txt') }}
-          restore-keys: gate-
       # Some stories mount file systems and create networks, so they need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" bash .ci/run
       - name: Let the cache read what root has written

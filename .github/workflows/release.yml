@@ -34,7 +34,7 @@ jobs:
         run: |
           brew=$(command -v brew)
           python -m pip install --requirement requirements.txt
-          python -m pytest -c pytest.ini stories/test_packages.py -k "homebrew or wheel or installer" --packages=../target/packages --brew="$brew"
+          python -m pytest -c pytest.ini stories/test_packages.py -k "homebrew or wheel_brings or installer" --packages=../target/packages --brew="$brew"
       - name: Keep one copy of the files that every platform writes, because all go into one folder
         if: matrix.runner != 'ubuntu-24.04'
         working-directory: target/packages

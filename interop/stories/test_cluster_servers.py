@@ -83,7 +83,7 @@ def test_admin_clients_work_while_producers_are_told_of_an_absent_server(started
     a.kill()
     operator.wait_for_warm(1)
     assert (ports(b, [name]), ports(b, [])) == ({a.port, b.port, c.port}, {b.port, c.port})
-    for client in filter(clients.has, ["java", "librdkafka", "franz-go", "kafka-python", "kafkajs", "sarama"]):
+    for client in ["java", "librdkafka", "franz-go", "kafka-python", "kafkajs", "sarama"]:
         member = clients.start(client, cluster)
         # After that, librdkafka would ask the absent server too, in its first minute.
         if client != "librdkafka":

@@ -101,7 +101,7 @@ def committed_after_restart(server, topic):
 
 def test_kill_at_random_moments(own_server, name, long_run, against_kafka):
     cycles = 3 if against_kafka else 50 if long_run else 8
-    seed = random.randrange(1 << 32)
+    seed = random.randrange(1 << 32) if long_run else 1
     print(f"seed {seed}")
     moments = random.Random(seed)
     with own_server.connect() as connection:

@@ -117,7 +117,7 @@ def test_a_kept_group_without_an_offset_in_some_partition_is_a_warning(proxy):
         service.ask(wire.commit, {(name, 0): (0, "")})
     ui = Ui(proxy.cli, "--listen=0", "--metrics=0", "--interval=0.2", "--keep-offsets=kept")
     warning = 'rule="partly-committed",severity="warning"'
-    [series] = wait_until(lambda: [series for series in ui.metrics() if warning in series])
+    [series] = wait_until(lambda: [series for series in ui.metrics() if series.startswith("milepost_finding{") and warning in series])
     assert 'reader="kept"' in series
 
 

@@ -481,7 +481,8 @@ HEALTHY = {
     "recreated-earliest": (recreated, "- unverified unverified"),
     "deletion-earliest": (base(delete, policy="earliest", **AUTO_COMMIT), "- warning warning"),
     "confirmed-plan": (confirmed_plan, "- - -"),
-    "retired": (retired, "- - -"),
+    # A poll cannot tell this deletion from an expiry.
+    "retired": (retired, "- - lost-offsets"),
 }
 ROWS = INCIDENTS | HEALTHY
 # These would disturb the other scenes.

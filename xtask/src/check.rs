@@ -115,15 +115,13 @@ fn touched_packages<'a>(workspace: &'a Workspace, files: &[String]) -> Result<BT
     }
 
     let mut packages = BTreeSet::new();
-    let mut outside_paths = BTreeSet::new();
+    let mut mentions = BTreeSet::new();
     for file in files {
-        match workspace.package_with(file) {
-            Some(package) => packages.insert(package),
-            None => outside_paths.insert(path_in_sources(file)),
-        };
+        packages.extend(workspace.package_with(file));
+        mentions.extend(mentions_in_sources(file));
     }
 
-    // Tests read pages of the book, scenarios and fixtures, which belong to no package.
+    // Tests read pages of the book, scenarios and fixtures outside their package.
     for source in git_paths(workspace, &["ls-files", "-z", "crates/*.rs"])? {
         let path = workspace.root.join(&source);
         // Git also lists a file whose deletion is not staged.
@@ -131,19 +129,23 @@ fn touched_packages<'a>(workspace: &'a Workspace, files: &[String]) -> Result<BT
             continue;
         }
         let text = fs::read_to_string(&path).map_err(TaskError::file(&path))?;
-        if outside_paths.iter().any(|outside| text.contains(outside)) {
+        if mentions.iter().any(|mention| text.contains(mention)) {
             packages.extend(workspace.package_with(&source));
         }
     }
     Ok(packages)
 }
 
-/// How the source of a test names a file outside its package. Tests read whole folders of fixtures.
-fn path_in_sources(file: &str) -> String {
+/// The ways in which the source of a test may name a file outside its package.
+fn mentions_in_sources(file: &str) -> Vec<String> {
     let parts: Vec<&str> = file.split('/').collect();
     match parts[..] {
-        [top @ ("tests" | "fuzz"), folder, ..] => format!("../{top}/{folder}"),
-        _ => format!("../{file}"),
+        // Tests read whole folders of fixtures.
+        [top @ ("tests" | "fuzz"), folder, ..] => vec![format!("../{top}/{folder}")],
+        ["crates", _, package, "tests", "fixtures", ..] => vec![format!("{package}/tests/fixtures")],
+        // The tests of generated pages join the name of each page to the folder.
+        ["docs", ..] => vec![format!("../{file}"), "../docs\"".to_owned()],
+        _ => vec![format!("../{file}")],
     }
 }
 
@@ -161,6 +163,7 @@ mod tests {
         assert_eq!(touched("crates/broker/engine-shared/src/lib.rs"), ["milepost-engine-shared"]);
         assert!(touched("tests/scenarios/new.txt").contains(&"milepost-groups"));
         assert!(touched("docs/compatibility.md").contains(&"milepost-node-tests"));
+        assert!(touched("docs/cli/doctor.md").contains(&"milepost-systems"));
         assert!(touched("interop/stories/test_live.py").is_empty());
         assert_eq!(touched("Cargo.lock").len(), workspace.packages.len());
     }

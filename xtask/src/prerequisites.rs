@@ -117,9 +117,11 @@ pub(crate) enum Need {
     /// Confluent's client for JavaScript, and the Rust clients. Both builds compile librdkafka.
     CompiledClients,
     Containers,
+    Go,
     GoClients,
     JsClients,
     Nats,
+    Node,
     OldJavaClient,
     PackageTools,
     Postgres,
@@ -137,8 +139,8 @@ impl Need {
             Self::Browser => &[CHROMIUM, NGINX, NODE],
             Self::CompiledClients => &[LIBRDKAFKA_TOOLS],
             Self::Containers => CONTAINERS,
-            Self::GoClients | Self::S3 => &[GO],
-            Self::JsClients => &[NODE],
+            Self::Go | Self::GoClients | Self::S3 => &[GO],
+            Self::JsClients | Self::Node => &[NODE],
             // The stories build the current server with Go.
             Self::Nats => &[GO, OLD_NATS],
             Self::OldJavaClient => &[JAVA],

@@ -13,7 +13,8 @@ pub(crate) fn set_up(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     let python = folder.join("bin/python");
     let wanted = workspace.root.join("interop/requirements.txt");
     let installed = folder.join("requirements.txt");
-    if same_text(&wanted, &installed) {
+    // An update of Python can remove the program to which a cached environment links.
+    if python.exists() && same_text(&wanted, &installed) {
         return Ok(python);
     }
     fs::create_dir_all(&folder).map_err(TaskError::file(&folder))?;

@@ -85,9 +85,9 @@ pub(crate) struct Options {
     /// The server under test; every story not marked `own_binary` must pass against Kafka too
     #[arg(long, value_enum, default_value_t = Server::Milepost)]
     against: Server,
-    /// How to build the binary of milepost
-    #[arg(long, value_enum, default_value_t)]
-    profile: Profile,
+    /// How to build the binary of milepost [default: as the suite does, or dev]
+    #[arg(long, value_enum)]
+    profile: Option<Profile>,
     /// Arguments for pytest after `--`, such as `-k zombie`
     #[arg(last = true)]
     pytest_arguments: Vec<String>,
@@ -101,12 +101,13 @@ pub(crate) fn run_alone(options: &Options) -> Result<(), TaskError> {
     let needs = suite.map_or_else(|| suites.all_needs(), |suite| suite.needs.clone());
     prerequisites::check(&needs, Skips::Allowed)?;
     let kit = Kit::set_up(&workspace, &needs)?;
-    options.profile.build(&workspace)?;
+    let profile = options.profile.or(suite.map(|suite| suite.profile)).unwrap_or_default();
+    profile.build(&workspace)?;
 
     let request = Request {
         suite,
         length: options.length,
-        profile: options.profile,
+        profile,
         against: options.against,
         pytest_arguments: &options.pytest_arguments,
     };

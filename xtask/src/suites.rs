@@ -14,6 +14,9 @@ use crate::stories::Profile;
 pub(crate) const GATE: &str = "gate";
 /// The entry with the long trials, which no workflow runs.
 const TRIALS: &str = "trials";
+/// All stories rest on these files.
+const HARNESS_PATHS: [&str; 4] =
+    ["interop/conftest.py", "interop/harness", "interop/pytest.ini", "interop/requirements.txt"];
 
 /// One entry of the file, which explains the fields.
 #[derive(Deserialize)]
@@ -37,7 +40,8 @@ pub(crate) struct Suite {
 impl Suite {
     /// Whether a change of this file, named from the root of the repository, calls for the suite.
     pub(crate) fn covers(&self, file: &str) -> bool {
-        if self.paths.iter().any(|path| file.starts_with(path)) {
+        let mut paths = self.paths.iter().map(String::as_str).chain(HARNESS_PATHS);
+        if paths.any(|path| file.starts_with(path)) {
             return true;
         }
         self.stories.iter().chain(&self.repeats).any(|pattern| {
@@ -96,6 +100,7 @@ mod tests {
         let pulsar = suites.find("pulsar").unwrap();
         assert!(pulsar.covers("crates/tools/systems/src/pulsar/mod.rs"));
         assert!(pulsar.covers("interop/stories/test_system_pulsar.py"));
+        assert!(pulsar.covers("interop/harness/systems/pulsar.py"));
         assert!(!pulsar.covers("crates/broker/log/src/lib.rs"));
         assert!(!pulsar.covers("interop/stories/test_system_nats.py"));
     }

@@ -13,13 +13,13 @@ use milepost_sim::{
     run, run_restores,
 };
 
-/// Seeds of a full run, and of an ordinary one.
+/// Seeds of a long run, and of an ordinary one.
 const LONG_SEEDS: u64 = 1000;
 const ORDINARY_SEEDS: u64 = 150;
 /// Within how many seeds each planted bug must be noticed.
 const BUG_SEEDS: u64 = 200;
 
-/// Seeds with restores in an ordinary run. A full run has [`LONG_SEEDS`].
+/// Seeds with restores in an ordinary run. A long run has [`LONG_SEEDS`].
 const RESTORE_SEEDS: u64 = 30;
 
 /// Seeds that are played twice.
