@@ -17,7 +17,6 @@ from harness.server import free_port
 from harness.systems.nats import Client, Consumer, Server, current
 from harness.systems.postgres import Postgres, SlotRig, Subscription, postgres
 
-
 needs_postgres = pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
 
 

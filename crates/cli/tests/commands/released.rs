@@ -196,6 +196,38 @@ fn a_form_hides_the_amount_but_not_the_notation() {
     }
 }
 
+/// Adds the forms of the values in the first row of a report, if it has a row.
+fn add_first_row(facts: &mut Facts, server: &Server, command: &str) {
+    let line = filled(server, command) + " --format csv";
+    let output = server.run(&Vec::from_iter(line.split(' '))).stdout;
+    let mut table = csv::Reader::from_reader(output.as_bytes());
+    let Some(row) = table.records().next() else { return };
+    let row = row.unwrap();
+
+    let forms = facts.entry(command.to_owned()).or_default();
+    for (column, value) in table.headers().unwrap().iter().zip(&row) {
+        if !COLUMNS_WITHOUT_FORM.contains(&column) {
+            forms.push(format!("{column}={}", form_of(value)));
+        }
+    }
+}
+
+/// A server with a finding, a user, an ACL and a setting of a group.
+fn administered_server() -> Server {
+    let authorizer = "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let flags = [authorizer, "--set=super.users=User:ANONYMOUS"];
+    let server = Server::start_with(tempfile::tempdir().unwrap(), &flags);
+    server.run(&["topic", "create", "orders", "--partitions", "2"]).ok();
+    server.run_with(&["produce", "orders", "--partition", "1"], "a\n").ok();
+    server.run(&["group", "create", "billing", "0", "--topic", "orders:0", "--yes"]).ok();
+    server.run(&["group", "config", "billing", "--set", "consumer.session.timeout.ms=50000", "--yes"]).ok();
+    server.run_with(&["user", "create", "ann", "--yes"], "a password\n").ok();
+    server
+        .run(&["acl", "create", "--allow", "ann", "--operation", "Read", "--topic", "orders", "--yes"])
+        .ok();
+    server
+}
+
 #[test]
 fn values_keep_their_form_in_csv() {
     let server = server();
@@ -207,27 +239,18 @@ fn values_keep_their_form_in_csv() {
     assert_eq!(member.line(), "a");
 
     let mut today = Facts::new();
-    let mut add_first_row = |command: &str| {
-        let line = filled(&server, command) + " --format csv";
-        let output = server.run(&Vec::from_iter(line.split(' '))).stdout;
-        let mut table = csv::Reader::from_reader(output.as_bytes());
-        let Some(row) = table.records().next() else { return };
-        let row = row.unwrap();
-
-        let forms = today.entry(command.to_owned()).or_default();
-        for (column, value) in table.headers().unwrap().iter().zip(&row) {
-            if !COLUMNS_WITHOUT_FORM.contains(&column) {
-                forms.push(format!("{column}={}", form_of(value)));
-            }
-        }
-    };
     for command in REPORTS_WITH_MORE_VALUES {
-        add_first_row(command);
+        add_first_row(&mut today, &server, command);
     }
     member.signal("TERM");
     member.end();
     for command in REPORTS.iter().chain(REPORTS_OF_ADDRESSES) {
-        add_first_row(command);
+        add_first_row(&mut today, &server, command);
+    }
+
+    let administered = administered_server();
+    for command in ["acl list", "doctor billing", "group config billing", "user list"] {
+        add_first_row(&mut today, &administered, command);
     }
     released_interfaces::check("csv-values.txt", &today);
 }
