@@ -47,6 +47,8 @@ def test_the_page_about_mistakes_quotes_the_tested_consumers():
     assert len(quoted) > 28 and [line for line in quoted if line not in lines] == []
 
 
+# It compiles the server, which takes long on a busy machine.
+@pytest.mark.timeout(3600)
 def test_the_page_for_rust_needs_no_c_compiler_for_the_server(long_run, tmp_path):
     """The client is linked with the librdkafka of the Python package. That saves minutes, and leaves no C to compile."""
     library = next(pathlib.Path(confluent_kafka.__file__).parents[1].glob("confluent_kafka.libs/librdkafka*"), None)

@@ -189,15 +189,12 @@ class Consumer(MovableRig):
         """The client waits for messages of a paused consumer, so that it gets none."""
         client, pause = self.client, f"CONSUMER.PAUSE.{self.stream}.{self.name}"
         client.api(pause, {"pause_until": "2200-01-01T00:00:00Z"})
+        # A cluster answers before the leader of the consumer has paused it.
+        wait_until(lambda: self.info().get("paused"), "the consumer did not pause")
         inbox = client.connection.new_inbox()
         subscription = client.run(client.connection.subscribe(inbox))
-
-        def request_waits() -> bool:
-            client.run(client.connection.publish(f"$JS.API.CONSUMER.MSG.NEXT.{self.stream}.{self.name}", b"1", inbox))
-            return bool(self.info()["num_waiting"] > 0)
-
-        # A cluster can drop a request, for example if the leader does not know its inbox yet. Real clients ask again too.
-        wait_until(request_waits, "the request did not wait", 1)
+        client.run(client.connection.publish(f"$JS.API.CONSUMER.MSG.NEXT.{self.stream}.{self.name}", b"1", inbox))
+        wait_until(lambda: self.info()["num_waiting"] == 1, "the request did not wait")
         yield
         client.run(subscription.unsubscribe())
         wait_until(lambda: self.info()["num_waiting"] == 0, "the request did not end")
