@@ -61,6 +61,10 @@ def pytest_configure(config):
 
 def pytest_collection_modifyitems(config, items):
     suites.select(config, items)
+    for item in items:
+        # The first story of each worker also waits until the packages are made.
+        if "packages" in item.fixturenames:
+            item.add_marker(pytest.mark.timeout(3600))
     if config.getoption("--kafka"):
         skip = pytest.mark.skip(reason="only milepost guarantees this")
         for item in items:

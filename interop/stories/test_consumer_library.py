@@ -264,6 +264,8 @@ BODIES = {
 }
 
 
+# The three builds wait for each other.
+@pytest.mark.timeout(3600)
 @pytest.mark.parametrize("crate", BODIES)
 def test_a_fresh_project_uses_a_crate_from_a_git_url(crate: str, tmp_path: pathlib.Path) -> None:
     """It uses the last commit of this clone."""

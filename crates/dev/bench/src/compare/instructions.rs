@@ -27,6 +27,8 @@ const WARM_UP_ROUNDS: u32 = 10;
 /// that callgrind's slowness adds few steps.
 const ROUND_PAUSE: Duration = Duration::from_millis(20);
 const WITHOUT_HISTORY: &str = "milepost.history.enable=false";
+/// Under callgrind on a busy machine, a round can outlast the default of five seconds.
+const LONG_COMMIT_TIMEOUT: &str = "offsets.commit.timeout.ms=120000";
 
 /// The flags of `instructions`.
 #[derive(Debug, clap::Args)]
@@ -116,7 +118,8 @@ impl Counted {
         subject: Subject,
         own_setting: Option<&str>,
     ) -> Result<Self, BenchError> {
-        let settings = flags.settings.iter().map(String::as_str).chain(own_setting);
+        let chosen_settings = flags.settings.iter().map(String::as_str);
+        let settings = [LONG_COMMIT_TIMEOUT].into_iter().chain(chosen_settings).chain(own_setting);
         let settings: Vec<_> = settings.map(|setting| format!("--set={setting}")).collect();
         let callgrind = Callgrind::new()?;
         let server = Server::launch(launcher, subject, free_address()?, &callgrind.wrapper(), &settings)?;

@@ -108,14 +108,14 @@ impl FindingSeries {
 
     /// Writes the series, the worst first. Each metric gets at most `series_max` of them, or 10,000 if that is more.
     pub fn write(&self, page: &mut Page<'_>, series_max: usize) -> fmt::Result {
-        let of_readers = worst_first(&self.worst, series_max).into_iter().map(|(key, worst)| {
+        let reader_series = worst_first(&self.worst, series_max).into_iter().map(|(key, worst)| {
             let labels = [key.system, &key.reader, key.rule, worst.severity.word()].map(Label::from);
             (labels, worst.is_open.into())
         });
-        page.write(&FINDING, of_readers)?;
+        page.write(&FINDING, reader_series)?;
 
         let partitions = worst_first(&self.worst_in_partition, series_max);
-        let of_partitions = partitions.into_iter().map(|((key, partition), worst)| {
+        let partition_series = partitions.into_iter().map(|((key, partition), worst)| {
             let labels = [
                 Label::Text(key.system),
                 Label::Text(&key.reader),
@@ -126,7 +126,7 @@ impl FindingSeries {
             ];
             (labels, worst.is_open.into())
         });
-        page.write(&PARTITION_FINDING, of_partitions)
+        page.write(&PARTITION_FINDING, partition_series)
     }
 }
 
