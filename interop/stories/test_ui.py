@@ -434,7 +434,7 @@ def test_a_move_that_recreates_a_reader_needs_its_own_consent(own: Cli, tmp_path
             nats.Consumer(client, "ORDERS").produce(5)
         with chromium() as browser, tab(browser) as page:
             page.goto(serve(own, "--allow-changes", server.address) + "/plan?name=ORDERS/billing&to=latest")
-            expect(page.get_by_role("alert")).to_contain_text("--recreate")
+            expect(page.get_by_role("alert")).to_contain_text("must delete the consumer and create it again")
             expect(page.get_by_role("button", name="Apply this plan")).to_have_count(0)
             page.get_by_role("link", name="Accept that, and plan again").click()
             apply(page)
