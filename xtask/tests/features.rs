@@ -49,25 +49,16 @@ fn the_tests_reuse_the_build_of_the_program() {
     assert_eq!(built_again(&product_tests, &all_tests), [""; 0]);
 }
 
-/// Each dependency that the tests of these packages build, as `NAME VERSION|FEATURES`. A package can have two
-/// lines, because macros and build scripts get a copy of their own.
-fn test_builds(selection: &str) -> BTreeSet<String> {
-    let tree =
-        crate::crates::cargo(&["tree", "--locked", "--prefix", "none", "--format", "{p}|{f}", selection]);
-    tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
-}
-
 #[test]
 fn the_tests_of_one_crate_reuse_the_build_of_all_tests() {
-    let all_tests = test_builds("--workspace");
+    let all_tests = built_with(&["--edges", "normal,dev,no-proc-macro", "--workspace"]);
     for package in crate::crates::packages_with_tests() {
-        let own_tests = test_builds(&format!("--package={package}"));
-        if let Some(different) = own_tests.difference(&all_tests).next() {
-            let (dependency, _) = different.split_once('|').unwrap();
-            let wanted: Vec<_> = all_tests.iter().filter(|line| line.starts_with(dependency)).collect();
-            panic!(
-                "the tests of {package} build {different}, but the workspace builds {wanted:?}; \
-                 add the missing features to crates/dev/features, or to the dev-dependencies of {package}"
+        let own_tests = built_with(&["--edges", "normal,dev,no-proc-macro", "--package", &package]);
+        for (dependency, features) in &own_tests {
+            assert_eq!(
+                features, &all_tests[dependency],
+                "the tests of {package} lack features of {dependency}; add them to crates/dev/features, \
+                 or for a crate of ours to the dev-dependencies of {package}"
             );
         }
     }

@@ -72,7 +72,8 @@ const COLUMNS_WITHOUT_FORM: &[&str] =
 
 /// The patterns of the parts of a value that vary, with their names in the record. Earlier patterns apply first.
 const FORMS: &[(&str, &str)] = &[
-    (r"^[\w-]{22}$|^[0-9a-f]{8}$|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "<id>"),
+    // A random id can begin with a hyphen, and then gets the apostrophe that guards spreadsheets.
+    (r"^'?[\w-]{22}$|^[0-9a-f]{8}$|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "<id>"),
     (r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", "<time>"),
     (r"\d{8}T\d{9}Z", "<compact time>"),
     (r"\b(\d+(ms|s|m|h|d)){1,2}\b", "<duration>"),
@@ -188,6 +189,7 @@ fn form_of(value: &str) -> String {
 fn a_form_hides_the_amount_but_not_the_notation() {
     for [value, same_form, other_form] in [
         ["1m30s", "840ms", "1.5 min"],
+        ["3sjZJqSeSy2L4ge2qTt-CQ", "'-Rube1TpRyun3zNA_vjWRQ", "3sjZJqSeSy2L4ge2qTt-CQ=="],
         ["1500", "7", "1,500"],
         ["2026-01-02T03:04:05.678Z", "2027-11-12T13:14:15.000Z", "2026-01-02T03:04:05Z"],
     ] {
