@@ -141,7 +141,9 @@ fn mentions_in_sources(file: &str) -> Vec<String> {
     let parts: Vec<&str> = file.split('/').collect();
     match parts[..] {
         // Tests read whole folders of fixtures.
-        [top @ ("tests" | "fuzz"), folder, ..] => vec![format!("../{top}/{folder}")],
+        ["tests", "scenarios" | "transactions", ..] => vec!["../tests/scenario_files.rs".to_owned()],
+        ["tests", folder, ..] => vec![format!("../tests/{folder}")],
+        ["fuzz", ..] => vec!["\"fuzz".to_owned()],
         ["crates", _, package, "tests", "fixtures", ..] => vec![format!("{package}/tests/fixtures")],
         // The tests of generated pages join the name of each page to the folder.
         ["docs", ..] => vec![format!("../{file}"), "../docs\"".to_owned()],
@@ -162,6 +164,7 @@ mod tests {
         assert_eq!(touched("crates/broker/engine/alias/src/lib.rs"), ["milepost-storage"]);
         assert_eq!(touched("crates/broker/engine-shared/src/lib.rs"), ["milepost-engine-shared"]);
         assert!(touched("tests/scenarios/new.txt").contains(&"milepost-groups"));
+        assert!(touched("fuzz/corpus/decode_request/new").contains(&"milepost-fuzzing"));
         assert!(touched("docs/compatibility.md").contains(&"milepost-node-tests"));
         assert!(touched("docs/cli/doctor.md").contains(&"milepost-systems"));
         assert!(touched("interop/stories/test_live.py").is_empty());
