@@ -18,6 +18,10 @@ mod postgres;
 #[cfg(feature = "pulsar")]
 mod pulsar;
 #[cfg(any(feature = "connect", feature = "nats", feature = "pulsar"))]
+#[cfg_attr(
+    not(any(feature = "connect", feature = "pulsar")),
+    allow(dead_code, reason = "NATS only reads from its monitoring port")
+)]
 mod rest;
 #[cfg(any(
     feature = "kinesis",

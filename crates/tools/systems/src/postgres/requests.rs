@@ -241,6 +241,7 @@ impl Database {
         Ok(statistics)
     }
 
+    #[cfg_attr(not(feature = "connect"), allow(dead_code, reason = "only Connect reads them"))]
     pub(super) fn publications(&mut self) -> Result<Vec<Publication>, Problem> {
         self.query_json(PUBLICATIONS, &[])
     }
