@@ -1,12 +1,13 @@
 //! Asks for confirmation before a change.
 
-use std::io::{self, BufRead, IsTerminal, Write as _};
+use std::io::{self, BufRead, Write as _};
 
 use milepost_client::Stop;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
 use crate::failure::{Failure, say};
+use crate::host;
 use crate::visible::visible;
 
 /// How long to wait for an answer before checking whether a signal arrived.
@@ -18,7 +19,7 @@ const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 /// A usage error without a terminal, and a failure with the message `otherwise` for any other answer.
 pub(crate) fn ask(question: &str, otherwise: &str, stop: &Stop) -> Result<(), Failure> {
     let stdin = io::stdin();
-    if !stdin.is_terminal() {
+    if !host::is_terminal(&stdin) {
         return Err(Failure::Usage(format!("{question} There is no terminal to confirm on; use --yes")));
     }
     let unasked = |error: io::Error| unreadable(&error);

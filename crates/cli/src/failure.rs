@@ -8,11 +8,11 @@ use milepost_doctor::Severity;
 use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::history::kept::HistoryError;
 use milepost_kafka_admin::snapshot::StoreError;
-use milepost_ops::Error;
+use milepost_ops::{ClusterError, Error};
 use milepost_positions::Problem;
 
 use crate::visible::{visible, visible_lines};
-use crate::{exit_code, remarks, typed};
+use crate::{exit_code, host, remarks, typed};
 
 /// Why a command did not succeed. Each kind has an exit code of its own.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ macro_rules! from_errors_of_ops {
     )*};
 }
 
-from_errors_of_ops!(ClientError, HistoryError, Problem, Reason, StoreError);
+from_errors_of_ops!(ClientError, ClusterError, HistoryError, Problem, Reason, StoreError);
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
@@ -112,12 +112,12 @@ pub(crate) fn exit(outcome: Result<(), Failure>) -> ExitCode {
 
 /// Writes a progress line to standard error, which the next one overwrites.
 pub(crate) fn say_over(message: &str) {
-    let _ = write!(io::stderr(), "\rmilepost: {}", visible(message));
+    let _ = write!(host::stderr(), "\rmilepost: {}", visible(message));
 }
 
 /// Ends a progress line.
 pub(crate) fn end_line() {
-    let _ = writeln!(io::stderr());
+    let _ = writeln!(host::stderr());
 }
 
 /// Writes a message to standard error.
@@ -139,5 +139,5 @@ pub(crate) fn say_above(message: &str, below: &str) {
 
 /// Writes text to standard error as it is. An error is ignored, because there is no other place to report it.
 fn say_written(text: &str) {
-    let _ = writeln!(io::stderr(), "milepost: {text}");
+    let _ = writeln!(host::stderr(), "milepost: {text}");
 }

@@ -7,8 +7,8 @@ use std::sync::atomic::AtomicBool;
 use milepost_client::Stop;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
-use crate::exit_code;
 use crate::failure::Failure;
+use crate::{exit_code, host};
 
 /// Returns a flag that these signals set from now on.
 pub(crate) fn catch() -> Result<Stop, Failure> {
@@ -20,7 +20,7 @@ pub(crate) fn catch() -> Result<Stop, Failure> {
 /// SIGHUP may come twice, so a second SIGHUP does not end the program at once.
 pub(crate) fn catch_with_hangup() -> Result<Stop, Failure> {
     let flag = register()?;
-    if !ignores_hangup() {
+    if host::current().is_none() && !ignores_hangup() {
         signal_hook::flag::register(SIGHUP, Arc::clone(&flag)).map_err(|error| unhandled(&error))?;
     }
     Ok(Stop::watching(flag))
@@ -28,6 +28,10 @@ pub(crate) fn catch_with_hangup() -> Result<Stop, Failure> {
 
 fn register() -> Result<Arc<AtomicBool>, Failure> {
     let flag = Arc::new(AtomicBool::new(false));
+    if host::current().is_some() {
+        return Ok(flag);
+    }
+
     for signal in [SIGINT, SIGTERM] {
         // In this order, the flag is not set yet when the first signal reaches the conditional shutdown.
         signal_hook::flag::register_conditional_shutdown(

@@ -17,6 +17,9 @@ mod headings;
 #[cfg(test)]
 mod help_tests;
 mod help_topics;
+mod host;
+#[doc(hidden)]
+pub mod hosted;
 mod interrupt;
 mod json_input;
 #[cfg(test)]
@@ -161,7 +164,11 @@ pub fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(code) => return code,
     };
-    match arguments.command {
+    run(arguments.command)
+}
+
+fn run(command: Command) -> ExitCode {
+    match command {
         Command::Serve(serve) => commands::serve::run(&serve),
         Command::Demo(demo) => failure::exit(commands::demo::run(&demo)),
         Command::Test(test) => commands::test::run(&test),

@@ -1,8 +1,7 @@
 //! The progress of a long command, on standard error: on a terminal in one line that it updates, otherwise only the end of each stage.
 
-use std::io::IsTerminal as _;
-
 use crate::failure;
+use crate::host;
 
 /// How far a stage is.
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +25,7 @@ impl Meter {
     pub(crate) fn show(&mut self, reading: Reading) {
         let Reading { verb, done, total, things, bytes } = reading;
         let line = format!("{verb} {done} of {total} {things}, {bytes} bytes");
-        if std::io::stderr().is_terminal() {
+        if host::is_terminal(&std::io::stderr()) {
             failure::say_over(&line);
             self.is_line_open = true;
         } else if done == total {

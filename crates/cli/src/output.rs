@@ -3,13 +3,14 @@
 //! If the reader closes the pipe, further output is dropped and the command goes on, so it makes its change and has its exit code. Only a
 //! command whose work is a stream of output asks [`check_written`] or [`check_open`], and ends.
 
-use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write};
+use std::io::{self, BufWriter, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
 
 use crate::failure::Failure;
+use crate::host;
 use crate::visible::{Notation, for_terminal};
 
 /// Whether a write has found the pipe closed.
@@ -17,16 +18,15 @@ static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
 /// Standard output of a command.
 pub(crate) struct Output {
-    out: BufWriter<Stdout>,
+    out: BufWriter<Box<dyn Write + Send>>,
     /// How hidden characters are escaped, or `None` if standard output is no terminal.
     notation: Option<Notation>,
 }
 
 impl Output {
     pub(crate) fn new(notation: Notation) -> Self {
-        let stdout = io::stdout();
-        let notation = stdout.is_terminal().then_some(notation);
-        Self { out: BufWriter::with_capacity(64 << 10, stdout), notation }
+        let notation = host::is_terminal(&io::stdout()).then_some(notation);
+        Self { out: BufWriter::with_capacity(64 << 10, host::stdout()), notation }
     }
 
     /// Writes into the buffer.

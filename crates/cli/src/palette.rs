@@ -1,8 +1,9 @@
 //! Colours on terminals.
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal};
+use std::io;
 
+use crate::host;
 use anstyle::{AnsiColor, Style};
 
 /// The meaning of a colour.
@@ -30,12 +31,12 @@ pub(crate) enum Palette {
 impl Palette {
     /// The palette for standard output.
     pub(crate) fn for_stdout() -> Self {
-        Self::choose(io::stdout().is_terminal(), |name| std::env::var_os(name))
+        Self::choose(host::is_terminal(&io::stdout()), |name| std::env::var_os(name))
     }
 
     /// The palette for standard error.
     pub(crate) fn for_stderr() -> Self {
-        Self::choose(io::stderr().is_terminal(), |name| std::env::var_os(name))
+        Self::choose(host::is_terminal(&io::stderr()), |name| std::env::var_os(name))
     }
 
     /// Coloured if it is a terminal, unless `NO_COLOR` has a value (<https://no-color.org>).

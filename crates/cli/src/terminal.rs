@@ -1,12 +1,12 @@
 //! The process as the surroundings of an operation: its environment, its user and its standard error.
 
-use std::io::IsTerminal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use milepost_ops::{Remark, Reporter, Session};
 
 use crate::failure::say;
+use crate::host::{self, Invocation};
 use crate::progress::Progress;
 use crate::{confirm, remarks};
 
@@ -14,19 +14,21 @@ use crate::{confirm, remarks};
 struct Terminal {
     /// Whether the user has been told how to end a wait for members.
     has_offered: AtomicBool,
+    /// A session can report from another thread, or after the call that has made it.
+    invocation: Option<Arc<Invocation>>,
 }
 
 impl Reporter for Terminal {
     fn note(&self, message: &str) {
-        say(message);
+        host::within(self.invocation.clone(), || say(message));
     }
 
     fn warn(&self, warning: Remark) {
-        say_warnings(&[warning]);
+        host::within(self.invocation.clone(), || say_warnings(&[warning]));
     }
 
     fn is_told_to_go_on(&self) -> bool {
-        if !std::io::stdin().is_terminal() {
+        if !host::is_terminal(&std::io::stdin()) {
             return false;
         }
         if !self.has_offered.swap(true, Ordering::Relaxed) {
@@ -43,7 +45,8 @@ impl Reporter for Terminal {
 
 /// A session without flags, which no signal stops.
 pub(crate) fn session() -> Session {
-    Session::new(std::env::vars_os().collect(), Arc::new(Terminal::default()))
+    let terminal = Terminal { invocation: host::current(), ..Terminal::default() };
+    Session { clock: host::clock(), ..Session::new(host::environment(), Arc::new(terminal)) }
 }
 
 /// The person who runs the program, as far as the system tells.

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 
+use crate::host;
 use milepost_kafka_admin::{TargetError, TimeError};
 use milepost_ops::quote::quoted;
 
@@ -23,7 +24,7 @@ pub(crate) fn typed_with(word: &str, others: &[&str]) -> Option<String> {
 
 /// The words of the command line. `None` if they are not UTF-8, because such a command cannot be printed for pasting.
 fn typed() -> Option<Vec<String>> {
-    std::env::args_os().skip(1).map(|word| OsString::into_string(word).ok()).collect()
+    host::arguments().into_iter().skip(1).map(|word| OsString::into_string(word).ok()).collect()
 }
 
 fn replaced(words: &[String], word: &str, others: &[&str]) -> Option<String> {

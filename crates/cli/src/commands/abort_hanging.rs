@@ -6,11 +6,11 @@ use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::time::{parse_span_ms, write_time};
 use milepost_model::Timestamp;
-use milepost_ops::clock;
 
 use crate::alteration::{Alteration, AlterationFlags};
 use crate::documents::administration::HangingTransaction;
 use crate::failure::{Failure, say};
+use crate::host;
 use crate::table::{Cell, Column};
 
 /// The flags of `cluster abort-hanging`.
@@ -45,7 +45,7 @@ pub(super) fn run(flags: &AbortHanging) -> Result<(), Failure> {
     flags.alteration.report.check_columns(COLUMNS)?;
     let mut cluster = flags.alteration.cluster.connect()?;
     let open = open_transactions(&mut cluster, &flags.topic)?;
-    let idle_since_ms = clock::now().0.saturating_sub(flags.idle_for);
+    let idle_since_ms = host::now().0.saturating_sub(flags.idle_for);
     let hanging = transactions::hanging(&mut cluster, open)?;
 
     let (idle, recent): (Vec<_>, Vec<_>) =

@@ -1,20 +1,21 @@
 //! `milepost record`: keeps the history of any cluster until a signal stops it.
 
-use std::time::{Duration, Instant};
+use std::sync::mpsc::sync_channel;
+use std::time::Duration;
 
 use clap::Args;
-use milepost_client::{ClientError, Cluster};
+use milepost_client::Options;
 use milepost_history::{Event, Move, Position};
-use milepost_kafka_admin::history::kept::{HistoryError, Limits, Location};
+use milepost_kafka_admin::history::kept::Limits;
 use milepost_kafka_admin::history::load::INTERVAL_MS_MAX;
-use milepost_kafka_admin::history::offsets_log::cluster_id;
-use milepost_kafka_admin::history::recording::{Host, Options, Recording};
 use milepost_kafka_admin::time::{parse_span_ms, write_time};
 use milepost_kafka_admin::{few, shown_name};
-use milepost_model::{Now, Timestamp};
+use milepost_model::Timestamp;
 use milepost_ops::addresses::is_kafka;
 use milepost_ops::pipeline::{Pipeline, Poller, Recorder, RecorderOptions};
-use milepost_ops::{Error, Session, clock, recorded};
+use milepost_ops::recorded::{ClusterRecorder, Freshness, NO_HOME, RecorderSettings};
+use milepost_ops::watcher::{Pace, Schedule};
+use milepost_ops::{Error, KeptConnection, Session};
 use milepost_positions::Effort;
 use milepost_positions::history::Note;
 
@@ -26,7 +27,6 @@ use crate::output;
 use crate::visible::visible;
 
 const HEADING: &str = "Recording options";
-const NO_HOME: &str = "cannot find the folder of the history: HOME is not set; use --recorded";
 const HOUR_MS: i64 = 3_600_000;
 /// A restart needs the coarse samples of more than a day.
 const RETENTION_HOURS_MIN: i64 = 48;
@@ -112,93 +112,24 @@ impl RecordingFlags {
         })
     }
 
-    /// The options for the history that the user has named, or for the folder of the cluster.
-    pub(super) fn options(&self, session: &Session, cluster: &mut Cluster) -> Result<Options, Failure> {
-        let metadata = cluster.metadata(Some(&[]))?;
-        let location = session
-            .named_history()?
-            .or_else(|| session.history_folder(cluster_id(&metadata)).map(Location::Folder));
-        Ok(Options {
-            location: location.ok_or_else(|| Failure::Usage(NO_HOME.to_owned()))?,
+    /// The settings for the history of a Kafka cluster.
+    pub(super) fn settings(&self) -> RecorderSettings {
+        RecorderSettings {
             limits: self.limits(),
-            always_polls: self.poll,
-            interval: self.sample_interval,
+            sample_interval: self.sample_interval,
             poll_interval: self.poll_interval,
-        })
+            always_polls: self.poll,
+            yields_to_server: false,
+        }
     }
 }
 
-/// The clock and the output of a recording.
-pub(super) struct Console {
-    started: Instant,
-    /// The format in which events are printed, or `None` if they are not printed.
-    format: Option<Format>,
-    /// Why printing has failed.
-    failure: Option<Failure>,
-}
-
-impl Console {
-    pub(super) fn new(format: Option<Format>) -> Self {
-        Self { started: Instant::now(), format, failure: None }
+fn print_event(event: &Event, format: Format) -> Result<(), Failure> {
+    match format {
+        Format::Text => output::print(&format!("{}\n", visible(&line(event))))?,
+        Format::Json => output::print_line(&RecordedEvent::from(event))?,
     }
-
-    /// Opens a recording.
-    pub(super) fn open(&mut self, cluster: &mut Cluster, options: &Options) -> Result<Recording, Failure> {
-        let recording = Recording::open(cluster, options.clone(), self)?;
-        say(&format!("recording into {}", options.location));
-        Ok(recording)
-    }
-
-    /// Records until a signal comes. `after_step` sees the recording at least once a second while the cluster answers.
-    pub(super) fn record(
-        &mut self,
-        cluster: &mut Cluster,
-        mut recording: Recording,
-        after_step: impl Fn(&Recording),
-    ) -> Result<(), Failure> {
-        while self.failure.is_none() {
-            match recording.step(cluster, self) {
-                Ok(()) if !cluster.options().stop.is_set() => after_step(&recording),
-                Ok(()) | Err(HistoryError::Cluster(ClientError::Stopped)) => break,
-                Err(error) => return Err(error.into()),
-            }
-        }
-        match recording.finish(cluster, self) {
-            Err(HistoryError::Cluster(error)) => {
-                say(&format!("the last samples are not stored, so the next start takes them again: {error}"));
-            }
-            outcome => outcome?,
-        }
-        self.failure.take().map_or(Ok(()), Err)
-    }
-}
-
-impl Host for Console {
-    fn now(&self) -> Now {
-        let elapsed_us = u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX);
-        Now { monotonic: milepost_model::Instant(elapsed_us), wall: clock::now() }
-    }
-
-    fn seed(&self) -> u128 {
-        recorded::seed()
-    }
-
-    fn on_event(&mut self, event: &Event) {
-        // After a failure to print, `Console::record` ends the recording. The first failure is the one to report.
-        if self.failure.is_some() {
-            return;
-        }
-        let printed = match self.format {
-            Some(Format::Text) => output::print(&format!("{}\n", visible(&line(event)))),
-            Some(Format::Json) => output::print_line(&RecordedEvent::from(event)),
-            None => return,
-        };
-        self.failure = printed.and_then(|()| output::check_written()).err();
-    }
-
-    fn on_note(&mut self, note: &str) {
-        say(note);
-    }
+    output::check_written()
 }
 
 fn line(event: &Event) -> String {
@@ -221,13 +152,17 @@ fn line(event: &Event) -> String {
 pub(crate) fn run(record: &Record) -> Result<(), Failure> {
     let session = record.cluster.session_with(&record.recorded, &StoreFlags::default())?;
     let Some(mut pipeline) = addresses(&session, &record.addresses)? else {
-        return follow(record, &session, session.connect()?);
+        return follow(record, &session);
     };
 
     // Each Kafka cluster gets a thread of its own. This thread polls the addresses of all other systems.
     let kafka = pipeline.addresses.iter().filter(|address| is_kafka(address));
     let mut clusters: Vec<Session> = kafka.map(|address| pipeline.kafka_session(address)).collect();
     clusters.dedup_by(|session, previous| session.bootstrap == previous.bootstrap);
+    // The history is that of the profile, also for a cluster that an address names.
+    for kafka in &mut clusters {
+        kafka.recorded = session.named_history()?;
+    }
     pipeline.keep(|address| !is_kafka(address));
     let poller = Poller::new(&pipeline)?;
     let pipeline = &pipeline;
@@ -242,9 +177,7 @@ pub(crate) fn run(record: &Record) -> Result<(), Failure> {
     std::thread::scope(|scope| {
         let mut threads = Vec::new();
         for kafka in &clusters {
-            threads.push(
-                scope.spawn(move || stop_all_on_failure(follow_when_reachable(record, kafka, pipeline))),
-            );
+            threads.push(scope.spawn(move || stop_all_on_failure(follow_when_reachable(record, kafka))));
         }
         let mut outcome = Ok(());
         if !pipeline.addresses.is_empty() {
@@ -270,26 +203,43 @@ pub(super) fn addresses(session: &Session, names: &[String]) -> Result<Option<Pi
     }
 }
 
-fn follow(record: &Record, session: &Session, mut cluster: Cluster) -> Result<(), Failure> {
-    let options = record.recording.options(session, &mut cluster)?;
-    let mut console = Console::new(Some(record.format));
-    let recording = console.open(&mut cluster, &options)?;
-    console.record(&mut cluster, recording, |_| {})
+/// Records one Kafka cluster until a signal comes, or an event cannot be printed.
+fn follow(record: &Record, session: &Session) -> Result<(), Failure> {
+    let connection = KeptConnection::open(session, Options::default().timeout)?;
+    let mut recorder =
+        ClusterRecorder::new(connection, record.recording.settings(), Freshness::new(&session.clock));
+    let format = record.format;
+    let (sender, print_failures) = sync_channel(1);
+    recorder.on_event(move |event| {
+        if let Err(failure) = print_event(event, format) {
+            // The first failure is the one to report.
+            let _ = sender.try_send(failure);
+        }
+    });
+    recorder.open()?;
+
+    let mut pause = Duration::ZERO;
+    let mut print_failure = None;
+    while print_failure.is_none() && session.clock.pause(pause, &session.stop) {
+        pause = match recorder.step() {
+            Err(Error::Stopped) => break,
+            result => result?,
+        };
+        print_failure = print_failures.try_recv().ok();
+    }
+    recorder.finish()?;
+    print_failure.or_else(|| print_failures.try_recv().ok()).map_or(Ok(()), Err)
 }
 
-/// Records one Kafka cluster, and tries again whenever the cluster cannot be reached.
-fn follow_when_reachable(record: &Record, kafka: &Session, pipeline: &Pipeline) -> Result<(), Failure> {
+/// Records one Kafka cluster, which need not answer at the start.
+fn follow_when_reachable(record: &Record, kafka: &Session) -> Result<(), Failure> {
     loop {
-        let outcome = match kafka.connect() {
-            Ok(cluster) => follow(record, &pipeline.session, cluster),
-            Err(error) => Err(Failure::from(error)),
-        };
-        match outcome {
+        match follow(record, kafka) {
             Err(Failure::Unreachable(why)) => say(&why),
             Err(Failure::Stopped) => return Ok(()),
             outcome => return outcome,
         }
-        if !clock::pause_until(Instant::now() + record.recording.poll_interval, &pipeline.session.stop) {
+        if !kafka.clock.pause(record.recording.poll_interval, &kafka.stop) {
             return Ok(());
         }
     }
@@ -319,24 +269,22 @@ pub(super) fn poll(
     pipeline: &Pipeline,
     mut poller: Poller,
     options: &RecorderOptions,
-    after_poll: impl Fn(&[Note]) -> Result<(), Failure>,
+    mut after_poll: impl FnMut(&[Note]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut recorder = Recorder::open(&pipeline.session, &pipeline.addresses, options)?;
     let mut reported = Vec::new();
-    let outcome = loop {
-        let next = Instant::now() + options.poll_interval;
+    let mut schedule = Schedule::new(Pace::every(options.poll_interval), &pipeline.session.clock);
+    let mut outcome = Ok(());
+    while outcome.is_ok() && schedule.wait(&pipeline.session.stop) {
         let poll = match poller.poll(Effort::Routine) {
-            Err(Error::Stopped) => break Ok(()),
+            Err(Error::Stopped) => break,
             poll => poll?,
         };
         let reasons = poll.errors().into_iter().map(|problem| problem.message).collect();
         report(&pipeline.session, &mut reported, reasons);
 
-        let outcome = after_poll(&recorder.observe(&poll)?);
-        if outcome.is_err() || !clock::pause_until(next, &pipeline.session.stop) {
-            break outcome;
-        }
-    };
+        outcome = after_poll(&recorder.observe(&poll)?);
+    }
     recorder.finish()?;
     outcome
 }

@@ -38,6 +38,10 @@ impl Surface {
     }
 
     fn new(stream: impl AsFd, palette: Palette) -> Self {
+        if crate::host::current().is_some() {
+            return Self::PLAIN;
+        }
+
         let width = rustix::termios::tcgetwinsize(stream).ok().map(|size| usize::from(size.ws_col));
         // A terminal that does not know its size reports 0.
         Self { palette, width: width.filter(|width| *width > 0) }

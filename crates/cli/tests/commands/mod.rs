@@ -44,6 +44,7 @@ mod released_inputs;
 mod released_interfaces;
 mod released_monitor;
 mod released_page;
+mod renewed_password;
 mod scale;
 mod serve;
 mod support;

@@ -37,7 +37,8 @@ impl Server {
     /// Like [`Server::start_in`], with more flags.
     pub(crate) fn start_with(folder: TempDir, flags: &[&str]) -> Self {
         let mut child = Command::new(PROGRAM)
-            .args(["serve", "--listen", "127.0.0.1:0", "--log", "error"])
+            .args(["serve", "--log", "error"])
+            .args(if flags.contains(&"--listen") { [].as_slice() } else { &["--listen", "127.0.0.1:0"] })
             .args(if flags.contains(&"--durability") { [].as_slice() } else { &["--durability", "os"] })
             .args([
                 "--set",

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
+use crate::clock::Clock;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::stop::Stop;
 
 const FIRST: Duration = Duration::from_millis(20);
 const LONGEST: Duration = Duration::from_secs(1);
-/// The interval at which a pause checks whether it must end.
-const SLICE: Duration = Duration::from_millis(50);
 
 /// The pause before the next attempt.
 #[derive(Debug)]
@@ -40,14 +39,7 @@ impl Backoff {
     }
 }
 
-/// Sleeps until the pause is over. A stop ends it early.
+/// Sleeps in real time. A stop ends it early.
 pub(crate) fn sleep(pause: Duration, stop: &Stop) -> Result<(), ClientError> {
-    let until = Deadline::after(pause);
-    loop {
-        if stop.is_set() {
-            return Err(ClientError::Stopped);
-        }
-        let Some(left) = until.left() else { return Ok(()) };
-        std::thread::sleep(left.min(SLICE));
-    }
+    if Clock::default().pause(pause, stop) { Ok(()) } else { Err(ClientError::Stopped) }
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 use milepost_wire::ErrorCode;
 
 use crate::address::Address;
-use crate::backoff::{self, Backoff};
+use crate::backoff::Backoff;
+use crate::clock::Clock;
 use crate::connection::Connection;
 use crate::coordinators;
 use crate::deadline::Deadline;
@@ -68,6 +69,23 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Closes all connections, and connects with these options. With the same addresses as before, it also
+    /// tries the other brokers that it knows, so that it outlasts a restart of the only named one.
+    ///
+    /// # Errors
+    /// The error of the last address, if none answers.
+    pub fn reconnect(&mut self, bootstrap: Vec<Address>, options: Options) -> Result<(), ClientError> {
+        if bootstrap != self.bootstrap {
+            *self = Self::connect(bootstrap, options)?;
+            return Ok(());
+        }
+
+        self.connections.clear();
+        self.options = options;
+        self.any_broker(self.deadline())?;
+        Ok(())
+    }
+
     /// Creates another instance with its own connections and its own stop, for another thread.
     ///
     /// # Errors
@@ -101,7 +119,13 @@ impl Cluster {
     /// # Errors
     /// [`ClientError::Stopped`].
     pub fn pause(&self, pause: Duration) -> Result<(), ClientError> {
-        backoff::sleep(pause, &self.options.stop)
+        if self.clock().pause(pause, &self.options.stop) { Ok(()) } else { Err(ClientError::Stopped) }
+    }
+
+    /// The clock by which the caller judges and waits.
+    #[must_use]
+    pub fn clock(&self) -> &Clock {
+        &self.options.clock
     }
 
     /// The deadline of an operation that begins now.

@@ -12,6 +12,7 @@ pub mod acls;
 mod address;
 mod at_once;
 mod backoff;
+mod clock;
 mod cluster;
 mod committed_offset;
 mod connection;
@@ -52,6 +53,7 @@ mod verifier;
 mod versions;
 
 pub use address::Address;
+pub use clock::{Clock, TimeSource};
 pub use cluster::{Cluster, Target};
 pub use connection::{Answer, Connection};
 pub use deadline::Deadline;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::clock::Clock;
 use crate::network::Network;
 use crate::security::Security;
 use crate::stop::Stop;
@@ -20,6 +21,8 @@ pub struct Options {
     pub security: Security,
     /// Ends all waiting when it is set.
     pub stop: Stop,
+    /// The clock of the pauses between operations.
+    pub clock: Clock,
     /// What opens connections in a test; `None` for TCP.
     pub network: Option<Arc<dyn Network>>,
 }
@@ -32,6 +35,7 @@ impl Default for Options {
             timeout: Duration::from_secs(30),
             security: Security::default(),
             stop: Stop::default(),
+            clock: Clock::default(),
             network: None,
         }
     }

@@ -1,12 +1,13 @@
 //! What the command line and the web page do with positions: find them, judge them, and change them.
 //!
-//! This crate parses no flags, prints nothing and reads no environment variable. A [`Session`] brings all of that as values, so two
+//! This crate parses no flags, prints nothing and reads neither the environment nor the time. A [`Session`] brings all of that as values, so two
 //! sessions of one process can have different logins. `clippy.toml` checks it.
 
 pub mod addresses;
 pub mod assess;
 pub mod change;
-pub mod clock;
+mod connection;
+#[expect(clippy::disallowed_methods, reason = "other programs judge credentials by the real time")]
 mod credentials;
 pub mod decoding;
 pub mod doctor;
@@ -36,7 +37,9 @@ mod similar;
 pub mod snapshots;
 pub mod state;
 pub mod targets;
+pub mod watcher;
 
+pub use connection::{ClusterError, KeptConnection};
 pub use error::Error;
 pub use registries::Registries;
 pub use remark::{Code, Remark, Remedy};

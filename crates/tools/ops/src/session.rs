@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_client::{Address, ClientError, Cluster, Login, Options, Stop};
+use milepost_client::{Address, ClientError, Clock, Cluster, Login, Options, Stop};
 use milepost_kafka_admin::history::kept::{DEFAULT_TOPIC, Location};
 use milepost_kafka_admin::snapshot::Store;
 use milepost_systems::{Context, Opened, System};
@@ -14,6 +14,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::addresses::{is_other_system, only_kafka};
 use crate::assess::{LagLimit, LagLimits};
+use crate::connection::log_in;
 use crate::environment::{
     BOOTSTRAP_VARIABLE, Environment, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE,
 };
@@ -74,6 +75,8 @@ pub struct Session {
     pub environment: Environment,
     /// The signal that ends every wait.
     pub stop: Stop,
+    /// The clock of all judgements and waits.
+    pub clock: Clock,
     /// The receiver of notes and progress.
     pub reporter: Arc<dyn Reporter>,
     /// The function that opens a connection to the system at an address.
@@ -97,6 +100,7 @@ impl Session {
             identity: Identity::default(),
             environment,
             stop: Stop::default(),
+            clock: Clock::default(),
             reporter,
             adapters: Arc::new(|address, context| (System::for_address(address)?.open)(address, context)),
         }
@@ -163,7 +167,7 @@ impl Session {
     /// Connects with `timeout` as the default for each step. The outer error is about the settings, and the inner one about the connection.
     pub fn try_to_connect(&self, timeout: Duration) -> Result<Result<Cluster, ClientError>, Error> {
         let (bootstrap, options) = self.brokers_and_options(timeout)?;
-        Ok(log_in(bootstrap, options))
+        Ok(log_in(options, |options| Cluster::connect(bootstrap.clone(), options)))
     }
 
     /// Refuses invalid settings, without a connection.
@@ -174,7 +178,10 @@ impl Session {
 
     /// Returns the brokers and the options of a connection. The brokers come from the session, or else from the profile or the file of
     /// settings, or else from the environment, or else are the default.
-    fn brokers_and_options(&self, default_timeout: Duration) -> Result<(Vec<Address>, Options), Error> {
+    pub(crate) fn brokers_and_options(
+        &self,
+        default_timeout: Duration,
+    ) -> Result<(Vec<Address>, Options), Error> {
         let properties = self.client_settings()?;
         let settings = match &self.identity.login {
             Some(login) => ClientSettings::with_login(properties, login.clone())?,
@@ -219,6 +226,7 @@ impl Session {
             connect_timeout: timeout.min(defaults.connect_timeout),
             security: settings.security,
             stop: self.stop.clone(),
+            clock: self.clock.clone(),
             ..defaults
         };
         Ok((bootstrap, options))
@@ -434,18 +442,6 @@ pub fn parse_history(text: &str) -> Result<Location, &'static str> {
         Some(name) => Ok(Location::Topic(name.to_owned())),
         None if text.is_empty() => Err("expected a folder, or topic:NAME"),
         None => Ok(Location::Folder(text.into())),
-    }
-}
-
-/// Connects and logs in. A properties file does not name its encoding, so a login that is refused in Latin-1 is tried once more in UTF-8.
-fn log_in(bootstrap: Vec<Address>, mut options: Options) -> Result<Cluster, ClientError> {
-    let in_utf8 = options.security.login.as_ref().and_then(settings::in_utf8);
-    match Cluster::connect(bootstrap.clone(), options.clone()) {
-        Err(ClientError::Authentication { .. }) if in_utf8.is_some() => {
-            options.security.login = in_utf8;
-            Cluster::connect(bootstrap, options)
-        }
-        result => result,
     }
 }
 

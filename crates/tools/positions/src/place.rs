@@ -1,6 +1,6 @@
 //! Places between records, and the positions of readers. Snapshots and histories store these types as JSON.
 //!
-//! A *lane* is a sequence of records with one position, such as a partition. A *look* is one read of an address.
+//! A *look* is one read of an address.
 
 use std::cmp::Ordering;
 use std::fmt;

@@ -1,6 +1,6 @@
 //! Moves: their targets, their plans, and the checks that all systems share.
 //!
-//! A *look* is one read of an address. A *lane* is a sequence of records with one position, such as a partition.
+//! A *look* is one read of an address.
 //! A *keeper* is a reader that milepost creates so that a system keeps the data for an undo.
 
 use std::cmp::Ordering;

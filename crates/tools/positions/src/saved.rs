@@ -1,6 +1,5 @@
 //! The positions of a reader as snapshots and histories store them.
 //!
-//! A *lane* is a sequence of records with one position, such as a partition.
 //! A *keeper* is a reader that milepost creates so that a system keeps the data for an undo.
 
 use std::collections::BTreeMap;

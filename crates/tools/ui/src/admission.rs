@@ -21,7 +21,7 @@ use crate::responses::{Refusal, Response, as_json, not_found, parse, redirect, r
 use crate::routes::Visit;
 use crate::site::Site;
 use crate::views::{self, Frame};
-use crate::{Access, LogIn, Problem, Proxy, Source, metrics, now_ms};
+use crate::{Access, Backend, LogIn, Problem, Proxy, metrics};
 
 /// The path, the content type and the content of each static file.
 const ASSETS: [(&str, &str, &str); 3] = [
@@ -164,7 +164,7 @@ impl Site {
             has_session: matches!(self.access, Access::Login(_)),
             allows_changes: self.allows_changes,
             interval: self.shared.interval,
-            now_ms: now_ms(),
+            now_ms: self.shared.clock.now().0,
         }
     }
 
@@ -229,7 +229,7 @@ impl Site {
         log_in: &LogIn,
         form: &LoginForm,
         from: &str,
-    ) -> Result<Arc<dyn Source>, Problem> {
+    ) -> Result<Arc<dyn Backend>, Problem> {
         let other_logins = self.running_logins.fetch_add(1, Ordering::Relaxed);
         if other_logins >= LOGINS_MAX {
             self.running_logins.fetch_sub(1, Ordering::Relaxed);

@@ -5,12 +5,12 @@
 use std::sync::{Arc, Weak};
 
 use crate::findings::Findings;
-use crate::model::{Check, Checks, Place, ReaderStatus, Statuses};
+use crate::model::{Check, Checks, ReaderStatus, Statuses, WatchedCluster};
 use crate::shared::Seen;
 
 /// The last poll and the last check of one place.
 pub(crate) struct Board {
-    pub(crate) place: Place,
+    pub(crate) place: WatchedCluster,
     pub(crate) poll: Seen<Statuses>,
     pub(crate) checks: Seen<Checks>,
     /// The findings of the poll and of the check, with their acknowledgements and silences.

@@ -9,16 +9,16 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use milepost_client::Stop;
+use milepost_client::{Clock, Stop};
 use milepost_ops::documents::group_peek::GroupPeek;
 use serde_json::Value;
 
 use crate::board::Board;
 use crate::findings::Findings;
 use crate::listing::Index;
-use crate::model::{Checks, Key, Place, Statuses, Story};
+use crate::model::{Checks, Key, Statuses, Story, WatchedCluster};
 use crate::shared::{Pace, Seen, Shared};
-use crate::{Document, Marks, Problem, Source, lock, now_ms};
+use crate::{Backend, Document, Marks, Problem, lock};
 
 /// The most entries in each cache of details about single readers: stories, documents and records.
 const DETAILS_MAX: usize = 64;
@@ -90,17 +90,20 @@ struct CachedFindings {
 }
 
 /// The cached values of one place.
-struct PlaceCache {
-    place: Place,
+struct ClusterCache {
+    place: WatchedCluster,
     poll: Arc<Shared<Statuses>>,
     checks: Arc<Shared<Checks>>,
+    /// When the history is next asked for new events.
+    news_due: Mutex<Instant>,
     findings: Mutex<CachedFindings>,
+    clock: Clock,
 }
 
-impl PlaceCache {
+impl ClusterCache {
     /// Makes a board of these values. It gets a new list of findings only if an input of that list has changed.
     fn board(&self, poll: Seen<Statuses>, checks: Seen<Checks>, marks: &Arc<Marks>) -> Board {
-        let now_ms = now_ms();
+        let now_ms = self.clock.now().0;
         let inputs = Inputs::new(&poll, &checks, marks, now_ms);
 
         let mut cached = lock(&self.findings);
@@ -118,10 +121,11 @@ impl PlaceCache {
 type Details<K, T> = Mutex<BTreeMap<K, Arc<Shared<T>>>>;
 
 pub(crate) struct Collector {
-    pub(crate) source: Arc<dyn Source>,
+    pub(crate) source: Arc<dyn Backend>,
+    pub(crate) clock: Clock,
     /// The shortest time between two polls.
     pub(crate) interval: Duration,
-    places: Vec<PlaceCache>,
+    places: Vec<ClusterCache>,
     index: Mutex<Arc<Index>>,
     /// The stories, by reader and span of time.
     stories: Details<(Key, i64), Story>,
@@ -131,21 +135,25 @@ pub(crate) struct Collector {
 }
 
 impl Collector {
-    pub(crate) fn new(source: Arc<dyn Source>, interval: Duration) -> Self {
+    pub(crate) fn new(source: Arc<dyn Backend>, interval: Duration) -> Self {
         // Polls take at most half of the time, and a twentieth of a processor.
         let poll_pace = Pace { interval, rest: 2, cpu_rest: 20, wait: WAIT };
         // `doctor` reads `__consumer_offsets`, so it runs for at most a fiftieth of the time.
         let check_pace = Pace { interval: slow_interval(interval), rest: 50, cpu_rest: 0, wait: WAIT };
 
-        let new_cache = |place| PlaceCache {
+        let clock = source.clock();
+        let new_cache = |place| ClusterCache {
             place,
-            poll: Shared::new(poll_pace),
-            checks: Shared::new(check_pace),
+            poll: Shared::new(poll_pace, &clock),
+            checks: Shared::new(check_pace, &clock),
+            news_due: Mutex::new(clock.instant()),
             findings: Mutex::default(),
+            clock: clock.clone(),
         };
         Self {
             places: source.places().into_iter().map(new_cache).collect(),
             source,
+            clock,
             interval,
             index: Mutex::default(),
             stories: Mutex::default(),
@@ -154,7 +162,7 @@ impl Collector {
         }
     }
 
-    pub(crate) fn places(&self) -> impl Iterator<Item = &Place> {
+    pub(crate) fn places(&self) -> impl Iterator<Item = &WatchedCluster> {
         self.places.iter().map(|cache| &cache.place)
     }
 
@@ -166,26 +174,25 @@ impl Collector {
             repeat_on_thread(stop, move || collector.poll_if_due(index))?;
 
             let collector = Arc::clone(self);
-            let mut news_due = Instant::now();
-            repeat_on_thread(stop, move || collector.check_if_due(index, &mut news_due))?;
+            repeat_on_thread(stop, move || collector.check_if_due(index))?;
         }
         Ok(())
     }
 
-    fn poll_if_due(&self, index: usize) {
+    pub(crate) fn poll_if_due(&self, index: usize) {
         self.places[index].poll.watch(|| self.source.poll(index));
     }
 
-    /// Checks the groups with new events, and then all readers of a place, each if it is due. `news_due` is when the former is next due.
-    fn check_if_due(&self, index: usize, news_due: &mut Instant) {
+    /// Checks the groups with new events, and then all readers of a place, each if it is due.
+    pub(crate) fn check_if_due(&self, index: usize) {
         let cache = &self.places[index];
 
         // A renewal of offsets may have ended findings, and a webhook must not announce a loss that is already repaired.
         if cache.place.renewal.take_are_findings_outdated() {
             cache.checks.outdate();
         }
-        if Instant::now() >= *news_due {
-            *news_due = self.check_news(index);
+        if self.clock.instant() >= *lock(&cache.news_due) {
+            *lock(&cache.news_due) = self.check_news(index);
         }
         cache.checks.watch(|| self.source.check(index));
     }
@@ -193,14 +200,14 @@ impl Collector {
     /// Checks the groups that have new events in the history, and returns when to look for further events.
     /// On a large cluster, the check of all groups comes only every few minutes, and a skip must not wait for it.
     fn check_news(&self, index: usize) -> Instant {
-        let begun = Instant::now();
+        let begun = self.clock.instant();
         let check_interval = slow_interval(self.interval);
 
         // An error can be dropped here, because the check of all groups meets the same error, and reports it.
         let Ok(Some(checked_groups)) = self.source.check_news(index) else {
-            return Instant::now() + check_interval;
+            return self.clock.instant() + check_interval;
         };
-        let pause_for_load = (begun.elapsed() * NEWS_REST).min(NEWS_PAUSE_MAX);
+        let pause_for_load = (self.clock.since(begun) * NEWS_REST).min(NEWS_PAUSE_MAX);
         let next_due = begun + (check_interval / NEWS_PER_CHECK).max(pause_for_load);
 
         if !checked_groups.is_empty() {
@@ -244,9 +251,9 @@ impl Collector {
     /// Refreshes the places, and waits for those whose values are left over from an earlier visit.
     /// A browser would ask again in a moment, but a program asks only once.
     pub(crate) fn replace_stale(&self) {
-        let deadline = Instant::now() + DOCUMENT_PACE.wait;
-        let time_left = || deadline.saturating_duration_since(Instant::now());
-        let stale_before_ms = now_ms() - STALE_MS;
+        let deadline = self.clock.instant() + DOCUMENT_PACE.wait;
+        let time_left = || deadline.saturating_duration_since(self.clock.instant());
+        let stale_before_ms = self.clock.now().0 - STALE_MS;
 
         for (cache, board) in self.places.iter().zip(self.boards()) {
             let is_stale = board.poll.value.is_some() && board.poll.time_ms < stale_before_ms;
@@ -273,7 +280,7 @@ impl Collector {
 
     /// Starts to read the story of a reader if that is due. It does not wait, so the caller can start other reads meanwhile.
     pub(crate) fn story(&self, key: &Key, span_ms: i64) -> Result<Arc<Shared<Story>>, Problem> {
-        let shared = find_or_add(&self.stories, (key.clone(), span_ms), DETAIL_PACE)?;
+        let shared = find_or_add(&self.stories, (key.clone(), span_ms), DETAIL_PACE, &self.clock)?;
         let source = Arc::clone(&self.source);
         let key = key.clone();
         shared.refresh(move || source.story(&key, span_ms));
@@ -282,7 +289,8 @@ impl Collector {
 
     /// Returns a document about a reader, after a refresh if one is due.
     pub(crate) fn document(&self, key: &Key, document: Document) -> Result<Seen<Value>, Problem> {
-        let shared = find_or_add(&self.documents, (key.clone(), document.clone()), DOCUMENT_PACE)?;
+        let shared =
+            find_or_add(&self.documents, (key.clone(), document.clone()), DOCUMENT_PACE, &self.clock)?;
         let source = Arc::clone(&self.source);
         let key = key.clone();
         shared.refresh(move || source.document(&key, &document));
@@ -291,7 +299,7 @@ impl Collector {
 
     /// Returns the records around a reader's position in one lane, after a short wait for a refresh if one is due.
     pub(crate) fn records(&self, key: &Key, lane: String) -> Result<Seen<GroupPeek>, Problem> {
-        let shared = find_or_add(&self.records, (key.clone(), lane.clone()), DETAIL_PACE)?;
+        let shared = find_or_add(&self.records, (key.clone(), lane.clone()), DETAIL_PACE, &self.clock)?;
         let source = Arc::clone(&self.source);
         let key = key.clone();
         shared.refresh(move || source.records(&key, &lane));
@@ -330,6 +338,7 @@ fn find_or_add<K: Clone + Ord, T: Send + Sync + 'static>(
     cache: &Details<K, T>,
     key: K,
     pace: Pace,
+    clock: &Clock,
 ) -> Result<Arc<Shared<T>>, Problem> {
     let mut entries = lock(cache);
     entries.retain(|_, shared| shared.idle_time().is_none_or(|idle| idle < DETAIL_IDLE_MAX));
@@ -343,7 +352,7 @@ fn find_or_add<K: Clone + Ord, T: Send + Sync + 'static>(
         entries.remove(&longest_idle);
     }
 
-    let shared = Arc::clone(entries.entry(key).or_insert_with(|| Shared::new(pace)));
+    let shared = Arc::clone(entries.entry(key).or_insert_with(|| Shared::new(pace, clock)));
     shared.note_request(u32::try_from(entries.len()).expect("there are few"));
     Ok(shared)
 }

@@ -11,7 +11,7 @@ use milepost_ops::assess::visibility::{self, Obstacles};
 use milepost_ops::doctor::FixFlags;
 
 use crate::marks::Marks;
-use crate::model::{Checks, Finding, Place, Statuses};
+use crate::model::{Checks, Finding, Statuses, WatchedCluster};
 use crate::shared::Seen;
 
 /// In the list of each reader, the most severe finding comes first, and acknowledged or silenced findings come last.
@@ -28,7 +28,7 @@ pub(crate) struct Findings {
 impl Findings {
     /// Merges the findings of the last poll and the last check, and applies the marks to them.
     pub(crate) fn new(
-        place: &Place,
+        place: &WatchedCluster,
         poll: &Seen<Statuses>,
         checks: &Seen<Checks>,
         marks: &Marks,
@@ -93,7 +93,7 @@ impl Findings {
 /// Merges the poll's findings about one reader with `checked`, and marks them.
 /// The view of a reader has a check of its own, which is newer than the check of the whole place.
 pub(crate) fn merge_for_reader(
-    place: &Place,
+    place: &WatchedCluster,
     reader: &str,
     poll: &Seen<Statuses>,
     checked: &[Finding],
@@ -108,7 +108,7 @@ pub(crate) fn merge_for_reader(
 }
 
 /// Returns the findings about what keeps milepost from seeing or guarding the readers of a place.
-fn visibility_findings(place: &Place, poll: &Seen<Statuses>, checks: &Seen<Checks>) -> Vec<Finding> {
+fn visibility_findings(place: &WatchedCluster, poll: &Seen<Statuses>, checks: &Seen<Checks>) -> Vec<Finding> {
     let renewal_failure = place.renewal.problem();
     let mut obstacles = Obstacles {
         renewal_failure: renewal_failure.as_deref(),

@@ -26,6 +26,7 @@ mod server;
 mod shared;
 mod site;
 mod source;
+mod stepped;
 #[cfg(test)]
 mod tests;
 mod views;
@@ -41,13 +42,8 @@ pub use notify::{Notifications, Webhooks};
 pub use people::{Access, LogIn, Network, Roles, SignOn};
 pub use rustls::sign::CertifiedKey;
 pub use server::{Options, Page};
-pub use source::{Apply, Change, Document, Problem, Reach, Source};
-
-/// The time in milliseconds since 1970.
-fn now_ms() -> i64 {
-    let since = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-}
+pub use source::{Apply, Backend, Change, Document, Problem, Reach};
+pub use stepped::SteppedPage;
 
 /// Locks a mutex, also a poisoned one. That is safe because no holder leaves its value half changed.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {

@@ -1,6 +1,6 @@
 //! Filters, sorts and counts the lines of the list. This module does no I/O.
 //!
-//! A [`Board`] is what is known of one cluster, and `source` is its index. A *lane* is one partition, shard or stream of a reader.
+//! A [`Board`] is what is known of one cluster, and `source` is its index.
 //! A finding is *open* until somebody acknowledges or silences it.
 
 use std::cmp::{Ordering, Reverse};
@@ -13,7 +13,9 @@ use serde::Serialize;
 
 use crate::board::{Board, Version};
 use crate::lock;
-use crate::model::{CatchUp, Check, Finding, Lane, Place, ReaderStatus, SKIPPED, Severity, Skip, When};
+use crate::model::{
+    CatchUp, Check, Finding, Lane, ReaderStatus, SKIPPED, Severity, Skip, WatchedCluster, When,
+};
 use crate::people::{Act, Rights};
 use crate::query::{Query, Show, Sort};
 
@@ -49,7 +51,7 @@ pub(crate) enum Health {
 impl<'a> Line<'a> {
     pub(crate) fn new(
         source: usize,
-        place: &'a Place,
+        place: &'a WatchedCluster,
         row: &'a ReaderStatus,
         check: Option<&'a Check>,
         findings: Option<&'a [Finding]>,
@@ -181,7 +183,7 @@ impl<'a> Line<'a> {
     }
 
     /// Returns the text that the filter searches, in lower case: the name, the state, the topics and the rules, each on its own line.
-    fn searchable_text(&self, place: &Place) -> String {
+    fn searchable_text(&self, place: &WatchedCluster) -> String {
         let mut words = vec![self.row.name.as_str()];
         words.extend(self.row.state.as_deref());
         words.extend(self.row.lanes.iter().map(|lane| place.topic(&lane.name)));

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use milepost_ops::pattern;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Acknowledged, Finding, Place};
+use crate::model::{Acknowledged, Finding, WatchedCluster};
 
 /// The findings of one rule about one reader, or about a place, that a person has accepted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -83,7 +83,7 @@ impl Marks {
     /// Returns the silences of a place that have not ended.
     pub(crate) fn active_silences<'a>(
         &'a self,
-        place: &'a Place,
+        place: &'a WatchedCluster,
         now_ms: i64,
     ) -> impl Iterator<Item = &'a Silence> {
         self.silences
@@ -93,7 +93,13 @@ impl Marks {
 
     /// Marks the findings of a reader, or without a reader those of the place, as acknowledged or silenced.
     /// Then it sorts them: the open findings come before the marked ones, and within each part the most severe comes first.
-    pub(crate) fn apply(&self, place: &Place, reader: Option<&str>, findings: &mut [Finding], now_ms: i64) {
+    pub(crate) fn apply(
+        &self,
+        place: &WatchedCluster,
+        reader: Option<&str>,
+        findings: &mut [Finding],
+        now_ms: i64,
+    ) {
         for acknowledgement in &self.acknowledgements {
             if acknowledgement.reader.as_deref() != reader || acknowledgement.address != place.address {
                 continue;

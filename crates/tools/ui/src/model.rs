@@ -1,4 +1,4 @@
-//! What a [`crate::Source`] tells about readers, in the same form for every system. Times are milliseconds since 1970.
+//! What a [`crate::Backend`] tells about readers, in the same form for every system. Times are milliseconds since 1970.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub(crate) const SKIPPED: &str = "skipped-records";
 
 /// A cluster or another server that the page shows.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct WatchedCluster {
     /// Its name in lines, links, roles, metrics and notifications. No other place has it.
     pub name: String,
     /// Its address.
@@ -33,7 +33,7 @@ pub struct Place {
     pub renewal: RenewalStatus,
 }
 
-impl Place {
+impl WatchedCluster {
     pub(crate) fn is_kafka(&self) -> bool {
         self.system == "kafka"
     }
@@ -50,7 +50,7 @@ impl Place {
 /// Names a reader.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {
-    /// The index of its [`Place`].
+    /// The index of its [`WatchedCluster`].
     pub source: usize,
     /// The name of that place.
     pub cluster: String,
@@ -69,7 +69,7 @@ pub struct Statuses {
     pub findings: Arc<BTreeMap<String, Vec<Finding>>>,
     /// The readers for which no warning can precede a loss.
     pub unguarded: Unguarded,
-    /// The Kafka groups with a finding that is held back until a later poll confirms it.
+    /// The ids or addresses of the readers with a finding that is held back until a later poll confirms it.
     pub unconfirmed: BTreeSet<String>,
 }
 

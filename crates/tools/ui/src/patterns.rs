@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use milepost_ops::pattern::matches;
 use serde::Deserialize;
 
-use crate::model::Place;
+use crate::model::WatchedCluster;
 
 /// A list of patterns, each of which must match a whole name. `*` stands for any text, and every other character for itself.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -38,7 +38,7 @@ impl Patterns {
     }
 
     /// Refuses a pattern of clusters that matches none, because a typing error would silently take rights or alerts away.
-    pub(crate) fn check_clusters(&self, places: &[Place]) -> Result<(), String> {
+    pub(crate) fn check_clusters(&self, places: &[WatchedCluster]) -> Result<(), String> {
         let is_unused = |pattern: &&String| !places.iter().any(|place| matches(pattern, &place.name));
         let Some(unused) = self.0.iter().find(is_unused) else { return Ok(()) };
         let names: Vec<&str> = places.iter().map(|place| place.name.as_str()).collect();

@@ -28,7 +28,7 @@ use crate::guard::Guard;
 use crate::metrics::Metrics;
 use crate::notify::Notifier;
 use crate::site::Site;
-use crate::{Access, Log, Notifications, Proxy, Roles, Source, responses};
+use crate::{Access, Backend, Log, Notifications, Proxy, Roles, responses};
 
 /// Further connections wait until one ends.
 const CONNECTIONS_MAX: usize = 512;
@@ -50,7 +50,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How the page behaves.
 pub struct Options {
     /// The source with the login of the profile.
-    pub source: Arc<dyn Source>,
+    pub source: Arc<dyn Backend>,
     /// Who may see the page.
     pub access: Access,
     /// What each person may do. Without roles, everybody may do everything.

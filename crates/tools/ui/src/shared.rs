@@ -5,15 +5,14 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use milepost_client::Clock;
 use milepost_metrics::thread_cpu_time;
+use milepost_ops::watcher::{self, Schedule};
 
-use crate::{Problem, lock, now_ms};
+use crate::{Problem, lock};
 
 /// The longest pause that [`Pace::cpu_rest`] causes. Rates need polls that are not far apart.
 const CPU_PAUSE_MAX: Duration = Duration::from_secs(60);
-
-/// The longest pause that [`Pace::rest`] causes. A refresh that has waited for a silent broker must not stop all others for an hour.
-const PAUSE_MAX: Duration = Duration::from_secs(300);
 
 /// How often a value is read.
 #[derive(Clone, Copy, Debug)]
@@ -53,17 +52,14 @@ impl<T> Clone for Seen<T> {
 /// A value that many requests read, and that at most one thread refreshes at a time.
 pub(crate) struct Shared<T> {
     pace: Pace,
+    clock: Clock,
     state: Mutex<State<T>>,
     ended: Condvar,
 }
 
 struct State<T> {
     seen: Seen<T>,
-    /// When the next refresh may begin.
-    due: Instant,
-    running_since: Option<Instant>,
-    /// Whether a change has happened since the last refresh began. The next refresh then need not wait until it is due.
-    is_outdated: bool,
+    schedule: Schedule,
     /// Whether the last refresh took longer than requests wait. They then do not wait for the next one at all.
     is_slow: bool,
     /// Whether a thread refreshes the value. A request then starts a refresh only after a change.
@@ -74,44 +70,34 @@ struct State<T> {
     sharers: u32,
 }
 
-/// A refresh that has begun.
-#[derive(Clone, Copy)]
-struct Run {
-    /// The time from which the period until the next refresh counts.
-    period_start: Instant,
-    begun: Instant,
-}
-
 impl<T: Send + Sync + 'static> Shared<T> {
-    pub(crate) fn new(pace: Pace) -> Arc<Self> {
-        let now = Instant::now();
+    pub(crate) fn new(pace: Pace, clock: &Clock) -> Arc<Self> {
         let state = State {
             seen: Seen { value: None, time_ms: 0, problem: None, period: pace.interval },
-            due: now,
-            running_since: None,
-            is_outdated: true,
+            schedule: Schedule::new(watcher::Pace { interval: pace.interval, rest: pace.rest }, clock),
             is_slow: false,
             is_watched: false,
-            last_request: now,
+            last_request: clock.instant(),
             sharers: 1,
         };
-        Arc::new(Self { pace, state: Mutex::new(state), ended: Condvar::new() })
+        Arc::new(Self { pace, clock: clock.clone(), state: Mutex::new(state), ended: Condvar::new() })
     }
 
     /// Runs `read` on a thread of its own, if a refresh is due and none runs.
     pub(crate) fn refresh(self: &Arc<Self>, read: impl FnOnce() -> Result<T, Problem> + Send + 'static) {
         let mut state = lock(&self.state);
         // A watching thread makes the regular refreshes.
-        if state.is_watched && !state.is_outdated {
+        if state.is_watched && !state.schedule.is_outdated() {
             return;
         }
-        let Some(run) = self.begin_if_due(&mut state) else { return };
+        if !state.schedule.begin_if_due() {
+            return;
+        }
 
         let shared = Arc::clone(self);
-        let spawned =
-            thread::Builder::new().name("collector".to_owned()).spawn(move || shared.run(run, read));
+        let spawned = thread::Builder::new().name("collector".to_owned()).spawn(move || shared.run(read));
         if let Err(error) = spawned {
-            state.running_since = None;
+            state.schedule.end_in_failure();
             state.seen.problem = Some(Problem::new(format!("cannot start a thread: {error}")));
         }
     }
@@ -121,64 +107,39 @@ impl<T: Send + Sync + 'static> Shared<T> {
     pub(crate) fn watch(&self, read: impl FnOnce() -> Result<T, Problem>) {
         let mut state = lock(&self.state);
         state.is_watched = true;
-        if let Some(run) = self.begin_if_due(&mut state) {
+        if state.schedule.begin_if_due() {
             drop(state);
-            self.run(run, read);
+            self.run(read);
         }
-    }
-
-    /// Marks a refresh as running. Returns `None` if one runs already, or none is due.
-    fn begin_if_due(&self, state: &mut State<T>) -> Option<Run> {
-        let now = Instant::now();
-        let is_due = now >= state.due || state.is_outdated;
-        if state.running_since.is_some() || !is_due {
-            return None;
-        }
-
-        // Counting from the due time keeps the rate independent of how often pages ask. After a change or a long pause, it starts anew.
-        let is_on_schedule = !state.is_outdated && now < state.due + self.pace.interval;
-        let period_start = if is_on_schedule { state.due } else { now };
-
-        state.running_since = Some(now);
-        state.is_outdated = false;
-        Some(Run { period_start, begun: now })
     }
 
     /// Calls `read`, stores its result, schedules the next refresh, and wakes the requests that wait.
-    fn run(&self, Run { period_start, begun }: Run, read: impl FnOnce() -> Result<T, Problem>) {
+    fn run(&self, read: impl FnOnce() -> Result<T, Problem>) {
         let cpu_before = thread_cpu_time();
         let result = read();
         let cpu_time = thread_cpu_time().saturating_sub(cpu_before);
 
         let mut state = lock(&self.state);
+        state.is_slow = state.schedule.running_for().is_some_and(|took| took > self.pace.wait);
         let mut old_value = None;
         match result {
             Ok(value) => {
-                let period = self.period_after(begun.elapsed(), cpu_time, state.sharers);
-                state.due = period_start + period;
+                let to_spare_processor = (cpu_time * self.pace.cpu_rest * state.sharers).min(CPU_PAUSE_MAX);
+                let period = state.schedule.end(to_spare_processor);
                 old_value = state.seen.value.take();
-                state.seen = Seen { value: Some(Arc::new(value)), time_ms: now_ms(), problem: None, period };
+                state.seen =
+                    Seen { value: Some(Arc::new(value)), time_ms: self.clock.now().0, problem: None, period };
             }
             Err(problem) => {
-                // A failed refresh has spent its time waiting, which says nothing about load. So the next one comes soon.
-                state.due = period_start + self.pace.interval;
+                state.schedule.end_in_failure();
                 state.seen.problem = Some(problem);
             }
         }
-        state.running_since = None;
-        state.is_slow = begun.elapsed() > self.pace.wait;
         self.ended.notify_all();
 
         // Freeing a large value must not keep requests waiting, so the lock is released first.
         drop(state);
         drop(old_value);
-    }
-
-    /// Returns the time from the start of a refresh with these costs to the start of the next one.
-    fn period_after(&self, took: Duration, cpu_time: Duration, sharers: u32) -> Duration {
-        let to_spare_cluster = (took * self.pace.rest).min(PAUSE_MAX);
-        let to_spare_processor = (cpu_time * self.pace.cpu_rest * sharers).min(CPU_PAUSE_MAX);
-        self.pace.interval.max(to_spare_cluster).max(to_spare_processor)
     }
 
     /// Replaces the value, if there is one, between two refreshes. Only the thread that calls [`Shared::watch`] may do this.
@@ -196,12 +157,13 @@ impl<T: Send + Sync + 'static> Shared<T> {
     /// Returns the value. If a refresh runs, it first waits for that refresh, up to [`Pace::wait`] after its start.
     pub(crate) fn get(&self) -> Seen<T> {
         let state = lock(&self.state);
-        let timeout = match state.running_since {
-            Some(since) if !state.is_slow => self.pace.wait.saturating_sub(since.elapsed()),
+        let timeout = match state.schedule.running_for() {
+            Some(running_for) if !state.is_slow => self.pace.wait.saturating_sub(running_for),
             _ => Duration::ZERO,
         };
 
-        let waited = self.ended.wait_timeout_while(state, timeout, |state| state.running_since.is_some());
+        let waited =
+            self.ended.wait_timeout_while(state, timeout, |state| state.schedule.running_for().is_some());
         let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         state.seen.clone()
     }
@@ -209,28 +171,29 @@ impl<T: Send + Sync + 'static> Shared<T> {
     /// Waits for the refresh that runs, however slow the last one was.
     pub(crate) fn wait_for_refresh(&self, timeout: Duration) {
         let state = lock(&self.state);
-        let waited = self.ended.wait_timeout_while(state, timeout, |state| state.running_since.is_some());
+        let waited =
+            self.ended.wait_timeout_while(state, timeout, |state| state.schedule.running_for().is_some());
         drop(waited);
     }
 
     /// Makes the next request start a refresh, even if none is due.
     pub(crate) fn outdate(&self) {
-        lock(&self.state).is_outdated = true;
+        lock(&self.state).schedule.outdate();
     }
 
     /// Notes that a request wants the value. `sharers` is the number of values that share its budget of processor time.
     pub(crate) fn note_request(&self, sharers: u32) {
         let mut state = lock(&self.state);
-        state.last_request = Instant::now();
+        state.last_request = self.clock.instant();
         state.sharers = sharers;
     }
 
     /// Returns for how long nobody has wanted the value, or `None` while a refresh runs.
     pub(crate) fn idle_time(&self) -> Option<Duration> {
         let state = lock(&self.state);
-        if state.running_since.is_some() {
+        if state.schedule.running_for().is_some() {
             return None;
         }
-        Some(state.last_request.elapsed())
+        Some(self.clock.since(state.last_request))
     }
 }

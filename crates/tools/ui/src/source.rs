@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use milepost_client::Clock;
 use milepost_ops::Error;
 use milepost_ops::change::{self, Approval};
 use milepost_ops::documents::group_peek::GroupPeek;
@@ -11,7 +12,7 @@ use milepost_ops::{Remark, Remedy};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::model::{Acknowledged, Check, Checks, Finding, Key, Place, Statuses, Story};
+use crate::model::{Acknowledged, Check, Checks, Finding, Key, Statuses, Story, WatchedCluster};
 use crate::{ChangeRequest, Marks, Silence};
 
 /// Why something could not be read or done.
@@ -43,10 +44,13 @@ impl<E: Into<Error>> From<E> for Problem {
 
 /// Reads and changes positions with the rights of one principal. Each call blocks, and has a timeout.
 ///
-/// An argument `source` is the index of a place in [`Source::places`].
-pub trait Source: Send + Sync {
+/// An argument `source` is the index of a place in [`Backend::places`].
+pub trait Backend: Send + Sync {
+    /// The clock of all polls and findings.
+    fn clock(&self) -> Clock;
+
     /// The clusters and servers. They never change.
-    fn places(&self) -> Vec<Place>;
+    fn places(&self) -> Vec<WatchedCluster>;
 
     /// Reads all readers of a place.
     ///

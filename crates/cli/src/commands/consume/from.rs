@@ -4,8 +4,8 @@ use milepost_client::start::Start;
 use milepost_kafka_admin::target::PastTarget;
 use milepost_kafka_admin::time::{TIMES, parse_time};
 use milepost_model::Offset;
-use milepost_ops::clock;
 
+use crate::host;
 use crate::typed;
 
 /// Where `consume` starts.
@@ -17,7 +17,7 @@ pub(super) enum Place {
 }
 
 pub(super) fn parse_place(text: &str) -> Result<Place, String> {
-    match PastTarget::parse(text, clock::now()) {
+    match PastTarget::parse(text, host::now()) {
         Some(past) => past.map(Place::Past).map_err(|error| typed::correction(&error)),
         None => parse(text).map(Place::InLog),
     }
@@ -25,7 +25,7 @@ pub(super) fn parse_place(text: &str) -> Result<Place, String> {
 
 pub(crate) fn parse(text: &str) -> Result<Start, String> {
     if let Some(time) = text.strip_prefix('@') {
-        return parse_time(time, clock::now()).map(Start::Since).map_err(|error| typed::correction(&error));
+        return parse_time(time, host::now()).map(Start::Since).map_err(|error| typed::correction(&error));
     }
     let start = if text.eq_ignore_ascii_case("earliest") {
         Some(Start::Earliest)
@@ -36,7 +36,7 @@ pub(crate) fn parse(text: &str) -> Result<Start, String> {
     } else {
         digits(text).map(Offset).map(Start::At)
     };
-    start.ok_or_else(|| match parse_time(text, clock::now()) {
+    start.ok_or_else(|| match parse_time(text, host::now()) {
         Ok(_) => format!("a time begins with @: @{text}"),
         Err(_) => format!("expected earliest, latest, an offset, -N, or @TIME ({TIMES})"),
     })

@@ -1,9 +1,9 @@
 //! The topic, the group, the records and the lines that all steps of the demo share.
 
 use milepost_client::OutgoingRecord;
-use milepost_ops::clock;
 
 use crate::failure::Failure;
+use crate::host;
 use crate::output;
 
 pub(super) const TOPIC: &str = "orders";
@@ -23,7 +23,7 @@ pub(super) fn value(number: usize) -> String {
 
 pub(super) fn order(number: usize) -> OutgoingRecord {
     OutgoingRecord {
-        timestamp: clock::now(),
+        timestamp: host::now(),
         value: Some(value(number).into_bytes()),
         ..OutgoingRecord::default()
     }

@@ -14,10 +14,10 @@ use milepost_client::{
     ProducerOptions, ResetPolicy, Stop, TopicPartition,
 };
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
-use milepost_ops::clock;
 
 use crate::commands::ui::PageFlags;
 use crate::failure::Failure;
+use crate::host;
 use crate::output;
 use crate::private_server::Server;
 
@@ -90,7 +90,7 @@ impl Topic {
         let value =
             format!(r#"{{"id":{number},"type":"{}","cents":{cents}}}"#, self.name.trim_end_matches('s'));
         OutgoingRecord {
-            timestamp: clock::now().plus_ms(-age_ms),
+            timestamp: host::now().plus_ms(-age_ms),
             key: Some(format!("customer-{customer}").into_bytes()),
             value: Some(value.into_bytes()),
             headers: Vec::new(),
@@ -265,12 +265,12 @@ fn skip(address: &Address, stop: &Stop) -> Result<(), Failure> {
     let begun = Instant::now();
     let mut cluster = connect(address, "cleanup-job", stop)?;
 
-    clock::pause_until(begun + DELETION, stop);
+    host::clock().pause_until(begun + DELETION, stop);
     for deleted in groups::delete(&mut cluster, &[INVOICES.name])?.into_values() {
         deleted?;
     }
 
-    clock::pause_until(begun + RESTART, stop);
+    host::clock().pause_until(begun + RESTART, stop);
     let options = GroupOptions { reset: ResetPolicy::Latest, ..GroupOptions::new(INVOICES.name) };
     let mut member = GroupMember::new(&mut cluster, options, &[ORDERS.name.to_owned()])?;
     loop {

@@ -1,7 +1,5 @@
 //! What all commands that change positions do around `ops`: they show the plan, ask, and print the result.
 
-use std::io::IsTerminal;
-
 use clap::Args;
 use milepost_kafka_admin::{TopicFilter, few, shown_name};
 use milepost_model::words::format_ms;
@@ -15,6 +13,7 @@ use super::plan_view;
 use super::readers::MoveFlags;
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, SAFETY_HEADING as HEADING, StoreFlags};
 use crate::failure::{Failure, say, say_above, say_all};
+use crate::host;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Headings, Surface};
 use crate::terminal::say_warnings;
@@ -191,7 +190,7 @@ impl ChangeFlags {
         };
         let mut prepared = change::plan(session, request, options)?;
 
-        let can_ask = !self.yes && !self.dry_run && std::io::stdin().is_terminal();
+        let can_ask = !self.yes && !self.dry_run && host::is_terminal(&std::io::stdin());
         if !can_ask {
             return Ok(prepared);
         }

@@ -7,10 +7,10 @@ use milepost_client::Cluster;
 use milepost_client::groups::GroupListing;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::{Reason, RecordTimes, TopicFilter, Totals, few};
+use milepost_ops::Session;
 use milepost_ops::inspect::describe::TIME_LAG_IS_CUT;
 use milepost_ops::select::{Lanes, Selection, refuse};
 use milepost_ops::silent::SilentBrokers;
-use milepost_ops::{Session, clock};
 use milepost_positions::Effort;
 
 use super::readers::show::{self, Rows, Shown};
@@ -22,6 +22,7 @@ use crate::documents::group_list::{Group, GroupList};
 use crate::documents::{Groups, Totals as Sums};
 use crate::failure::{Failure, say};
 use crate::help_topics::ADDRESS_POINTER;
+use crate::host;
 use crate::progress::Progress;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
@@ -251,7 +252,7 @@ fn read_totals(
                 group.partitions.retain(|facts| topics.iter().any(|topic| *topic == *facts.partition.topic));
             }
         }
-        times.add_to(cluster, &mut groups, clock::now())?;
+        times.add_to(cluster, &mut groups, host::now())?;
         for group in groups {
             silent.note_whole(&group);
             let sums = match &group.unknown {

@@ -6,7 +6,6 @@ use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_kafka_admin::{Target, TargetError, TopicFilter, shown_name};
 use milepost_ops::addresses::is_address;
 use milepost_ops::change::{self as ops, Request};
-use milepost_ops::clock;
 
 use super::change::ChangeFlags;
 use super::live::LiveFlags;
@@ -14,6 +13,7 @@ use super::plan_view;
 use super::readers::MoveFlags;
 use super::select::Chosen;
 use crate::failure::Failure;
+use crate::host;
 use crate::typed;
 
 /// The name of the operands of `group reset`, in the help and for completion.
@@ -122,7 +122,7 @@ pub(super) fn run(reset: &Reset) -> Result<(), Failure> {
     if names.is_empty()
         && !selection.has_filters()
         && !is_address(target)
-        && let Err(TargetError::Unreadable(group)) = Target::parse(target, clock::now())
+        && let Err(TargetError::Unreadable(group)) = Target::parse(target, host::now())
     {
         return Err(reset.missing_target_error(&group));
     }

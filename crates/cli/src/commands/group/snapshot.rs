@@ -7,7 +7,7 @@ use milepost_kafka_admin::target::write_time;
 use milepost_kafka_admin::{Reason, TopicFilter, counted};
 use milepost_model::Timestamp;
 use milepost_ops::change::Request;
-use milepost_ops::{clock, snapshots};
+use milepost_ops::snapshots;
 
 use super::live::LiveFlags;
 use super::readers::MoveFlags;
@@ -17,6 +17,7 @@ use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags};
 use crate::documents::positions::past::{self, SavedLane, SavedReaders};
 use crate::documents::snapshots::{Difference, Listed, Row, SnapshotList, SnapshotShow};
 use crate::failure::Failure;
+use crate::host;
 use crate::palette::Tone;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
@@ -150,7 +151,7 @@ fn run_create(create: &Create) -> Result<(), Failure> {
     let header = Header {
         name: create.name.clone(),
         label: create.label.clone(),
-        created: clock::now(),
+        created: host::now(),
         cluster_id: None,
     };
 

@@ -8,7 +8,7 @@ use milepost_kafka_admin::formats::{OffsetRow, formula, kafka_csv, rpk};
 use milepost_kafka_admin::snapshot::{self, Header, Snapshot};
 use milepost_kafka_admin::{TopicFilter, few};
 use milepost_ops::change::{self as ops, Request};
-use milepost_ops::{clock, snapshots, targets};
+use milepost_ops::{snapshots, targets};
 
 use super::copy::{self, PlaceFlags};
 use super::live::LiveFlags;
@@ -17,6 +17,7 @@ use super::readers::MoveFlags;
 use super::select::SelectionFlags;
 use crate::cluster_flags::ClusterFlags;
 use crate::failure::{Failure, say};
+use crate::host;
 use crate::output::Output;
 use crate::terminal;
 use crate::visible::Notation;
@@ -95,7 +96,7 @@ pub(super) fn run_export(export: &Export) -> Result<(), Failure> {
         ));
     }
     let (session, selection) = export.selection.get().resolve_groups(&export.cluster.session()?)?;
-    let header = Header { name: EXPORT_NAME.to_owned(), created: clock::now(), ..Header::default() };
+    let header = Header { name: EXPORT_NAME.to_owned(), created: host::now(), ..Header::default() };
     let mut snapshot = snapshots::capture_groups(&session, &selection, header)?;
     snapshots::leave_out_share_groups(&session, &mut snapshot);
     if export.fingerprints {

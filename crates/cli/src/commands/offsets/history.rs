@@ -12,12 +12,13 @@ use milepost_kafka_admin::target::{parse_time, write_time};
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 use milepost_ops::offsets_log::{Sink, Until, read_cluster};
-use milepost_ops::{Session, clock, quote};
+use milepost_ops::{Session, quote};
 
 use super::log::{self, Newest};
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::offsets_history as documents;
 use crate::failure::{Failure, say};
+use crate::host;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
 use crate::typed;
@@ -65,7 +66,7 @@ pub(crate) struct OffsetsHistory {
 
 pub(in crate::commands) fn history_time(text: &str) -> Result<Timestamp, String> {
     let text = text.strip_prefix('@').unwrap_or(text);
-    parse_time(text, clock::now()).map_err(|error| typed::correction(&error))
+    parse_time(text, host::now()).map_err(|error| typed::correction(&error))
 }
 
 pub(super) fn run(flags: &OffsetsHistory) -> Result<(), Failure> {

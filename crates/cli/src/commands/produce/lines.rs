@@ -1,6 +1,6 @@
 //! Reads lines of standard input ahead in a thread, so that a record need not wait for the next one.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, Read};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
@@ -36,7 +36,8 @@ impl Lines {
     /// Starts reading standard input.
     pub(super) fn from_stdin() -> Self {
         let (sender, chunks) = sync_channel(CHUNKS);
-        std::thread::spawn(move || read(BufReader::with_capacity(CHUNK_BYTES, io::stdin()), &sender));
+        let input = BufReader::with_capacity(CHUNK_BYTES, crate::host::stdin());
+        std::thread::spawn(move || read(input, &sender));
         Self { chunks, chunk: Vec::new().into_iter(), number: 0 }
     }
 

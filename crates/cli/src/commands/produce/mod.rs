@@ -10,11 +10,11 @@ use milepost_batch::Codec;
 use milepost_client::{Cluster, Partitioning, Producer, ProducerOptions};
 use milepost_kafka_admin::counted;
 use milepost_model::PartitionIndex;
-use milepost_ops::clock;
 
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::records;
 use crate::failure::Failure;
+use crate::host;
 use crate::output;
 use line::{LineFormat, LineRules};
 use lines::{Lines, Next};
@@ -169,7 +169,7 @@ fn send_line(
         return Ok(());
     }
     let at_line = |why: String| Failure::Failed(format!("line {number}: {why}"));
-    let input = line::parse(bytes, rules, clock::now()).map_err(at_line)?;
+    let input = line::parse(bytes, rules, host::now()).map_err(at_line)?;
     producer.send_to(cluster, input.partition, input.record).map_err(|error| match Failure::from(error) {
         Failure::Failed(why) => at_line(why),
         other => other,

@@ -2,21 +2,22 @@
 
 mod people;
 mod process;
+mod stepped;
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use milepost_client::Stop;
 use milepost_config::{Endpoint, parse_metrics_address};
 use milepost_keys::Passwords;
-use milepost_ops::recorded::Freshness;
-use milepost_ops::{Session, clock};
+use milepost_ops::recorded::{ClusterRecorder, Freshness, RecorderSettings};
+use milepost_ops::{KeptConnection, Session};
 use milepost_ui::{CertifiedKey, Log, Options, Page, Proxy, Recorded, Setup, Webhooks};
 
 use super::exporter::{self, SERIES_MAX};
@@ -27,10 +28,11 @@ use crate::cluster_flags::{
 };
 use crate::failure::{Failure, say};
 use crate::help_topics::ADDRESS_POINTER;
-use crate::{output, visible};
+use crate::{host, output, visible};
 use people::PeopleFlags;
 
 pub(super) use process::{PageFlags, UiProcess};
+pub use stepped::SteppedUi;
 
 const SECURITY: &str = "Security options";
 const TEAM: &str = "Options for a team";
@@ -127,35 +129,21 @@ fn stop_at_end_of_input(stop: Stop) {
 
 /// Serves the page until a signal comes.
 pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
-    let mut session =
-        ui.lag_limits.apply(ui.registry.apply(ui.cluster.session_with(&ui.recorded, &ui.store)?));
+    let mut session = ui.session()?;
     // A signal ends the page, but must not cut a change short.
     let stop = std::mem::take(&mut session.stop);
-    session.kept_groups.clone_from(&ui.keep_offsets);
     let address = ui.address()?;
-    let log = Log(Arc::clone(&session.reporter));
+    let log = Log::new(&session);
     let mut setup = Setup::new(&session, &ui.addresses)?;
 
-    let webhooks = ui.notify.as_deref().map(|path| Webhooks::read(path, setup.places())).transpose()?;
+    let webhooks = ui.webhooks(&setup)?;
     if ui.notify_test
         && let Some(webhooks) = &webhooks
     {
         return send_tests(webhooks, &ui.url(address));
     }
 
-    let has_own_work = ui.metrics.is_some() || ui.record || webhooks.is_some() || !ui.keep_offsets.is_empty();
-    // With --login alone, the login of the profile is never used.
-    if has_own_work || !ui.people.uses_own_logins() {
-        setup.check()?;
-    }
-    if ui.metrics.is_some() {
-        setup.export(ui.series_max, ui.interval);
-    }
-    if ui.metrics.is_some() || webhooks.is_some() {
-        setup.watch();
-    }
-    let recorded = if ui.record { setup.record()? } else { Vec::new() };
-
+    let recorded = ui.add_own_work(&mut setup)?;
     let setup = Arc::new(setup);
     let certificate = ui.certificate()?;
     let source = setup.source();
@@ -201,7 +189,7 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
         stop_at_end_of_input(stop.clone());
     }
 
-    while clock::pause_until(Instant::now() + SLEEP, &stop) {}
+    while session.clock.pause(SLEEP, &stop) {}
 
     drop(page);
     for renewer in renewers {
@@ -224,7 +212,7 @@ fn start_renewers(setup: &Setup, stop: &Stop) -> Result<Vec<JoinHandle<()>>, Fai
 }
 
 fn send_tests(webhooks: &Webhooks, page: &str) -> Result<(), Failure> {
-    let results = webhooks.test(page);
+    let results = webhooks.test(page, host::now().0);
     let is_any_accepted = results.iter().any(|(_, result)| result.is_ok());
     let mut failed = Vec::new();
     for (name, result) in results {
@@ -245,6 +233,40 @@ fn send_tests(webhooks: &Webhooks, page: &str) -> Result<(), Failure> {
 }
 
 impl Ui {
+    fn session(&self) -> Result<Session, Failure> {
+        let session = self.cluster.session_with(&self.recorded, &self.store)?;
+        let session = self.lag_limits.apply(self.registry.apply(session));
+        Ok(Session { kept_groups: self.keep_offsets.clone(), ..session })
+    }
+
+    fn webhooks(&self, setup: &Setup) -> Result<Option<Webhooks>, Failure> {
+        let Some(path) = &self.notify else { return Ok(None) };
+        Ok(Some(Webhooks::read(path, setup.places())?))
+    }
+
+    /// Sets up what the process does while nobody looks at the page. Returns what it has to record.
+    fn add_own_work(&self, setup: &mut Setup) -> Result<Vec<(Recorded, Freshness)>, Failure> {
+        let has_own_work =
+            self.metrics.is_some() || self.record || self.notify.is_some() || !self.keep_offsets.is_empty();
+        // With --login alone, the login of the profile is never used.
+        if has_own_work || !self.people.uses_own_logins() {
+            setup.check()?;
+        }
+        if self.metrics.is_some() {
+            setup.export(self.series_max, self.interval);
+        }
+        if self.metrics.is_some() || self.notify.is_some() {
+            setup.watch();
+        }
+        Ok(if self.record { setup.record()? } else { Vec::new() })
+    }
+
+    fn cluster_recorder(&self, session: &Session, freshness: Freshness) -> ClusterRecorder {
+        let connection = KeptConnection::new(session, milepost_client::Options::default().timeout);
+        let settings = RecorderSettings { yields_to_server: true, ..self.recording.settings() };
+        ClusterRecorder::new(connection, settings, freshness)
+    }
+
     fn scheme(&self) -> &'static str {
         if self.tls_cert.is_some() { "https" } else { "http" }
     }
@@ -272,12 +294,11 @@ impl Ui {
     /// Starts a recorder. It gets `stop`, so that a signal ends it; the other sessions of the page ignore signals.
     fn start_recorder(&self, what: Recorded, freshness: Freshness, stop: &Stop) -> Result<Recorder, Failure> {
         match what {
-            Recorded::Cluster(name, session) => Recorder::start_for_cluster(
-                &name,
-                Session { stop: stop.clone(), ..*session },
-                self.recording.clone(),
-                freshness,
-            ),
+            Recorded::Cluster(name, session) => {
+                let session = Session { stop: stop.clone(), ..*session };
+                let recorder = self.cluster_recorder(&session, freshness);
+                Recorder::start_for_cluster(format!("the recorder of {name}"), session, recorder)
+            }
             Recorded::Others(mut pipeline) => {
                 pipeline.session.stop = stop.clone();
                 Recorder::start_for_other_systems(*pipeline, &self.recording, freshness)

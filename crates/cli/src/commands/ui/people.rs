@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use milepost_ui::{Access, Log, MECHANISMS, Network, Roles, Setup, SignOn, Source};
+use milepost_ui::{Access, Backend, Log, MECHANISMS, Network, Roles, Setup, SignOn};
 
 use super::{SECURITY, read};
 use crate::failure::Failure;
@@ -68,7 +68,7 @@ impl PeopleFlags {
     pub(super) fn access(
         &self,
         setup: &Arc<Setup>,
-        source: &Arc<dyn Source>,
+        source: &Arc<dyn Backend>,
         log: &Log,
     ) -> Result<Access, Failure> {
         if let Some(user_header) = &self.user_header {

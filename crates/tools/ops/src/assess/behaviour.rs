@@ -1,6 +1,6 @@
 //! What the looks so far have shown of one reader. This file only keeps the clocks; `verdict` compares them with limits.
 //!
-//! A *look* is one observation of a reader, and a *lane* is one of its partitions. The clocks are those of a [`Wait`]: time is *attended*
+//! A *look* is one observation of a reader. The clocks are those of a [`Wait`]: time is *attended*
 //! while the reader is at work, *filling* while it may wait for a full batch, and *unattended* while nothing reads the lane.
 //! A [`Rhythm`] is how long the records of a topic usually wait, and a reader is *prompt* if that is seconds.
 
@@ -41,7 +41,7 @@ pub struct Behaviour {
     advanced_ms: Option<i64>,
     /// Whether recorded commits have been added since the last gap.
     pub(super) has_past: bool,
-    pub(super) sources: BTreeMap<String, Source>,
+    pub(super) sources: BTreeMap<String, TopicBehaviour>,
     pub(super) stops: Stops,
     /// Since when the reader has been further behind than the team's lag limit.
     pub(super) over_limit_since_ms: Option<i64>,
@@ -52,7 +52,7 @@ pub struct Behaviour {
 
 /// A topic with its partitions, or a single lane of another system.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Source {
+pub(super) struct TopicBehaviour {
     pub(super) rhythm: Rhythm,
     /// Whether the group has run without reading this topic. A group keeps the offsets of a topic that it no longer needs.
     pub(super) is_dropped: bool,
@@ -143,8 +143,9 @@ impl Behaviour {
 
     /// Whether records wait in any lane for longer than they usually do.
     pub(super) fn is_behind(&self, now_ms: i64) -> bool {
-        let is_behind =
-            |source: &Source| source.lanes.values().any(|lane| lane.is_behind(&source.rhythm, now_ms));
+        let is_behind = |source: &TopicBehaviour| {
+            source.lanes.values().any(|lane| lane.is_behind(&source.rhythm, now_ms))
+        };
         self.sources.values().any(is_behind)
     }
 
@@ -246,7 +247,7 @@ impl Behaviour {
     fn note_positions(&mut self, lanes: &[LaneObservation<'_>], change: &mut Change) {
         let name = lanes[0].source;
         if !self.sources.contains_key(name) {
-            self.sources.insert(name.to_owned(), Source::default());
+            self.sources.insert(name.to_owned(), TopicBehaviour::default());
         }
         let Some(source) = self.sources.get_mut(name) else { return };
         let now_ms = change.now_ms;
@@ -291,7 +292,7 @@ impl Behaviour {
 
     /// Runs the clocks of the lanes of one source. Returns their lag, if records have waited for the reader since the last look.
     fn note_waits(&mut self, lanes: &[LaneObservation<'_>], change: &Change) -> Option<u64> {
-        let Source { rhythm, is_dropped, lanes: states } = self.sources.get_mut(lanes[0].source)?;
+        let TopicBehaviour { rhythm, is_dropped, lanes: states } = self.sources.get_mut(lanes[0].source)?;
         // The topic is dropped if the group runs and no member has any of its partitions. Without members, the last answer stays.
         if lanes.iter().any(|lane| lane.owner().is_some()) {
             *is_dropped = false;

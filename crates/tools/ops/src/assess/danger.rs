@@ -1,6 +1,6 @@
 //! Whether retention is about to reach a lane: by the share of a limit that is used, and by whether the reader is gaining.
 //!
-//! A *look* is one observation of a reader, and a *lane* is one of its partitions. A [`Margin`] is what is left of a limit of retention.
+//! A *look* is one observation of a reader. A [`Margin`] is what is left of a limit of retention.
 //! A reader is *gaining* if its margin grows, or if its lag shrinks fast enough to be gone in time.
 
 use milepost_positions::Unit;

@@ -1,6 +1,6 @@
 //! What the looks so far have shown of one lane.
 //!
-//! A *look* is one observation of a reader, and a *lane* is one of its partitions. A [`Rhythm`] is how long the records of a topic usually
+//! A *look* is one observation of a reader. A [`Rhythm`] is how long the records of a topic usually
 //! wait, and a reader is *prompt* if that is seconds. A [`Probe`] is an earlier end of the log, which measures how long the reader takes
 //! to get there.
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::danger::{Arrival, Danger};
 use super::misplacement::Misplacement;
-use super::observation::{LaneObservation, Place, Waiting, short_id};
+use super::observation::{LaneObservation, LanePosition, Waiting, short_id};
 use super::rhythm::{Advance, PROMPT_MS, Rhythm};
 use super::wait::Wait;
 use super::{HOUR_MS, MINUTE_MS, SECOND_MS};
@@ -90,7 +90,7 @@ pub(super) enum Movement {
 }
 
 /// Returns a number that changes when the position does: its own number, or a checksum of its text.
-fn position_mark(position: Place<'_>) -> u64 {
+fn position_mark(position: LanePosition<'_>) -> u64 {
     position.number.unwrap_or_else(|| u64::from(short_id(position.text.unwrap_or_default())))
 }
 
@@ -122,7 +122,7 @@ pub(super) fn is_rhythm_of_lane(rhythm: &Rhythm, state: &LaneState) -> bool {
 }
 
 impl LaneState {
-    pub(super) fn new(position: Place<'_>) -> Self {
+    pub(super) fn new(position: LanePosition<'_>) -> Self {
         Self { mark: position_mark(position), ..Self::default() }
     }
 
@@ -149,7 +149,7 @@ impl LaneState {
     }
 
     /// Notes the position of a look, and returns how it has moved. Any change of a position that is no number counts as an advance.
-    pub(super) fn move_to(&mut self, position: Place<'_>) -> Movement {
+    pub(super) fn move_to(&mut self, position: LanePosition<'_>) -> Movement {
         let mark = position_mark(position);
         let before = std::mem::replace(&mut self.mark, mark);
         if mark == before {

@@ -1,6 +1,6 @@
 //! Follows a position that is outside its log: confirms what one look has found, and adds up a loss that goes on.
 //!
-//! A *look* is one observation of a reader, and a *lane* is one of its partitions. A reader *jumps* when it finds its next record deleted,
+//! A *look* is one observation of a reader. A reader *jumps* when it finds its next record deleted,
 //! and goes on at a later one.
 
 use milepost_doctor::{Finding, Severity};

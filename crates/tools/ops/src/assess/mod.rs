@@ -5,7 +5,7 @@
 //!
 //! # How a reader is assessed
 //!
-//! A *look* is one [`Observation`] of a reader, and a *lane* is one of its partitions. One look says little: a sink that commits every
+//! A *look* is one [`Observation`] of a reader. One look says little: a sink that commits every
 //! ten minutes looks like a consumer that hangs. So a [`Behaviour`] keeps what the earlier looks have shown. Each look takes three steps.
 //!
 //! 1. **Learn from the lanes that have advanced.** An advance ends the *wait* of the record at the old position. The last ten waits of a
@@ -67,7 +67,9 @@ use milepost_doctor::{Finding, GroupFacts, Severity};
 
 pub use behaviour::Behaviour;
 pub use limits::{LagLimit, LagLimits};
-pub use observation::{Holder, LaneObservation, Margin, Observation, Place, Presence, System, Waiting};
+pub use observation::{
+    Holder, LaneObservation, LanePosition, Margin, Observation, Presence, System, Waiting,
+};
 pub use past::{LanePast, Membership, Past, PastPosition};
 
 const SECOND_MS: i64 = 1_000;

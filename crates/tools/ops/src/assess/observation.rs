@@ -61,10 +61,10 @@ pub struct LaneObservation<'a> {
     /// The partition in Kafka.
     pub partition: Option<PartitionIndex>,
     /// Where the reader goes on; `None` if the position or its log could not be read.
-    pub position: Option<Place<'a>>,
-    /// The start of the log, on the scale of [`Place::number`].
+    pub position: Option<LanePosition<'a>>,
+    /// The start of the log, on the scale of [`LanePosition::number`].
     pub start: Option<u64>,
-    /// The end of the readable records, on the scale of [`Place::number`].
+    /// The end of the readable records, on the scale of [`LanePosition::number`].
     pub end: Option<u64>,
     /// Whether the reader has work there.
     pub waiting: Waiting,
@@ -88,7 +88,7 @@ pub struct LaneObservation<'a> {
 
 /// A position.
 #[derive(Clone, Copy, Debug)]
-pub struct Place<'a> {
+pub struct LanePosition<'a> {
     /// The position as a number, if the places of its lane are numbers.
     pub number: Option<u64>,
     /// The position in the notation of its system, or `None` if that notation is the number.

@@ -1,7 +1,7 @@
 //! The behaviour of a Kafka group that nobody has watched, from its recorded commits. They are replayed as looks, so `doctor` learns
 //! and judges exactly as a process that polls does.
 //!
-//! A *look* is one observation of a reader, and a *lane* is one of its partitions. A [`Behaviour`] is what the looks have shown, and the
+//! A *look* is one observation of a reader. A [`Behaviour`] is what the looks have shown, and the
 //! *rhythm* in it is how long the records of a topic usually wait.
 
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use std::sync::Arc;
 use milepost_model::PartitionIndex;
 use milepost_positions::{Measure, Unit};
 
-use super::behaviour::{Behaviour, Source};
-use super::observation::{LaneObservation, Observation, Place, Presence, System, Waiting};
+use super::behaviour::{Behaviour, TopicBehaviour};
+use super::observation::{LaneObservation, LanePosition, Observation, Presence, System, Waiting};
 use super::verdict;
 
 /// Samples that are further apart than this say nothing about how long records have waited in between.
@@ -116,7 +116,7 @@ impl Behaviour {
     }
 }
 
-impl Source {
+impl TopicBehaviour {
     /// Adds to a replayed topic what the real looks have shown of it.
     fn add_watched(&mut self, watched: Self) {
         // The replayed rhythm serves only while the real looks have not learned one. A topic without lanes was not replayed at all.
@@ -202,7 +202,7 @@ impl LanePast {
         let first_later = self.positions.partition_point(|point| point.time_ms <= time_ms);
         let (earlier, later) = self.positions.split_at(first_later);
         let Some(last) = earlier.last() else { return unread };
-        let position = Some(Place { number: Some(last.offset), text: None });
+        let position = Some(LanePosition { number: Some(last.offset), text: None });
 
         let has_stayed = match later.first() {
             Some(next) => next.is_next_commit || next.offset == last.offset,

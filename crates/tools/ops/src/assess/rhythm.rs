@@ -5,7 +5,7 @@
 //! - It commits by size. Then its steps are never small, and a record may wait all night for its batch to fill.
 //! - It delays each record, as the reader of a retry topic does. Then no record is ever done soon after it arrived.
 //!
-//! A *look* is one observation of a reader, and a *lane* is one of its partitions. A *step* is the distance that a position advances
+//! A *look* is one observation of a reader. A *step* is the distance that a position advances
 //! between two looks. A *latency* is the time from the arrival of a record until the commit that passes it.
 
 use std::collections::VecDeque;

@@ -59,7 +59,7 @@ impl Group {
         let lag = self.end - self.position;
         let is_running = self.presence == Presence::Running;
         let lane = LaneObservation {
-            position: Some(Place { number: Some(self.position), text: None }),
+            position: Some(LanePosition { number: Some(self.position), text: None }),
             start: Some(self.start),
             end: Some(self.end),
             waiting: match (lag, self.offered_count) {

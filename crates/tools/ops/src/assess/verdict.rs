@@ -1,6 +1,6 @@
 //! Compares the clocks of a reader with limits, and decides which findings hold.
 //!
-//! A *look* is one observation of a reader, and a *lane* is one of its partitions. The clocks are those of a [`Wait`]: time is *attended*
+//! A *look* is one observation of a reader. The clocks are those of a [`Wait`]: time is *attended*
 //! while the reader is at work, and *unattended* while nothing reads the lane. A [`Rhythm`] is how long the records of a topic usually
 //! wait, and a reader is *prompt* if that is seconds. The parent module explains the whole.
 
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use milepost_doctor::{Finding, Fix, Severity, over_time};
 
-use super::behaviour::{Behaviour, Source};
+use super::behaviour::{Behaviour, TopicBehaviour};
 use super::danger::{self, Nearest, Risk};
 use super::lane::{LaneState, UNKNOWN_STANDSTILL_MS, is_rhythm_of_lane, standstill_limit_ms};
 use super::misplacement::{self, Context};
@@ -80,7 +80,8 @@ pub(super) fn judge(
     };
 
     for lane in observation.lanes.iter().filter(|lane| lane.position.is_some()) {
-        let Some(Source { rhythm, is_dropped, lanes }) = behaviour.sources.get_mut(lane.source) else {
+        let Some(TopicBehaviour { rhythm, is_dropped, lanes }) = behaviour.sources.get_mut(lane.source)
+        else {
             continue;
         };
         let Some(state) = lanes.get_mut(&lane.index()) else { continue };
@@ -301,7 +302,9 @@ impl<'a> Judge<'a> {
 
         let mut stopped: Vec<(&LaneObservation<'_>, Wait)> = Vec::new();
         for lane in &self.observation.lanes {
-            let Some(Source { rhythm, lanes, .. }) = behaviour.sources.get_mut(lane.source) else { continue };
+            let Some(TopicBehaviour { rhythm, lanes, .. }) = behaviour.sources.get_mut(lane.source) else {
+                continue;
+            };
             let Some(LaneState { wait: Some(wait), advanced_ms, .. }) = lanes.get_mut(&lane.index()) else {
                 continue;
             };

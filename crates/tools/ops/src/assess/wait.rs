@@ -1,7 +1,7 @@
 //! The wait of the record at one position. Time in which milepost could not read the lane does not count, because the reader may
 //! not have reached the broker either.
 //!
-//! A *look* is one observation of a reader, and a *lane* is one of its partitions. The *rhythm* is how long the records of a topic usually wait.
+//! A *look* is one observation of a reader. The *rhythm* is how long the records of a topic usually wait.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
 //! The texts and the commands of the findings that `verdict` decides on.
 //!
-//! A *look* is one observation of a reader, and a *lane* is one of its partitions, shards or streams.
+//! A *look* is one observation of a reader.
 
 use milepost_doctor::{Command, Finding, Fix, RuleInfo, Severity, Subject, moment, over_time};
 use milepost_model::Timestamp;

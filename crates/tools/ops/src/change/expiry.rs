@@ -23,7 +23,7 @@ use milepost_model::Timestamp;
 use milepost_model::words::format_ms;
 
 use super::stopped::{LOG_TIMEOUT, StoppedGroups};
-use crate::{Code, Error, Remark, Remedy, Session, clock, ledger, quote};
+use crate::{Code, Error, Remark, Remedy, Session, ledger, quote};
 
 /// What a renewal sends if the cluster does not tell its retention. A shorter time than the cluster's would let the offsets expire earlier.
 const BLIND_RETENTION_MS: i64 = 365 * 86_400_000;
@@ -97,7 +97,7 @@ pub(super) fn settle(
         let is_recent_enough = stopped.unseen.is_none() && !with_old_records.contains(&plan.group);
         let log = if is_recent_enough { Ok(&stopped.recent) } else { whole_log.as_ref() };
         let clocks = Clocks {
-            now: clock::now(),
+            now: session.clock.now(),
             retention_ms,
             counts_from_stop: counts_from_stop(plan, description),
             log,

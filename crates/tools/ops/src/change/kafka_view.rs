@@ -1,6 +1,6 @@
 //! A group that a `kafka://` address names has the plan of any group. This translates its target, and shows the plan as that of a reader.
 //!
-//! Each *lane* of that reader is a partition. The `forgets` of a plan are the offsets that it deletes.
+//! Each lane of that reader is a partition. The `forgets` of a plan are the offsets that it deletes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,7 @@
 //! The *ends* are a snapshot of where the logs ended in which the group has no usable offset. Its restore brings back what a pause skips.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use milepost_client::groups::{GroupKind, MemberDescription, describe_one, remove_members};
 use milepost_client::guest::{Purpose, STAY_MAX};
@@ -17,7 +17,6 @@ use milepost_model::words::format_duration;
 use super::live::{Pause, RunningGroup, SavedEnds, missing_members};
 use super::request::Live;
 use super::steps::{Capture, Document, Notice, Report, Steps};
-use crate::clock;
 use crate::documents::member_change::MemberChange;
 use crate::documents::plan::ClusterName;
 use crate::error::Error;
@@ -150,7 +149,7 @@ impl MembersChange {
         let pause_result = match pause.settle(&mut self.cluster, &mut running, self.live.missing_members) {
             Err(error) => Err(error),
             Ok(missing) => {
-                let began = Instant::now();
+                let began = self.session.clock.instant();
                 let monitor = PauseMonitor {
                     session: &self.session,
                     cluster: quick_cluster,
@@ -161,7 +160,7 @@ impl MembersChange {
                     ends: &mut ends,
                 };
                 let result = monitor.run(duration, missing);
-                self.pause = Some(began.elapsed());
+                self.pause = Some(self.session.clock.since(began));
                 match result {
                     // Ctrl-C is a normal way to end a pause.
                     Err(Error::Stopped) => Ok(()),
@@ -216,7 +215,7 @@ impl PauseMonitor<'_> {
     ///
     /// It outlasts a cluster that does not answer for a while, but fails if the pause ends during such an outage.
     fn run(mut self, duration: Duration, mut missing: Option<String>) -> Result<(), Error> {
-        let end = Instant::now() + duration;
+        let end = self.session.clock.instant() + duration;
         match &missing {
             None => self.say_paused(duration),
             Some(missing) => self.status(&format!(
@@ -226,10 +225,11 @@ impl PauseMonitor<'_> {
         }
 
         // The last good check is kept on two clocks: one for the timeout, and one for the message.
-        let mut confirmed_instant = Instant::now();
-        let mut confirmed_time = clock::now();
+        let mut confirmed_instant = self.session.clock.instant();
+        let mut confirmed_time = self.session.clock.now();
         let mut outage = None;
-        while let Some(left) = end.checked_duration_since(Instant::now()) {
+        while self.session.clock.instant() < end {
+            let left = end.saturating_duration_since(self.session.clock.instant());
             self.cluster.pause(left.min(CHECK_INTERVAL))?;
             match self.check() {
                 Ok(are_all_back) => {
@@ -239,10 +239,10 @@ impl PauseMonitor<'_> {
                     }
                     if are_all_back && missing.is_some() {
                         missing = None;
-                        self.say_paused(end.saturating_duration_since(Instant::now()));
+                        self.say_paused(end.saturating_duration_since(self.session.clock.instant()));
                     }
-                    confirmed_instant = Instant::now();
-                    confirmed_time = clock::now();
+                    confirmed_instant = self.session.clock.instant();
+                    confirmed_time = self.session.clock.now();
                 }
                 Err(Error::Stopped) => return Err(Error::Stopped),
                 Err(error) => {
@@ -253,7 +253,7 @@ impl PauseMonitor<'_> {
                         ));
                     }
                     let may_recover = matches!(error, Error::Unreachable(_))
-                        && confirmed_instant.elapsed() < self.silence_timeout;
+                        && self.session.clock.since(confirmed_instant) < self.silence_timeout;
                     if !may_recover {
                         return Err(error);
                     }

@@ -8,7 +8,7 @@ use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::{few, shown_name};
 
 use super::stopped::StoppedGroups;
-use crate::{Code, Remark, Session, clock};
+use crate::{Code, Remark, Session};
 
 /// Warns about each stopped group for which a consumer without membership commits, or may commit. Returns those groups, by name.
 pub(super) fn warn(session: &Session, stopped: &StoppedGroups) -> BTreeMap<String, Outside> {
@@ -17,7 +17,7 @@ pub(super) fn warn(session: &Session, stopped: &StoppedGroups) -> BTreeMap<Strin
         !group.exists() || matches!(group.kind, GroupKind::Classic | GroupKind::Consumer)
     };
     let StoppedGroups { descriptions, recent: ledger, unseen } = stopped;
-    let now = clock::now();
+    let now = session.clock.now();
     let mut found = BTreeMap::new();
     let mut unknown = Vec::new();
     for (name, group) in descriptions.iter().filter(|(_, group)| can_be_judged(group)) {

@@ -18,7 +18,7 @@ use super::unread::Unread;
 use crate::documents::plan::PlanFields;
 use crate::forecast::PlanForecast;
 use crate::log::{self, Kind, Operation, Origin, State, Subject, targets_name};
-use crate::{Code, Error, Remark, Session, clock, quote};
+use crate::{Code, Error, Remark, Session, quote};
 
 /// The longest reason.
 pub const REASON_CHARS_MAX: usize = 1_000;
@@ -286,7 +286,7 @@ impl Prepared {
         }
         if self.steps.interrupts() {
             // The history finds the commit of an operation by its time, and the pause may have taken minutes.
-            operation.time_ms = clock::now().0;
+            operation.time_ms = self.session.clock.now().0;
         }
         operation.subjects = self.subjects();
 
@@ -358,7 +358,7 @@ impl Prepared {
             )));
         }
 
-        let now = clock::now();
+        let now = self.session.clock.now();
         let subjects = self.subjects();
         let first_address = subjects[0].address.as_deref().map(Address::parse).transpose()?;
         let first_name = match &first_address {

@@ -20,7 +20,7 @@ use milepost_kafka_admin::{Reason, shown_name};
 use milepost_model::Offset;
 
 use super::stopped::LOG_TIMEOUT;
-use crate::{Session, clock, ledger, quote};
+use crate::{Session, ledger, quote};
 
 /// What a renewal has done.
 pub(super) struct Written {
@@ -49,7 +49,7 @@ pub(super) fn write(
 
     let committer = plan.retention_ms.map_or(Committer::Outside, Committer::Retaining);
     // The time counts from the commit, and a person may have taken a while over the plan.
-    plan.expiry = plan.expiry.map(|expiry| Expiry::assumed(expiry.lifetime_ms, clock::now()));
+    plan.expiry = plan.expiry.map(|expiry| Expiry::assumed(expiry.lifetime_ms, session.clock.now()));
     let mut written =
         Written { outcomes: execute::write(cluster, plan, committer)?, overwritten: BTreeMap::new() };
 

@@ -11,7 +11,7 @@ use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::plan::ClusterName;
 use crate::log::{State, Subject};
-use crate::{Code, Error, Remark, Session, clock, ledger};
+use crate::{Code, Error, Remark, Session, ledger};
 
 /// An expiry within this time counts as immediate: by default the server looks for expired offsets that often.
 const AT_ONCE_MS: i64 = 10 * 60_000;
@@ -170,7 +170,7 @@ pub(super) fn expiry_danger(
     let Some(mut group) = found.facts.groups.pop() else { return Ok(None) };
     group.retention = checkup::retention(Some(shorter));
 
-    let soon = clock::now().plus_ms(AT_ONCE_MS);
+    let soon = session.clock.now().plus_ms(AT_ONCE_MS);
     let expiring_count = group
         .partitions
         .iter()

@@ -10,7 +10,7 @@ use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::offsets_topic::OffsetsTopic;
 use milepost_kafka_admin::outside::LOOKBACK_MS;
 
-use crate::{Error, Session, clock, ledger};
+use crate::{Error, Session, ledger};
 
 /// How long a plan waits for one read of `__consumer_offsets`.
 pub(super) const LOG_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,7 +58,7 @@ impl StoppedGroups {
     fn read_recent(&mut self, session: &Session, cluster: &mut Cluster) -> Result<(), ClientError> {
         let topic = OffsetsTopic::find(cluster)?;
         let partitions = self.descriptions.keys().map(|name| topic.partition_of(name)).collect();
-        let since = clock::now().plus_ms(-LOOKBACK_MS);
+        let since = session.clock.now().plus_ms(-LOOKBACK_MS);
         let (recent, unseen) = ledger::read_since(session, cluster, &partitions, since, LOG_TIMEOUT)?;
         self.recent = recent;
         self.unseen = unseen;

@@ -1,6 +1,4 @@
 //! Counts the records that a plan passes, for its warning and its question.
-//!
-//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
 
 use milepost_kafka_admin::{counted, shown_name};
 

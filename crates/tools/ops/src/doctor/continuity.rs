@@ -14,7 +14,7 @@ use crate::state::stable_hash;
 
 /// What remains of the last check of one cluster, or of one set of addresses.
 #[derive(Default)]
-pub struct Continuity {
+pub(crate) struct Continuity {
     /// When each finding of the last check was first seen, by [`key`].
     first_seen: BTreeMap<u64, Timestamp>,
     /// The warnings and critical findings of the last check.
@@ -36,13 +36,13 @@ fn key(finding: &Finding) -> u64 {
 
 impl Continuity {
     /// Returns the last poll of systems other than Kafka, for the rules that compare two polls.
-    pub fn earlier(&self) -> Option<Arc<Poll>> {
+    pub(crate) fn earlier(&self) -> Option<Arc<Poll>> {
         self.poll.clone()
     }
 
     /// Carries the last check over to a new one. A serious finding stays if the new check lacks the facts to find it again, and each
     /// finding gets the time since when it holds.
-    pub fn apply(&mut self, examined: &mut Examined, now: Timestamp) {
+    pub(crate) fn apply(&mut self, examined: &mut Examined, now: Timestamp) {
         let present: BTreeSet<u64> = examined.found.iter().map(key).collect();
         let groups: BTreeMap<&str, &GroupFacts> =
             examined.facts.groups.iter().map(|group| (group.group.as_str(), group)).collect();

@@ -5,7 +5,6 @@
 //! that milepost repeats for a *kept* group, so that its offsets do not expire.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
 
 use milepost_client::history::Doubt;
 use milepost_client::{ClientError, Cluster};
@@ -19,18 +18,20 @@ use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::recorded::event_finder::EventFinder;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{Reason, counted, few, shown_name, truncation};
+use milepost_model::Timestamp;
 
 use super::suspects::{self, SUSPECTS_MAX, Sources};
 use super::watch::Watch;
 use super::{Examined, FixFlags, Judge, Query};
 use crate::assess::Past;
 use crate::assess::visibility::{self, Obstacles};
+use crate::connection::reconnect;
 use crate::ledger::{self, LedgerRead};
 use crate::log::events;
 use crate::monitor::{Memory, Owner};
-use crate::recorded::{self, Found, OffsetsLog, Source, Wanted, overwritten, past, removed};
+use crate::recorded::{self, Found, HistoryOrigin, OffsetsLog, Wanted, overwritten, past, removed};
 use crate::silent::Outages;
-use crate::{DEFAULT_BOOTSTRAP, Error, Session, clock};
+use crate::{DEFAULT_BOOTSTRAP, Error, Session};
 
 /// From this number of groups on, a note says that the check takes a while. Only a terminal shows a progress bar.
 const MANY_GROUPS: usize = 10_000;
@@ -56,7 +57,7 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
         listing_errors = listed.refused;
     }
 
-    let begun = Instant::now();
+    let begun = session.clock.instant();
     let mut watch = begin_watch(scope)?;
     let (mut checkup, mut outages) = gather(scope, &mut cluster, &names, watch.as_mut())?;
     let (offsets_topic, recorded) = read_logs(scope, &mut cluster, &checkup)?;
@@ -65,26 +66,27 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
         find_suspects(scope, &mut cluster, &mut checkup, &offsets_topic.ledger, &recorded)?;
 
     if let Some(watch) = &mut watch {
-        watch.add_suspects(&mut cluster, suspects, &pasts)?;
-        let first_look = Instant::now();
+        watch.add_suspects(suspects, &pasts)?;
+        let first_look = session.clock.instant();
         if let Some(between) = query.between {
-            let left = between.saturating_sub(begun.elapsed());
+            let left = between.saturating_sub(session.clock.since(begun));
             session.note(&format!("first check done; checking again in {}s", left.as_secs_f32().ceil()));
-            watch.follow_until(&mut cluster, begun + between)?;
+            watch.follow_until(begun + between)?;
+            reconnect(session, &mut cluster)?;
 
-            let elapsed_ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
+            let elapsed_ms = i64::try_from(session.clock.since(begun).as_millis()).unwrap_or(i64::MAX);
             let first_checkup = checkup;
             (checkup, outages) = gather(scope, &mut cluster, &names, Some(watch))?;
             checkup.note_earlier(first_checkup, elapsed_ms);
             checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
         }
-        watch.confirm(&mut cluster, first_look)?;
+        watch.confirm(first_look)?;
     }
 
     checkup.look_at_suspect_commits(&mut cluster)?;
     let truncated = truncation::find(&mut cluster, &mut checkup.facts.groups);
     checkup.or_missed("leader epochs", truncated)?;
-    checkup.facts.now = Some(clock::now());
+    checkup.facts.now = Some(session.clock.now());
     note_history_problems(scope, &recorded, &mut checkup);
     note_skips(scope, &mut cluster, &recorded, &mut checkup)?;
     note_lost_offsets(scope, &mut cluster, &recorded, &mut checkup)?;
@@ -115,6 +117,7 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
         unseen: checkup.unseen(),
         has_read_offsets_topic: !query.history.is_zero(),
         lacks_history,
+        history_notes: recorded.notes,
         checked: checkup.facts.groups.iter().filter(|group| is_seen(group)).count(),
         readers: Vec::new(),
         statuses: watch.map(|watch| watch.statuses).unwrap_or_default(),
@@ -143,7 +146,7 @@ fn begin_watch(scope: &Scope<'_>) -> Result<Option<Watch>, Error> {
     let memory = Memory::load(session, Owner::Cluster(&brokers), session.lag_limits()?);
     let are_groups_named = !scope.groups.is_empty();
     let has_second_check = scope.query.between.is_some();
-    Ok(Some(Watch::new(memory, are_groups_named, has_second_check)))
+    Ok(Some(Watch::new(session, memory, are_groups_named, has_second_check)))
 }
 
 /// Returns the findings of the rules, the most severe first. With a watch, it adds those of the assessment, and those about outages.
@@ -169,7 +172,7 @@ fn findings(session: &Session, checkup: &Checkup, watch: Option<&Watch>, outages
     // The 0 is the number of groups that are known to be missing. Only a process with earlier polls can count those.
     let mut found =
         visibility::findings(&Obstacles { poll_gaps: &outages.sentences(0), ..Obstacles::default() });
-    found.extend(watch.monitor.findings().cloned());
+    watch.watcher.with_monitor(|monitor| found.extend(monitor.findings().cloned()));
     found.append(&mut rule_findings);
     found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     found
@@ -199,8 +202,10 @@ fn gather(
         progress(groups.len());
         Ok(())
     })?;
-    if let Some(problem) = watch.and_then(|watch| watch.monitor.problem()) {
-        checkup.miss("the time until a loss", problem.clone());
+    if let Some(problem) =
+        watch.and_then(|watch| watch.watcher.with_monitor(|monitor| monitor.problem().cloned()))
+    {
+        checkup.miss("the time until a loss", problem);
     }
     Ok((checkup, outages))
 }
@@ -213,7 +218,7 @@ fn find_suspects(
     ledger: &Ledger,
     recorded: &Found,
 ) -> Result<(BTreeSet<String>, BTreeMap<String, Past>), Error> {
-    let now = clock::now();
+    let now = scope.session.clock.now();
     let mut suspects = suspects::find(&checkup.facts, now);
     if let Judge::Monitor { well_known, .. } = &scope.query.judge {
         suspects.retain(|group| !well_known.contains(&group.group));
@@ -276,7 +281,7 @@ fn read_logs(
     let mut event_finder = None;
     if recorded.sources.is_empty() {
         let retention_ms = checkup.facts.cluster.offsets_retention_ms;
-        event_finder = Some(EventFinder::new(retention_ms, clock::now(), recorded::seed()));
+        event_finder = Some(EventFinder::new(retention_ms, scope.session.clock.now(), recorded::seed()));
     }
     let behind = checkup.facts.groups.iter().filter(|group| group.partitions.iter().any(suspects::has_lag));
     let ledger = Ledger::tracing(behind.map(|group| group.group.clone()));
@@ -316,7 +321,8 @@ fn note_history_problems(scope: &Scope<'_>, found: &Found, checkup: &mut Checkup
         checkup.miss("the history", Reason::other(damage.clone()));
     }
 
-    let is_lack_of_memory = |gap: &&Gap| gap.reason == GapReason::Memory && may_hide_open_skip(gap);
+    let now = scope.session.clock.now();
+    let is_lack_of_memory = |gap: &&Gap| gap.reason == GapReason::Memory && may_hide_open_skip(gap, now);
     if let Some(gap) = found.history.gaps.iter().find(is_lack_of_memory) {
         checkup.miss("the history", Reason::other(format!("the history has a gap; {}", words::gap(gap))));
     }
@@ -336,8 +342,8 @@ fn note_history_problems(scope: &Scope<'_>, found: &Found, checkup: &mut Checkup
 }
 
 /// Whether a gap is so recent that a skip within it would still be a finding.
-fn may_hide_open_skip(gap: &Gap) -> bool {
-    gap.until.plus_ms(SKIP_LASTS_MS) > clock::now()
+fn may_hide_open_skip(gap: &Gap, now: Timestamp) -> bool {
+    gap.until.plus_ms(SKIP_LASTS_MS) > now
 }
 
 /// Adds to the facts the skips that nobody has confirmed, and the times in which the history could not see skips.
@@ -347,7 +353,7 @@ fn note_skips(
     found: &Found,
     checkup: &mut Checkup,
 ) -> Result<(), Error> {
-    let now = clock::now();
+    let now = scope.session.clock.now();
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let skips = match events::unconfirmed_skips(scope.session, &found.history, cluster_id.as_deref()) {
         Ok(skips) => skips,
@@ -364,8 +370,9 @@ fn note_skips(
 
     let (unverified, verified): (Vec<_>, Vec<_>) =
         skips.into_iter().partition(|skip| skip.evidence == Evidence::Unverified);
-    note_unverified(found, &unverified, &FixFlags::for_cluster(scope.session), checkup);
-    let is_from_recorder = matches!(found.sources.first(), Some(Source::Folder(_) | Source::Topic(_)));
+    note_unverified(found, &unverified, &FixFlags::for_cluster(scope.session), now, checkup);
+    let is_from_recorder =
+        matches!(found.sources.first(), Some(HistoryOrigin::Folder(_) | HistoryOrigin::Topic(_)));
     if scope.query.is_for_people && is_from_recorder {
         scope.session.note("a recorder sees no fetches, so a consumer that seeks forward leaves no finding");
     }
@@ -429,10 +436,16 @@ fn note_unchecked(found: &Found, checkup: &mut Checkup) {
 }
 
 /// Reports as unchecked the moves that may be skips but look like ordinary use, and the groups with too many events to keep.
-fn note_unverified(found: &Found, skips: &[Skip<'_>], flags: &FixFlags, checkup: &mut Checkup) {
+fn note_unverified(
+    found: &Found,
+    skips: &[Skip<'_>],
+    flags: &FixFlags,
+    now: Timestamp,
+    checkup: &mut Checkup,
+) {
     let names: BTreeSet<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
     // A gap of a single group means that the group had too many events.
-    let recent_gaps = found.history.gaps.iter().filter(|gap| may_hide_open_skip(gap));
+    let recent_gaps = found.history.gaps.iter().filter(|gap| may_hide_open_skip(gap, now));
     let noisy_groups: BTreeSet<&str> =
         recent_gaps.filter_map(|gap| gap.group.as_deref()).filter(|group| names.contains(group)).collect();
     // A single offset is most likely the marker of a transaction.

@@ -24,7 +24,7 @@ use crate::pipeline::Poll;
 use crate::select::Selection;
 use crate::{Error, Session};
 
-pub use continuity::Continuity;
+pub(crate) use continuity::Continuity;
 pub use fixes::FixFlags;
 pub use ignored::Ignored;
 pub use pipeline::examine_readers;
@@ -90,6 +90,8 @@ pub struct Examined {
     pub has_read_offsets_topic: bool,
     /// Whether the history may lack skips that a later check finds again.
     pub lacks_history: bool,
+    /// What is wrong with the history.
+    pub history_notes: Vec<String>,
     /// An error of the command itself, such as a named group or reader that does not exist.
     pub missed: Option<Reason>,
     /// The number of groups or readers that were checked.

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Instant;
 
 use milepost_doctor::Finding;
 use milepost_kafka_admin::{Cause, Reason};
@@ -12,14 +11,15 @@ use milepost_positions::rules::shared::{BELOW_LOG_START, UNMOVED_BETWEEN_LOOKS};
 use milepost_positions::{Address, Effort, Problem};
 
 use super::kafka::{Scope, examine_cluster};
-use super::watch::{LOOK_INTERVAL, SECOND_LOOK};
+use super::watch::{SECOND_LOOK, wait_for_next_look};
 use super::{Examined, FixFlags, Judge, Query, Statuses, Undecided};
 use crate::addresses::is_kafka;
 use crate::assess::Assessment;
 use crate::monitor::{Memory, Monitor, Owner, ReaderStatus};
 use crate::pipeline::{Pipeline, Poll, Poller};
 use crate::recorded::readers;
-use crate::{Error, Session, clock};
+use crate::watcher::{Settings, Watcher};
+use crate::{Error, Session};
 
 /// The rule whose notice becomes a warning if a second look shows more errors.
 const SUBSCRIPTION_FAILING: &str = "subscription-failing";
@@ -170,7 +170,7 @@ pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, E
     let mut poller = Poller::new(pipeline)?;
     let mut examined = Examined { flags: FixFlags::for_addresses(pipeline), ..Examined::default() };
     let Polls { earlier, last: poll } = match &query.judge {
-        Judge::Check => watch(query, pipeline, &mut poller, &mut examined)?,
+        Judge::Check => watch(query, pipeline, poller, &mut examined)?,
         Judge::Monitor { earlier, .. } => {
             Polls { earlier: earlier.clone(), last: Arc::new(poller.poll(Effort::Thorough)?) }
         }
@@ -207,25 +207,27 @@ pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, E
 fn watch(
     query: &Query,
     pipeline: &Pipeline,
-    poller: &mut Poller,
+    poller: Poller,
     examined: &mut Examined,
 ) -> Result<Polls, Error> {
     let session = &pipeline.session;
     let memory = Memory::load(session, Owner::AllAddresses, session.lag_limits()?);
-    let mut monitor = Monitor::default().assessing(memory);
-    let begun = Instant::now();
-    let first = Arc::new(poller.poll(Effort::Thorough)?);
-    let mut statuses = monitor.observe_readers(&first);
-
+    let monitor = Monitor::new(&session.clock).assessing(memory);
+    // Each Kafka cluster has a check of its own.
+    let settings =
+        Settings { effort: Effort::Thorough, measures_kafka_addresses: false, ..Settings::default() };
+    let watcher = Watcher::for_addresses(poller, monitor, settings);
+    let begun = session.clock.instant();
+    let (mut statuses, mut result) = watcher.poll();
+    let first = Arc::clone(&result.readers);
     if let Some(between) = query.between {
-        let left = between.saturating_sub(begun.elapsed());
+        let left = between.saturating_sub(session.clock.since(begun));
         session.note(&format!("first check done; checking again in {}s", left.as_secs_f32().ceil()));
     }
-    let mut last = Arc::clone(&first);
     let mut last_look = begun;
     loop {
         let mut watch_for = query.between.unwrap_or_default();
-        if has_open_question(&monitor, &last) {
+        if watcher.with_monitor(|monitor| has_open_question(monitor, &result.readers)) {
             watch_for = watch_for.max(SECOND_LOOK);
         }
         let until = begun + watch_for;
@@ -233,19 +235,21 @@ fn watch(
             break;
         }
 
-        clock::pause_until(until.min(Instant::now() + LOOK_INTERVAL), &session.stop);
-        last_look = Instant::now();
-        last = Arc::new(poller.poll(Effort::Thorough)?);
-        statuses = monitor.observe_readers(&last);
+        last_look = wait_for_next_look(session, until)?;
+        (statuses, result) = watcher.poll();
+    }
+    if session.stop.is_set() {
+        return Err(Error::Stopped);
     }
 
-    examined.found.extend(monitor.findings().cloned());
+    let last = result.readers;
+    examined.found.extend(result.findings);
     examined.statuses = shown_statuses(query, pipeline, &last, statuses);
     for (_, reader) in last.readers() {
         let name = reader.address.to_string();
-        if let Some(assessment) = monitor.memory().last(&name) {
-            examined.undecided.extend(Undecided::new(&name, assessment));
-        }
+        examined
+            .undecided
+            .extend(watcher.with_monitor(|monitor| Undecided::new(&name, monitor.memory().last(&name)?)));
     }
 
     let has_polled_again = last_look > begun;

@@ -1,14 +1,14 @@
 //! Finds the groups that may be stuck or stopped, and collects what is recorded about their past.
 //!
-//! A *lane* is one partition of a group. The past has two sources: the [`Ledger`], which is what `__consumer_offsets` still has, and the
+//! The past has two sources: the [`Ledger`], which is what `__consumer_offsets` still has, and the
 //! samples of a recorded history. A [`Trace`] is the commits and members of one group in the ledger.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use milepost_client::offsets::{self, Moment};
-use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_client::{ClientError, Cluster, Deadline, TopicPartition};
 use milepost_doctor::{Facts, GroupFacts, GroupKind, Log, PartitionFacts, Position};
 use milepost_history::{History, Place, Tier};
 use milepost_kafka_admin::ledger::Ledger;
@@ -266,10 +266,10 @@ fn look_up_ends(
     now: Timestamp,
 ) -> Result<Ends, ClientError> {
     let mut open = unsampled_times(pasts);
-    let begun = Instant::now();
+    let deadline = Deadline::after(LOOKUPS_TIMEOUT);
     let mut ends = Ends::new();
     let mut time_ms = now.0;
-    while begun.elapsed() < LOOKUPS_TIMEOUT {
+    while deadline.left().is_some() {
         open.retain(|_, unsampled| unsampled.from_ms < time_ms);
         if open.is_empty() {
             break;

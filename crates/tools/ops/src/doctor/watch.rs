@@ -6,23 +6,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use milepost_client::{ClientError, Cluster};
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_client::{ClientError, Cluster, Options};
 use milepost_kafka_admin::{GroupFacts, Totals};
 
 use super::{Statuses, Undecided};
 use crate::assess::{Assessment, Past, SECOND_LOOK_MS};
-use crate::clock;
 use crate::monitor::{Memory, Monitor};
+use crate::watcher::{Settings, Watcher};
+use crate::{Error, KeptConnection, Session};
 
 /// The time between two looks at the suspects. A consumer that crashes may be a member for only a few seconds.
-pub(super) const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// The time until the second look. It is a little more than findings need, because they go by the wall clock.
 pub(super) const SECOND_LOOK: Duration = Duration::from_millis(SECOND_LOOK_MS.unsigned_abs() + 200);
 
-/// The monitor of one run of `doctor`, and the groups that it looks at repeatedly.
+/// The watcher of one run of `doctor`, and the groups that it looks at repeatedly.
 pub(super) struct Watch {
-    pub(super) monitor: Monitor,
+    pub(super) watcher: Watcher,
     pub(super) statuses: Statuses,
     /// Whether the user has named the groups. Each of them then gets a status.
     is_named: bool,
@@ -33,14 +33,18 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    pub(super) fn new(memory: Memory, is_named: bool, has_second_check: bool) -> Self {
-        let monitor = Monitor::without_lags().assessing(memory);
-        Self { monitor, statuses: Statuses::default(), is_named, has_second_check, suspects: BTreeSet::new() }
+    pub(super) fn new(session: &Session, memory: Memory, is_named: bool, has_second_check: bool) -> Self {
+        // The connection of the check has given the notes about the settings.
+        let (quiet_session, _) = session.with_notes();
+        let connection = KeptConnection::new(&quiet_session, Options::default().timeout);
+        let monitor = Monitor::new(&session.clock).without_lags().assessing(memory);
+        let watcher = Watcher::for_cluster(connection, monitor, Settings::default());
+        Self { watcher, statuses: Statuses::default(), is_named, has_second_check, suspects: BTreeSet::new() }
     }
 
     /// Begins a check of all groups.
     pub(super) fn begin_check(&mut self) {
-        self.monitor.begin_poll();
+        self.watcher.with_monitor(Monitor::begin_poll);
         self.statuses = Statuses::default();
     }
 
@@ -50,104 +54,105 @@ impl Watch {
         cluster: &mut Cluster,
         groups: &[GroupFacts],
     ) -> Result<(), ClientError> {
-        let mut needing_status = Vec::new();
-        for group in groups.iter().filter(|group| group.absence().is_none()) {
-            if self.is_named || Totals::from_partitions(&group.partitions).is_behind() {
-                needing_status.push(group.clone());
-            } else {
-                self.monitor.assess_without_status(group);
+        self.watcher.with_monitor(|monitor| {
+            let mut needing_status = Vec::new();
+            for group in groups.iter().filter(|group| group.absence().is_none()) {
+                if self.is_named || Totals::from_partitions(&group.partitions).is_behind() {
+                    needing_status.push(group.clone());
+                } else {
+                    monitor.assess_without_status(group);
+                }
             }
-        }
-        for status in self.monitor.observe_groups(cluster, needing_status)? {
-            self.statuses.add(status, self.is_named);
-        }
-
-        // For a group that does not run, a second look right away confirms a position outside its log.
-        let names = groups.iter().map(|group| group.group.as_str());
-        let unconfirmed: Vec<&str> = names.filter(|name| self.needs_second_look(name)).collect();
-        self.look_at(cluster, &unconfirmed)?;
-
-        // A cluster can have very many groups, so a single check keeps only what it still needs.
-        if !self.has_second_check {
-            self.monitor.forget_rates();
-            for group in groups {
-                self.monitor.memory_mut().forget_if_healthy(&group.group);
+            for status in monitor.observe_groups(cluster, needing_status)? {
+                self.statuses.add(status, self.is_named);
             }
-        }
-        Ok(())
+
+            // For a group that does not run, a second look right away confirms a position outside its log.
+            let mut unconfirmed: Vec<&str> = groups.iter().map(|group| group.group.as_str()).collect();
+            unconfirmed.retain(|name| monitor.memory().last(name).is_some_and(|last| last.needs_second_look));
+            monitor.look_at(cluster, &unconfirmed)?;
+
+            // A cluster can have very many groups, so a single check keeps only what it still needs.
+            if !self.has_second_check {
+                monitor.forget_rates();
+                for group in groups {
+                    monitor.memory_mut().forget_if_healthy(&group.group);
+                }
+            }
+            Ok(())
+        })
     }
 
-    fn needs_second_look(&self, group: &str) -> bool {
-        self.monitor.memory().last(group).is_some_and(|last| last.needs_second_look)
-    }
-
-    /// Reads these groups again, and passes them to the assessment.
-    fn look_at(&mut self, cluster: &mut Cluster, names: &[&str]) -> Result<(), ClientError> {
-        for part in names.chunks(GROUPS_AT_ONCE) {
-            let groups = collect::groups(cluster, part, Detail::Members)?;
-            self.monitor.observe_groups(cluster, groups)?;
-        }
-        Ok(())
-    }
-
-    /// Adds the recorded pasts to the monitor, and takes another look at the named groups and at those with an unconfirmed finding.
+    /// Adds the recorded pasts, and takes another look at the named groups and at those with an unconfirmed
+    /// finding.
     pub(super) fn add_suspects(
         &mut self,
-        cluster: &mut Cluster,
         names: BTreeSet<String>,
         pasts: &BTreeMap<String, Past>,
-    ) -> Result<(), ClientError> {
-        for (group, past) in pasts {
-            self.monitor.memory_mut().add_past(group, past, clock::now().0);
-        }
+    ) -> Result<(), Error> {
+        let now = self.watcher.session().clock.now();
         self.suspects = names;
-        self.suspects.extend(self.monitor.memory().unconfirmed().map(str::to_owned));
-        self.look_at_suspects(cluster)
-    }
-
-    /// Takes another look at all suspects, with a fresh budget for lookups of times.
-    fn look_at_suspects(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        let suspects = self.suspects.clone();
-        let names: Vec<&str> = suspects.iter().map(String::as_str).collect();
-        self.monitor.renew_lookups();
-        self.look_at(cluster, &names)
-    }
-
-    /// Looks at the suspects again and again, and returns at `until`. The last interval has no look, because a check of all groups follows.
-    pub(super) fn follow_until(&mut self, cluster: &mut Cluster, until: Instant) -> Result<(), ClientError> {
-        loop {
-            let left = until.saturating_duration_since(Instant::now());
-            if left <= LOOK_INTERVAL {
-                return cluster.pause(left);
+        self.watcher.with_monitor(|monitor| {
+            for (group, past) in pasts {
+                monitor.memory_mut().add_past(group, past, now.0);
             }
-            cluster.pause(LOOK_INTERVAL.min(left - LOOK_INTERVAL))?;
-            self.look_at_suspects(cluster)?;
+            self.suspects.extend(monitor.memory().unconfirmed().map(str::to_owned));
+        });
+        self.look_at_suspects()
+    }
+
+    fn look_at_suspects(&self) -> Result<(), Error> {
+        let names: Vec<&str> = self.suspects.iter().map(String::as_str).collect();
+        self.watcher.look_at(&names)
+    }
+
+    /// Looks at the suspects again and again until `until`, when a check of all groups follows.
+    pub(super) fn follow_until(&self, until: Instant) -> Result<(), Error> {
+        let session = self.watcher.session();
+        // A look right before that check would give rates over a very short time.
+        let last_look = until.checked_sub(LOOK_INTERVAL).unwrap_or(until);
+        while session.clock.instant() < last_look {
+            wait_for_next_look(session, last_look)?;
+            self.look_at_suspects()?;
         }
+        wait_for_next_look(session, until)?;
+        Ok(())
     }
 
     /// Follows the suspects that one look has not settled, until they have moved or have had their second look.
-    pub(super) fn confirm(&mut self, cluster: &mut Cluster, first_look: Instant) -> Result<(), ClientError> {
-        loop {
-            let memory = self.monitor.memory();
-            self.suspects.extend(memory.unconfirmed().map(str::to_owned));
-            self.suspects.retain(|name| memory.last(name).is_some_and(Assessment::is_open));
+    pub(super) fn confirm(&mut self, first_look: Instant) -> Result<(), Error> {
+        let until = first_look + SECOND_LOOK;
+        let mut last_look = first_look;
+        while last_look < until {
+            self.watcher.with_monitor(|monitor| {
+                let memory = monitor.memory();
+                self.suspects.extend(memory.unconfirmed().map(str::to_owned));
+                self.suspects.retain(|name| memory.last(name).is_some_and(Assessment::is_open));
+            });
             if self.suspects.is_empty() {
-                return Ok(());
+                break;
             }
 
-            let until_second_look = SECOND_LOOK.saturating_sub(first_look.elapsed());
-            cluster.pause(LOOK_INTERVAL.min(until_second_look))?;
-            self.look_at_suspects(cluster)?;
-            // The pause has lasted until the time of the second look, so no further look is needed.
-            if until_second_look <= LOOK_INTERVAL {
-                return Ok(());
-            }
+            last_look = wait_for_next_look(self.watcher.session(), until)?;
+            self.look_at_suspects()?;
         }
+        Ok(())
     }
 
     /// Returns the suspects that stand still, but not yet for long enough to be stuck.
     pub(super) fn undecided(&self) -> Vec<Undecided> {
-        let undecided = |name: &String| Undecided::new(name, self.monitor.memory().last(name)?);
-        self.suspects.iter().filter_map(undecided).collect()
+        self.watcher.with_monitor(|monitor| {
+            let undecided = |name: &String| Undecided::new(name, monitor.memory().last(name)?);
+            self.suspects.iter().filter_map(undecided).collect()
+        })
     }
+}
+
+/// Waits for [`LOOK_INTERVAL`], but not beyond `until`. Returns the time at which the wait has ended.
+pub(super) fn wait_for_next_look(session: &Session, until: Instant) -> Result<Instant, Error> {
+    let clock = &session.clock;
+    if !clock.pause_until(until.min(clock.instant() + LOOK_INTERVAL), &session.stop) {
+        return Err(Error::Stopped);
+    }
+    Ok(clock.instant())
 }

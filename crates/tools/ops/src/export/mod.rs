@@ -1,7 +1,5 @@
 //! The metrics of a cluster or of other systems, for `milepost exporter` and `milepost ui --metrics`.
 
-mod checks;
-mod expiries;
 mod findings;
 mod readers;
 mod skips;
@@ -12,25 +10,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_client::{ClientError, Cluster};
-use milepost_kafka_admin::Reason;
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_kafka_admin::exported::{Collecting, Exported};
-use milepost_kafka_admin::watch::Coverage;
+use milepost_kafka_admin::exported::Exported;
 use milepost_metrics::{Metric, Page, write_kafka};
 use milepost_model::Timestamp;
 
-use crate::Session;
-use crate::doctor::Examined;
-use crate::monitor::Monitor;
 use crate::pipeline::Poll;
-use crate::select::Filter;
-use crate::silent::Outages;
-use expiries::ExpiryReader;
-use skips::Skips;
 
-pub use checks::{Checked, Checks};
 pub use findings::FindingSeries;
+pub(crate) use skips::Skips;
 pub use statuses::Statuses;
 
 const UP: Metric = Metric::gauge("milepost_exporter_up", &[], "1 if the cluster answered the last time.");
@@ -58,94 +45,6 @@ const HISTORY_BLIND: Metric = Metric::gauge(
     "1 while the recorded history may lack skips: stale, gap or damage.",
 );
 
-/// What the metrics of a Kafka cluster need beside the facts of a poll: its skips and expiries.
-pub struct Exporter {
-    session: Session,
-    series_max: usize,
-    skips: Skips,
-    expiries: ExpiryReader,
-}
-
-impl Exporter {
-    /// Makes an exporter that finds the history through `session`.
-    /// It reads `__consumer_offsets` at most every `expiry_interval`, and never if that is zero.
-    pub fn new(session: Session, series_max: usize, expiry_interval: Duration) -> Self {
-        Self {
-            skips: Skips::new(session.clone()),
-            session,
-            series_max,
-            expiries: ExpiryReader::every(expiry_interval),
-        }
-    }
-
-    /// Takes skips and expiries from a check of `doctor`. A caller that polls the groups itself needs this, because nothing else reads them.
-    pub fn learn(&mut self, examined: &Examined) {
-        self.skips.learn(examined);
-        self.expiries.expiries.learn(&examined.facts, crate::clock::now());
-    }
-
-    /// Polls the groups that pass `filter`, and returns their metrics. The monitor's statuses of the groups with lag go to `statuses`.
-    pub fn collect(
-        &mut self,
-        cluster: &mut Cluster,
-        filter: &Filter,
-        monitor: &mut Monitor,
-        statuses: &mut Statuses,
-    ) -> Result<Exported, ClientError> {
-        let listed = filter.list(cluster)?;
-        let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
-        self.skips.refresh(cluster, &names);
-
-        // Some brokers may have failed to list their groups. The poll goes on with the groups of the others.
-        let broker_errors = &listed.refused;
-        let mut outages = Outages::default();
-        for error in broker_errors {
-            outages.note_unlisted(error);
-        }
-
-        let mut exported = self.collect_from_poll(cluster, |cluster, collecting| {
-            monitor.begin_poll();
-            // Each part becomes metrics before the next is read, so that the facts of all groups are never in memory together.
-            for part in names.chunks(GROUPS_AT_ONCE) {
-                let groups = collect::groups(cluster, part, Detail::Members)?;
-                outages.note_groups(cluster, &groups);
-                statuses.observe(monitor, cluster, &groups)?;
-                collecting.add(&groups);
-                collecting.flush();
-            }
-            Ok(())
-        })?;
-
-        let coverage = if broker_errors.is_empty() { Coverage::Whole } else { Coverage::Partial };
-        statuses.gaps = monitor.end_poll(coverage, outages);
-        self.expiries.step(&self.session, cluster);
-        exported.reasons.extend(monitor.problem().cloned());
-        // Nobody knows how many groups a broker has failed to list, so each error counts as one missing group.
-        exported.missing += broker_errors.len();
-        exported.reasons.extend(broker_errors.iter().map(Reason::from));
-        Ok(exported)
-    }
-
-    /// Returns the metrics of the groups that the caller's own `poll` adds. It reads neither the history nor `__consumer_offsets`.
-    pub fn collect_from_poll(
-        &mut self,
-        cluster: &mut Cluster,
-        poll: impl FnOnce(&mut Cluster, &mut Collecting<'_>) -> Result<(), ClientError>,
-    ) -> Result<Exported, ClientError> {
-        let mut collecting =
-            Collecting::new(&self.skips.skipped, self.series_max, &mut self.expiries.expiries);
-        poll(cluster, &mut collecting)?;
-        let mut exported = collecting.finish(cluster)?;
-        exported.reasons.extend(self.skips.reasons.iter().cloned());
-        Ok(exported)
-    }
-
-    /// Returns the causes for which the history may lack skips, as values of the label `cause`.
-    pub fn blindness_causes(&self) -> BTreeSet<&'static str> {
-        self.skips.blindness_causes.clone()
-    }
-}
-
 /// The result of one round of polls.
 #[derive(Default)]
 pub struct Polled {
@@ -166,6 +65,14 @@ pub struct Polled {
 }
 
 impl Polled {
+    /// Adds the metrics of the other systems, which were polled after the Kafka cluster.
+    pub fn add_other_systems(&mut self, others: Self) {
+        self.poll = others.poll;
+        self.statuses.merge(others.statuses);
+        self.time = others.time;
+        self.took += others.took;
+    }
+
     /// Returns a message for each thing that could not be read.
     pub fn reasons(&self) -> Vec<String> {
         let mut messages = match &self.collected {

@@ -3,12 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use milepost_client::{ClientError, Cluster};
-use milepost_kafka_admin::{GroupFacts, Position};
 use milepost_metrics::{Label, Metric, Page, Value};
 
-use crate::assess::visibility::Unguarded;
-use crate::monitor::{Monitor, ReaderStatus, Why};
+use crate::monitor::{ReaderStatus, Why};
 
 const LOSS: Metric = Metric::gauge(
     "milepost_reader_loss_seconds",
@@ -27,10 +24,6 @@ const UNKNOWN: Metric = Metric::gauge(
 );
 /// The most readers with a series of their loss, and the most with one of their time lag. The worst readers get the series.
 const READERS_WITH_SERIES_MAX: usize = 1_000;
-/// The most partitions whose rates the exporter keeps, which take about 40 MiB.
-const PARTITIONS_MAX: usize = 100_000;
-/// A group itself takes as much memory as this many partitions.
-const PARTITIONS_PER_GROUP: usize = 12;
 
 /// What the monitor has said about the readers of one poll.
 #[derive(Default)]
@@ -39,12 +32,6 @@ pub struct Statuses {
     time_lags: BTreeSet<ReaderTime>,
     /// The number of readers whose time until a loss is unknown, by system and reason.
     unknown_losses: BTreeMap<(&'static str, Why), usize>,
-    /// How much of [`PARTITIONS_MAX`] this poll has used.
-    used_partitions: usize,
-    /// Why the poll of the Kafka cluster lacks groups or facts.
-    pub gaps: Vec<String>,
-    /// The readers for which no warning can precede a loss.
-    pub unguarded: Unguarded,
 }
 
 /// A span of time that belongs to a reader. The shortest sorts first.
@@ -62,45 +49,19 @@ impl ReaderTime {
 }
 
 impl Statuses {
-    /// Passes groups to the monitor. All are assessed, but only those that may have lag get rates and a status, as far as there is room.
-    pub(super) fn observe(
-        &mut self,
-        monitor: &mut Monitor,
-        cluster: &mut Cluster,
-        groups: &[GroupFacts],
-    ) -> Result<(), ClientError> {
-        let mut groups = groups.to_vec();
-        monitor.place_protected(cluster, &mut groups);
-
-        let mut needing_status = Vec::new();
-        for group in groups {
-            let with_position = || group.partitions.iter().filter(|facts| facts.position != Position::Never);
-            let may_lag = group.unknown.is_some()
-                || monitor.hold_of(&group.group).is_some()
-                || with_position().any(|facts| facts.lag().behind() != Some(0));
-            // A running group that has caught up stays in the monitor, so that it has its rates when it falls behind again.
-            let keeps_rates = || {
-                with_position().any(|facts| facts.member.is_some())
-                    && monitor.groups().groups().contains_key(&group.group)
-            };
-
-            let used_with_group = self.used_partitions + PARTITIONS_PER_GROUP + with_position().count();
-            if used_with_group <= PARTITIONS_MAX && (may_lag || keeps_rates()) {
-                self.used_partitions = used_with_group;
-                needing_status.push(GroupFacts { partitions: with_position().cloned().collect(), ..group });
-                continue;
-            }
-
-            monitor.assess_without_status(&group);
-            if may_lag {
-                *self.unknown_losses.entry(("kafka", Why::TooMany)).or_default() += 1;
-            }
+    /// Counts the Kafka groups for whose rates the monitor had no room.
+    pub(crate) fn add_without_room(&mut self, group_count: usize) {
+        if group_count > 0 {
+            *self.unknown_losses.entry(("kafka", Why::TooMany)).or_default() += group_count;
         }
+    }
 
-        for status in monitor.observe_groups(cluster, needing_status)? {
-            self.add("kafka", &status.name, &status);
+    pub(super) fn merge(&mut self, mut other: Self) {
+        self.losses.append(&mut other.losses);
+        self.time_lags.append(&mut other.time_lags);
+        for (reason, count) in other.unknown_losses {
+            *self.unknown_losses.entry(reason).or_default() += count;
         }
-        Ok(())
     }
 
     /// Adds the status of a reader, under the name that its series get. A reader that has read everything gets no series.
@@ -108,7 +69,6 @@ impl Statuses {
         if status.lag.amount() == Some(0) && status.unknown.is_none() && !status.has_lost {
             return;
         }
-        self.unguarded.add(status);
 
         if let Some(ms) = status.loss_in_ms() {
             self.losses.insert(ReaderTime { ms, system, reader: reader.to_string() });
@@ -131,6 +91,7 @@ impl Statuses {
 
     /// Writes the nearest losses and the longest time lags, at most `series_max` of each, and the numbers of unknown losses.
     pub(super) fn write(&self, page: &mut Page<'_>, series_max: usize) -> fmt::Result {
+        let series_max = series_max.min(READERS_WITH_SERIES_MAX);
         page.write(&LOSS, self.losses.iter().take(series_max).map(ReaderTime::series))?;
         page.write(&TIME_LAG, self.time_lags.iter().rev().take(series_max).map(ReaderTime::series))?;
 

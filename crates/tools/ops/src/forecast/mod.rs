@@ -15,6 +15,7 @@ use milepost_kafka_admin::forecast::{self, Forecast};
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::plan::reset::{self, Metadata};
 use milepost_kafka_admin::{GroupFacts, Reason, Target, TopicFilter, collect, gather, shown_name};
+use milepost_model::Timestamp;
 
 use crate::documents::group_forecast::GroupForecast as Document;
 use crate::documents::group_protect::Protection;
@@ -22,7 +23,7 @@ use crate::monitor::{Monitor, ReaderStatus};
 use crate::pipeline::resolve_group;
 use crate::recorded::{self, OffsetsLog, Wanted};
 use crate::targets::offsets::Source;
-use crate::{Error, Session, clock, similar, targets};
+use crate::{Error, Session, similar, targets};
 
 pub use plans::PlanForecast;
 pub(crate) use plans::for_plans;
@@ -48,14 +49,14 @@ pub fn for_group(
     topics: &[TopicFilter],
 ) -> Result<GroupForecast, Error> {
     let (session, name) = &resolve_group(session, name)?;
-    let target = target.map(|text| Target::parse(text, clock::now())).transpose()?;
+    let target = target.map(|text| Target::parse(text, session.clock.now())).transpose()?;
     let mut cluster = session.connect()?;
     let group = gather::group_to_write(&mut cluster, name)?.map_err(Error::from)?;
     if let Some(reason) = group.unknown.clone() {
         return Err(reason.into());
     }
 
-    let mut wanted = wanted_history([&group], Tier::Coarse.default_retention_ms());
+    let mut wanted = wanted_history([&group], Tier::Coarse.default_retention_ms(), session.clock.now());
     wanted.topics.extend(topics.iter().map(|filter| filter.topic.clone()));
     wanted.offsets_log = OffsetsLog::IfNeeded(Some(OFFSETS_LOG_TIMEOUT));
     let found = recorded::load(session, &mut cluster, &wanted)?;
@@ -109,7 +110,7 @@ fn present_status(
         facts.partitions.retain(|facts| topics.iter().any(|topic| topic.takes(&facts.partition)));
     }
 
-    let mut monitor = Monitor::default();
+    let mut monitor = Monitor::new(cluster.clock());
     monitor.begin_poll();
     let mut statuses = monitor.observe_groups(cluster, vec![facts])?;
     if let Some(problem) = monitor.problem() {
@@ -149,8 +150,11 @@ fn plan_reset(
 }
 
 /// Returns the request for the part of the history that shows the pace of these groups within the last `lookback_ms`.
-fn wanted_history<'a>(groups: impl IntoIterator<Item = &'a GroupFacts>, lookback_ms: i64) -> Wanted {
-    let now = clock::now();
+fn wanted_history<'a>(
+    groups: impl IntoIterator<Item = &'a GroupFacts>,
+    lookback_ms: i64,
+    now: Timestamp,
+) -> Wanted {
     let mut names = BTreeSet::new();
     let mut topics = BTreeSet::new();
     for group in groups {
@@ -197,7 +201,7 @@ fn make_forecast(
 ) -> Result<Forecast, ClientError> {
     let logs = collect::logs(cluster, partitions)?;
     let starts = forecast::starts(group, plan, logs, history);
-    let now = clock::now();
+    let now = cluster.clock().now();
     let facts = facts::facts(cluster, starts, depth, now)?;
     Ok(forecast::forecast(&group.group, &facts, history, now))
 }

@@ -63,7 +63,7 @@ fn forecast_each_group(
     let names: Vec<&str> = plans.iter().map(|plan| plan.group.as_str()).collect();
     let groups = collect::groups(cluster, &names, Detail::Members)?;
 
-    let mut wanted = wanted_history(&groups, LOOKBACK_MS);
+    let mut wanted = wanted_history(&groups, LOOKBACK_MS, session.clock.now());
     for plan in plans {
         wanted.topics.extend(plan.moves.iter().map(|change| change.partition.topic.to_string()));
     }

@@ -13,7 +13,7 @@ use crate::documents::group_protect::Protection;
 use crate::recorded::past;
 use crate::select::Selection;
 use crate::silent::SilentBrokers;
-use crate::{Error, Session, clock};
+use crate::{Error, Session};
 
 /// The note for people if the lag in time was not looked up for all partitions.
 pub const TIME_LAG_IS_CUT: &str =
@@ -104,7 +104,7 @@ pub fn describe<E: From<Error>>(
             }
             group.partitions.retain(|facts| query.takes(facts));
         }
-        record_times.add_to(&mut cluster, &mut groups, clock::now()).map_err(Error::from)?;
+        record_times.add_to(&mut cluster, &mut groups, session.clock.now()).map_err(Error::from)?;
 
         for group in &groups {
             let mut document = query.document(group, &commit_times);

@@ -8,8 +8,8 @@ use milepost_model::Timestamp;
 
 use crate::documents::group_history::GroupHistory;
 use crate::log::events::Causes;
-use crate::recorded::{Found, OffsetsLog, Source, Wanted, past};
-use crate::{Error, Session, clock};
+use crate::recorded::{Found, HistoryOrigin, OffsetsLog, Wanted, past};
+use crate::{Error, Session};
 
 /// How far back progress, and the events of all groups, are shown by default.
 const RECENT_MS: i64 = 7 * 86_400_000;
@@ -35,7 +35,7 @@ pub fn history(session: &Session, query: &Query) -> Result<(GroupHistory, Timest
     let mut cluster = session.connect()?;
     // The group's offsets are read first, so that the history has each event that led to them.
     let group = query.group.as_ref().map(|group| gather::group(&mut cluster, group)).transpose()?;
-    let now = clock::now();
+    let now = session.clock.now();
     let recent = query.since.unwrap_or(now.plus_ms(-RECENT_MS));
     let wanted = match &group {
         None => Wanted { offsets_log: OffsetsLog::IfNeeded(None), ..Wanted::default() },
@@ -108,7 +108,7 @@ fn note_reach(session: &Session, found: &Found, document: &GroupHistory) {
             write_time(Timestamp(begins))
         ));
     }
-    if found.sources == [Source::OffsetsLog] {
+    if found.sources == [HistoryOrigin::OffsetsLog] {
         session.note("compaction erases old commits there; `milepost record` keeps a history");
     }
     if document.omitted > 0 {

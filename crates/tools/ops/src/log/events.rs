@@ -1,7 +1,7 @@
 //! Finds our own operations in the history of a Kafka cluster.
 //!
 //! An *operation* is an entry in the log of milepost's own changes, and its *subjects* are the groups or readers that it changes.
-//! Each *lane* of a group is one partition. A *skip* is a range of records that a group has passed without reading them.
+//! Each lane of a group is one partition. A *skip* is a range of records that a group has passed without reading them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use milepost_model::{Offset, Timestamp};
 use milepost_systems::kafka::logs;
 
 use super::{LaneChange, Log, Operation, State, Subject};
-use crate::{Error, Session, clock};
+use crate::{Error, Session};
 
 /// Returns the skips of a history that nobody has confirmed in a plan. An operation that cannot be read confirms nothing.
 pub fn unconfirmed_skips<'a>(
@@ -20,7 +20,7 @@ pub fn unconfirmed_skips<'a>(
     history: &'a History,
     cluster_id: Option<&str>,
 ) -> Result<Vec<Skip<'a>>, Error> {
-    unconfirmed_skips_at(session, history, cluster_id, clock::now())
+    unconfirmed_skips_at(session, history, cluster_id, session.clock.now())
 }
 
 /// As [`unconfirmed_skips`], for the skips that are not too old at the time `now`.

@@ -1,6 +1,4 @@
 //! Up to version 0.1.2, a change left only its snapshot. This reads an operation from the name and the content of one.
-//!
-//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
 
 use milepost_kafka_admin::snapshot::{Row, Snapshot, Store, StoreError, automatic_time};
 use milepost_positions::{Position, Saved};

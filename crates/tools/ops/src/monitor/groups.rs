@@ -1,6 +1,6 @@
 //! The status of a Kafka group, as a function of its facts, its rates and the retention of its topics.
 //!
-//! A *lane* is one partition of the group. A *hold* keeps the unread records of a group beyond their retention, up to a size. Its
+//! A *hold* keeps the unread records of a group beyond their retention, up to a size. Its
 //! *given-up* offsets are those that retention has deleted all the same, in partitions where the group had no offset.
 
 use milepost_client::{TopicPartition, groups};

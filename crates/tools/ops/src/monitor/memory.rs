@@ -1,6 +1,6 @@
 //! The behaviours of all readers of one place, and the file that keeps them across a restart.
 //!
-//! A [`Behaviour`] is what the observations so far have shown of a reader. A *lane* is one of the reader's partitions, shards or streams.
+//! A [`Behaviour`] is what the observations so far have shown of a reader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -143,7 +143,7 @@ impl Memory {
             session: session.clone(),
             files,
             name,
-            saved_at: Instant::now(),
+            saved_at: session.clock.instant(),
             pause: SAVE_PAUSE_MIN,
             findings_hash: 0,
             has_failed: false,
@@ -287,7 +287,7 @@ impl Memory {
         let pause_by_size = SAVE_PAUSE_PER_LANE * u32::try_from(self.lane_count).unwrap_or(u32::MAX);
         let pause = if have_findings_changed { pause_by_size / 10 } else { saving.pause.max(pause_by_size) };
 
-        if saving.saved_at.elapsed() >= pause {
+        if saving.session.clock.since(saving.saved_at) >= pause {
             let result = saving.files.write(&saving.name, &self.behaviours());
             // Of several failures in a row, only the first is reported.
             if let Err(why) = &result
@@ -296,7 +296,7 @@ impl Memory {
                 saving.session.note(&format!("a restart loses the rhythms of the readers: {why}"));
             }
             saving.has_failed = result.is_err();
-            saving.saved_at = Instant::now();
+            saving.saved_at = saving.session.clock.instant();
             saving.pause = (saving.pause * 2).min(SAVE_PAUSE_MAX);
             saving.findings_hash = findings_hash;
         }

@@ -1,6 +1,6 @@
 //! The one measurement of how a reader is doing: lag, rates, catch-up, and the time until a loss.
 //!
-//! `watch`, `doctor`, `forecast`, the exporter and the page each give their facts to a [`Monitor`], and show the [`ReaderStatus`] that it
+//! The [`crate::watcher`] and `forecast` give their facts to a [`Monitor`], and show the [`ReaderStatus`] that it
 //! returns. A monitor with a [`Memory`] also passes each observation to [`crate::assess`], and keeps the findings. The findings about
 //! settings and skips take a pass over the history, so [`crate::doctor`] gives them at a slower pace.
 //!
@@ -10,6 +10,7 @@
 //! *protected*. A *keeper* is a reader that milepost has made only to keep a system from deleting records.
 
 mod groups;
+mod lagging;
 mod loss;
 mod memory;
 mod observations;
@@ -26,7 +27,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use milepost_client::groups::{Committed, Hold, holds};
-use milepost_client::{ClientError, Cluster};
+use milepost_client::{ClientError, Clock, Cluster};
 use milepost_doctor::Finding;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::Presence;
@@ -35,11 +36,12 @@ use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, RecordT
 use milepost_positions::rules::Survey;
 use milepost_positions::{Address, keeper};
 
+use crate::KeptConnection;
 use crate::addresses::is_kafka;
-use crate::clock;
 use crate::pipeline::{Pipeline, Poll};
 use crate::select::Selection;
 use crate::silent::{Outages, SilentBrokers};
+use lagging::Room;
 use readers::EarlierPolls;
 use retentions::Retentions;
 
@@ -70,10 +72,28 @@ pub struct Ended {
     pub gaps: Vec<String>,
     /// The errors behind the gaps, the named groups that do not exist, and the brokers that did not answer.
     pub errors: Vec<Reason>,
+    /// How many of the errors say that the list of groups is incomplete.
+    pub listing_failures: usize,
+    /// How many groups that may have lag got no status, because there was no room for their rates.
+    pub without_room: usize,
+}
+
+impl Default for Ended {
+    /// Returns the end of a poll that has listed nothing.
+    fn default() -> Self {
+        Self {
+            coverage: Coverage::Partial,
+            gaps: Vec::new(),
+            errors: Vec::new(),
+            listing_failures: 0,
+            without_room: 0,
+        }
+    }
 }
 
 /// Measures the groups of one Kafka cluster, and readers with addresses. Between polls, it remembers what rates and trends need.
 pub struct Monitor {
+    clock: Clock,
     begun: Instant,
     watched: Watched,
     times: RecordTimes,
@@ -87,15 +107,22 @@ pub struct Monitor {
     clusters: BTreeMap<String, AddressedCluster>,
     /// Why this poll lacks retentions or records.
     problem: Option<Reason>,
-    keeps_lags: bool,
+    detail: StatusDetail,
     memory: Memory,
     is_assessing: bool,
 }
 
+/// How much a monitor keeps of the groups. Less detail takes less memory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StatusDetail {
+    WithLags,
+    WithoutLags,
+    OnlyLagging,
+}
+
 /// A Kafka cluster whose groups are watched through `kafka://` addresses.
 struct AddressedCluster {
-    /// This is `None` after a failure, so that the next poll connects again.
-    connection: Option<Cluster>,
+    connection: KeptConnection,
     monitor: Monitor,
 }
 
@@ -107,10 +134,12 @@ struct AddressedGroups<'a> {
     indexes: BTreeMap<String, usize>,
 }
 
-impl Default for Monitor {
-    fn default() -> Self {
+impl Monitor {
+    /// Makes a monitor that only measures.
+    pub fn new(clock: &Clock) -> Self {
         Self {
-            begun: Instant::now(),
+            clock: clock.clone(),
+            begun: clock.instant(),
             watched: Watched::default(),
             times: RecordTimes::watching(),
             retentions: Retentions::default(),
@@ -119,17 +148,27 @@ impl Default for Monitor {
             earlier_polls: EarlierPolls::default(),
             clusters: BTreeMap::new(),
             problem: None,
-            keeps_lags: true,
+            detail: StatusDetail::WithLags,
             memory: Memory::default(),
             is_assessing: false,
         }
     }
-}
 
-impl Monitor {
-    /// A monitor for a caller that does not show the past lags of [`Monitor::groups`], which take 2 KB for each group.
-    pub fn without_lags() -> Self {
-        Self { keeps_lags: false, ..Self::default() }
+    /// Leaves out the past lags of [`Monitor::groups`], which take 2 KB for each group.
+    #[must_use]
+    pub fn without_lags(self) -> Self {
+        Self { detail: StatusDetail::WithoutLags, ..self }
+    }
+
+    /// Gives statuses only to groups that may have lag. A poll then takes any number of groups, in the order of
+    /// their names.
+    #[must_use]
+    pub fn only_for_lagging(self) -> Self {
+        Self { detail: StatusDetail::OnlyLagging, ..self }
+    }
+
+    pub(crate) fn is_only_for_lagging(&self) -> bool {
+        self.detail == StatusDetail::OnlyLagging
     }
 
     /// Makes this monitor assess each reader, so that it has findings too.
@@ -155,18 +194,19 @@ impl Monitor {
     }
 
     /// Notes a poll that has failed as a whole. The findings stay, and the time does not count against any reader.
-    pub fn fail_poll(&mut self) {
-        self.memory.end_poll(Coverage::Partial, clock::now().0);
+    pub(crate) fn fail_poll(&mut self) {
+        self.watched.end_poll(Coverage::Partial);
+        self.memory.end_poll(Coverage::Partial, self.clock.now().0);
     }
 
     /// Forgets the earlier polls, except for the behaviour of the readers.
-    pub fn forget_rates(&mut self) {
+    pub(crate) fn forget_rates(&mut self) {
         self.watched = Watched::default();
         self.earlier_polls = EarlierPolls::default();
     }
 
     /// Polls groups in parts of some hundred. `on_statuses` gets the statuses of each part, and all that is known of groups so far.
-    pub fn poll_groups(
+    pub(crate) fn poll_groups(
         &mut self,
         cluster: &mut Cluster,
         scope: &Scope,
@@ -176,7 +216,7 @@ impl Monitor {
     }
 
     /// Polls like [`Monitor::poll_groups`], and also gives `on_facts` each part as the cluster has reported it.
-    pub fn poll_groups_with(
+    pub(crate) fn poll_groups_with(
         &mut self,
         cluster: &mut Cluster,
         scope: &Scope,
@@ -191,7 +231,7 @@ impl Monitor {
             outages.note_unlisted(error);
         }
 
-        if names.len() > READERS_MAX {
+        if names.len() > READERS_MAX && !self.is_only_for_lagging() {
             let reason = Reason::other(format!(
                 "watching the first {READERS_MAX} of {} groups; group watch --match selects others",
                 names.len()
@@ -200,12 +240,16 @@ impl Monitor {
             errors.push(reason);
             names.truncate(READERS_MAX);
         }
+        let listing_failures = errors.len();
 
         // A poll looks up the age of only some records, so it begins with the groups that are nearest to retention.
-        names.sort_by_cached_key(|name| Reverse(self.unread_shares.get(name).copied()));
+        if !self.is_only_for_lagging() {
+            names.sort_by_cached_key(|name| Reverse(self.unread_shares.get(name).copied()));
+        }
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
 
         let mut silent_brokers = SilentBrokers::default();
+        let mut room = Room::default();
         self.begin_poll();
         for part in names.chunks(GROUPS_AT_ONCE) {
             let mut groups = collect::groups(cluster, part, Detail::Members)?;
@@ -229,6 +273,9 @@ impl Monitor {
                 self.unread_shares.insert(group.group.clone(), groups::unread_share(&self.retentions, group));
             }
 
+            if self.is_only_for_lagging() {
+                groups = self.keep_lagging(cluster, groups, &mut room);
+            }
             let statuses = self.observe_groups(cluster, groups)?;
             on_statuses(statuses, &self.watched);
         }
@@ -236,11 +283,20 @@ impl Monitor {
         let gaps = self.end_poll(coverage, outages);
         errors.extend(self.problem.take());
         errors.extend(silent_brokers.reasons());
-        Ok(Ended { coverage, gaps, errors })
+        Ok(Ended { coverage, gaps, errors, listing_failures, without_room: room.groups_left_out })
+    }
+
+    /// Reads these groups again within the present poll, and passes them to the assessment.
+    pub(crate) fn look_at(&mut self, cluster: &mut Cluster, names: &[&str]) -> Result<(), ClientError> {
+        for part in names.chunks(GROUPS_AT_ONCE) {
+            let groups = collect::groups(cluster, part, Detail::Members)?;
+            self.observe_groups(cluster, groups)?;
+        }
+        Ok(())
     }
 
     /// Begins a poll whose facts the caller collects itself.
-    pub fn begin_poll(&mut self) {
+    pub(crate) fn begin_poll(&mut self) {
         self.renew_lookups();
         self.holds = None;
         self.unread_shares.clear();
@@ -248,9 +304,9 @@ impl Monitor {
     }
 
     /// Refills the budget that a poll has for lookups of times, so that the caller can observe some groups a second time.
-    pub fn renew_lookups(&mut self) {
-        self.times.begin_refresh(clock::now());
-        self.retentions.begin_poll();
+    pub(crate) fn renew_lookups(&mut self) {
+        self.times.begin_refresh(self.clock.now());
+        self.retentions.begin_poll(self.clock.instant());
     }
 
     /// Returns the statuses of groups whose facts were just read, in any order.
@@ -258,13 +314,13 @@ impl Monitor {
     ///
     /// # Errors
     /// Only after a stop. If the cluster does not answer, the statuses say what is not known, and [`Monitor::problem`] why.
-    pub fn observe_groups(
+    pub(crate) fn observe_groups(
         &mut self,
         cluster: &mut Cluster,
         mut groups: Vec<GroupFacts>,
     ) -> Result<Vec<ReaderStatus>, ClientError> {
-        let elapsed = self.begun.elapsed();
-        let now = clock::now();
+        let elapsed = self.clock.since(self.begun);
+        let now = self.clock.now();
 
         self.place_protected(cluster, &mut groups);
         let retentions_result = self.retentions.learn(cluster, &groups, now);
@@ -291,7 +347,7 @@ impl Monitor {
                 status.is_behind = self.memory.assess(&facts.group, &observation).is_behind;
             }
             watched.near_loss_ms = status.near_loss_ms();
-            if !self.keeps_lags {
+            if self.detail != StatusDetail::WithLags {
                 watched.lags.clear();
             }
             statuses.push(status);
@@ -300,14 +356,14 @@ impl Monitor {
     }
 
     /// Assesses a group that needs no status, because it has no lag or there is no room for its rates. Its rhythm is learned all the same.
-    pub fn assess_without_status(&mut self, facts: &GroupFacts) {
+    pub(crate) fn assess_without_status(&mut self, facts: &GroupFacts) {
         let hold = self.hold_of(&facts.group);
-        let observation = observations::observe_group(facts, &self.retentions, hold, clock::now());
+        let observation = observations::observe_group(facts, &self.retentions, hold, self.clock.now());
         self.memory.assess(&facts.group, &observation);
     }
 
     /// Puts protected groups at the start of the logs in which they have no offset, as the server does.
-    pub fn place_protected(&mut self, cluster: &mut Cluster, groups: &mut [GroupFacts]) {
+    pub(crate) fn place_protected(&mut self, cluster: &mut Cluster, groups: &mut [GroupFacts]) {
         let holds = self.holds.get_or_insert_with(|| match holds(cluster) {
             Ok(holds) => holds,
             Err(error) => {
@@ -334,20 +390,20 @@ impl Monitor {
     }
 
     /// Returns the hold that protects a group from retention, as this poll has read it.
-    pub fn hold_of(&self, group: &str) -> Option<&Hold> {
+    pub(crate) fn hold_of(&self, group: &str) -> Option<&Hold> {
         self.holds.as_ref()?.get(group)
     }
 
     /// Returns why the present poll lacks retentions or records. A missing permission does not count as a problem.
-    pub fn problem(&self) -> Option<&Reason> {
+    pub(crate) fn problem(&self) -> Option<&Reason> {
         self.problem.as_ref()
     }
 
     /// Ends the poll that [`Monitor::begin_poll`] has begun, and returns a sentence for each cause of missing facts.
     /// After a whole poll, the monitor forgets the groups that it did not get.
-    pub fn end_poll(&mut self, coverage: Coverage, mut outages: Outages) -> Vec<String> {
+    pub(crate) fn end_poll(&mut self, coverage: Coverage, mut outages: Outages) -> Vec<String> {
         self.watched.end_poll(coverage);
-        let unlisted_groups = self.memory.end_poll(coverage, clock::now().0);
+        let unlisted_groups = self.memory.end_poll(coverage, self.clock.now().0);
 
         if let Some(problem) = &self.problem {
             outages.note_other(problem);
@@ -364,7 +420,7 @@ impl Monitor {
     }
 
     /// Returns the statuses of readers with addresses, in the order of [`Poll::readers`].
-    pub fn observe_readers(&mut self, poll: &Arc<Poll>) -> Vec<ReaderStatus> {
+    pub(crate) fn observe_readers(&mut self, poll: &Arc<Poll>) -> Vec<ReaderStatus> {
         let mut statuses = self.earlier_polls.statuses(poll);
         if self.is_assessing {
             self.assess_readers(poll, &mut statuses);
@@ -402,7 +458,7 @@ impl Monitor {
     ///
     /// It reads those groups again, so that a group has the same status by its address as by its name. If that fails, the time until
     /// their loss stays unknown, and the next call connects again.
-    pub fn observe_addresses(
+    pub(crate) fn observe_addresses(
         &mut self,
         pipeline: &Pipeline,
         poll: &Arc<Poll>,
@@ -413,29 +469,23 @@ impl Monitor {
         for (server, AddressedGroups { address, indexes }) in kafka_groups_by_server(poll) {
             let mut cluster = match self.clusters.remove(&server) {
                 Some(cluster) => cluster,
-                None => AddressedCluster { connection: None, monitor: self.monitor_for_cluster(&server) },
+                None => AddressedCluster {
+                    connection: KeptConnection::new(&pipeline.kafka_session(address), pipeline.timeout),
+                    monitor: self.monitor_for_cluster(&server),
+                },
             };
-            if cluster.connection.is_none() {
-                cluster.connection =
-                    pipeline.kafka_session(address).connect_with_default_timeout(pipeline.timeout).ok();
-            }
 
-            if let Some(connection) = &mut cluster.connection {
-                let selection =
-                    Selection { names: indexes.keys().cloned().collect(), ..Selection::default() };
-                let scope = Scope { selection, topics: topics.to_vec() };
-                let polled = cluster.monitor.poll_groups(connection, &scope, |part, _| {
+            let selection = Selection { names: indexes.keys().cloned().collect(), ..Selection::default() };
+            let scope = Scope { selection, topics: topics.to_vec() };
+            let polled = cluster.connection.with(|connection| {
+                cluster.monitor.poll_groups(connection, &scope, |part, _| {
                     for status in part {
                         let index = indexes[&status.name];
                         statuses[index] = status;
                     }
-                });
-                if polled.is_err() {
-                    cluster.connection = None;
-                }
-            }
-
-            if cluster.connection.is_none() {
+                })
+            });
+            if polled.is_err() {
                 cluster.monitor.fail_poll();
             }
             self.clusters.insert(server, cluster);
@@ -446,9 +496,9 @@ impl Monitor {
     /// Makes a monitor for the groups that addresses name in the cluster at `server`.
     fn monitor_for_cluster(&self, server: &str) -> Self {
         if !self.is_assessing {
-            return Self::default();
+            return Self::new(&self.clock);
         }
-        Self::default().assessing(self.memory.with_same_settings(Owner::Cluster(server)))
+        Self::new(&self.clock).assessing(self.memory.with_same_settings(Owner::Cluster(server)))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Turns the facts about a group, or about a reader with an address, into an [`Observation`] for [`crate::assess`].
 //!
-//! A *lane* is one partition, shard or stream of a reader. A *margin* is what is left of a limit of retention. A *hold* keeps the unread
+//! A *margin* is what is left of a limit of retention. A *hold* keeps the unread
 //! records of a group beyond their retention.
 
 use milepost_client::groups::{GroupDescription, GroupKind, Hold};
@@ -12,7 +12,7 @@ use milepost_positions::{self as model, Activity, Due, Listing, Loss, Measure, Q
 
 use super::loss::{hold_has_room, retention_start};
 use super::retentions::{Retention, Retentions};
-use crate::assess::{Holder, LaneObservation, Margin, Observation, Place, Presence, System, Waiting};
+use crate::assess::{Holder, LaneObservation, LanePosition, Margin, Observation, Presence, System, Waiting};
 
 /// The state in which all members of a group have their partitions.
 const STABLE: &str = "Stable";
@@ -94,7 +94,7 @@ fn observe_partition<'a>(
     };
 
     let number = |offset: Offset| u64::try_from(offset.0).ok();
-    lane.position = Some(Place { number: number(offset), text: None });
+    lane.position = Some(LanePosition { number: number(offset), text: None });
     lane.start = number(log.start.offset);
     // The records of an open transaction are not readable yet, so the lane ends before them.
     lane.end = number(log.stable_end.unwrap_or(log.end.offset));
@@ -223,8 +223,8 @@ pub(super) fn observe_reader<'a>(
 fn observe_lane(lane: &model::Lane) -> Option<LaneObservation<'_>> {
     let unread = LaneObservation::unread(&lane.name, None);
     let position = match &lane.position {
-        model::Position::At(place) => Place { number: place.number(), text: Some(&place.text) },
-        model::Position::Policy(_, word) => Place { number: None, text: Some(word) },
+        model::Position::At(place) => LanePosition { number: place.number(), text: Some(&place.text) },
+        model::Position::Policy(_, word) => LanePosition { number: None, text: Some(word) },
         model::Position::Unknown(_) => return Some(unread),
         model::Position::Never | model::Position::Finished => return None,
     };

@@ -1,6 +1,6 @@
 //! The status of a reader with an address, as a function of its last polls.
 //!
-//! A *lane* is one partition, shard or stream of the reader. A [`Margin`] is what is left of a limit at which the system deletes records,
+//! A [`Margin`] is what is left of a limit at which the system deletes records,
 //! or the position itself. A *keeper* is a reader that milepost has made only to keep a system from deleting records.
 
 use std::collections::BTreeMap;

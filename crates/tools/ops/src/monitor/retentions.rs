@@ -125,8 +125,7 @@ impl Retentions {
     }
 
     /// Forgets what is outdated, and refills the budget for lookups.
-    pub(super) fn begin_poll(&mut self) {
-        let now = Instant::now();
+    pub(super) fn begin_poll(&mut self, now: Instant) {
         // Each attempt to renew settings moves `renew_at`, also one that fails. So settings that are long overdue belong to a topic
         // that no group reads.
         self.topics.retain(|_, topic| now < topic.renew_at + SETTINGS_RENEWAL_AFTER_REFUSAL);
@@ -152,7 +151,7 @@ impl Retentions {
 
         let mut positions = Positions::new();
         for facts in partitions {
-            if let Some(offset) = self.note_position(facts) {
+            if let Some(offset) = self.note_position(facts, cluster.clock().instant()) {
                 positions.entry(&facts.partition).or_default().insert(offset);
             }
         }
@@ -164,7 +163,7 @@ impl Retentions {
 
     /// Reads the settings that are missing or old. It fails only after a stop, or if a topic is left without settings for a reason that may pass.
     fn renew_settings(&mut self, cluster: &mut Cluster, topics: BTreeSet<&str>) -> Result<(), ClientError> {
-        let now = Instant::now();
+        let now = cluster.clock().instant();
         let is_due = |name: &&str| self.topics.get(*name).is_none_or(|topic| now >= topic.renew_at);
         let due: Vec<&str> = topics.into_iter().filter(is_due).collect();
         let answers = match topics::settings_of_topics(cluster, &due) {
@@ -198,7 +197,7 @@ impl Retentions {
     }
 
     /// Notes a group's position in a log. Returns the position if the group has unread records there that retention can delete.
-    fn note_position(&mut self, facts: &PartitionFacts) -> Option<Offset> {
+    fn note_position(&mut self, facts: &PartitionFacts, now: Instant) -> Option<Offset> {
         let bounds = facts.log.as_ref().ok()?;
         let offsets = bounds.start.offset..bounds.end.offset;
 
@@ -216,7 +215,7 @@ impl Retentions {
         }
 
         let log = self.logs.entry(facts.partition.clone()).or_insert_with(|| Log {
-            renew_at: Instant::now() + LOG_RENEWAL,
+            renew_at: now + LOG_RENEWAL,
             offsets: offsets.clone(),
             timeline: Timeline::default(),
             lowest_position: None,
@@ -283,7 +282,7 @@ impl Retentions {
                 break;
             }
 
-            let begun = Instant::now();
+            let begun = cluster.clock().instant();
             for (partition, answer) in offsets::look_up(cluster, &request)? {
                 let (Some(&Moment::Time(asked)), Some(log)) =
                     (request.get(&partition), self.logs.get_mut(&partition))
@@ -304,7 +303,7 @@ impl Retentions {
                     }
                 }
             }
-            self.spent_on_lookups += begun.elapsed();
+            self.spent_on_lookups += cluster.clock().since(begun);
         }
         Ok(())
     }

@@ -120,6 +120,14 @@ impl Pipeline {
         })
     }
 
+    /// Reads the logins in the profile again. If the profile cannot be read any more, the old ones stay.
+    pub(crate) fn read_settings_again(&mut self) {
+        if let Ok(fresh) = Self::with(&self.session, Vec::new()) {
+            self.settings = fresh.settings;
+            self.profile_addresses = fresh.profile_addresses;
+        }
+    }
+
     /// Uses another default for `--timeout`.
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self { timeout: self.session.timeout.unwrap_or(timeout), ..self }

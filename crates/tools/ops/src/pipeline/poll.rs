@@ -2,7 +2,7 @@
 //!
 //! A *listing* is what one address has shown: the readers at or below it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
@@ -12,11 +12,11 @@ use milepost_client::Stop;
 use milepost_doctor::Finding;
 use milepost_model::Timestamp;
 use milepost_positions::rules::{Rule, Survey};
-use milepost_positions::{Address, Cause, Effort, Listing, Problem, Reader};
+use milepost_positions::{Adapter, Address, Cause, Effort, Listing, Problem, Reader};
 use milepost_systems::{Opened, System};
 
 use super::Pipeline;
-use crate::{Error, clock};
+use crate::Error;
 
 /// How many addresses are read at the same time.
 const THREADS_MAX: usize = 16;
@@ -24,6 +24,7 @@ const THREADS_MAX: usize = 16;
 const SIGNAL_CHECK: Duration = Duration::from_millis(50);
 
 /// What all addresses showed at one moment.
+#[derive(Default)]
 pub struct Poll {
     /// When the poll began.
     pub time: Timestamp,
@@ -44,6 +45,11 @@ impl Poll {
             .iter()
             .flat_map(|listing| listing.readers.iter().map(|reader| (listing.system, reader)));
         all.filter(move |(_, reader)| !may_overlap || seen.insert(&reader.address))
+    }
+
+    /// Whether no address could be read.
+    pub(crate) const fn has_failed_wholly(&self) -> bool {
+        self.listings.is_empty() && !self.failed.is_empty()
     }
 
     /// Returns why readers are missing from the poll.
@@ -80,42 +86,84 @@ impl Poll {
 
 /// An adapter for each address, which keeps its connection between polls.
 pub struct Poller {
-    adapters: Vec<(Address, Opened)>,
-    stop: Stop,
+    pipeline: Pipeline,
+    /// An address has no adapter after a failure, so that the next poll reads its credentials again.
+    adapters: BTreeMap<Address, Box<dyn Adapter>>,
 }
 
 impl Poller {
-    /// Opens the adapters. It refuses an invalid address or setting at once, and keeps any other failure for the polls to report.
+    /// Opens the adapters. It refuses an invalid address or setting, and leaves any other failure to the polls.
     pub fn new(pipeline: &Pipeline) -> Result<Self, Error> {
-        let open = |address: &Address| match pipeline.open(address) {
-            Err(problem) if problem.cause == Cause::Invalid => Err(Error::from(problem.about(address))),
-            opened => Ok((address.clone(), opened)),
-        };
-        Ok(Self {
-            adapters: pipeline.addresses.iter().map(open).collect::<Result<_, _>>()?,
-            stop: pipeline.session.stop.clone(),
-        })
+        let mut poller = Self::unopened(pipeline.clone());
+        for address in &pipeline.addresses {
+            match pipeline.open(address) {
+                Ok(adapter) => {
+                    poller.adapters.insert(address.clone(), adapter);
+                }
+                Err(problem) if problem.cause == Cause::Invalid => return Err(problem.about(address).into()),
+                Err(_) => {}
+            }
+        }
+        Ok(poller)
     }
 
-    /// Reads all addresses. After an error the poller has no adapters left, because the abandoned thread owns them.
+    /// Makes a poller whose first poll opens the adapters.
+    pub const fn unopened(pipeline: Pipeline) -> Self {
+        Self { pipeline, adapters: BTreeMap::new() }
+    }
+
+    pub(crate) const fn pipeline(&self) -> &Pipeline {
+        &self.pipeline
+    }
+
+    /// Reads all addresses. It fails only after a stop, or if it has no thread.
     pub fn poll(&mut self, effort: Effort) -> Result<Poll, Error> {
-        let mut adapters = std::mem::take(&mut self.adapters);
-        let time = clock::now();
-        let (adapters, results) = run_until_stopped(&self.stop, move || {
+        let mut adapters = self.take_adapters();
+        let session = &self.pipeline.session;
+        let mut poll = Poll { time: session.clock.now(), ..Poll::default() };
+
+        let (adapters, results) = run_until_stopped(&session.stop, move || {
             let mut results = read_all(&mut adapters, effort);
             reread_overtaken(&mut adapters, &mut results, effort);
             (adapters, results)
         })?;
-        self.adapters = adapters;
 
-        let mut poll = Poll { time, listings: Vec::new(), failed: Vec::new() };
-        for ((address, _), result) in self.adapters.iter().zip(results) {
-            match result {
-                Ok(listing) => poll.listings.push(listing),
-                Err(problem) => poll.failed.push((address.clone(), problem)),
+        for ((address, adapter), result) in adapters.into_iter().zip(results) {
+            match (adapter, result) {
+                (Ok(adapter), Ok(listing)) => {
+                    self.adapters.insert(address, adapter);
+                    poll.listings.push(listing);
+                }
+                (Err(problem), _) | (_, Err(problem)) => poll.failed.push((address, problem)),
             }
         }
         Ok(poll)
+    }
+
+    /// Polls like [`Poller::poll`], and turns an error into a failure of each address.
+    pub(crate) fn poll_or_fail_all(&mut self, effort: Effort) -> Poll {
+        self.poll(effort).unwrap_or_else(|error| {
+            let problem = error.into_problem();
+            let failed = self.pipeline.addresses.iter().map(|address| (address.clone(), problem.clone()));
+            Poll { time: self.pipeline.session.clock.now(), listings: Vec::new(), failed: failed.collect() }
+        })
+    }
+
+    /// Returns the adapter of each address, and opens those that are missing.
+    fn take_adapters(&mut self) -> Vec<(Address, Opened)> {
+        if self.adapters.len() < self.pipeline.addresses.len() {
+            self.pipeline.read_settings_again();
+        }
+
+        let mut adapters = Vec::new();
+        for address in &self.pipeline.addresses {
+            let adapter = match self.adapters.remove(address) {
+                Some(adapter) => Ok(adapter),
+                None => self.pipeline.open(address),
+            };
+            adapters.push((address.clone(), adapter));
+        }
+        adapters
     }
 }
 

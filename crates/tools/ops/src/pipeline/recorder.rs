@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use milepost_client::Clock;
 use milepost_doctor::Severity;
 use milepost_kafka_admin::history::kept::Limits;
 use milepost_kafka_admin::history::polled::{self, Recording};
@@ -14,7 +15,7 @@ use milepost_positions::history::{Loss, Note};
 use milepost_positions::{Address, Cause, Listing};
 
 use super::Poll;
-use crate::{Error, Session, clock};
+use crate::{Error, Session};
 
 /// Where and how to record.
 pub struct RecorderOptions {
@@ -31,6 +32,7 @@ pub struct RecorderOptions {
 /// A recording for each server.
 pub struct Recorder {
     recordings: BTreeMap<String, Recording>,
+    clock: Clock,
     started: Instant,
 }
 
@@ -44,7 +46,11 @@ impl Recorder {
 
         let ms = |span: Duration| i64::try_from(span.as_millis()).unwrap_or(i64::MAX);
         let intervals_ms = (ms(options.sample_interval), ms(options.poll_interval));
-        let mut recorder = Self { recordings: BTreeMap::new(), started: Instant::now() };
+        let mut recorder = Self {
+            recordings: BTreeMap::new(),
+            clock: session.clock.clone(),
+            started: session.clock.instant(),
+        };
         for (server, addresses) in servers {
             let recording =
                 Recording::open(&options.root, &addresses, options.limits, intervals_ms, recorder.now())?;
@@ -58,8 +64,7 @@ impl Recorder {
     }
 
     fn now(&self) -> Now {
-        let elapsed_us = u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX);
-        Now { monotonic: milepost_model::Instant(elapsed_us), wall: clock::now() }
+        self.clock.now_from(self.started)
     }
 
     /// Stores a poll, and returns its events.
@@ -83,7 +88,7 @@ impl Recorder {
     /// Stores the last samples.
     pub fn finish(self) -> Result<(), Error> {
         for recording in self.recordings.into_values() {
-            recording.finish(clock::now())?;
+            recording.finish(self.clock.now())?;
         }
         Ok(())
     }

@@ -16,11 +16,11 @@ use milepost_kafka_admin::recorded::{partition, words};
 use milepost_kafka_admin::{TopicFilter, gather};
 use milepost_model::Timestamp;
 
-use super::{Source, is_server_recording, overwritten, past, removed};
+use super::{HistoryOrigin, is_server_recording, overwritten, past, removed};
 use crate::log::Operation;
 use crate::log::events::unconfirmed_skips;
 use crate::pipeline::resolve_group;
-use crate::{Error, Session, clock};
+use crate::{Error, Session};
 
 /// A skip, a lost offset or an overwritten move, whose finding an acknowledgement ends.
 struct Accepted {
@@ -79,7 +79,7 @@ pub fn acknowledge(
     let mut cluster = session.connect()?;
     let absence = gather::group(&mut cluster, group)?.absence();
     let found = past::load(session, &mut cluster, &past::want_events(group))?;
-    let now = clock::now();
+    let now = session.clock.now();
     past::require_last_event(&found, group)?;
     let metadata = cluster.metadata(Some(&[]))?;
 
@@ -131,7 +131,7 @@ pub fn acknowledge(
             ));
         }
         Some(location) => location.acknowledge(&mut cluster, offsets_log::cluster_id(&metadata), &parts)?,
-        None if found.sources.contains(&Source::Server) => {
+        None if found.sources.contains(&HistoryOrigin::Server) => {
             for part in &parts {
                 let ranges = part.ranges.iter().map(to_wire).collect();
                 history::acknowledge(&mut cluster, group, until, (user, reason), ranges)?;

@@ -6,7 +6,7 @@ use milepost_kafka_admin::few;
 use milepost_kafka_admin::recorded::words;
 use milepost_model::Timestamp;
 
-use super::{Found, Source};
+use super::{Found, HistoryOrigin};
 
 /// A recorder that polls compares the offsets before and after a pause, so a short one hides little more than any poll.
 const SHORT_PAUSE_MS: i64 = 5 * 60_000;
@@ -45,7 +45,7 @@ impl Found {
     /// Returns the recent gaps in the recorded history of a group that may hide a skip, and that nobody has acknowledged.
     pub(super) fn open_gaps<'a>(&'a self, group: &'a str, now: Timestamp) -> impl Iterator<Item = &'a Gap> {
         // What `__consumer_offsets` still has is no recording, so nobody expects it to be without gaps.
-        let is_recorded = self.sources.iter().any(|source| *source != Source::OffsetsLog);
+        let is_recorded = self.sources.iter().any(|source| *source != HistoryOrigin::OffsetsLog);
         self.history.gaps_of(group).filter(move |gap| {
             let is_recent = now < gap.until.plus_ms(SKIP_LASTS_MS);
             is_recorded && is_recent && self.is_worth_reporting(gap) && !self.is_acknowledged(gap, group)
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn a_gap_of_a_recorded_history_counts_until_it_is_acknowledged_or_old() {
-        let mut found = Found { sources: vec![Source::OffsetsLog], ..Found::default() };
+        let mut found = Found { sources: vec![HistoryOrigin::OffsetsLog], ..Found::default() };
         let now = Timestamp(9);
         found.history.gaps = vec![Gap {
             reason: GapReason::Compacted,
@@ -95,7 +95,7 @@ mod tests {
             group: None,
         }];
         assert!(found.blindness(&["a"], now).is_empty());
-        found.sources.push(Source::Server);
+        found.sources.push(HistoryOrigin::Server);
         let (user, reason, ranges) = Default::default();
         found.history.acknowledgements.push_back(Acknowledgement {
             group: "a".into(),

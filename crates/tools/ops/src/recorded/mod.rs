@@ -10,6 +10,7 @@ mod news;
 pub mod overwritten;
 pub mod past;
 pub mod readers;
+mod recorder;
 pub mod removed;
 mod server;
 pub mod skipped;
@@ -32,11 +33,12 @@ use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 
-use crate::{Error, Session, clock};
+use crate::{Error, Session};
 
 pub use freshness::Freshness;
 pub use milepost_kafka_admin::history::load::{OffsetsLog, Wanted};
 pub use news::SkipNews;
+pub use recorder::{ClusterRecorder, NO_HOME, RecorderSettings};
 pub use server::is_server_recording;
 
 /// A recorder that has written nothing for this long has stopped.
@@ -44,7 +46,7 @@ const STOPPED_AFTER_MS: i64 = INTERVAL_MS_MAX * 3 / 2;
 
 /// Where a history comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum HistoryOrigin {
     /// A milepost server.
     Server,
     /// The folder of a recorder.
@@ -55,7 +57,7 @@ pub enum Source {
     OffsetsLog,
 }
 
-impl fmt::Display for Source {
+impl fmt::Display for HistoryOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Server => f.write_str("the server"),
@@ -72,7 +74,7 @@ pub struct Found {
     /// The events and samples.
     pub history: History,
     /// Where the history comes from. This is empty if there is no history.
-    pub sources: Vec<Source>,
+    pub sources: Vec<HistoryOrigin>,
     /// Whether the history has each event until the command began, or a gap in its place. Otherwise nobody may call it complete.
     pub is_current: bool,
     /// Whether the server records, but has not read the newest commits yet.
@@ -124,7 +126,7 @@ pub fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result
         cluster,
         cluster_id,
         wanted,
-        began: clock::now(),
+        began: session.clock.now(),
         reader,
         extent: Extent::default(),
         is_server_recording: false,
@@ -242,8 +244,8 @@ impl Loading<'_> {
         let Kept { location, logs, last_written } = kept;
         self.extent = load::read_kept(&mut **logs, &self.cluster_id, self.wanted, &mut self.reader)?;
         self.found.sources.push(match location.clone() {
-            Location::Folder(path) => Source::Folder(path),
-            Location::Topic(name) => Source::Topic(name),
+            Location::Folder(path) => HistoryOrigin::Folder(path),
+            Location::Topic(name) => HistoryOrigin::Topic(name),
         });
 
         // Other programs write acknowledgements among the events, so only samples show that the recorder runs.
@@ -292,7 +294,7 @@ impl Loading<'_> {
             Err(error) => return self.note_or_fail(TOPIC, error),
         };
         if log_tail.has_log() {
-            self.found.sources.push(Source::OffsetsLog);
+            self.found.sources.push(HistoryOrigin::OffsetsLog);
         }
 
         let progress = self.session.reporter.progress("reading __consumer_offsets", log_tail.left());
@@ -316,7 +318,7 @@ impl Loading<'_> {
         self.note(words::unseen_history(&few(unseen.iter().map(String::as_str))));
         // If the only source shows none of the wanted groups, there is no history.
         let are_all_unseen = self.wanted.groups.as_ref().is_some_and(|groups| groups.len() == unseen.len());
-        if are_all_unseen && self.found.sources == [Source::OffsetsLog] {
+        if are_all_unseen && self.found.sources == [HistoryOrigin::OffsetsLog] {
             self.found.sources.clear();
         }
         Ok(())
@@ -337,8 +339,8 @@ impl Loading<'_> {
 
         // Each event that was read is a fact, even if the time has not sufficed for later ones.
         self.reader.fill_gaps(filling);
-        if !self.found.sources.contains(&Source::OffsetsLog) {
-            self.found.sources.push(Source::OffsetsLog);
+        if !self.found.sources.contains(&HistoryOrigin::OffsetsLog) {
+            self.found.sources.push(HistoryOrigin::OffsetsLog);
         }
         Ok(())
     }

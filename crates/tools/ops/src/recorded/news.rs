@@ -6,7 +6,7 @@ use milepost_client::Cluster;
 
 use super::{Wanted, load};
 use crate::state::stable_hash;
-use crate::{Error, Session, clock};
+use crate::{Error, Session};
 
 /// Remembers the skips and lost offsets of each group, to tell which groups have changed since the last call.
 #[derive(Default)]
@@ -31,7 +31,7 @@ impl SkipNews {
         }
 
         let mut hashes: BTreeMap<String, u64> = BTreeMap::new();
-        for skip in found.history.unconfirmed_skips(clock::now(), &[]) {
+        for skip in found.history.unconfirmed_skips(session.clock.now(), &[]) {
             let hash = hashes.entry(skip.event.group.to_string()).or_default();
             let text = format!("{hash} {} {:?} {:?}", skip.place, skip.offsets, skip.evidence);
             *hash = stable_hash([text.as_str()]);

@@ -11,7 +11,7 @@ use milepost_kafka_admin::recorded::partition;
 use milepost_model::{Offset, Timestamp};
 
 use crate::log::{Log, events};
-use crate::{Error, Session, clock};
+use crate::{Error, Session};
 
 /// Returns the moves of the wanted groups that a renewal has overwritten in the last seven days, and that still need attention.
 pub fn find(
@@ -20,7 +20,7 @@ pub fn find(
     history: &History,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Vec<OverwrittenFacts>, Error> {
-    let log = Log::read(session, Some(clock::now().plus_ms(-SKIP_LASTS_MS)))?;
+    let log = Log::read(session, Some(session.clock.now().plus_ms(-SKIP_LASTS_MS)))?;
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let mut found = Vec::new();
     for (operation, subject) in events::changed(&log, cluster_id.as_deref()) {

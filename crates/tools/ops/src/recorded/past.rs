@@ -11,8 +11,8 @@ use milepost_kafka_admin::target::{PastTarget, write_time};
 use milepost_kafka_admin::{Reason, TopicFilter, gather, shown_name};
 use milepost_model::Timestamp;
 
-use super::{Found, OffsetsLog, Source, Wanted};
-use crate::{Code, Error, Remark, Session, clock, quote};
+use super::{Found, HistoryOrigin, OffsetsLog, Wanted};
+use crate::{Code, Error, Remark, Session, quote};
 
 /// For how long after a time samples are read. The next sample tells how exact a position is.
 const COARSE_AFTER_MS: i64 = 2 * 3_600_000;
@@ -83,7 +83,7 @@ impl Past {
         moved: &[String],
     ) -> Result<Self, Error> {
         let time = target.time;
-        if time > clock::now() {
+        if time > session.clock.now() {
             return Err(Error::Usage(format!("{} is in the future; use an earlier time", write_time(time))));
         }
 
@@ -107,7 +107,7 @@ impl Past {
         }
 
         // `__consumer_offsets` has each commit, while the other sources have only samples of them.
-        let has_every_commit = is_single_group && found.sources == [Source::OffsetsLog];
+        let has_every_commit = is_single_group && found.sources == [HistoryOrigin::OffsetsLog];
         let density = if has_every_commit { Density::EveryCommit } else { Density::Sampled };
         Ok(Self { target: target.clone(), history: found.history, density })
     }

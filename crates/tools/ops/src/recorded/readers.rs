@@ -1,7 +1,6 @@
 //! What happened to readers with addresses. The log of operations has milepost's own moves, and the recorder the rest.
 //!
-//! The *recorder* is a process that polls readers, and a [`Note`] is one event or sample that it has written. A *lane* is one partition,
-//! shard or stream of a reader. A *snapshot* has the positions of a reader before a move, and a *keeper* is a reader that milepost makes
+//! The *recorder* is a process that polls readers, and a [`Note`] is one event or sample that it has written. A *snapshot* has the positions of a reader before a move, and a *keeper* is a reader that milepost makes
 //! before a move, so that the system keeps the data that an undo needs.
 
 use std::cmp::Ordering;
@@ -24,7 +23,7 @@ use crate::addresses::is_kafka;
 use crate::documents::VERSION;
 use crate::documents::positions::past::{Difference, Event, Events};
 use crate::log::{Kind, Log, Operation, State};
-use crate::{Error, Session, clock};
+use crate::{Error, Session};
 
 /// How far back progress is shown by default.
 const RECENT_MS: i64 = 7 * 86_400_000;
@@ -219,7 +218,7 @@ fn address_events(
     if let Some(mut past) = past {
         // Progress is shown only for an address that names a single reader.
         if System::for_address(address)?.names_one_reader(address) {
-            events.extend(progress(&mut past, since.unwrap_or(clock::now().plus_ms(-RECENT_MS)))?);
+            events.extend(progress(&mut past, since.unwrap_or(session.clock.now().plus_ms(-RECENT_MS)))?);
         }
     } else if is_kafka(address) {
         session.note(&format!(
@@ -253,7 +252,7 @@ pub(crate) struct RecordedLoss {
 
 /// Returns the recent losses that the recorder has seen, except in readers that somebody has moved with milepost since.
 pub(crate) fn losses(session: &Session, address: &Address) -> Result<Losses, Error> {
-    let since = Some(clock::now().plus_ms(-SKIP_LASTS_MS));
+    let since = Some(session.clock.now().plus_ms(-SKIP_LASTS_MS));
     let (past, notes) = read_recorded(session, address, since)?;
     let moves = OwnMove::read_all(session, since, |moved| moved.is_within(address))?;
     let open_notes = unhandled_notes(&notes, &moves);

@@ -11,7 +11,7 @@ use milepost_kafka_admin::history::kept::HistoryError;
 use milepost_kafka_admin::history::load::CATCH_UP_MS;
 use milepost_model::Timestamp;
 
-use super::{Loading, Source};
+use super::{HistoryOrigin, Loading};
 use crate::Error;
 
 /// Whether the cluster keeps a history itself.
@@ -123,7 +123,7 @@ impl Loading<'_> {
     /// Lists the server as the source. The server is read first, so a list that is not empty has it already.
     fn note_server_as_source(&mut self) {
         if self.found.sources.is_empty() {
-            self.found.sources.push(Source::Server);
+            self.found.sources.push(HistoryOrigin::Server);
         }
     }
 }

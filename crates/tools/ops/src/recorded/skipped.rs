@@ -15,7 +15,6 @@ use milepost_kafka_admin::{TopicFilter, collect, counted, gather, same_topic, sh
 use milepost_model::{Offset, Timestamp};
 
 use super::past;
-use crate::clock;
 use crate::error::Error;
 use crate::log::events::{self, Causes, unconfirmed_skips_at};
 use crate::log::{CORRUPT_BATCH_EXTENSION, Kind, Operation};
@@ -68,7 +67,8 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
         let position = committed.get(&partition(skip.place)).map(|committed| committed.offset);
         skips::unread(history, skip, position)
     };
-    let is_wanted = |skip: &Skip<'_>| query.takes(skip) && !unread_ranges(skip).is_empty();
+    let is_wanted =
+        |skip: &Skip<'_>| query.takes(skip, session.clock.now()) && !unread_ranges(skip).is_empty();
 
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let mut all = skips_and_resets(history);
@@ -269,11 +269,11 @@ fn skips_and_resets(history: &History) -> Vec<Skip<'_>> {
 
 impl Query<'_> {
     /// Whether a skip belongs to the query's group and topics. A skip of deleted records counts only as long as it is a finding.
-    fn takes(&self, skip: &Skip<'_>) -> bool {
+    fn takes(&self, skip: &Skip<'_>, now: Timestamp) -> bool {
         if *skip.event.group != *self.group {
             return false;
         }
-        if skip.is_deleted && clock::now() >= skip.time.plus_ms(SKIP_LASTS_MS) {
+        if skip.is_deleted && now >= skip.time.plus_ms(SKIP_LASTS_MS) {
             return false;
         }
         self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&partition(skip.place)))

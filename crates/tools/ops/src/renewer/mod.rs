@@ -31,7 +31,7 @@ use crate::change::{self, Approval, Options, Request};
 use crate::ledger::{self, LedgerRead};
 use crate::log::{Origin, State};
 use crate::state::stable_hash;
-use crate::{Error, Session, clock};
+use crate::{Error, KeptConnection, Session};
 use decision::Decision;
 pub use status::RenewalStatus;
 use topic_ids::TopicIds;
@@ -74,12 +74,12 @@ struct Seen {
 }
 
 /// The connection to a cluster whose `__consumer_offsets` can be read.
-struct Connected {
-    cluster: Cluster,
-    topic_ids: TopicIds,
+struct Connected<'a> {
+    cluster: &'a mut Cluster,
+    topic_ids: &'a mut TopicIds,
 }
 
-impl Connected {
+impl Connected<'_> {
     /// Remembers the present id of each topic in which a group has offsets. If an offset expires later, the id shows whether the topic
     /// is still the same, so that the offset can be restored. Brokers before Kafka 2.8 tell no ids, so nothing is remembered there.
     fn note_topic_ids(
@@ -88,7 +88,7 @@ impl Connected {
         now: Timestamp,
     ) -> Result<(), Error> {
         let names: BTreeSet<&str> = topics_by_group.values().flatten().map(|topic| &**topic).collect();
-        let ids = topic_ids::present_ids(&mut self.cluster, &Vec::from_iter(names))?;
+        let ids = topic_ids::present_ids(self.cluster, &Vec::from_iter(names))?;
         for (group, topics) in topics_by_group {
             for topic in topics {
                 if let Some(id) = ids.get(&**topic) {
@@ -102,8 +102,17 @@ impl Connected {
 
 /// Keeps the groups of one cluster that [`Session::kept_groups`] names.
 pub struct Renewer {
-    session: Session,
+    connection: KeptConnection,
+    /// This is `None` after a failure, so that the next step begins as after a restart.
+    topic_ids: Option<TopicIds>,
     status: RenewalStatus,
+    due: Instant,
+    kept: KeptGroups,
+}
+
+/// What the renewer knows of its groups.
+struct KeptGroups {
+    session: Session,
     /// Whether the present step may end findings: it restores offsets, or it is the first one, whose renewals may be late.
     ends_findings: bool,
     /// How long the present step has spent on restores and renewals.
@@ -117,45 +126,64 @@ impl Renewer {
     /// Makes a renewer that reports to `status`. The stop of the session should stay unset, so that no signal cuts a renewal short.
     pub fn new(session: Session, status: RenewalStatus) -> Self {
         let timeout = session.timeout.or(Some(TIMEOUT));
-        Self {
+        let kept = KeptGroups {
             session: Session { timeout, ..session },
-            status,
             ends_findings: true,
             writing_time: Duration::ZERO,
             groups: BTreeMap::new(),
             unverified: BTreeMap::new(),
-        }
+        };
+        let connection = KeptConnection::new(&kept.quiet_session(), TIMEOUT);
+        Self { connection, topic_ids: None, status, due: kept.session.clock.instant(), kept }
     }
 
-    /// Repeats the steps until `stop`. A failure becomes the problem in the status, and the next step tries again with a new connection.
+    /// Repeats the steps until `stop`.
     pub fn run(mut self, stop: &Stop) {
-        let mut connected = None;
-        loop {
-            let begun = Instant::now();
-            let problem = match self.step(&mut connected, stop) {
-                Ok(()) => self.problem_of_groups(),
-                Err(error) => {
-                    connected = None;
-                    Some(format!("milepost keeps no offsets: {error}"))
-                }
-            };
-            let is_news = self.status.set_problem(problem.clone());
-            if is_news {
-                self.session.note(problem.as_deref().unwrap_or("milepost keeps the offsets again"));
-            }
-            if std::mem::take(&mut self.ends_findings) {
-                self.status.outdate_findings();
-            }
-
-            // Writes earn no rest, because more offsets have come due meanwhile.
-            let reading_time = begun.elapsed().saturating_sub(std::mem::take(&mut self.writing_time));
-            let rest = (reading_time * REST_FACTOR).clamp(STEP_INTERVAL, REST_MAX);
-            if !clock::pause_until(Instant::now() + rest, stop) {
-                return;
-            }
+        while self.kept.session.clock.pause_until(self.due, stop) {
+            self.step_if_due(stop);
         }
     }
 
+    /// Renews and restores what needs it. A failure becomes the problem in the status.
+    pub fn step_if_due(&mut self, stop: &Stop) {
+        let clock = self.kept.session.clock.clone();
+        let begun = clock.instant();
+        if begun < self.due {
+            return;
+        }
+
+        let problem = match self.connect_and_step(stop) {
+            Ok(()) => self.kept.problem_of_groups(),
+            Err(error) => {
+                self.connection.note_failure();
+                self.topic_ids = None;
+                Some(format!("milepost keeps no offsets: {error}"))
+            }
+        };
+        let is_news = self.status.set_problem(problem.clone());
+        if is_news {
+            self.kept.session.note(problem.as_deref().unwrap_or("milepost keeps the offsets again"));
+        }
+        if std::mem::take(&mut self.kept.ends_findings) {
+            self.status.outdate_findings();
+        }
+
+        // Writes earn no rest, because more offsets have come due meanwhile.
+        let reading_time = clock.since(begun).saturating_sub(std::mem::take(&mut self.kept.writing_time));
+        self.due = clock.instant() + (reading_time * REST_FACTOR).clamp(STEP_INTERVAL, REST_MAX);
+    }
+
+    fn connect_and_step(&mut self, stop: &Stop) -> Result<(), Error> {
+        let cluster = self.connection.cluster()?;
+        let topic_ids = match &mut self.topic_ids {
+            Some(topic_ids) => topic_ids,
+            None => self.topic_ids.insert(self.kept.begin(cluster)?),
+        };
+        self.kept.step(&mut Connected { cluster, topic_ids }, stop)
+    }
+}
+
+impl KeptGroups {
     /// Describes the problem of the first group that has one, and counts the others.
     fn problem_of_groups(&self) -> Option<String> {
         let mut problems = self.groups.iter().filter_map(|(name, seen)| Some((name, seen.problem.as_ref()?)));
@@ -172,32 +200,26 @@ impl Renewer {
         self.session.with_notes().0
     }
 
-    /// Connects to the cluster, and checks the renewals that an earlier process or connection has left unverified.
-    fn connect(&self) -> Result<Connected, Error> {
+    /// Checks the renewals that an earlier process or step has left unverified, and loads the ids of topics.
+    fn begin(&self, cluster: &mut Cluster) -> Result<TopicIds, Error> {
         let session = self.quiet_session();
-        let mut cluster = session.connect()?;
-        offsets_log::check_readable(&mut cluster).map_err(|error| {
+        offsets_log::check_readable(cluster).map_err(|error| {
             Error::Failed(format!(
                 "only __consumer_offsets shows when they expire, and it cannot be read: {error}"
             ))
         })?;
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-        unfinished::check(&session, &mut cluster, &self.unverified)?;
-        let topic_ids = TopicIds::load(&self.session, cluster_id.as_deref().unwrap_or_default())?;
-        Ok(Connected { cluster, topic_ids })
+        unfinished::check(&session, cluster, &self.unverified)?;
+        TopicIds::load(&self.session, cluster_id.as_deref().unwrap_or_default())
     }
 
     /// Lists the kept groups once, and renews or restores the offsets that need it.
-    fn step(&mut self, connected: &mut Option<Connected>, stop: &Stop) -> Result<(), Error> {
-        let connected = match connected {
-            Some(connected) => connected,
-            None => connected.insert(self.connect()?),
-        };
+    fn step(&mut self, connected: &mut Connected<'_>, stop: &Stop) -> Result<(), Error> {
         if !self.unverified.is_empty() {
-            unfinished::check(&self.quiet_session(), &mut connected.cluster, &self.unverified)?;
+            unfinished::check(&self.quiet_session(), connected.cluster, &self.unverified)?;
             self.unverified.clear();
         }
-        let listed = groups::list(&mut connected.cluster, &ListFilter::default())?;
+        let listed = groups::list(connected.cluster, &ListFilter::default())?;
 
         // A group whose offsets have all expired is no longer listed, so the remembered groups count too, as stopped ones.
         let mut is_running: BTreeMap<String, bool> =
@@ -225,10 +247,10 @@ impl Renewer {
     /// `__consumer_offsets`. `is_running` has each kept group, and whether it has members.
     fn find_due_groups(
         &mut self,
-        connected: &mut Connected,
+        connected: &mut Connected<'_>,
         is_running: &BTreeMap<String, bool>,
     ) -> Result<Vec<String>, Error> {
-        let now = clock::now();
+        let now = self.session.clock.now();
         // The offsets of a group that keeps running are fetched only now and then, to learn its topics.
         let can_wait = |name: &String| {
             is_running[name] && self.groups.get(name).is_some_and(|seen| seen.is_running && seen.due > now)
@@ -238,7 +260,7 @@ impl Renewer {
         let mut due_groups = Vec::new();
         let mut topics_by_group: BTreeMap<String, BTreeSet<Arc<str>>> = BTreeMap::new();
         for chunk in names.chunks(GROUPS_AT_ONCE) {
-            for (name, commits) in groups::committed(&mut connected.cluster, chunk, Pending::Passed)? {
+            for (name, commits) in groups::committed(connected.cluster, chunk, Pending::Passed)? {
                 let seen = self.groups.entry(name.clone()).or_default();
                 let commits = match commits {
                     Ok(commits) => commits,
@@ -273,10 +295,10 @@ impl Renewer {
     }
 
     /// Reads the records of these stopped groups in `__consumer_offsets`, keeps their offsets, and schedules the next look at each.
-    fn look(&mut self, connected: &mut Connected, names: &[String], stop: &Stop) -> Result<(), Error> {
+    fn look(&mut self, connected: &mut Connected<'_>, names: &[String], stop: &Stop) -> Result<(), Error> {
         let session = self.quiet_session();
         let (checkup, history) =
-            ledger::with_ledger(&session, &mut connected.cluster, names, Ledger::tracing(names.to_vec()))?;
+            ledger::with_ledger(&session, connected.cluster, names, Ledger::tracing(names.to_vec()))?;
         let Some(cluster_ms) = checkup.facts.cluster.offsets_retention_ms else {
             return Err(Error::Failed(
                 "the cluster does not tell offsets.retention.minutes; reading it needs DescribeConfigs on the cluster".to_owned(),
@@ -290,14 +312,14 @@ impl Renewer {
             }
 
             // A consumer without membership keeps its offsets by its own commits, and a renewal could overwrite one of them.
-            let now = clock::now();
+            let now = session.clock.now();
             let is_committing = history.ledger.is_committing(name, now.plus_ms(-short_ms));
             let next_look = if is_committing {
                 Ok(now.plus_ms(short_ms))
             } else {
-                let begun = Instant::now();
+                let begun = session.clock.instant();
                 let next_look = self.keep(connected, name, &checkup, &history, cluster_ms);
-                self.writing_time += begun.elapsed();
+                self.writing_time += session.clock.since(begun);
                 next_look
             };
 
@@ -324,7 +346,7 @@ impl Renewer {
     /// Restores the expired offsets of a group, or renews those that are due. Returns when the group needs the next look.
     fn keep(
         &mut self,
-        connected: &mut Connected,
+        connected: &mut Connected<'_>,
         name: &str,
         checkup: &Checkup,
         history: &LedgerRead,
@@ -357,7 +379,7 @@ impl Renewer {
         let restored = self.restore(connected, name, &expired);
         // A restore outdates the facts, so the next step looks at the group again.
         if matches!(restored, Ok(true)) {
-            return Ok(clock::now());
+            return Ok(self.session.clock.now());
         }
         // The group is gone, and has nothing that could be restored.
         let Some(group) = group else {
@@ -367,7 +389,7 @@ impl Renewer {
         };
 
         // The other offsets must not expire because one cannot be restored, so that error is returned only after the renewal.
-        let due = match decision::decide(&checkup.facts, group, clock::now()) {
+        let due = match decision::decide(&checkup.facts, group, self.session.clock.now()) {
             Decision::Nothing => NEVER,
             Decision::WaitUntil(due) => due,
             Decision::Unknown => return Err(unseen_error(checkup)),
@@ -376,9 +398,9 @@ impl Renewer {
                 // A renewal needs no snapshot: it moves nothing, and its operation has the offsets.
                 let options = Options { no_snapshot: true, ..Options::default() };
                 let done = format!("renewed its offsets for {}", format_ms(lifetime_ms));
-                self.write(&mut connected.cluster, name, request, options, &done)?;
+                self.write(connected.cluster, name, request, options, &done)?;
                 // The next look comes before the last third of the new lifetime, in which the next renewal is due.
-                clock::now().plus_ms(lifetime_ms / 2)
+                self.session.clock.now().plus_ms(lifetime_ms / 2)
             }
         };
         restored?;
@@ -388,20 +410,19 @@ impl Renewer {
     /// Restores those of the `expired` offsets that need no person. Returns whether there were any.
     fn restore(
         &mut self,
-        connected: &mut Connected,
+        connected: &mut Connected<'_>,
         name: &str,
         expired: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<bool, Error> {
         let session = self.quiet_session();
-        let topics =
-            restore::restorable(&session, &mut connected.cluster, &connected.topic_ids, name, expired)?;
+        let topics = restore::restorable(&session, connected.cluster, connected.topic_ids, name, expired)?;
         if topics.is_empty() {
             return Ok(false);
         }
 
         let done = format!("restored {}, which had expired", counted(topics.len(), "offset"));
         let options = Options { topics, ..Options::default() };
-        self.write(&mut connected.cluster, name, Request::RestoreExpired(name.to_owned()), options, &done)?;
+        self.write(connected.cluster, name, Request::RestoreExpired(name.to_owned()), options, &done)?;
         self.ends_findings = true;
         Ok(true)
     }
@@ -432,7 +453,7 @@ impl Renewer {
         let options = Options { is_unattended: true, ..options };
         let approval = Approval { user: None, origin: Origin::Page, reason: Some(REASON.to_owned()) };
 
-        let began = clock::now();
+        let began = session.clock.now();
         let outcome = change::plan(&session, request, &options)?.apply(approval, &mut |_| {})?;
         if outcome.report.has_unverified_expiry && outcome.state != State::Unchanged {
             self.unverified.insert(name.to_owned(), began);

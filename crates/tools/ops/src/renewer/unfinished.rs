@@ -13,7 +13,7 @@ use milepost_model::Timestamp;
 
 use super::REASON;
 use crate::log::{self, LaneChange, Log, Origin, State, events};
-use crate::{Error, Session, clock, ledger};
+use crate::{Error, Session, ledger};
 
 /// The commit of a renewal comes within this time after its operation has begun.
 const COMMIT_WITHIN_MS: i64 = 60_000;
@@ -26,7 +26,7 @@ pub(super) fn check(
     unverified: &BTreeMap<String, Timestamp>,
 ) -> Result<(), Error> {
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-    let log = Log::read(session, Some(clock::now().plus_ms(-SKIP_LASTS_MS)))?;
+    let log = Log::read(session, Some(session.clock.now().plus_ms(-SKIP_LASTS_MS)))?;
     for mut operation in log.operations {
         let is_ours = operation.origin == Some(Origin::Page) && operation.reason.as_deref() == Some(REASON);
         let [subject] = &mut operation.subjects[..] else { continue };

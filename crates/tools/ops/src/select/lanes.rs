@@ -1,6 +1,4 @@
 //! Which lanes of a reader an operation is about.
-//!
-//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
 
 use milepost_kafka_admin::TopicFilter;
 use milepost_systems::kafka::logs::partition_of;

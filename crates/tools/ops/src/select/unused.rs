@@ -9,7 +9,7 @@ use milepost_kafka_admin::offsets_topic::{OffsetsTopic, TOPIC};
 use milepost_model::Timestamp;
 
 use super::has_no_members;
-use crate::{Error, Session, clock, ledger};
+use crate::{Error, Session, ledger};
 
 /// Keeps only the listed groups that have had neither members nor commits for this long.
 pub(super) fn keep(
@@ -18,7 +18,7 @@ pub(super) fn keep(
     span_ms: i64,
     listed: &mut Listed,
 ) -> Result<(), Error> {
-    let cutoff = Timestamp(clock::now().0.saturating_sub(span_ms).max(0));
+    let cutoff = Timestamp(session.clock.now().0.saturating_sub(span_ms).max(0));
     listed.groups.retain(|_, group| has_no_members(group));
     if listed.groups.is_empty() {
         return Ok(());

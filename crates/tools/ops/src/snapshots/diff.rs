@@ -1,6 +1,4 @@
 //! Compares two snapshots, or a snapshot with the present.
-//!
-//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! Converts between the two forms of a snapshot: groups of one cluster, or readers with addresses. Kafka's groups can have either form.
 //!
-//! Each *lane* of a saved Kafka reader is a partition. The `source` of a lane is the id of its topic, or else that of its cluster.
+//! Each lane of a saved Kafka reader is a partition. The `source` of a lane is the id of its topic, or else that of its cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

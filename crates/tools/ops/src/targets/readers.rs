@@ -9,7 +9,7 @@ use milepost_positions::{Address, Position, Problem, Saved, Target};
 use crate::addresses::check_one;
 use crate::pipeline::Pipeline;
 use crate::recorded::readers as history;
-use crate::{Error, Session, clock, snapshots};
+use crate::{Error, Session, snapshots};
 
 /// The largest file with positions.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -27,7 +27,7 @@ pub(crate) fn resolve(
     }
 
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
-    let target = match Typed::parse(text, clock::now()) {
+    let target = match Typed::parse(text, pipeline.session.clock.now()) {
         // The text was meant as a time, and is wrong. A number may look like a time, but can also be a place.
         Err(error @ (TargetError::Time(_) | TargetError::Unmarked(_))) if !is_number => {
             return Err(error.into());

@@ -3,7 +3,7 @@
 //! A [`Tracker`] compares each look with the previous look, and gives [`Note`]s for the three logs of the crate `history`.
 //! Each note can be read alone: a sample has all positions of its reader.
 //!
-//! A *look* is one read of an address. A *lane* is a sequence of records with one position, such as a partition.
+//! A *look* is one read of an address.
 
 mod recreation;
 #[cfg(test)]

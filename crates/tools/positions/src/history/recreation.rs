@@ -10,7 +10,7 @@
 //! skipped:     45 - 5 = 40
 //! ```
 //!
-//! A *look* is one read of an address. A *lane* is a sequence of records with one position, such as a partition.
+//! A *look* is one read of an address.
 //! A `Tally` has a reader's time of creation and its count of deliveries, if the system tells them.
 
 use super::{Change, Loss, What};

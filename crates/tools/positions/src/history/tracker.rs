@@ -3,7 +3,7 @@
 //! The history has three logs. The log of events gets every change that is not progress, every loss and every gap, at once.
 //! The fine and the coarse log get samples of the positions: one for each reader and interval, and one more with each change or recreation.
 //!
-//! A *look* is one read of an address. A *lane* is a sequence of records with one position, such as a partition.
+//! A *look* is one read of an address.
 //! A *place* is a position between two records, unlike a policy such as `LATEST`.
 
 use std::cmp::Ordering;

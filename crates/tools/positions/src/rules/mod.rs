@@ -2,7 +2,7 @@
 //!
 //! A rule reports nothing about unknown facts. A rule that means the same as a rule of `doctor` for Kafka has the same id.
 //!
-//! A *look* is one read of an address. A *lane* is a sequence of records with one position, such as a partition.
+//! A *look* is one read of an address.
 //! A *keeper* is a reader that milepost creates so that a system keeps the data for an undo.
 
 pub mod shared;

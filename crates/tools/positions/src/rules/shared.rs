@@ -1,6 +1,6 @@
 //! The rules that need only the model. Each system lists the rules that apply to it.
 //!
-//! A *look* is one read of an address. A *lane* is a sequence of records with one position, such as a partition.
+//! A *look* is one read of an address.
 //! A *margin* is what is left until a limit of the system costs the reader something.
 //! A *keeper* is a reader that milepost creates so that a system keeps the data for an undo.
 

@@ -1,6 +1,6 @@
 //! The sources of a page: that of the profile, and one for each user of the cluster who logs in.
 //!
-//! A [`Source`] reads and changes positions with the rights of one login.
+//! A [`Backend`] reads and changes positions with the rights of one login.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -11,7 +11,7 @@ use milepost_ops::Error;
 use super::principal::Principal;
 use super::setup::Setup;
 use crate::people::is_same_secret;
-use crate::{Access, LogIn, Problem, Source, lock};
+use crate::{Access, Backend, LogIn, Problem, lock};
 
 /// The mechanisms that take a name and a password, the best first.
 pub const MECHANISMS: [&str; 3] = ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
@@ -29,7 +29,7 @@ impl Access {
 
 impl Setup {
     /// Returns the source that uses the login of the profile. It connects only when it is asked for something.
-    pub fn source(self: &Arc<Self>) -> Arc<dyn Source> {
+    pub fn source(self: &Arc<Self>) -> Arc<dyn Backend> {
         Arc::new(Principal::new(Arc::clone(self), None))
     }
 }
@@ -37,7 +37,7 @@ impl Setup {
 /// A source that sessions use, and the password with which it was opened.
 struct OpenSource {
     password: String,
-    source: Weak<dyn Source>,
+    source: Weak<dyn Backend>,
 }
 
 /// Returns the function that logs a person in to the cluster. Sessions with the same name and password share a source, and no others do.

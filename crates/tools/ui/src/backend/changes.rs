@@ -9,7 +9,7 @@ use milepost_kafka_admin::plan::Unchanged;
 use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_ops::change::{self, Approval, Document, Notice, Options, Prepared, Request, Reset};
 use milepost_ops::select::Selection;
-use milepost_ops::{Error, Remark, Session, clock, quote};
+use milepost_ops::{Error, Remark, Session, quote};
 use milepost_positions::Consent;
 
 use super::setup::Subject;
@@ -269,7 +269,7 @@ fn command_flags(subject: &Subject, asked: &ChangeRequest) -> String {
 fn check_target(session: &Session, text: &str, reach: Reach) -> Result<(), Problem> {
     let has_profile_login = session.identity.login.is_none();
     let may_see_everything = has_profile_login && reach == Reach::Everything;
-    match Target::parse(text, clock::now()) {
+    match Target::parse(text, session.clock.now()) {
         Ok(Target::File(_)) => Err(Problem::new(format!(
             "invalid target {text:?}: the page reads no files; use the command line"
         ))),

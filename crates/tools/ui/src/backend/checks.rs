@@ -1,4 +1,4 @@
-//! Runs the check of `doctor` on settings and histories, and sorts its results by reader.
+//! Sorts the results of a watcher's check by reader.
 //!
 //! A *place* is one cluster or address that the page shows, and a *pipeline* is all addresses of one profile. A *gap* is something that
 //! the check could not see.
@@ -7,64 +7,22 @@ use std::collections::BTreeSet;
 
 use milepost_doctor::{self as doctor, GroupFacts, Retention, expires};
 use milepost_kafka_admin::{Cause, Reason};
-use milepost_ops::doctor::{Continuity, Examined, Judge, Query, examine_cluster, examine_readers};
+use milepost_ops::doctor::Examined;
 use milepost_ops::monitor::reader_name;
-use milepost_ops::pipeline::Pipeline;
-use milepost_ops::select::Selection;
-use milepost_ops::{Notes, Session, clock};
+use milepost_ops::watcher::Checked;
 use milepost_positions::Address;
 use milepost_systems::System;
 
 use super::findings::by_reader;
-use crate::Problem;
 use crate::model::{Check, Checks, Finding, Skip, When, Why};
 
-/// The result of a check, with the notes that the check has printed. The most severe findings come first.
-pub(super) struct Checked {
-    examined: Examined,
-    notes: Vec<String>,
-}
-
-impl Checked {
-    fn new(mut examined: Examined, notes: &Notes) -> Self {
-        examined.found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-        Self { examined, notes: notes.take() }
-    }
-}
-
-/// Checks the readers at all addresses of a pipeline. `continuity` carries the findings over from one check to the next.
-pub(super) fn check_readers(pipeline: &Pipeline, continuity: &mut Continuity) -> Result<Checked, Problem> {
-    let (session, notes) = pipeline.session.with_notes();
-    let mut pipeline = pipeline.clone();
-    pipeline.session = session;
-
-    let judge = Judge::Monitor { well_known: BTreeSet::new(), earlier: continuity.earlier() };
-    let mut examined = examine_readers(&Query { judge, ..Query::default() }, &pipeline)?;
-    continuity.apply(&mut examined, clock::now());
-    Ok(Checked::new(examined, &notes))
-}
-
-/// Checks the named groups of a cluster, or all groups if there are no names.
-///
-/// The check reads no recorded commits of the groups in `well_known`. `observer` gets all that the check has read, and may add findings.
-pub(super) fn check_groups(
-    session: &Session,
-    names: &[String],
-    well_known: BTreeSet<String>,
-    observer: impl FnOnce(&mut Examined),
-) -> Result<Checks, Problem> {
-    let (session, notes) = session.with_notes();
-    let selection = Selection { names: names.to_vec(), ..Selection::default() };
-    let query = Query { selection, judge: Judge::Monitor { well_known, earlier: None }, ..Query::default() };
-    let mut examined = examine_cluster(&session, &query)?;
-    observer(&mut examined);
-
-    let checked = Checked::new(examined, &notes);
+/// Converts a check of the groups of a Kafka cluster.
+pub(super) fn results_for_groups(checked: &Checked) -> Checks {
     let Examined { facts, found, flags, .. } = &checked.examined;
     // Every message begins with the empty address, and all gaps of this check belong to this one cluster.
-    let mut checks = with_only_gaps(&checked, "");
+    let mut checks = with_only_gaps(checked, "");
     for group in &facts.groups {
-        checks.readers.insert(group.group.clone(), check_without_findings(&checked, group));
+        checks.readers.insert(group.group.clone(), check_without_findings(checked, group));
     }
 
     // A group that no longer exists has no facts, but can have findings.
@@ -80,7 +38,7 @@ pub(super) fn check_groups(
 
     let about_cluster = found.iter().filter(|finding| finding.subject.group.is_none());
     checks.general.extend(about_cluster.map(|finding| Finding::new(finding, flags)));
-    Ok(checks)
+    checks
 }
 
 /// Collects what the check has learned about a group besides findings: its expiry and its skips.
@@ -142,7 +100,7 @@ pub(super) fn results_for_address(checked: &Checked, base: &Address) -> Checks {
 /// One check can cover several addresses, and the message of each gap begins with its address. Only the gaps that begin with `address`
 /// make the place count as unreachable or as refusing.
 fn with_only_gaps(checked: &Checked, address: &str) -> Checks {
-    let Checked { examined, notes } = checked;
+    let Checked { examined, notes, .. } = checked;
     let is_here = |reason: &&Reason| reason.message.starts_with(address);
     let unreachable =
         examined.unseen.iter().filter(is_here).find(|reason| reason.cause == Cause::Unreachable);

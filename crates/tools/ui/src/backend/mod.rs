@@ -1,4 +1,4 @@
-//! The [`crate::Source`] of a real page: it calls `ops` with the rights of one person.
+//! The [`crate::Backend`] of a real page: it calls `ops` with the rights of one person.
 
 mod access;
 mod changes;

@@ -3,7 +3,7 @@
 
 use milepost_ops::Error;
 
-use crate::model::Place;
+use crate::model::WatchedCluster;
 
 const NAME_CHARS_MAX: usize = 64;
 
@@ -32,7 +32,7 @@ fn is_valid(name: &str) -> bool {
 ///
 /// That cluster, or a profile's only place, gets the name of the profile. The only server of another system gets `PROFILE-SYSTEM`.
 /// All other places keep their address as their name.
-pub(super) fn name_after_profile(profile: &str, places: &mut [Place], has_brokers: bool) {
+pub(super) fn name_after_profile(profile: &str, places: &mut [WatchedCluster], has_brokers: bool) {
     let systems: Vec<&str> = places.iter().map(|place| place.system).collect();
     for (index, place) in places.iter_mut().enumerate() {
         let is_own_cluster = index == 0 && has_brokers;
@@ -46,7 +46,7 @@ pub(super) fn name_after_profile(profile: &str, places: &mut [Place], has_broker
 }
 
 /// Replaces the characters that the label of a metric would have to escape, and refuses a name that two places then have.
-pub(super) fn sanitize_and_check(places: &mut [Place]) -> Result<(), Error> {
+pub(super) fn sanitize_and_check(places: &mut [WatchedCluster]) -> Result<(), Error> {
     let needs_escape = |letter: char| letter.is_control() || "\"\\".contains(letter);
     for index in 0..places.len() {
         let name = places[index].name.replace(needs_escape, "_");

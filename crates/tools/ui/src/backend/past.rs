@@ -13,8 +13,7 @@ use milepost_kafka_admin::{GroupFacts, gather};
 use milepost_model::Timestamp;
 use milepost_ops::log::Operation;
 use milepost_ops::log::events::Causes;
-use milepost_ops::recorded::{self, OffsetsLog, Source, Wanted, readers};
-use milepost_ops::{Session, clock};
+use milepost_ops::recorded::{self, HistoryOrigin, OffsetsLog, Wanted, readers};
 use milepost_positions::{Address, SavedLane};
 
 use super::setup::Subject;
@@ -50,10 +49,10 @@ pub(super) fn group_story(
     mut cluster: Cluster,
     subject: &Subject,
     span_ms: i64,
-    check: impl FnOnce(&Session) -> Result<Checks, Problem>,
+    check: impl FnOnce() -> Result<Checks, Problem>,
 ) -> Result<Story, Problem> {
     let Subject { session, name, .. } = subject;
-    let now = clock::now();
+    let now = session.clock.now();
     let since = now.plus_ms(-span_ms);
     let group = visible_group(&mut cluster, name)?;
 
@@ -67,7 +66,7 @@ pub(super) fn group_story(
     };
     let found = recorded::load(session, &mut cluster, &wanted)?;
     let causes = Causes::read(session, &mut cluster, &found.history)?;
-    let mut checks = check(session)?;
+    let mut checks = check()?;
 
     let events = group_events(&found.history, &causes, name, now);
     let sums = progress::sums(&found.history, name, since, SAMPLES_MAX);
@@ -77,7 +76,7 @@ pub(super) fn group_story(
     let mut notes: BTreeSet<String> = found.notes.iter().cloned().collect();
     notes.extend(subject.notes.take());
     notes.extend(checks.unseen);
-    let is_unrecorded = found.sources.is_empty() || found.sources == [Source::OffsetsLog];
+    let is_unrecorded = found.sources.is_empty() || found.sources == [HistoryOrigin::OffsetsLog];
     if is_unrecorded {
         notes.insert(
             "nothing records this cluster, so compaction erases its history; `milepost record` keeps one"
@@ -170,7 +169,8 @@ fn fold_overtakings(events: &[Event]) -> Vec<Event> {
 pub(super) fn reader_story(subject: &Subject, address: &Address, span_ms: i64) -> Result<Story, Problem> {
     // The history is read without a limit, because the rows of progress would otherwise displace events.
     let history = readers::history(&subject.session, std::slice::from_ref(address), None, usize::MAX)?;
-    let positions = readers::positions(&subject.session, address, clock::now().plus_ms(-span_ms))?;
+    let positions =
+        readers::positions(&subject.session, address, subject.session.clock.now().plus_ms(-span_ms))?;
 
     // The chart shows ordinary progress, so the list of events leaves it out.
     let mut recorded_events = history.events;

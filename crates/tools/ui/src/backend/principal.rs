@@ -7,30 +7,31 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use milepost_client::{ClientError, Cluster, Login};
+use milepost_client::{ClientError, Clock, Cluster, Login};
 use milepost_doctor::{LOST_OFFSETS, OVERWRITTEN_MOVE};
 use milepost_history::PAGE_CLIENT_ID;
 use milepost_kafka_admin::TopicFilter;
-use milepost_ops::doctor::{Continuity, Examined};
 use milepost_ops::documents::group_peek::GroupPeek;
-use milepost_ops::export::{Exporter, Polled};
+use milepost_ops::export::Polled;
+use milepost_ops::monitor::Monitor;
+use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::recorded::SkipNews;
 use milepost_ops::recorded::acknowledge::acknowledge;
-use milepost_ops::{Identity, Session, clock};
+use milepost_ops::watcher::{Checked, Settings, Watcher};
+use milepost_ops::{Identity, KeptConnection, Session};
 use milepost_positions::Address;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
-use super::checks::{self, Checked};
-use super::polling::{Exporting, Polling};
-use super::setup::{Export, Origin, POLL_TIMEOUT, Setup, Subject};
+use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject};
 use super::trails::Trails;
-use super::{changes, documents, past};
+use super::{changes, checks, documents, past};
 use crate::marks::Acknowledgement;
 use crate::model::{
-    Acknowledged, Check, Checks, Finding, Key, Lag, Place, ReaderStatus, SKIPPED, Statuses, Story, When,
+    Acknowledged, Check, Checks, Finding, Key, Lag, ReaderStatus, SKIPPED, Statuses, Story, WatchedCluster,
+    When,
 };
-use crate::{Apply, Change, ChangeRequest, Document, Marks, Problem, Reach, Silence, Source, lock};
+use crate::{Apply, Backend, Change, ChangeRequest, Document, Marks, Problem, Reach, Silence, lock};
 
 type FindingsByReader = BTreeMap<String, Vec<Finding>>;
 
@@ -48,7 +49,7 @@ pub(super) struct Principal {
     /// The login of a person, or `None` for the login of the profile.
     login: Option<Login>,
     /// The state of each place, in the order of [`Setup::places`]. An argument `source` is an index into this list.
-    places: Vec<PlaceState>,
+    places: Vec<ClusterState>,
     /// The last check of each pipeline, in the order of [`Setup::pipelines`].
     pipeline_checks: Vec<Mutex<LastCheck>>,
     /// The snapshots that this principal's changes have saved, each with its reader, the latest last.
@@ -56,66 +57,61 @@ pub(super) struct Principal {
 }
 
 /// What a principal keeps of one place between its polls and checks.
-struct PlaceState {
-    polling: Mutex<Polling>,
+struct ClusterState {
+    watcher: Watcher,
     trails: Mutex<Trails>,
     metrics: Mutex<Option<Arc<Polled>>>,
     /// The findings of the last poll, if that poll was complete.
     polled_findings: Mutex<Option<Arc<FindingsByReader>>>,
-    continuity: Mutex<Continuity>,
     /// The groups that have lost offsets. The list keeps a line for each, although the cluster may no longer have the group.
     without_offsets: Mutex<BTreeSet<String>>,
     /// What tells which groups have new skips, and the connection over which it reads the history.
-    skip_news: Mutex<(SkipNews, Option<Cluster>)>,
+    skip_news: Mutex<(SkipNews, KeptConnection)>,
 }
 
-impl PlaceState {
-    /// Returns the state before the first poll of the place with the index `source`. `is_profile` says whether the login is the profile's.
-    fn new(setup: &Setup, source: usize, is_profile: bool) -> Self {
-        // The metrics show what the profile's login sees, so the polls of other principals collect none.
-        let mut exporting = None;
-        if is_profile && let Some(Export { series_max, interval }) = setup.export {
-            let exporter = match &setup.origins[source] {
-                Origin::Kafka { session, .. } => {
-                    // With an interval of zero, the exporter never reads `__consumer_offsets`. It learns the expiries from the page's checks.
-                    let expiry_interval = Duration::ZERO;
-                    Some(Exporter::new(Session::clone(session), series_max, expiry_interval))
-                }
-                // The metrics of another system come straight from its polls.
-                Origin::Other { .. } => None,
-            };
-            exporting = Some(Exporting::new(exporter, interval, setup.places[source].recorder.clone()));
-        }
-
-        let polling = Polling::new(setup.memory(source, is_profile), setup.fix_flags(source), exporting);
+impl ClusterState {
+    fn new(watcher: Watcher) -> Self {
+        let news_connection = KeptConnection::new(watcher.session(), POLL_TIMEOUT);
         Self {
-            polling: Mutex::new(polling),
+            watcher,
             trails: Mutex::default(),
             metrics: Mutex::default(),
             polled_findings: Mutex::default(),
-            continuity: Mutex::default(),
             without_offsets: Mutex::default(),
-            skip_news: Mutex::default(),
+            skip_news: Mutex::new((SkipNews::default(), news_connection)),
         }
     }
 }
 
 /// The last check of one pipeline, which all its places share.
-#[derive(Default)]
 struct LastCheck {
     /// When the check ended, and its result.
     result: Option<(Instant, Arc<Checked>)>,
-    continuity: Continuity,
+    watcher: Watcher,
+}
+
+impl LastCheck {
+    fn new(pipeline: &Pipeline) -> Self {
+        let monitor = Monitor::new(&pipeline.session.clock);
+        let watcher =
+            Watcher::for_addresses(Poller::unopened(pipeline.clone()), monitor, Settings::default());
+        Self { result: None, watcher }
+    }
+}
+
+/// Returns who the page is with this login.
+/// By the client id, quotas and the verdict of `milepost test` tell the page's reads from commands.
+const fn identity(login: Option<Login>) -> Identity {
+    Identity { login, client_id: Some(PAGE_CLIENT_ID), is_confined: true }
 }
 
 impl Principal {
     pub(super) fn new(setup: Arc<Setup>, login: Option<Login>) -> Self {
-        let is_profile = login.is_none();
         Self {
             places: (0..setup.places.len())
-                .map(|source| PlaceState::new(&setup, source, is_profile))
+                .map(|source| ClusterState::new(setup.watcher(source, identity(login.clone()))))
                 .collect(),
-            pipeline_checks: setup.pipelines.iter().map(|_| Mutex::default()).collect(),
+            pipeline_checks: setup.pipelines.iter().map(LastCheck::new).map(Mutex::new).collect(),
             own_snapshots: Arc::default(),
             setup,
             login,
@@ -197,11 +193,8 @@ impl Principal {
     }
 
     /// Returns the session with this principal's login and the page's client id.
-    /// By that id, quotas and the verdict of `milepost test` tell the page's reads from commands.
     fn own_session(&self, session: &Session) -> Session {
-        let identity =
-            Identity { login: self.login.clone(), client_id: Some(PAGE_CLIENT_ID), is_confined: true };
-        Session { identity, ..session.clone() }
+        Session { identity: identity(self.login.clone()), ..session.clone() }
     }
 
     /// Connects to a Kafka cluster with this principal's login.
@@ -241,30 +234,19 @@ impl Principal {
     fn check_readers(&self, pipeline: usize) -> Result<Arc<Checked>, Problem> {
         let mut last = lock(&self.pipeline_checks[pipeline]);
         if let Some((ended, checked)) = &last.result
-            && ended.elapsed() < SHARED_CHECK_LIFETIME
+            && self.setup.clock.since(*ended) < SHARED_CHECK_LIFETIME
         {
             return Ok(Arc::clone(checked));
         }
 
-        let checked = Arc::new(checks::check_readers(&self.setup.pipelines[pipeline], &mut last.continuity)?);
-        last.result = Some((Instant::now(), Arc::clone(&checked)));
+        let checked = Arc::new(last.watcher.check()?);
+        last.result = Some((self.setup.clock.instant(), Arc::clone(&checked)));
         Ok(checked)
     }
 
-    /// Checks groups of a Kafka cluster, and gives the cluster's monitor the recorded commits that the check has read.
-    fn check_groups(
-        &self,
-        source: usize,
-        session: &Session,
-        names: &[String],
-        observer: impl FnOnce(&mut Examined),
-    ) -> Result<Checks, Problem> {
-        let polling = &self.places[source].polling;
-        let well_known = lock(polling).well_known();
-        checks::check_groups(session, names, well_known, |examined| {
-            lock(polling).add_pasts(examined);
-            observer(examined);
-        })
+    /// Checks some groups of a Kafka cluster.
+    fn check_groups(&self, source: usize, names: &[String]) -> Result<Checks, Problem> {
+        Ok(checks::results_for_groups(&self.places[source].watcher.check_groups(names)?))
     }
 
     /// Reads the marks (acknowledgements and silences) again. Ends each acknowledgement in the place with the index `source` whose
@@ -304,27 +286,26 @@ impl Principal {
     }
 }
 
-impl Source for Principal {
-    fn places(&self) -> Vec<Place> {
+impl Backend for Principal {
+    fn clock(&self) -> Clock {
+        self.setup.clock.clone()
+    }
+
+    fn places(&self) -> Vec<WatchedCluster> {
         self.setup.places.clone()
     }
 
     fn poll(&self, source: usize) -> Result<Statuses, Problem> {
         let state = &self.places[source];
-        let mut polling = lock(&state.polling);
-        let result = match &self.setup.origins[source] {
-            Origin::Kafka { group, .. } => polling.poll_groups(|| self.connect(source), group.as_deref()),
-            Origin::Other { address, pipeline } => {
-                polling.poll_readers(address, || self.setup.poller(address, *pipeline))
-            }
-        };
-        if let Some(metrics) = polling.take_metrics() {
+        let (rows, mut polled) = state.watcher.poll();
+        if let Some(metrics) = polled.metrics.take() {
             self.store_metrics(source, metrics);
         }
+        let result = self.setup.statuses(source, rows, polled);
 
         // After a start, a finding is missing until a second poll confirms it. That absence must not end its acknowledgement.
         *lock(&state.polled_findings) = match &result {
-            Ok(statuses) if statuses.problems.is_empty() && !polling.needs_second_look() => {
+            Ok(statuses) if statuses.problems.is_empty() && statuses.unconfirmed.is_empty() => {
                 Some(Arc::clone(&statuses.findings))
             }
             _ => None,
@@ -332,19 +313,18 @@ impl Source for Principal {
 
         let mut statuses = result?;
         lock(&state.trails).note(&mut statuses);
-        add_rows_for_gone_groups(&mut statuses, lock(&state.without_offsets).clone());
+        add_rows_for_gone_groups(
+            &mut statuses,
+            lock(&state.without_offsets).clone(),
+            self.setup.clock.now().0,
+        );
         Ok(statuses)
     }
 
     fn check(&self, source: usize) -> Result<Checks, Problem> {
         let state = &self.places[source];
         let mut checks = match &self.setup.origins[source] {
-            Origin::Kafka { session, group } => {
-                self.check_groups(source, &self.own_session(session), group.as_slice(), |examined| {
-                    lock(&state.continuity).apply(examined, clock::now());
-                    lock(&state.polling).add_check_to_metrics(examined);
-                })?
-            }
+            Origin::Kafka { .. } => checks::results_for_groups(&state.watcher.check()?),
             Origin::Other { address, pipeline } => {
                 let checked = self.check_readers(*pipeline)?;
                 checks::results_for_address(&checked, address)
@@ -367,13 +347,10 @@ impl Source for Principal {
 
         // The notes about the history are dropped, because the check of all groups reports them.
         let (session, _) = self.own_session(session).with_notes();
-        let (skip_news, kept_cluster) = &mut *lock(&state.skip_news);
-        let mut cluster = match kept_cluster.take() {
-            Some(cluster) => cluster,
-            None => self.connect(source)?,
-        };
-        let changed = skip_news.changed_groups(&session, &mut cluster)?;
-        *kept_cluster = Some(cluster);
+        let (skip_news, connection) = &mut *lock(&state.skip_news);
+        let changed = skip_news
+            .changed_groups(&session, connection.cluster()?)
+            .inspect_err(|_| connection.note_failure())?;
 
         let Some(mut changed) = changed else { return Ok(None) };
         if let Some(only_group) = only_group {
@@ -384,9 +361,7 @@ impl Source for Principal {
             return Ok(Some(BTreeMap::new()));
         }
 
-        // Naming all these groups as well known keeps the check from reading their recorded commits.
-        let well_known = changed.iter().cloned().collect();
-        let mut checks = checks::check_groups(&session, &changed, well_known, |_| {})?;
+        let mut checks = self.check_groups(source, &changed)?;
         // A check that lacks facts could end a finding that still holds.
         if checks.unreachable.is_some() || checks.lacks_history {
             return Ok(Some(BTreeMap::new()));
@@ -408,7 +383,7 @@ impl Source for Principal {
         let mut story = match &subject.address {
             None => {
                 let names = std::slice::from_ref(&key.name);
-                let check = |session: &Session| self.check_groups(key.source, session, names, |_| {});
+                let check = || self.check_groups(key.source, names);
                 past::group_story(self.connect(key.source)?, &subject, span_ms, check)?
             }
             Some(address) => {
@@ -536,7 +511,7 @@ fn groups_without_offsets(checks: &BTreeMap<String, Check>) -> impl Iterator<Ite
 }
 
 /// Adds a row for each of the named groups that the poll lacks. A group can vanish with its offsets, and its finding needs a line.
-fn add_rows_for_gone_groups(statuses: &mut Statuses, mut names: BTreeSet<String>) {
+fn add_rows_for_gone_groups(statuses: &mut Statuses, mut names: BTreeSet<String>, now_ms: i64) {
     if names.is_empty() {
         return;
     }
@@ -544,7 +519,6 @@ fn add_rows_for_gone_groups(statuses: &mut Statuses, mut names: BTreeSet<String>
         names.remove(&row.name);
     }
 
-    let now_ms = clock::now().0;
     statuses.rows.extend(names.into_iter().map(|name| ReaderStatus {
         // Kafka describes a group that does not exist with this state.
         state: Some("Dead".to_owned()),

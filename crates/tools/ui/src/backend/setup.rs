@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_client::Login;
+use milepost_client::{Clock, Login};
 use milepost_kafka_admin::history::kept::Location;
 use milepost_ops::addresses::{self, is_kafka};
 use milepost_ops::doctor::FixFlags;
@@ -15,6 +15,7 @@ use milepost_ops::monitor::{Memory, Owner};
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::recorded::Freshness;
 use milepost_ops::renewer::{RenewalStatus, Renewer};
+use milepost_ops::watcher::MetricSettings;
 use milepost_ops::{DEFAULT_BOOTSTRAP, Error, Identity, Notes, Session};
 use milepost_positions::Address;
 use milepost_systems::{Moves, System, kafka};
@@ -23,7 +24,7 @@ use super::names;
 use super::stored_marks::StoredMarks;
 use crate::Log;
 use crate::collector::slow_interval;
-use crate::model::Place;
+use crate::model::WatchedCluster;
 
 /// The default of `--timeout` for polls. It is short because the next poll tries again.
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,22 +48,16 @@ pub(super) enum Origin {
 pub struct Setup {
     /// How each of the `places` is reached, in the same order.
     pub(super) origins: Vec<Origin>,
-    pub(super) places: Vec<Place>,
+    pub(super) places: Vec<WatchedCluster>,
     /// A pipeline for each profile with addresses.
     pub(super) pipelines: Vec<Pipeline>,
     pub(super) marks: StoredMarks,
     /// Whether the process polls all the time, and so learns rhythms that are worth keeping.
     pub(super) is_watching: bool,
     pub(super) log: Log,
+    pub(super) clock: Clock,
     /// How the polls collect metrics, if they do.
-    pub(super) export: Option<Export>,
-}
-
-/// The settings for collecting metrics.
-#[derive(Clone, Copy)]
-pub(super) struct Export {
-    pub(super) series_max: usize,
-    pub(super) interval: Duration,
+    pub(super) export: Option<MetricSettings>,
 }
 
 /// What one recorder records.
@@ -74,12 +69,12 @@ pub enum Recorded {
 }
 
 /// Returns a place whose name is its address.
-fn new_place(address: String, system: &System) -> Place {
+fn new_place(address: String, system: &System) -> WatchedCluster {
     let targets = match system.moves {
         Moves::Reset(targets) | Moves::Stored(targets) => Some(targets),
         Moves::Copy => None,
     };
-    Place {
+    WatchedCluster {
         name: address.clone(),
         address,
         system: system.name,
@@ -103,7 +98,8 @@ impl Setup {
             pipelines: Vec::new(),
             marks: StoredMarks::load(session),
             is_watching: false,
-            log: Log(Arc::clone(&session.reporter)),
+            log: Log::new(session),
+            clock: session.clock.clone(),
             export: None,
         };
         if operands.is_empty() {
@@ -222,13 +218,13 @@ impl Setup {
 
     /// The clusters and servers.
     #[must_use]
-    pub fn places(&self) -> &[Place] {
+    pub fn places(&self) -> &[WatchedCluster] {
         &self.places
     }
 
     /// Lets the polls, which come at this interval, collect metrics too.
     pub fn export(&mut self, series_max: usize, interval: Duration) {
-        self.export = Some(Export { series_max, interval: slow_interval(interval) });
+        self.export = Some(MetricSettings { series_max, interval: slow_interval(interval) });
     }
 
     /// Lets the polls keep what they learn about the readers across a restart.
@@ -268,7 +264,7 @@ impl Setup {
                     Recorded::Others(Box::new(pipeline))
                 }
             };
-            let freshness = Freshness::default();
+            let freshness = Freshness::new(&self.clock);
             place.recorder = Some(freshness.clone());
             freshness_by_id.insert(recorder_id, freshness.clone());
             recorders.push((recorded, freshness));
@@ -306,7 +302,7 @@ impl Setup {
                 Origin::Kafka { session, .. } => session.check()?,
                 Origin::Other { address, pipeline } => {
                     // Making a poller checks the settings of its address.
-                    self.poller(address, *pipeline)?;
+                    Poller::new(&self.only(address, *pipeline))?;
                 }
             }
         }
@@ -348,8 +344,10 @@ impl Setup {
         };
 
         // The start has checked the limits, but somebody may have edited the profile since.
-        let limits =
-            session.lag_limits().inspect_err(|error| self.log.0.note(&error.to_string())).unwrap_or_default();
+        let limits = session
+            .lag_limits()
+            .inspect_err(|error| self.log.reporter.note(&error.to_string()))
+            .unwrap_or_default();
 
         if self.is_watching && is_profile {
             Memory::load_and_keep_saving(session, owner, limits)
@@ -366,11 +364,11 @@ impl Setup {
         }
     }
 
-    /// Returns a poller for only this address of a pipeline.
-    pub(super) fn poller(&self, address: &Address, pipeline: usize) -> Result<Poller, Error> {
+    /// Returns a pipeline with only this one of its addresses.
+    pub(super) fn only(&self, address: &Address, pipeline: usize) -> Pipeline {
         let mut pipeline = self.pipelines[pipeline].clone();
         pipeline.keep(|candidate| candidate == address);
-        Poller::new(&pipeline)
+        pipeline
     }
 }
 

@@ -5,13 +5,14 @@
 
 use std::sync::{Arc, Mutex};
 
+use milepost_client::Clock;
 use milepost_ops::state::{Files, Unread};
 use milepost_ops::{Error, Session};
 use serde::de::DeserializeOwned;
 
 use crate::marks::{Acknowledgement, Marks, Silence};
-use crate::model::{Acknowledged, Finding, Place};
-use crate::{Problem, lock, now_ms, stable_hash};
+use crate::model::{Acknowledged, Finding, WatchedCluster};
+use crate::{Problem, lock, stable_hash};
 
 /// The longest life of an acknowledgement. While nothing watches, a finding can end and return unnoticed, and would stay acknowledged.
 const LIFETIME_MS: i64 = 7 * 86_400_000;
@@ -24,10 +25,11 @@ pub(super) struct StoredMarks {
     silences: Result<Files, Error>,
     /// What the files held when they were last read.
     loaded: Mutex<Arc<Marks>>,
+    clock: Clock,
 }
 
 /// The name of the file of an acknowledgement. A second one for the same place, reader and rule replaces the first.
-fn file_name(place: &Place, reader: Option<&str>, rule: &str) -> String {
+fn file_name(place: &WatchedCluster, reader: Option<&str>, rule: &str) -> String {
     format!("{:016x}", stable_hash([&*place.address, rule].into_iter().chain(reader)))
 }
 
@@ -37,6 +39,7 @@ impl StoredMarks {
             acknowledgements: Files::in_session(session, "acknowledged"),
             silences: Files::in_session(session, "silence"),
             loaded: Mutex::default(),
+            clock: session.clock.clone(),
         };
         // Nothing has been polled yet, so no acknowledgement is known to have lost its findings.
         stored.reload(|_| false);
@@ -50,7 +53,7 @@ impl StoredMarks {
     /// Stores an acknowledgement of these findings, which are all of one rule.
     pub(super) fn acknowledge(
         &self,
-        place: &Place,
+        place: &WatchedCluster,
         reader: Option<&str>,
         findings: &[&Finding],
         acknowledged: Acknowledged,
@@ -70,7 +73,12 @@ impl StoredMarks {
     }
 
     /// Takes back the acknowledgement of a rule, for a reader or for the place itself.
-    pub(super) fn withdraw(&self, place: &Place, reader: Option<&str>, rule: &str) -> Result<(), Problem> {
+    pub(super) fn withdraw(
+        &self,
+        place: &WatchedCluster,
+        reader: Option<&str>,
+        rule: &str,
+    ) -> Result<(), Problem> {
         let files = self.acknowledgements.clone()?;
         let removed = files.remove(&file_name(place, reader, rule));
         self.reload_after(removed)
@@ -105,7 +113,7 @@ impl StoredMarks {
     /// `has_lost_its_findings` is true. A file that cannot be read is left out, and so hides no finding.
     pub(super) fn reload(&self, has_lost_its_findings: impl Fn(&Acknowledgement) -> bool) {
         let mut loaded = lock(&self.loaded);
-        let now_ms = now_ms();
+        let now_ms = self.clock.now().0;
 
         let has_ended = |acknowledgement: &Acknowledgement| {
             let age_ms = now_ms.saturating_sub(acknowledgement.acknowledged.time_ms);

@@ -1,7 +1,6 @@
 //! The findings of a place as alerts: one for each rule and reader. This module does no I/O.
 //!
 //! A *place* is a cluster or a set of addresses that the page shows, and a [`Board`] is all that is known of it at one time.
-//! A *lane* is one partition, shard or stream of a reader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

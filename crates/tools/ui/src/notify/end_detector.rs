@@ -4,7 +4,7 @@
 //! shown its finding, and does not.
 //!
 //! A [`Board`] has the last *poll* of a cluster, which reads positions, and its last *check*, which applies the rules of `doctor`.
-//! A *row* is the status of one reader in a poll, and a *lane* is one of its partitions, shards or streams.
+//! A *row* is the status of one reader in a poll.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;

@@ -24,13 +24,13 @@ use std::time::{Duration, Instant};
 
 use milepost_client::Stop;
 use milepost_ops::state::{Files, Unread};
-use milepost_ops::{Error, Session, clock, settings};
+use milepost_ops::{Error, Session, settings};
 use serde::Deserialize;
 
 use crate::board::{Board, Version};
 use crate::collector::Collector;
-use crate::model::{Place, Severity};
-use crate::{Log, Proxy, lock, now_ms};
+use crate::model::{Severity, WatchedCluster};
+use crate::{Log, Proxy, lock};
 use alerts::Alert;
 use end_detector::EndDetector;
 use message::{JSON_BYTES_MAX, Message};
@@ -80,7 +80,7 @@ impl Webhooks {
     ///
     /// # Errors
     /// If the file cannot be read, or is invalid.
-    pub fn read(path: &Path, places: &[Place]) -> Result<Self, Error> {
+    pub fn read(path: &Path, places: &[WatchedCluster]) -> Result<Self, Error> {
         let invalid = |why: String| Error::Usage(format!("{}: {why}", path.display()));
         let Settings { page_url, begin_after_seconds, end_after_seconds, webhooks } =
             settings::toml_file(path)?;
@@ -113,10 +113,10 @@ impl Webhooks {
 
     /// Sends a test message to all webhooks at once, and returns their names with the results.
     #[must_use]
-    pub fn test(&self, default_page_url: &str) -> Vec<(&str, Result<(), String>)> {
+    pub fn test(&self, default_page_url: &str, time_ms: i64) -> Vec<(&str, Result<(), String>)> {
         let message = &Message {
             page: self.page_url.as_deref().unwrap_or(default_page_url),
-            time_ms: now_ms(),
+            time_ms,
             bytes_max: JSON_BYTES_MAX,
             lines: &[],
         };
@@ -139,7 +139,7 @@ impl Webhooks {
     pub fn open(
         self,
         session: &Session,
-        places: &[Place],
+        places: &[WatchedCluster],
         default_page_url: &str,
         log: &Log,
     ) -> Result<Notifications, Error> {
@@ -172,7 +172,7 @@ fn read_heard(files: &Files, webhook_name: &str, log: &Log) -> Result<Vec<Heard>
     match files.read(webhook_name) {
         Ok(heard) => Ok(heard.unwrap_or_default()),
         Err(Unread::Damaged(why)) => {
-            log.0.note(&format!("{why}; the webhook hears of all open alerts again"));
+            log.reporter.note(&format!("{why}; the webhook hears of all open alerts again"));
             Ok(Vec::new())
         }
         Err(Unread::Refused(why)) => Err(Error::Failed(why)),
@@ -189,23 +189,43 @@ pub(crate) struct Notifier {
 impl Notifications {
     /// Starts a thread for each webhook, which runs until `stop` is set.
     pub(crate) fn start(self, collector: &Arc<Collector>, log: &Log, stop: &Stop) -> io::Result<Notifier> {
+        let mut notifier = Notifier::default();
+        for sender in self.senders(collector, &notifier.deliveries, log) {
+            let stop = stop.clone();
+            notifier
+                .threads
+                .push(thread::Builder::new().name("webhook".to_owned()).spawn(move || sender.run(&stop))?);
+        }
+        Ok(notifier)
+    }
+
+    /// Returns the sender of each webhook.
+    pub(crate) fn senders(
+        self,
+        collector: &Arc<Collector>,
+        deliveries: &Deliveries,
+        log: &Log,
+    ) -> Vec<Sender> {
         let severities = self.routes.iter().map(|route| route.webhook.severity);
         let least_severity = severities.min().unwrap_or(Severity::Critical);
         let cache = Arc::new(AlertCache::new(least_severity));
 
-        let mut notifier = Notifier::default();
+        let mut senders = Vec::new();
         for route in self.routes {
-            notifier.deliveries.add(&route.webhook.name);
-
-            let collector = Arc::clone(collector);
-            let cache = Arc::clone(&cache);
-            let deliveries = notifier.deliveries.clone();
-            let log = log.clone();
-            let stop = stop.clone();
-            let run = move || route.run(&collector, &cache, &deliveries, &log, &stop);
-            notifier.threads.push(thread::Builder::new().name("webhook".to_owned()).spawn(run)?);
+            deliveries.add(&route.webhook.name);
+            senders.push(Sender {
+                route,
+                collector: Arc::clone(collector),
+                cache: Arc::clone(&cache),
+                deliveries: deliveries.clone(),
+                log: log.clone(),
+                seen_versions: Vec::new(),
+                next_attempt: collector.clock.instant(),
+                pause_after_failure: PAUSE_MIN,
+                bytes_max: JSON_BYTES_MAX,
+            });
         }
-        Ok(notifier)
+        senders
     }
 }
 
@@ -261,65 +281,70 @@ struct Route {
     _lock: File,
 }
 
-impl Route {
-    /// Watches the boards, and sends each message that is due, until `stop` is set.
-    fn run(
-        mut self,
-        collector: &Collector,
-        cache: &AlertCache,
-        deliveries: &Deliveries,
-        log: &Log,
-        stop: &Stop,
-    ) {
-        let mut seen_versions = Vec::new();
-        let mut next_attempt = Instant::now();
-        let mut pause_after_failure = PAUSE_MIN;
-        let mut bytes_max = JSON_BYTES_MAX;
+/// Watches the boards for one webhook, and sends its messages.
+pub(crate) struct Sender {
+    route: Route,
+    collector: Arc<Collector>,
+    cache: Arc<AlertCache>,
+    deliveries: Deliveries,
+    log: Log,
+    seen_versions: Vec<Version>,
+    next_attempt: Instant,
+    pause_after_failure: Duration,
+    bytes_max: usize,
+}
 
-        while clock::pause_until(Instant::now() + TICK, stop) {
-            self.observe_if_changed(&collector.peek(), cache, &mut seen_versions);
-            if Instant::now() < next_attempt {
-                continue;
-            }
-            let lines = self.tracker.due(now_ms());
-            if lines.is_empty() {
-                continue;
-            }
+impl Sender {
+    fn run(mut self, stop: &Stop) {
+        while self.collector.clock.pause(TICK, stop) {
+            self.step();
+        }
+    }
 
-            match self.deliver(&lines, bytes_max, deliveries, log) {
-                Ok(()) => {
-                    next_attempt = Instant::now() + PAUSE_MIN;
-                    pause_after_failure = PAUSE_MIN;
+    /// Sends the message that is due, if there is one.
+    pub(crate) fn step(&mut self) {
+        let clock = self.collector.clock.clone();
+        self.observe_if_changed(&self.collector.peek());
+        if clock.instant() < self.next_attempt {
+            return;
+        }
+        let lines = self.route.tracker.due(clock.now().0);
+        if lines.is_empty() {
+            return;
+        }
+
+        match self.deliver(&lines) {
+            Ok(()) => {
+                self.next_attempt = clock.instant() + PAUSE_MIN;
+                self.pause_after_failure = PAUSE_MIN;
+            }
+            Err(Undelivered { why, retry_after }) => {
+                // The receiver does not say which size it takes, so the messages shrink until one fits.
+                if why == TOO_LARGE {
+                    self.bytes_max = (self.bytes_max / 4).max(JSON_BYTES_MIN);
                 }
-                Err(Undelivered { why, retry_after }) => {
-                    // The receiver does not say which size it takes, so the messages shrink until one fits.
-                    if why == TOO_LARGE {
-                        bytes_max = (bytes_max / 4).max(JSON_BYTES_MIN);
-                    }
-                    next_attempt = Instant::now() + pause_after_failure.max(retry_after);
-                    pause_after_failure = (pause_after_failure * 2).min(PAUSE_MAX);
-                }
+                self.next_attempt = clock.instant() + self.pause_after_failure.max(retry_after);
+                self.pause_after_failure = (self.pause_after_failure * 2).min(PAUSE_MAX);
             }
         }
     }
 
     /// Sends one message, and counts and logs the attempt. If the receiver accepts the message, its alerts are saved as heard.
-    fn deliver(
-        &mut self,
-        lines: &[News],
-        bytes_max: usize,
-        deliveries: &Deliveries,
-        log: &Log,
-    ) -> Result<(), Undelivered> {
-        let name = self.webhook.name.as_str();
-        let message = Message { page: &self.page_url, time_ms: now_ms(), bytes_max, lines };
+    fn deliver(&mut self, lines: &[News]) -> Result<(), Undelivered> {
+        let name = self.route.webhook.name.as_str();
+        let message = Message {
+            page: &self.route.page_url,
+            time_ms: self.collector.clock.now().0,
+            bytes_max: self.bytes_max,
+            lines,
+        };
 
-        if let Err(undelivered) = self.webhook.send(&message) {
+        if let Err(undelivered) = self.route.webhook.send(&message) {
             // A dead receiver fails in the same way at each attempt, and the log says so only once.
             let why = undelivered.why.as_str();
-            let is_new_problem = deliveries.note_failure(name, why);
+            let is_new_problem = self.deliveries.note_failure(name, why);
             if is_new_problem {
-                log.event(
+                self.log.event(
                     "message failed, and will be sent again",
                     &[("webhook", Some(name)), ("why", Some(why))],
                 );
@@ -327,31 +352,36 @@ impl Route {
             return Err(undelivered);
         }
 
-        deliveries.note_success(name, lines, message.time_ms);
-        self.tracker.delivered(lines);
-        let saved = self.files.write(name, &self.tracker.heard());
+        self.deliveries.note_success(name, lines, message.time_ms);
+        self.route.tracker.delivered(lines);
+        let saved = self.route.files.write(name, &self.route.tracker.heard());
 
         let save_error = saved.err().map(|why| format!("a restart may repeat it: {why}"));
         let summary = message.summary();
         let fields =
             [("webhook", Some(name)), ("summary", Some(summary.as_str())), ("error", save_error.as_deref())];
-        log.event("message sent", &fields);
+        self.log.event("message sent", &fields);
         Ok(())
     }
 
     /// Shows the tracker this webhook's alerts, unless the boards still have the versions that it has seen.
-    fn observe_if_changed(&mut self, boards: &[Board], cache: &AlertCache, seen_versions: &mut Vec<Version>) {
+    fn observe_if_changed(&mut self, boards: &[Board]) {
         let versions: Vec<Version> = boards.iter().map(Board::version).collect();
-        if versions == *seen_versions {
+        if versions == self.seen_versions {
             return;
         }
-        *seen_versions = versions;
+        self.seen_versions = versions;
 
-        let webhook = &self.webhook;
-        let alerts_by_board = cache.alerts(boards);
+        let webhook = &self.route.webhook;
+        let alerts_by_board = self.cache.alerts(boards);
         let alerts =
             alerts_by_board.iter().flat_map(|alerts| alerts.iter()).filter(|alert| webhook.takes(alert));
         let is_severe_enough = |alert: &Alert| alert.severity >= webhook.severity;
-        self.tracker.observe(alerts, is_severe_enough, &EndDetector::new(boards), now_ms());
+        self.route.tracker.observe(
+            alerts,
+            is_severe_enough,
+            &EndDetector::new(boards),
+            self.collector.clock.now().0,
+        );
     }
 }

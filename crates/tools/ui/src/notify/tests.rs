@@ -91,7 +91,7 @@ impl World {
             }
             let mut poll = seen(self.statuses(), self.now_ms);
             poll.problem = self.is_away.then(|| Problem::new("no answer"));
-            let place = Place { system: self.system, ..place() };
+            let place = WatchedCluster { system: self.system, ..place() };
             let boards = [board(place, poll, seen(self.checks.clone(), self.now_ms))];
             let alerts_by_board = AlertCache::new(Severity::Warning).alerts(&boards);
             let alerts = alerts_by_board.iter().flat_map(|alerts| alerts.iter());

@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::alerts::Alert;
 use super::message::{Format, Message};
-use crate::model::{Place, Severity};
+use crate::model::{Severity, WatchedCluster};
 use crate::patterns::{Patterns, Selector};
 
 /// The alerts of these rules name no reader, but they may hit the readers of any team.
@@ -61,7 +61,7 @@ const fn default_severity() -> Severity {
 
 impl Webhook {
     /// Gives the webhook its name, replaces the placeholders of secrets, and checks all settings. No error repeats a secret.
-    pub(super) fn resolved(mut self, name: &str, places: &[Place]) -> Result<Self, String> {
+    pub(super) fn resolved(mut self, name: &str, places: &[WatchedCluster]) -> Result<Self, String> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
         if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
             return Err(format!("use a name of up to {NAME_BYTES_MAX} letters, digits, '_' and '-'"));
@@ -84,7 +84,7 @@ impl Webhook {
     }
 
     /// Refuses filters that would silently keep alerts away.
-    fn check_filters(&self, places: &[Place]) -> Result<(), String> {
+    fn check_filters(&self, places: &[WatchedCluster]) -> Result<(), String> {
         if self.groups.included.is_empty() || self.rules.included.is_empty() || self.clusters.is_empty() {
             return Err(
                 "an empty list of groups, rules or clusters matches nothing; leave it out for all".to_owned()

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::SignOn;
-use crate::{Problem, Source};
+use crate::{Backend, Problem};
 
 /// Checks a name and a password, and returns a source with that person's rights.
-pub type LogIn = Box<dyn Fn(&str, &str) -> Result<Arc<dyn Source>, Problem> + Send + Sync>;
+pub type LogIn = Box<dyn Fn(&str, &str) -> Result<Arc<dyn Backend>, Problem> + Send + Sync>;
 
 /// Who may see the page.
 pub enum Access {

@@ -8,7 +8,7 @@ use milepost_ops::Error;
 use milepost_ops::settings::{self, Password};
 
 use super::is_same_secret;
-use crate::{Access, Log, Problem, Source};
+use crate::{Access, Backend, Log, Problem};
 
 /// The accepted costs of bcrypt. A hash with a higher cost takes seconds, and each attempt to log in would keep a processor that busy.
 const COSTS: std::ops::RangeInclusive<u32> = 4..=14;
@@ -18,7 +18,7 @@ impl Access {
     ///
     /// # Errors
     /// If the file is invalid.
-    pub fn with_users_file(path: &Path, source: Arc<dyn Source>, log: &Log) -> Result<Self, Error> {
+    pub fn with_users_file(path: &Path, source: Arc<dyn Backend>, log: &Log) -> Result<Self, Error> {
         let users = settings::users(path)?;
         for (name, password) in &users {
             match password {
@@ -30,7 +30,7 @@ impl Access {
                         COSTS.end()
                     )));
                 }
-                Password::Plain(text) if is_usable_hash(text) => log.0.note(&format!(
+                Password::Plain(text) if is_usable_hash(text) => log.reporter.note(&format!(
                     "{}: the password of {name:?} looks like a hash, but counts as the password itself; put hashes below a line [hashed]",
                     path.display()
                 )),

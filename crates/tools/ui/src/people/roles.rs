@@ -6,7 +6,7 @@ use std::path::Path;
 use milepost_ops::{Error, settings};
 use serde::Deserialize;
 
-use crate::model::Place;
+use crate::model::WatchedCluster;
 use crate::patterns::Patterns;
 use crate::{Log, Reach};
 
@@ -52,7 +52,7 @@ impl Roles {
     ///
     /// # Errors
     /// If the file cannot be read, or is invalid.
-    pub fn read(path: &Path, places: &[Place], log: &Log) -> Result<Self, Error> {
+    pub fn read(path: &Path, places: &[WatchedCluster], log: &Log) -> Result<Self, Error> {
         let roles: Self = settings::toml_file(path)?;
         for (name, role) in &roles.roles {
             let invalid = |why: String| Error::Usage(format!("{}: the role {name:?}: {why}", path.display()));
@@ -64,7 +64,7 @@ impl Roles {
 
         let limits_looking = |role: &Role| role.look.as_ref().is_some_and(|look| !look.is_all());
         if roles.look.is_none() && roles.roles.values().any(limits_looking) {
-            log.0.note(&format!(
+            log.reporter.note(&format!(
                 "{}: people without a role may look at all groups, which is more than some roles may; `look = []` in the first line changes that",
                 path.display()
             ));
@@ -141,7 +141,11 @@ impl<'a> Rights<'a> {
     }
 
     /// Returns the reach of the person's changes in a cluster. It is unlimited only if no change could show them something forbidden.
-    pub(crate) fn reach<'p>(&self, cluster: &str, mut places: impl Iterator<Item = &'p Place>) -> Reach {
+    pub(crate) fn reach<'p>(
+        &self,
+        cluster: &str,
+        mut places: impl Iterator<Item = &'p WatchedCluster>,
+    ) -> Reach {
         if !self.allows(Act::Move, cluster, None) {
             return Reach::Limited;
         }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::{is_same_secret, new_secret};
 use crate::collector::Collector;
-use crate::{Problem, Source, lock};
+use crate::{Backend, Problem, lock};
 
 /// The most sessions in all, and of one user. A further login ends the oldest.
 const SESSIONS_MAX: usize = 256;
@@ -31,7 +31,7 @@ impl Sessions {
     pub(crate) fn begin(
         &self,
         user: &str,
-        source: Arc<dyn Source>,
+        source: Arc<dyn Backend>,
         profile_collector: &Arc<Collector>,
     ) -> Result<String, Problem> {
         let id = new_secret()?;

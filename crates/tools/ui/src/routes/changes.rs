@@ -10,7 +10,7 @@ use crate::model::{Acknowledged, Check, Finding, Key, SKIPPED, Skip};
 use crate::people::Act;
 use crate::query::{Query, Span};
 use crate::responses::{Refusal, Response, redirect};
-use crate::{findings, now_ms, stable_hash, views};
+use crate::{findings, stable_hash, views};
 
 #[derive(Deserialize)]
 pub(super) struct ApplyForm {
@@ -193,7 +193,12 @@ pub(super) fn acknowledge(
     }
 
     let user = visit.frame.user.map(str::to_owned);
-    let acknowledged = Acknowledged { user, reason: reason.to_owned(), time_ms: now_ms(), until_ms: None };
+    let acknowledged = Acknowledged {
+        user,
+        reason: reason.to_owned(),
+        time_ms: visit.collector.clock.now().0,
+        until_ms: None,
+    };
     let result = visit.collector.source.acknowledge(source, key, &findings, acknowledged);
 
     // A failed attempt is logged too.
@@ -215,8 +220,14 @@ fn present_check(visit: &Visit<'_>, source: usize, key: Option<&Key>) -> Result<
 
     let mut check = visit.collector.source.story(key, Span::Hour.ms())?.check;
     let marks = visit.collector.source.marks();
-    check.findings =
-        findings::merge_for_reader(&board.place, &key.name, &board.poll, &check.findings, &marks, now_ms());
+    check.findings = findings::merge_for_reader(
+        &board.place,
+        &key.name,
+        &board.poll,
+        &check.findings,
+        &marks,
+        visit.collector.clock.now().0,
+    );
     Ok(check)
 }
 

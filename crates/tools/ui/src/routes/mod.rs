@@ -15,14 +15,14 @@ use serde_json::{Value, json};
 use crate::board::Board;
 use crate::collector::Collector;
 use crate::listing::Listing;
-use crate::model::{Finding, Key, Place, ReaderStatus};
+use crate::model::{Finding, Key, ReaderStatus, WatchedCluster};
 use crate::people::Act;
 use crate::query::Query;
 use crate::responses::{Refusal, Response, as_json, not_found, parse, redirect};
 use crate::site::Site;
 use crate::views::detail::{Detail, stuck_lane};
 use crate::views::{self, Frame};
-use crate::{Document, Problem, findings, now_ms};
+use crate::{Document, Problem, findings};
 
 /// A request of a person who has been let in.
 pub(crate) struct Visit<'a> {
@@ -98,11 +98,11 @@ impl<'a> Visit<'a> {
 
     /// Returns the frame with the present time, for a view that has waited for its values.
     fn frame_now(&self) -> Frame<'a> {
-        Frame { now_ms: now_ms(), ..self.frame.clone() }
+        Frame { now_ms: self.collector.clock.now().0, ..self.frame.clone() }
     }
 
     /// Returns the place that a request names, with its index. A request that names none means the first place.
-    fn place(&self, query: &Query) -> Result<(usize, &Place), Refusal> {
+    fn place(&self, query: &Query) -> Result<(usize, &WatchedCluster), Refusal> {
         let mut places = self.collector.places().enumerate();
         if let Some(name) = &query.cluster {
             let found = places.find(|(_, place)| place.name == *name);
@@ -139,7 +139,7 @@ impl<'a> Visit<'a> {
     }
 
     /// Refuses the request unless the person's roles allow this act on the reader, or without a key on the whole place.
-    fn require_right(&self, act: Act, place: &Place, key: Option<&Key>) -> Result<(), Refusal> {
+    fn require_right(&self, act: Act, place: &WatchedCluster, key: Option<&Key>) -> Result<(), Refusal> {
         let name = key.map(|key| key.name.as_str());
 
         // A path that is too short for one reader stands for all readers below it, and so needs the right for the whole place.
@@ -228,7 +228,7 @@ impl<'a> Visit<'a> {
 
         let mut sources = Vec::new();
         for board in &boards {
-            let Place { name, address, system, .. } = &board.place;
+            let WatchedCluster { name, address, system, .. } = &board.place;
             let read_ms = board.poll.value.is_some().then_some(board.poll.time_ms);
             let mut errors = Vec::new();
             if let Some(problem) = &board.poll.problem {
@@ -255,7 +255,14 @@ impl<'a> Visit<'a> {
 
         let checked = story.value.as_ref().map_or(&[][..], |story| &story.check.findings);
         let marks = self.collector.source.marks();
-        let findings = findings::merge_for_reader(place, &key.name, &poll, checked, &marks, now_ms());
+        let findings = findings::merge_for_reader(
+            place,
+            &key.name,
+            &poll,
+            checked,
+            &marks,
+            self.collector.clock.now().0,
+        );
 
         // Only Kafka shows records without a change to the reader.
         let shows_records =
@@ -285,7 +292,7 @@ fn canonical_path(path: &str) -> String {
 /// Chooses the lane whose records the view shows: the one in the query, or else the one in which the reader is stuck.
 /// If there is no such lane, or it has no position, the choice is the most urgent lane that has a position.
 fn lane_for_records(
-    place: &Place,
+    place: &WatchedCluster,
     row: &ReaderStatus,
     findings: &[Finding],
     query: &Query,

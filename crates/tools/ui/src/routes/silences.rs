@@ -10,8 +10,7 @@ use super::Visit;
 use super::changes::{log_and_refresh, require_changes_allowed, require_role_for_marks};
 use crate::board::Board;
 use crate::marks::Silence;
-use crate::model::{Acknowledged, Place};
-use crate::now_ms;
+use crate::model::{Acknowledged, WatchedCluster};
 use crate::people::Act;
 use crate::query::Query;
 use crate::responses::{Refusal, Response, redirect};
@@ -31,7 +30,7 @@ pub(super) struct EndForm {
 
 /// Collects all that the person may see of the findings, the silences and the sent alerts.
 fn collect_overview<'b>(visit: &Visit<'_>, boards: &'b [Board]) -> Overview<'b> {
-    let now_ms = now_ms();
+    let now_ms = visit.collector.clock.now().0;
     let marks = visit.collector.source.marks();
     let sent = visit.site.deliveries.sent();
     let mut overview = Overview::default();
@@ -118,7 +117,11 @@ fn reader_for_roles(silence: &Silence) -> Option<&str> {
 }
 
 /// Refuses the request unless the person may move all readers that the silence covers.
-fn require_right_to_silence(visit: &Visit<'_>, place: &Place, silence: &Silence) -> Result<(), Refusal> {
+fn require_right_to_silence(
+    visit: &Visit<'_>,
+    place: &WatchedCluster,
+    silence: &Silence,
+) -> Result<(), Refusal> {
     if visit.frame.rights.allows(Act::Move, &place.name, reader_for_roles(silence)) {
         return Ok(());
     }
@@ -144,7 +147,7 @@ pub(super) fn begin(visit: &Visit<'_>, query: &Query, form: Option<Draft>) -> Re
         return Ok(visit.view(silence::form(&visit.frame, place, &draft, None)));
     };
 
-    let silence = match parse_draft(&draft, place, visit.frame.user) {
+    let silence = match parse_draft(&draft, place, visit.frame.user, visit.collector.clock.now().0) {
         Ok(silence) => silence,
         Err(why) => {
             let form = silence::form(&visit.frame, place, &draft, Some(&why));
@@ -165,7 +168,12 @@ pub(super) fn begin(visit: &Visit<'_>, query: &Query, form: Option<Draft>) -> Re
 }
 
 /// Turns the fields of the form into a silence that begins now. An error is a sentence to show above the form.
-fn parse_draft(draft: &Draft, place: &Place, user: Option<&str>) -> Result<Silence, String> {
+fn parse_draft(
+    draft: &Draft,
+    place: &WatchedCluster,
+    user: Option<&str>,
+    time_ms: i64,
+) -> Result<Silence, String> {
     let readers = draft.readers.trim();
     if readers.is_empty() || readers.len() > PATTERN_BYTES_MAX {
         return Err(format!(
@@ -191,7 +199,6 @@ fn parse_draft(draft: &Draft, place: &Place, user: Option<&str>) -> Result<Silen
         return Err("Say in a sentence or two why nobody needs to hear of these findings.".to_owned());
     }
 
-    let time_ms = now_ms();
     let by = Acknowledged {
         user: user.map(str::to_owned),
         reason: reason.to_owned(),
@@ -209,7 +216,9 @@ pub(super) fn end(visit: &Visit<'_>, query: &Query, form: &EndForm) -> Result<Re
     let marks = visit.collector.source.marks();
 
     // A silence that has ended by itself meanwhile needs nothing more.
-    if let Some(silence) = marks.active_silences(place, now_ms()).find(|silence| silence.id() == form.silence)
+    if let Some(silence) = marks
+        .active_silences(place, visit.collector.clock.now().0)
+        .find(|silence| silence.id() == form.silence)
     {
         require_right_to_silence(visit, place, silence)?;
         visit.collector.source.end_silence(silence)?;

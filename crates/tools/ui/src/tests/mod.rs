@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use milepost_client::Clock;
 use milepost_ops::Notes;
 use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::export::Polled;
@@ -19,15 +20,15 @@ use crate::board::Board;
 use crate::findings::Findings;
 use crate::listing::{Index, Listing};
 use crate::model::{
-    Acknowledged, Bound, Check, Checks, Finding, Key, Lag, Lane, Place, Point, ReaderStatus, Severity,
-    Statuses, Story, When, Why,
+    Acknowledged, Bound, Check, Checks, Finding, Key, Lag, Lane, Point, ReaderStatus, Severity, Statuses,
+    Story, WatchedCluster, When, Why,
 };
 use crate::people::Rights;
 use crate::query::{Query, Show, Sort};
 use crate::shared::{Pace, Seen, Shared};
 use crate::{
-    Access, Apply, Change, ChangeRequest, Document, Log, Marks, Options, Page, Problem, Reach, Silence,
-    Source,
+    Access, Apply, Backend, Change, ChangeRequest, Document, Log, Marks, Options, Page, Problem, Reach,
+    Silence,
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -46,9 +47,9 @@ struct Counting {
     marks: Mutex<Arc<Marks>>,
 }
 
-pub(crate) fn place() -> Place {
+pub(crate) fn place() -> WatchedCluster {
     let (name, address) = ("eu".to_owned(), "brokers".to_owned());
-    Place {
+    WatchedCluster {
         name,
         address,
         system: "kafka",
@@ -85,7 +86,7 @@ pub(crate) fn seen<T>(value: T, time_ms: i64) -> Seen<T> {
     Seen { value: Some(Arc::new(value)), time_ms, problem: None, period: HOUR }
 }
 
-pub(crate) fn board(place: Place, poll: Seen<Statuses>, checks: Seen<Checks>) -> Board {
+pub(crate) fn board(place: WatchedCluster, poll: Seen<Statuses>, checks: Seen<Checks>) -> Board {
     let findings = Findings::new(&place, &poll, &checks, &Marks::default(), poll.time_ms);
     Board { place, poll, checks, findings: Arc::new(findings) }
 }
@@ -114,9 +115,13 @@ pub(crate) fn row(name: &str, loss: When) -> ReaderStatus {
     }
 }
 
-impl Source for Counting {
-    fn places(&self) -> Vec<Place> {
-        vec![place(), Place { name: "queues".to_owned(), system: "nats", depth: 2, ..place() }]
+impl Backend for Counting {
+    fn clock(&self) -> Clock {
+        Clock::default()
+    }
+
+    fn places(&self) -> Vec<WatchedCluster> {
+        vec![place(), WatchedCluster { name: "queues".to_owned(), system: "nats", depth: 2, ..place() }]
     }
 
     fn poll(&self, source: usize) -> Result<Statuses, Problem> {
@@ -214,7 +219,7 @@ fn options(source: Arc<Counting>) -> Options {
         roles: None,
         metrics: None,
         webhooks: None,
-        log: Log(Arc::new(Notes::default())),
+        log: Log { reporter: Arc::new(Notes::default()), clock: Clock::default() },
         allows_changes: true,
         interval: HOUR,
         certificate: None,
@@ -369,7 +374,7 @@ fn each_login_sees_and_applies_only_its_own() {
     let sources = [("ann", ann.clone()), ("bob", bob)];
     let log_in = move |user: &str, password: &str| {
         let known = sources.iter().find(|(name, _)| *name == user && password == "right");
-        known.map(|(_, source)| source.clone() as Arc<dyn Source>).ok_or_else(|| Problem::new("wrong"))
+        known.map(|(_, source)| source.clone() as Arc<dyn Backend>).ok_or_else(|| Problem::new("wrong"))
     };
     let page = Served::with(Options {
         interval: Duration::from_millis(1),
@@ -408,7 +413,7 @@ fn ten_pages_of_ten_thousand_groups_are_small_and_share_one_poll() {
 
 #[test]
 fn a_failed_refresh_keeps_the_last_value_and_a_change_makes_one_due() {
-    let shared = Shared::new(Pace { interval: HOUR, rest: 1, cpu_rest: 0, wait: HOUR });
+    let shared = Shared::new(Pace { interval: HOUR, rest: 1, cpu_rest: 0, wait: HOUR }, &Clock::default());
     let after = |result: Result<u8, Problem>| {
         shared.refresh(move || result);
         let Seen { value, problem, .. } = shared.get();

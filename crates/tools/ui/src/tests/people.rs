@@ -7,7 +7,7 @@ use milepost_ops::{Error, Notes};
 
 use super::{Counting, Served, counting, finding, options};
 use crate::model::Severity;
-use crate::{Access, Log, Options, Roles, SignOn, Source as _};
+use crate::{Access, Backend as _, Log, Options, Roles, SignOn};
 
 const SECRET: &str = "a-secret-of-the-proxy";
 const ROLES: &str = r#"
@@ -50,7 +50,11 @@ fn in_file<T>(
 ) -> (Result<T, String>, String) {
     let (file, notes) = (tempfile::NamedTempFile::new().unwrap(), Arc::new(Notes::default()));
     std::fs::write(&file, text).unwrap();
-    (read(file.path(), &Log(notes.clone())).map_err(|error| error.to_string()), notes.take().join("\n"))
+    (
+        read(file.path(), &Log { reporter: notes.clone(), clock: Default::default() })
+            .map_err(|error| error.to_string()),
+        notes.take().join("\n"),
+    )
 }
 
 fn roles(text: &str) -> (Result<Roles, String>, String) {
@@ -68,7 +72,7 @@ pub(super) fn team(network: &str) -> (Served, Arc<Counting>, Arc<Notes>) {
     let page = Served::with(Options {
         access: Access::SignOn(sign_on.unwrap()),
         roles: Some(roles(ROLES).0.unwrap()),
-        log: Log(notes.clone()),
+        log: Log { reporter: notes.clone(), clock: Default::default() },
         ..options(source.clone())
     });
     (page, source, notes)

@@ -3,13 +3,13 @@
 use milepost_doctor::over_time::STUCK;
 use milepost_ops::documents::group_peek::GroupPeek;
 
-use crate::model::{Check, Finding, Key, Place, Statuses, Story};
+use crate::model::{Check, Finding, Key, Statuses, Story, WatchedCluster};
 use crate::shared::Seen;
 
 /// All that the view of one reader shows.
 pub(crate) struct Detail {
     pub(crate) key: Key,
-    pub(crate) place: Place,
+    pub(crate) place: WatchedCluster,
     pub(crate) poll: Seen<Statuses>,
     pub(crate) story: Seen<Story>,
     /// The findings of the poll and of the story's check.

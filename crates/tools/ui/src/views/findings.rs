@@ -5,7 +5,7 @@ use milepost_model::words::format_ms;
 use milepost_ops::change::REASON_CHARS_MAX;
 
 use super::{Frame, Motion, change_heading, command, words};
-use crate::model::{Acknowledged, Finding, Key, Place, SKIPPED, by_rule, common_fix};
+use crate::model::{Acknowledged, Finding, Key, SKIPPED, WatchedCluster, by_rule, common_fix};
 use crate::people::Act;
 use crate::query::Query;
 
@@ -13,12 +13,17 @@ use crate::query::Query;
 const SAME_RULE_MAX: usize = 50;
 
 /// Shows the findings about a reader, or without a key those about the place, in one box for each rule.
-pub(super) fn boxes(frame: &Frame<'_>, place: &Place, key: Option<&Key>, findings: &[Finding]) -> Markup {
+pub(super) fn boxes(
+    frame: &Frame<'_>,
+    place: &WatchedCluster,
+    key: Option<&Key>,
+    findings: &[Finding],
+) -> Markup {
     html! { @for same_rule in by_rule(findings) { (rule_box(frame, place, key, &same_rule)) } }
 }
 
 /// Shows findings of one rule that are all open or all marked, with their fix or their mark, and with buttons.
-fn rule_box(frame: &Frame<'_>, place: &Place, key: Option<&Key>, findings: &[&Finding]) -> Markup {
+fn rule_box(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, findings: &[&Finding]) -> Markup {
     let first = findings[0];
     let common_fix = common_fix(findings);
     let needs_separate_fixes = common_fix.is_none();
@@ -46,7 +51,7 @@ fn rule_box(frame: &Frame<'_>, place: &Place, key: Option<&Key>, findings: &[&Fi
 }
 
 /// The link to the plan of a finding's fix, if the page can plan that fix and the person may move the reader.
-fn plan_button(frame: &Frame<'_>, place: &Place, key: Option<&Key>, finding: &Finding) -> Markup {
+fn plan_button(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, finding: &Finding) -> Markup {
     let (Some(request), Some(key)) = (finding.request.as_deref(), key) else { return html! {} };
     if !frame.rights.allows(Act::Move, &place.name, Some(&key.name)) {
         return html! {};
@@ -55,7 +60,7 @@ fn plan_button(frame: &Frame<'_>, place: &Place, key: Option<&Key>, finding: &Fi
 }
 
 /// The buttons that acknowledge or silence the findings of a rule, or that lead to the end of their mark.
-fn mark_buttons(frame: &Frame<'_>, place: &Place, key: Option<&Key>, finding: &Finding) -> Markup {
+fn mark_buttons(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, finding: &Finding) -> Markup {
     let reader = key.map(|key| key.name.as_str());
     if !frame.may_acknowledge(&place.name, reader) {
         return html! {};
@@ -75,7 +80,7 @@ fn mark_buttons(frame: &Frame<'_>, place: &Place, key: Option<&Key>, finding: &F
 }
 
 /// The query that names the findings of one rule about a reader, or without a key about the place.
-fn rule_query(place: &Place, key: Option<&Key>, rule: &str) -> Query {
+fn rule_query(place: &WatchedCluster, key: Option<&Key>, rule: &str) -> Query {
     let name = key.map(|key| key.name.clone());
     Query { name, rule: Some(rule.to_owned()), ..Query::for_cluster(&place.name) }
 }
@@ -143,7 +148,7 @@ fn messages(findings: &[&Finding], with_fixes: bool) -> Markup {
 /// The form that acknowledges these findings of one rule. It sends their `fingerprint` back, which proves what the person has seen.
 pub(crate) fn acknowledge_form(
     frame: &Frame<'_>,
-    place: &Place,
+    place: &WatchedCluster,
     key: Option<&Key>,
     findings: &[&Finding],
     fingerprint: u64,
@@ -178,7 +183,7 @@ pub(crate) fn acknowledge_form(
 /// The view after an acknowledgement. `ended_skips` has a sentence for each skip that is no longer reported.
 pub(crate) fn acknowledged(
     frame: &Frame<'_>,
-    place: &Place,
+    place: &WatchedCluster,
     key: Option<&Key>,
     ended_skips: &[String],
 ) -> Markup {

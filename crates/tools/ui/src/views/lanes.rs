@@ -9,7 +9,7 @@ use milepost_model::words::counted;
 use super::detail::Detail;
 use super::{Frame, band, pager, words};
 use crate::listing::urgency;
-use crate::model::{Bound, Finding, Lag, Lane, Member, Place, ReaderStatus, Skip, When};
+use crate::model::{Bound, Finding, Lag, Lane, Member, ReaderStatus, Skip, WatchedCluster, When};
 use crate::people::Act;
 use crate::query::Query;
 
@@ -23,14 +23,18 @@ const SKIPS_MAX: usize = 3;
 const NOTE_CHARS_MAX: usize = 300;
 
 /// Returns the lanes of the topic that the query names, or else all lanes, the most urgent first.
-pub(crate) fn chosen_by_urgency<'a>(place: &Place, row: &'a ReaderStatus, query: &Query) -> Vec<&'a Lane> {
+pub(crate) fn chosen_by_urgency<'a>(
+    place: &WatchedCluster,
+    row: &'a ReaderStatus,
+    query: &Query,
+) -> Vec<&'a Lane> {
     let mut lanes: Vec<&Lane> = row.lanes.iter().filter(|lane| is_chosen(place, lane, query)).collect();
     lanes.sort_by_key(|lane| urgency(lane));
     lanes
 }
 
 /// Whether the lane is in the topic that the query names. Without such a topic, all lanes are chosen.
-pub(super) fn is_chosen(place: &Place, lane: &Lane, query: &Query) -> bool {
+pub(super) fn is_chosen(place: &WatchedCluster, lane: &Lane, query: &Query) -> bool {
     query.topic.as_deref().is_none_or(|topic| place.topic(&lane.name) == topic)
 }
 
@@ -94,7 +98,7 @@ pub(super) fn tables(frame: &Frame<'_>, detail: &Detail, row: &ReaderStatus, que
 }
 
 /// Returns the members to which each partition is assigned. Returns `None` outside Kafka, and if the members are not known.
-fn members_by_lane<'a>(place: &Place, row: &'a ReaderStatus) -> Option<MembersByLane<'a>> {
+fn members_by_lane<'a>(place: &WatchedCluster, row: &'a ReaderStatus) -> Option<MembersByLane<'a>> {
     if !place.is_kafka() {
         return None;
     }

@@ -19,7 +19,7 @@ use maud::{DOCTYPE, Markup, html};
 use milepost_model::words::{counted, format_ms};
 
 use crate::board::Board;
-use crate::model::{Key, Place};
+use crate::model::{Key, WatchedCluster};
 use crate::people::{Act, Rights};
 use crate::query::Query;
 use crate::shared::Seen;
@@ -107,7 +107,7 @@ impl Frame<'_> {
         poll.problems.iter().map(String::as_str).collect()
     }
 
-    fn may_look_at_all(&self, place: &Place) -> bool {
+    fn may_look_at_all(&self, place: &WatchedCluster) -> bool {
         self.rights.allows(Act::Look, &place.name, None)
     }
 
@@ -178,7 +178,7 @@ fn breadcrumbs(more_links: &Markup) -> Markup {
 }
 
 /// The top of a view that changes something: the way back to the reader, the title, and the cluster.
-fn change_heading(place: &Place, key: Option<&Key>, title: &Markup) -> Markup {
+fn change_heading(place: &WatchedCluster, key: Option<&Key>, title: &Markup) -> Markup {
     let reader_link = html! {
         @if let Some(key) = key { a #back href=(Query::for_reader(key).link("reader")) { (words::name(&key.name)) } }
     };
@@ -222,6 +222,6 @@ fn pager(page: usize, per_page: usize, count: usize, thing: &str, link: impl Fn(
 }
 
 /// The address of a place, with its name before it if that differs.
-fn place_label(place: &Place) -> Markup {
+fn place_label(place: &WatchedCluster) -> Markup {
     html! { @if place.name != place.address { span.tag { (place.name) } " " } code { (place.address) } }
 }

@@ -10,7 +10,7 @@ use super::findings::{mark_details, severity_chip, silence_link};
 use super::{Frame, breadcrumbs, words};
 use crate::board::Board;
 use crate::marks::Silence;
-use crate::model::{Finding, Key, Place, by_rule};
+use crate::model::{Finding, Key, WatchedCluster, by_rule};
 use crate::notify::Sent;
 use crate::query::Query;
 
@@ -31,7 +31,7 @@ pub(crate) struct ReaderFindings<'a> {
 pub(crate) struct Overview<'a> {
     /// The readers and places that have findings.
     pub(crate) readers: Vec<ReaderFindings<'a>>,
-    pub(crate) silences: Vec<(&'a Place, Silence)>,
+    pub(crate) silences: Vec<(&'a WatchedCluster, Silence)>,
     pub(crate) sent: Vec<Sent>,
 }
 
@@ -187,7 +187,12 @@ fn silences_card(frame: &Frame<'_>, boards: &[Board], overview: &Overview<'_>) -
     }
 }
 
-fn silence_item(frame: &Frame<'_>, place: &Place, silence: &Silence, has_many_places: bool) -> Markup {
+fn silence_item(
+    frame: &Frame<'_>,
+    place: &WatchedCluster,
+    silence: &Silence,
+    has_many_places: bool,
+) -> Markup {
     html! {
         li {
             div { span.chip { "silenced" } }

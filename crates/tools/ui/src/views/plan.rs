@@ -9,14 +9,14 @@ use milepost_ops::documents::positions::{Measure, Position};
 
 use super::{Frame, Motion, change_heading, command, figure, reader, words};
 use crate::change_request::Begin;
-use crate::model::{Key, Place};
+use crate::model::{Key, WatchedCluster};
 use crate::query::Query;
 use crate::{Change, ChangeRequest};
 
 /// The view of a plan. With a `plan_id`, it has the button that applies the plan.
 pub(crate) fn planned(
     frame: &Frame<'_>,
-    place: &Place,
+    place: &WatchedCluster,
     key: &Key,
     request: &ChangeRequest,
     change: &Change,
@@ -108,7 +108,7 @@ fn warnings(change: &Change) -> Markup {
 }
 
 /// The view of the result of a change.
-pub(crate) fn applied(frame: &Frame<'_>, place: &Place, key: &Key, change: &Change) -> Markup {
+pub(crate) fn applied(frame: &Frame<'_>, place: &WatchedCluster, key: &Key, change: &Change) -> Markup {
     // A failed change that has an undo may have moved some positions.
     let title = match (&change.error, &change.undo) {
         (None, _) => "The plan was applied",

@@ -11,7 +11,7 @@ use super::{
     Frame, Motion, band, breadcrumbs, chart, figure, findings, lanes, place_label, why_not_current, words,
 };
 use crate::listing::Line;
-use crate::model::{Event, Key, Lag, Lane, Member, Place, ReaderStatus, When};
+use crate::model::{Event, Key, Lag, Lane, Member, ReaderStatus, WatchedCluster, When};
 use crate::people::Act;
 use crate::query::{Query, Span};
 
@@ -204,7 +204,12 @@ fn event_item(event: &Event, movable_reader: Option<&Key>) -> Markup {
 }
 
 /// The form that leads to a plan, filled with what the query asks for.
-pub(super) fn move_form(place: &Place, key: &Key, row: Option<&ReaderStatus>, query: &Query) -> Markup {
+pub(super) fn move_form(
+    place: &WatchedCluster,
+    key: &Key,
+    row: Option<&ReaderStatus>,
+    query: &Query,
+) -> Markup {
     let Some(targets) = place.targets else {
         return html! {
             section.card {

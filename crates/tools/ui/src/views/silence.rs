@@ -5,7 +5,7 @@ use milepost_ops::change::REASON_CHARS_MAX;
 use serde::Deserialize;
 
 use super::{Frame, Motion, change_heading};
-use crate::model::Place;
+use crate::model::WatchedCluster;
 use crate::query::Query;
 
 /// The fields of the form, as they were typed.
@@ -19,7 +19,7 @@ pub(crate) struct Draft {
     pub(crate) reason: String,
 }
 
-pub(crate) fn form(frame: &Frame<'_>, place: &Place, draft: &Draft, error: Option<&str>) -> Markup {
+pub(crate) fn form(frame: &Frame<'_>, place: &WatchedCluster, draft: &Draft, error: Option<&str>) -> Markup {
     let action = Query::for_cluster(&place.name).link("silence");
     let content = html! {
         (change_heading(place, None, &html! { "Silence findings" }))

@@ -29,8 +29,11 @@ use std::time::Duration;
 
 use clap::Args;
 use milepost_kafka_admin::TopicFilter;
-use milepost_ops::monitor::Scope;
+use milepost_ops::KeptConnection;
+use milepost_ops::monitor::{Monitor, Scope};
+use milepost_ops::pipeline::Poller;
 use milepost_ops::select::Lanes;
+use milepost_ops::watcher::{Settings, Watcher};
 
 use super::readers::show::Shown;
 use crate::cluster_flags::{ClusterFlags, Format, parse_seconds};
@@ -119,19 +122,24 @@ pub(super) fn run(watch: &Watch) -> Result<(), Failure> {
         }
     }
 
+    let monitor = Monitor::new(&session.clock);
+    let scope = Scope { selection: selection.clone(), topics: watch.topics.clone() };
+    let settings = Settings { scope, ..Settings::default() };
     if let Some(pipeline) = pipeline {
         let shown = Shown {
             filter: &selection.filter,
             lanes: Lanes { names: &[], topics: &watch.topics },
             only_with_lag: watch.only_with_lag,
         };
-        return readers::run(watch, &pipeline.with_timeout(STEP), shown);
+        let poller = Poller::new(&pipeline.with_timeout(STEP))?;
+        return readers::run(watch, Watcher::for_addresses(poller, monitor, settings), shown);
     }
-    let cluster = session.connect_with_default_timeout(STEP)?;
-    let scope = Scope { selection, topics: watch.topics.clone() };
+    let mut connection = KeptConnection::open(&session, STEP)?;
+    let brokers: Vec<String> = connection.cluster()?.bootstrap().iter().map(ToString::to_string).collect();
+    let watcher = Watcher::for_cluster(connection, monitor, settings);
     match watch.format {
-        Format::Text => screen::run(watch, cluster, scope),
-        Format::Json => lines::run(watch, cluster, &scope),
+        Format::Text => screen::run(watch, watcher, brokers.join(",")),
+        Format::Json => lines::run(watch, &watcher),
     }
 }
 

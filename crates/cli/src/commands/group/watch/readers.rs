@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, TryRecvError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crossterm::event::Event;
 use milepost_kafka_admin::time::write_time;
 use milepost_model::words::format_ms;
-use milepost_ops::monitor::{CatchUp, Monitor, ReaderStatus};
-use milepost_ops::pipeline::{Pipeline, Poll, Poller};
+use milepost_ops::monitor::{CatchUp, ReaderStatus};
+use milepost_ops::pipeline::Poll;
 use milepost_ops::select::Lanes;
-use milepost_ops::{Error, clock};
-use milepost_positions::{Effort, Reader};
+use milepost_ops::watcher::{Pace, Schedule, Watcher};
+use milepost_positions::Reader;
 use ratatui::text::Line;
 use ratatui::widgets::Paragraph;
 
@@ -30,32 +30,20 @@ const KEY_TIMEOUT: Duration = Duration::from_millis(100);
 /// The lines for errors below the table.
 const ERRORS_SHOWN_MAX: usize = 3;
 
-pub(super) fn run(watch: &Watch, pipeline: &Pipeline, shown: Shown<'_>) -> Result<(), Failure> {
-    let poller = Poller::new(pipeline)?;
+pub(super) fn run(watch: &Watch, watcher: Watcher, shown: Shown<'_>) -> Result<(), Failure> {
     match watch.format {
-        Format::Json => print_lines(watch, pipeline, poller, shown),
-        Format::Text => show_screen(watch, pipeline, poller, shown),
+        Format::Json => print_lines(watch, &watcher, shown),
+        Format::Text => show_screen(watch, watcher, shown),
     }
 }
 
-fn print_lines(
-    watch: &Watch,
-    pipeline: &Pipeline,
-    mut poller: Poller,
-    shown: Shown<'_>,
-) -> Result<(), Failure> {
-    let mut monitor = Monitor::default();
-    let mut done = 0;
-    loop {
-        let next = Instant::now() + watch.interval;
-        let mut poll = match poller.poll(Effort::Routine) {
-            Err(Error::Stopped) => return lines::stopped(watch),
-            poll => poll?,
-        };
-        shown.select(&mut poll);
-        let poll = Arc::new(poll);
+fn print_lines(watch: &Watch, watcher: &Watcher, shown: Shown<'_>) -> Result<(), Failure> {
+    lines::repeat(watch, watcher.session(), || {
+        let Refresh { poll, statuses } = refresh(watcher, shown);
+        if watcher.session().stop.is_set() {
+            return Err(Failure::Stopped);
+        }
 
-        let statuses = monitor.observe_addresses(pipeline, &poll, &watch.topics);
         let mut readers = Vec::new();
         for ((system, reader), status) in poll.readers().zip(statuses) {
             let mut reader = documents::Reader::new(system, reader);
@@ -64,14 +52,8 @@ fn print_lines(
         }
         output::print_line(&Readers::new(&poll, readers))?;
 
-        done += 1;
-        if watch.count.is_some_and(|count| done >= count) {
-            return Failure::report_all(poll.errors());
-        }
-        if !lines::wait(next, &pipeline.session.stop)? {
-            return lines::stopped(watch);
-        }
-    }
+        Ok(poll.errors())
+    })
 }
 
 /// The result of one refresh.
@@ -81,33 +63,26 @@ struct Refresh {
     statuses: Vec<ReaderStatus>,
 }
 
+fn refresh(watcher: &Watcher, shown: Shown<'_>) -> Refresh {
+    let mut statuses = Vec::new();
+    let result = watcher.poll_with(|poll| shown.select(poll), |part, _| statuses.extend(part));
+    Refresh { poll: result.readers, statuses }
+}
+
 /// Starts the thread that polls the readers at each interval. It ends when the receiver is dropped or a signal comes.
-fn start_refresher(
-    watch: &Watch,
-    pipeline: &Pipeline,
-    mut poller: Poller,
-    shown: Shown<'_>,
-) -> Result<Receiver<Result<Refresh, Error>>, Failure> {
+fn start_refresher(watch: &Watch, watcher: Watcher, shown: Shown<'_>) -> Result<Receiver<Refresh>, Failure> {
     let (sender, receiver) = mpsc::sync_channel(1);
-    let interval = watch.interval;
-    let pipeline = pipeline.clone();
+    let mut schedule = Schedule::new(Pace::every(watch.interval), &watcher.session().clock);
     let filter = shown.filter.clone();
     let topics = watch.topics.clone();
     let only_with_lag = shown.only_with_lag;
-    let mut monitor = Monitor::default();
 
-    let refresh_forever = move || loop {
-        let next = Instant::now() + interval;
-        let refresh = poller.poll(Effort::Routine).map(|mut poll| {
-            let shown =
-                Shown { filter: &filter, lanes: Lanes { names: &[], topics: &topics }, only_with_lag };
-            shown.select(&mut poll);
-            let poll = Arc::new(poll);
-            let statuses = monitor.observe_addresses(&pipeline, &poll, &topics);
-            Refresh { poll, statuses }
-        });
-        if sender.send(refresh).is_err() || !clock::pause_until(next, &pipeline.session.stop) {
-            return;
+    let refresh_forever = move || {
+        let shown = Shown { filter: &filter, lanes: Lanes { names: &[], topics: &topics }, only_with_lag };
+        while schedule.wait(&watcher.session().stop) {
+            if sender.send(refresh(&watcher, shown)).is_err() {
+                return;
+            }
         }
     };
     std::thread::Builder::new()
@@ -118,17 +93,17 @@ fn start_refresher(
 }
 
 /// Shows the table and handles keys until the user quits or a signal comes.
-fn show_screen(watch: &Watch, pipeline: &Pipeline, poller: Poller, shown: Shown<'_>) -> Result<(), Failure> {
-    let refreshes = start_refresher(watch, pipeline, poller, shown)?;
+fn show_screen(watch: &Watch, watcher: Watcher, shown: Shown<'_>) -> Result<(), Failure> {
+    let stop = watcher.session().stop.clone();
+    let refreshes = start_refresher(watch, watcher, shown)?;
     let mut screen = Screen::open()?;
     let mut view = View::default();
     let mut first_row = 0_usize;
 
-    while !pipeline.session.stop.is_set() {
+    while !stop.is_set() {
         match refreshes.try_recv() {
-            Ok(Err(Error::Stopped)) | Err(TryRecvError::Disconnected) => break,
-            Ok(Err(error)) => return Err(error.into()),
-            Ok(Ok(refresh)) => view.update(&refresh.poll, refresh.statuses),
+            Err(TryRecvError::Disconnected) => break,
+            Ok(refresh) => view.update(&refresh.poll, refresh.statuses),
             Err(TryRecvError::Empty) => {}
         }
 

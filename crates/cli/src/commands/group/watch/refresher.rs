@@ -3,10 +3,10 @@
 use std::sync::mpsc::{Receiver, Sender, SyncSender, TryRecvError, channel, sync_channel};
 use std::thread;
 
-use milepost_client::Cluster;
 use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::watch::WatchedGroup;
-use milepost_ops::monitor::{Ended, Monitor, Scope};
+use milepost_ops::monitor::Ended;
+use milepost_ops::watcher::Watcher;
 
 use crate::failure::Failure;
 
@@ -30,10 +30,10 @@ pub(super) struct Refresher {
 
 impl Refresher {
     /// Starts the thread, which refreshes on request only. It ends when this is dropped or the cluster's stop is set.
-    pub(super) fn start(cluster: Cluster, scope: Scope) -> Self {
+    pub(super) fn start(watcher: Watcher) -> Self {
         let (wanted, wants) = channel();
         let (sender, updates) = sync_channel(PARTS_WAITING_MAX);
-        thread::spawn(move || serve(cluster, &scope, &wants, &sender));
+        thread::spawn(move || serve(&watcher, &wants, &sender));
         Self { wanted, updates }
     }
 
@@ -55,16 +55,23 @@ impl Refresher {
     }
 }
 
-fn serve(mut cluster: Cluster, scope: &Scope, wants: &Receiver<()>, updates: &SyncSender<Update>) {
-    let mut monitor = Monitor::default();
+fn serve(watcher: &Watcher, wants: &Receiver<()>, updates: &SyncSender<Update>) {
     while wants.recv().is_ok() {
-        let ended = monitor.poll_groups(&mut cluster, scope, |statuses, watched| {
-            let groups =
-                statuses.iter().map(|status| (status.name.clone(), watched.groups()[&status.name].clone()));
-            // The screen may be closed.
-            let _ = updates.send(Update::Part(groups.collect()));
-        });
-        if updates.send(Update::End(ended.map_err(Reason::from))).is_err() {
+        let result = watcher.poll_with(
+            |_| {},
+            |statuses, watched| {
+                let groups = statuses
+                    .iter()
+                    .map(|status| (status.name.clone(), watched.groups()[&status.name].clone()));
+                // The screen may be closed.
+                let _ = updates.send(Update::Part(groups.collect()));
+            },
+        );
+        let ended = match result.failure {
+            Some(failure) => Err(failure.into()),
+            None => Ok(result.ended),
+        };
+        if updates.send(Update::End(ended)).is_err() {
             return;
         }
     }

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use crossterm::event::Event as Input;
-use milepost_client::{Cluster, Stop};
-use milepost_ops::monitor::Scope;
+use milepost_client::Stop;
+use milepost_ops::watcher::Watcher;
 
 use super::draw::draw;
 use super::refresher::Refresher;
@@ -22,15 +22,14 @@ const INPUTS_AT_ONCE_MAX: usize = 256;
 const AGEING: Duration = Duration::from_secs(1);
 
 /// Watches until the user quits.
-pub(super) fn run(watch: &Watch, cluster: Cluster, scope: Scope) -> Result<(), Failure> {
-    let stop = cluster.options().stop.clone();
-    let addresses: Vec<String> = cluster.bootstrap().iter().map(ToString::to_string).collect();
+pub(super) fn run(watch: &Watch, watcher: Watcher, brokers: String) -> Result<(), Failure> {
+    let stop = watcher.session().stop.clone();
     let lag_filter = if watch.only_with_lag { LagFilter::Behind } else { LagFilter::All };
     let mut screen = Screen::open()?;
     let begin = Instant::now();
     let mut watching = Watching {
-        state: State::new(addresses.join(","), lag_filter, watch.interval),
-        refresher: Refresher::start(cluster, scope),
+        state: State::new(brokers, lag_filter, watch.interval),
+        refresher: Refresher::start(watcher),
         stop: stop.clone(),
         begin,
         is_changed: true,

@@ -30,9 +30,19 @@ fn a_refresh_is_due_at_every_interval_but_never_during_another() {
         assert_eq!(played.pass(2), None, "the first has not ended");
         assert_eq!(played.press(Press::Char(' ')), None);
     }
-    played.end(Ok(Ended { coverage: Coverage::Whole, gaps: Vec::new(), errors: Vec::new() }));
+    played.end(Ok(Ended {
+        coverage: Coverage::Whole,
+        gaps: Vec::new(),
+        errors: Vec::new(),
+        ..Ended::default()
+    }));
     assert_eq!(played.on(Event::Tick), Some(Effect::Refresh), "a single refresh, however many were missed");
-    played.end(Ok(Ended { coverage: Coverage::Whole, gaps: Vec::new(), errors: Vec::new() }));
+    played.end(Ok(Ended {
+        coverage: Coverage::Whole,
+        gaps: Vec::new(),
+        errors: Vec::new(),
+        ..Ended::default()
+    }));
     assert_eq!(played.pass(1), None);
     assert_eq!(played.pass(1), Some(Effect::Refresh));
 }
@@ -43,7 +53,12 @@ fn while_paused_only_a_key_causes_a_refresh() {
     played.press(Press::Char('p'));
     assert_eq!(played.pass(100), None);
     assert_eq!(played.press(Press::Char('R')), Some(Effect::Refresh));
-    played.end(Ok(Ended { coverage: Coverage::Whole, gaps: Vec::new(), errors: Vec::new() }));
+    played.end(Ok(Ended {
+        coverage: Coverage::Whole,
+        gaps: Vec::new(),
+        errors: Vec::new(),
+        ..Ended::default()
+    }));
     assert_eq!(played.pass(100), None);
     played.press(Press::Char('p'));
     assert_eq!(played.pass(0), Some(Effect::Refresh));
@@ -61,7 +76,12 @@ fn a_failed_refresh_keeps_the_figures_and_the_next_one_waits() {
     assert_eq!(played.pass(1), None);
     assert_eq!(played.pass(1), Some(Effect::Refresh));
     played.part(played.now, three(2));
-    played.end(Ok(Ended { coverage: Coverage::Whole, gaps: Vec::new(), errors: Vec::new() }));
+    played.end(Ok(Ended {
+        coverage: Coverage::Whole,
+        gaps: Vec::new(),
+        errors: Vec::new(),
+        ..Ended::default()
+    }));
     let status = played.state.refreshes.status(played.now).text;
     assert!(!status.contains("refused"), "{status}");
     let billing = &played.state.watched.groups()["billing"].figures;
@@ -82,7 +102,12 @@ fn groups_of_a_broker_that_does_not_answer_are_kept() {
     let mut played = watching();
     played.on(Event::Tick);
     played.part(played.now, vec![three(2).remove(0)]);
-    played.end(Ok(Ended { coverage: Coverage::Partial, gaps: Vec::new(), errors: vec![refused()] }));
+    played.end(Ok(Ended {
+        coverage: Coverage::Partial,
+        gaps: Vec::new(),
+        errors: vec![refused()],
+        ..Ended::default()
+    }));
     assert_eq!(shown(&played), ["billing", "mail", "search"]);
     assert!(played.state.refreshes.status(played.now).text.contains("refused"));
     played.now += Duration::from_secs(2);

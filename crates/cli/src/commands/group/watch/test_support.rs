@@ -46,7 +46,12 @@ impl Played {
         self.now += Duration::from_millis(120);
         self.part(at, groups);
         self.watched.end_poll(Coverage::Whole);
-        self.end(Ok(Ended { coverage: Coverage::Whole, gaps: Vec::new(), errors: Vec::new() }));
+        self.end(Ok(Ended {
+            coverage: Coverage::Whole,
+            gaps: Vec::new(),
+            errors: Vec::new(),
+            ..Ended::default()
+        }));
         self.now = at;
     }
 

@@ -153,14 +153,25 @@ impl Recording {
         self.session.insert(session).step(cluster, host)
     }
 
-    /// Tells the user why the recording waits, unless the previous step has failed for the same reason.
     fn report_problem(&mut self, error: &ClientError, host: &mut dyn Host) {
-        let problem = Some(error.to_string());
         // A stop is the user's own wish, and no problem to report.
-        if !matches!(error, ClientError::Stopped) && problem != self.problem {
-            host.on_note(&format!("the recording waits: {error}"));
-            self.problem = problem;
+        if !matches!(error, ClientError::Stopped) {
+            self.note_wait(&error.to_string(), host);
         }
+    }
+
+    /// Tells the user why the recording waits, unless the previous step has failed for the same reason.
+    pub fn note_wait(&mut self, why: &str, host: &mut dyn Host) {
+        if self.problem.as_deref() != Some(why) {
+            host.on_note(&format!("the recording waits: {why}"));
+            self.problem = Some(why.to_owned());
+        }
+    }
+
+    /// Whether the last step has failed to reach the cluster.
+    #[must_use]
+    pub const fn is_waiting(&self) -> bool {
+        self.problem.is_some()
     }
 
     /// Returns the time until which the history has each event, or has noted a gap.

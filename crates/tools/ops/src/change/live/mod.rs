@@ -278,11 +278,11 @@ impl LiveMoves {
             format_duration(commit_limit)
         ));
 
-        let begun = Instant::now();
+        let begun = cluster.clock().instant();
         let mut assigned_at: Option<Instant> = None;
         while !self.session.stop.is_set() {
             // The time is taken before the look, so that the last look covers the whole limit.
-            let watched_for = assigned_at.map(|time| time.elapsed());
+            let watched_for = assigned_at.map(|time| cluster.clock().since(time));
             for group in self.groups.values_mut() {
                 group.watches.look(cluster, &group.running.group, None)?;
             }
@@ -294,8 +294,9 @@ impl LiveMoves {
             }
 
             // The limit counts from when the consumers have their partitions, or have had enough time to take them.
-            if !self.any_group(Watches::has_unassigned) || begun.elapsed() >= ASSIGNMENT_TIMEOUT {
-                assigned_at.get_or_insert_with(Instant::now);
+            if !self.any_group(Watches::has_unassigned) || cluster.clock().since(begun) >= ASSIGNMENT_TIMEOUT
+            {
+                assigned_at.get_or_insert_with(|| cluster.clock().instant());
             }
             cluster.pause(POLL_INTERVAL)?;
         }

@@ -44,7 +44,7 @@ impl Pause {
             session: session.clone(),
             group: running.group.clone(),
             guest,
-            begun: Instant::now(),
+            begun: session.clock.instant(),
         }))
     }
 
@@ -87,7 +87,7 @@ impl Pause {
                 Ok(Some(missing))
             }
             MissingMembers::WaitFor(_) => {
-                if self.begun.elapsed() < limit {
+                if cluster.clock().since(self.begun) < limit {
                     self.session.status(&format!(
                         "{group}: waiting up to {} for {missing}, which may still be working",
                         format_duration(limit)
@@ -119,7 +119,7 @@ impl Pause {
 
             // A classic group should also have finished its rebalance, but that gets no more than the usual time.
             let is_stable = description.kind != GroupKind::Classic || description.state == "Stable";
-            let waited = self.begun.elapsed();
+            let waited = cluster.clock().since(self.begun);
             if missing.is_none() && (is_stable || waited >= RETURN_TIMEOUT) {
                 return Ok(None);
             }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milepost_client::{Cluster, Deadline, TopicPartition};
+use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::by_record::{Limits, Located, Match, Precision, Refusal, Remote};
 use milepost_kafka_admin::gather::Source;
 use milepost_kafka_admin::{Cause, NameMap, shown_name};
@@ -59,7 +59,11 @@ pub(super) fn locate(
 
         // The time to wait begins after the first round.
         let is_first_round = deadline.is_none();
-        let Some(left) = deadline.get_or_insert_with(|| Deadline::after(limits.wait)).left() else { break };
+        let now = session.clock.instant();
+        let left = deadline.get_or_insert(now + limits.wait).saturating_duration_since(now);
+        if left.is_zero() {
+            break;
+        }
         if is_first_round {
             session.status("waiting for the mirror");
         }

@@ -1,6 +1,5 @@
 //! Plans a copy of offsets between two readers of one system, such as two connectors.
 //!
-//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
 //! A *pipeline* is the addresses that a command names, with the settings that reach them.
 
 use milepost_kafka_admin::gather::Places;

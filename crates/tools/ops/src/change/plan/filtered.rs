@@ -1,6 +1,5 @@
 //! The readers that filters choose for a change.
 //!
-//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
 //! A *pipeline* is the addresses that a command names, with the settings that reach them.
 
 use std::collections::BTreeSet;

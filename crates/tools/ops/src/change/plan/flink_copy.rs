@@ -10,7 +10,7 @@ use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::collect::{self, Detail};
 use milepost_kafka_admin::{GroupFacts, checkup, shown_name};
 
-use crate::{Code, Error, Remark, Session, clock, ledger};
+use crate::{Code, Error, Remark, Session, ledger};
 
 /// How long a plan waits for `__consumer_offsets`.
 const LOG_TIMEOUT: Duration = Duration::from_secs(2);
@@ -67,7 +67,7 @@ fn just_created(
     let mut checkup = checkup::gather(cluster, groups)?;
     let history = ledger::read(session, cluster, &checkup.homes(), Some(LOG_TIMEOUT))?;
     checkup.note(&history.ledger, &history.whole);
-    let now = clock::now();
+    let now = session.clock.now();
     let is_new = |group: &milepost_doctor::GroupFacts| {
         let commits = || group.partitions.iter().filter_map(|partition| partition.commits);
         commits().all(|facts| facts.commits < COMMITS_MIN)

@@ -28,7 +28,7 @@ use super::protection::ProtectionChange;
 use super::replay::Replay;
 use crate::change::{MissingMembers, Options, Prepared, Request, Reset};
 use crate::log::{self, Kind};
-use crate::{Code, Error, Remark, Remedy, Session, clock, pattern, quote, settings};
+use crate::{Code, Error, Remark, Remedy, Session, pattern, quote, settings};
 
 /// Plans a change, without changing anything. The plan keeps the notes and warnings. If planning fails, the session gets them.
 pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
@@ -53,7 +53,7 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
         )));
     }
     warn_of_mistakes(session, &request);
-    let skip_remedy = skip_remedy(&request);
+    let skip_remedy = skip_remedy(&session, &request);
 
     let mut prepared = plan_by_kind(session, request, &options)?;
     if let Some(live) = options.live {
@@ -92,9 +92,11 @@ fn warn_of_mistakes(session: &Session, request: &Request) {
 
 /// Returns the remedy for the warning that a plan passes unread records. Returns `None` if the request needs no such warning, because it
 /// asks for the skip, or because its plan has warnings of its own.
-fn skip_remedy(request: &Request) -> Option<Remedy> {
+fn skip_remedy(session: &Session, request: &Request) -> Option<Remedy> {
     match request {
-        Request::Reset(reset) if matches!(Target::parse(&reset.target, clock::now()), Ok(Target::Latest)) => {
+        Request::Reset(reset)
+            if matches!(Target::parse(&reset.target, session.clock.now()), Ok(Target::Latest)) =>
+        {
             None
         }
         Request::Reset(_) => Some(Remedy::OnlyBack),

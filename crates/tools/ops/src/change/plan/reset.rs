@@ -19,7 +19,7 @@ use crate::pipeline::{Pipeline, resolve_group};
 use crate::select::{self, Selection};
 use crate::targets::groups::{Wanted, had_no_offsets, too_late};
 use crate::targets::offsets::Source;
-use crate::{Error, Session, clock, targets};
+use crate::{Error, Session, targets};
 
 /// Plans `group reset`: as a move of readers if addresses have chosen them, and otherwise as a change of Kafka groups.
 pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Result<Prepared, Error> {
@@ -31,7 +31,7 @@ pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Resul
         ));
     }
 
-    let target = Target::parse(&reset.target, clock::now());
+    let target = Target::parse(&reset.target, session.clock.now());
     let is_kafka_only = matches!(target, Ok(Target::Position(_) | Target::Group(_) | Target::File(_)));
     if let Some(pipeline) = filtered::pipeline(session, &reset.selection)? {
         // With a target that only Kafka has, `kafka://` addresses are planned and shown like names of groups.
@@ -78,7 +78,7 @@ fn plan_for_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Re
     }
 
     let mut change = ReaderChange::plan(pipeline, options, wanted, choice)?;
-    let is_latest = matches!(Target::parse(&reset.target, clock::now()), Ok(Target::Latest));
+    let is_latest = matches!(Target::parse(&reset.target, pipeline.session.clock.now()), Ok(Target::Latest));
     for groups in change.clusters.values_mut() {
         // A user who asks for the end of the log intends to skip all records, and needs no warning.
         if !is_latest {
@@ -224,7 +224,7 @@ pub(super) fn plan_create(
 ) -> Result<Prepared, Error> {
     let (session, name) = &resolve_group(session, name)?;
     check_new_name(name)?;
-    let target = Target::parse(target, clock::now())?;
+    let target = Target::parse(target, session.clock.now())?;
     let names_partitions =
         matches!(target, Target::Position(_) | Target::Group(_) | Target::File(_) | Target::Snapshot(_));
     if options.topics.is_empty() && !names_partitions {

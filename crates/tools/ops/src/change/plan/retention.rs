@@ -6,6 +6,7 @@ use milepost_doctor::KAFKAS_DEFAULT_MS;
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::{EpochSource, Expiry, Move, OffsetPlan, Presence, Span, Unchanged};
 use milepost_kafka_admin::{Position, Reason, gather, shown_name};
+use milepost_model::Timestamp;
 use milepost_model::words::format_ms;
 
 use crate::change::groups::GroupChange;
@@ -13,7 +14,7 @@ use crate::change::retention::RetentionChange;
 use crate::change::{Options, Prepared, expiry};
 use crate::log::Kind;
 use crate::pipeline::resolve_group;
-use crate::{Code, Error, Remark, Session, clock, ledger};
+use crate::{Code, Error, Remark, Session, ledger};
 
 const MINUTE_MS: i64 = 60_000;
 /// Kafka cannot keep an offset for ever, so `never` stands for a hundred years.
@@ -63,7 +64,7 @@ pub(super) fn plan(
     let mut plan = same_offsets(&mut cluster, &group)?;
     if let Some(own) = own {
         // On Kafka, only a commit with a retention time keeps offsets for longer than the cluster's retention.
-        keep_for(&mut plan, to_ms(own), true);
+        keep_for(&mut plan, to_ms(own), true, session.clock.now());
     } else {
         // A commit without a retention time has room for the leader epoch again.
         for planned in &mut plan.moves {
@@ -86,7 +87,7 @@ pub(super) fn plan_renewal(
 ) -> Result<Prepared, Error> {
     let mut cluster = session.connect()?;
     let mut plan = same_offsets(&mut cluster, group)?;
-    keep_for(&mut plan, lifetime_ms, needs_retention_time);
+    keep_for(&mut plan, lifetime_ms, needs_retention_time, session.clock.now());
     if needs_retention_time {
         expiry::check_version(&mut cluster, group)?;
     }
@@ -96,11 +97,11 @@ pub(super) fn plan_renewal(
 }
 
 /// Notes in a plan when its offsets should expire, and gives its commit a retention time if a plain one would not keep them that long.
-fn keep_for(plan: &mut OffsetPlan, lifetime_ms: i64, needs_retention_time: bool) {
+fn keep_for(plan: &mut OffsetPlan, lifetime_ms: i64, needs_retention_time: bool, now: Timestamp) {
     if needs_retention_time {
         plan.retain_for(lifetime_ms);
     }
-    plan.expiry = Some(Expiry::assumed(lifetime_ms, clock::now()));
+    plan.expiry = Some(Expiry::assumed(lifetime_ms, now));
 }
 
 /// Makes the plan that commits each offset of a stopped group again as it is, even an offset outside its log.

@@ -1,7 +1,7 @@
 //! Chooses the partition of a skip.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::collect::{self, Detail};
@@ -10,7 +10,7 @@ use milepost_model::Offset;
 
 use crate::change::live::{POLL_INTERVAL, committed};
 use crate::change::request::Options;
-use crate::{Error, Session, clock};
+use crate::{Error, Session};
 
 /// A healthy partition shows a commit within this time, with Kafka's default for `auto.commit.interval.ms`.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
@@ -37,7 +37,7 @@ pub(super) fn choose(
         ));
     }
 
-    let facts = collect::groups(cluster, &[group], Detail::Times(clock::now()))?;
+    let facts = collect::groups(cluster, &[group], Detail::Times(session.clock.now()))?;
     let partitions = facts.iter().flat_map(|group| &group.partitions);
     let mut standing: BTreeMap<TopicPartition, Option<Offset>> = partitions
         .filter(|facts| options.takes(&facts.partition) && has_record_ahead(facts, named_offset))
@@ -52,8 +52,8 @@ pub(super) fn choose(
     let needs_watch = standing.len() > 1 || (standing.len() == 1 && named_offset.is_none());
     if needs_watch {
         session.status(&format!("{}: looking for the partition that stands still", shown_name(group)));
-        let begun = Instant::now();
-        while !standing.is_empty() && begun.elapsed() < COMMIT_TIMEOUT {
+        let begun = session.clock.instant();
+        while !standing.is_empty() && session.clock.since(begun) < COMMIT_TIMEOUT {
             cluster.pause(POLL_INTERVAL)?;
             let now = committed(cluster, group)?;
             standing

@@ -45,7 +45,7 @@ use crate::log::events::{self, Causes};
 use crate::log::{Kind, Log, Operation};
 use crate::pipeline::{Pipeline, resolve_group};
 use crate::recorded::{past, readers};
-use crate::{Code, Error, Remark, Remedy, Session, clock, quote};
+use crate::{Code, Error, Remark, Remedy, Session, quote};
 
 /// The remedy for a refused undo that would skip records which another event has brought back.
 const CONFIRM: &str = "to do it anyway, leave out --yes and confirm the plan, or use `milepost group reset`";
@@ -342,7 +342,7 @@ fn note_open_skip(
 
     // If the log of operations cannot be read, the note may name a confirmed reset, which does no harm.
     let mut open = events::unconfirmed_skips(session, history, cluster_id.as_deref())
-        .unwrap_or_else(|_| history.unconfirmed_skips(clock::now(), &[]));
+        .unwrap_or_else(|_| history.unconfirmed_skips(session.clock.now(), &[]));
     open.retain(|skip| {
         let partition = partition(skip.place);
         let is_brought_back = targets.get(&partition).is_some_and(|target| *target <= skip.offsets.start);

@@ -1,7 +1,7 @@
 //! Plans the undo of a share group. No history sees its start offsets, so it restores the snapshot of the last logged operation.
 //!
 //! An *operation* is an entry in the log of milepost's own changes, and its *subjects* are the groups or readers that it changes.
-//! Each *lane* of a subject is one partition. The `forgets` of a plan are the offsets that it deletes.
+//! Each lane of a subject is one partition. The `forgets` of a plan are the offsets that it deletes.
 
 use milepost_client::Cluster;
 use milepost_history::EventId;

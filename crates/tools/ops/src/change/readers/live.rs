@@ -1,6 +1,6 @@
 //! Keeps the view of a `kafka://` address in step with the live move of its group.
 //!
-//! The *view* is the group's plan in the form that all systems share, with a *lane* for each partition.
+//! The *view* is the group's plan in the form that all systems share, with a lane for each partition.
 
 use std::collections::BTreeMap;
 

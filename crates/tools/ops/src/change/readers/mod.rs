@@ -1,6 +1,5 @@
 //! The steps of a move of readers with addresses.
 //!
-//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
 //! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data for an undo.
 
 mod live;

@@ -1,6 +1,5 @@
 //! The move of one reader: the check, the keeper, the write and the read-back.
 //!
-//! A *lane* is a sequence of records in which a reader has one position, such as a partition or a stream.
 //! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data for an undo.
 
 use std::collections::BTreeMap;

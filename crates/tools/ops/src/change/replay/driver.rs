@@ -63,6 +63,7 @@ impl<'a> ReplayDriver<'a> {
         options: &'a Options,
         operation: &Operation,
     ) -> Self {
+        let progressed_at = change.cluster.clock().instant();
         let lacks_member = change.lacks_member();
         let rewind = &mut change.plans[0];
 
@@ -88,7 +89,7 @@ impl<'a> ReplayDriver<'a> {
             earlier_events: &skipped.events,
             own_commits,
             proofs: BTreeMap::new(),
-            progressed_at: Instant::now(),
+            progressed_at,
             report_after: STANDSTILL,
             lacks_member,
             rewind,
@@ -206,7 +207,7 @@ impl<'a> ReplayDriver<'a> {
                 self.proofs.insert(partition.clone(), offset);
             }
             route.current = offset;
-            self.progressed_at = Instant::now();
+            self.progressed_at = self.session.clock.instant();
             self.report_after = STANDSTILL;
         }
         self.report_standstill();
@@ -215,7 +216,7 @@ impl<'a> ReplayDriver<'a> {
 
     /// Tells the user if the group has made no progress for a while, and doubles the time until the next such report.
     fn report_standstill(&mut self) {
-        if self.progressed_at.elapsed() < self.report_after {
+        if self.session.clock.since(self.progressed_at) < self.report_after {
             return;
         }
         if let Some((partition, route)) = self.routes.iter().find(|(_, route)| !route.is_done()) {
@@ -291,7 +292,7 @@ impl<'a> ReplayDriver<'a> {
         let options = Options { is_strict: false, ..self.options.clone() };
         let prepared = Prepared::new(&session, &options, Kind::Replay, change).with_remarks(collector);
         let report = prepared.apply(self.approval.clone(), &mut |_| {})?.report;
-        self.progressed_at = Instant::now();
+        self.progressed_at = self.session.clock.instant();
 
         for warning in report.warnings {
             self.session.warn(warning);

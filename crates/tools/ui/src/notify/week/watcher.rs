@@ -8,8 +8,8 @@ use milepost_doctor::Subject;
 use milepost_kafka_admin::watch::Coverage;
 use milepost_model::PartitionIndex;
 use milepost_ops::assess::{
-    Holder, LaneObservation, LanePast, Margin, Membership, Observation, Past, PastPosition, Place, Presence,
-    System, Waiting,
+    Holder, LaneObservation, LanePast, LanePosition, Margin, Membership, Observation, Past, PastPosition,
+    Presence, System, Waiting,
 };
 use milepost_ops::doctor::FixFlags;
 use milepost_ops::monitor::Memory;
@@ -334,7 +334,7 @@ fn lane<'a>(
         setting: "retention.ms",
     });
     LaneObservation {
-        position: Some(Place { number: Some(position), text: None }),
+        position: Some(LanePosition { number: Some(position), text: None }),
         start: Some(partition.start),
         end: Some(partition.stable_end()),
         waiting,

@@ -1,21 +1,22 @@
 //! `milepost exporter`: serves the metrics of any cluster until a signal stops it.
 
+mod checks;
+
 use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use milepost_client::Cluster;
 use milepost_config::{Endpoint, parse_metrics_address};
-use milepost_kafka_admin::exported::Exported;
 use milepost_metrics::{Health, Source, render, write_process};
 use milepost_ops::addresses::is_kafka;
 use milepost_ops::assess::visibility::{self, Obstacles};
-use milepost_ops::export::{self, Checked, Checks, FindingSeries, Polled, Statuses};
-use milepost_ops::monitor::{Memory, Monitor, Owner};
+use milepost_ops::export::{FindingSeries, Polled};
+use milepost_ops::monitor::{Memory, Monitor, Owner, Scope};
 use milepost_ops::pipeline::{self, Pipeline, Poll, Poller};
-use milepost_ops::{DEFAULT_BOOTSTRAP, Session, clock};
-use milepost_positions::Effort;
+use milepost_ops::recorded::{ClusterRecorder, Freshness};
+use milepost_ops::watcher::{MetricSettings, Pace, PollResult, Schedule, Settings, Watcher};
+use milepost_ops::{DEFAULT_BOOTSTRAP, KeptConnection, Session};
 
 use super::record::{self, RecordingFlags};
 use super::recorder::Recorder;
@@ -25,6 +26,7 @@ use crate::cluster_flags::{
 use crate::commands::group::FilterFlags;
 use crate::failure::Failure;
 use crate::output;
+use checks::Checks;
 
 /// How long an operation takes at most, unless `--timeout` says otherwise. Until then the page shows the last numbers.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -130,7 +132,7 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
     session.lag_limits()?;
     // The history is that of the profile, also for a cluster that an address names.
     session.recorded = session.named_history()?;
-    let Sources { mut kafka, mut others } = open_sources(exporter, &session)?;
+    let Watched { mut kafka, mut others } = open_watchers(exporter, &session)?;
 
     let cache = Arc::new(PageCache::default());
     milepost_metrics::serve(socket, Arc::clone(&cache) as Arc<dyn Source>)
@@ -139,57 +141,46 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
 
     let started_at = SystemTime::now();
     let mut reported = Vec::new();
-    loop {
-        let begun = Instant::now();
-        let mut statuses = Statuses::default();
-        let collected = kafka.as_mut().map(|kafka| kafka.collect(exporter, &mut statuses));
-        let poll = others.as_mut().map(|others| others.poll(exporter, &mut statuses));
+    if let Some(kafka) = &mut kafka {
+        // Only a check finds the skips, and a script may scrape only once.
+        kafka.checks.receive(TIMEOUT);
+    }
+
+    let mut schedule = Schedule::new(Pace::every(exporter.interval), &session.clock);
+    while schedule.wait(&session.stop) {
+        let mut polled = kafka.as_mut().map(KafkaCluster::poll).unwrap_or_default();
+        if let Some(others) = &mut others {
+            polled.add_other_systems(others.poll(exporter)?);
+        }
         if session.stop.is_set() {
             break;
         }
 
-        let connected = kafka.as_ref().and_then(|kafka| kafka.connected.as_ref());
-        let recorder = connected.and_then(|connected| connected.recorder.as_ref());
-        let is_recorder_current = recorder.map(|recorder| recorder.freshness.is_current());
-        let polled = Polled {
-            collected,
-            statuses,
-            poll: poll.transpose()?,
-            took: begun.elapsed(),
-            time: clock::now(),
-            blind: connected.map(|connected| connected.exporter.blindness_causes()).unwrap_or_default(),
-            is_recorder_current,
-        };
         record::report(&session, &mut reported, polled.reasons());
-        let findings = finding_series(&polled, connected, others.as_ref());
+        let findings = finding_series(&polled, kafka.as_ref(), others.as_ref());
         cache.replace(render_page(polled, findings, started_at, exporter.series_max));
-
-        if !clock::pause_until(begun + exporter.interval, &session.stop) {
-            break;
-        }
     }
 
     // Each recorder stores its last samples, even if the other one fails.
     let others_finished =
         others.and_then(|others| others.recorder).map_or(Ok(()), pipeline::Recorder::finish);
-    if let Some(recorder) = kafka.and_then(|kafka| kafka.connected?.recorder) {
+    if let Some(recorder) = kafka.and_then(|kafka| kafka.recorder) {
         recorder.finish()?;
     }
     Ok(others_finished?)
 }
 
 /// What the exporter polls.
-struct Sources {
-    kafka: Option<KafkaSource>,
+struct Watched {
+    kafka: Option<KafkaCluster>,
     others: Option<OtherSystems>,
 }
 
-fn open_sources(exporter: &Exporter, session: &Session) -> Result<Sources, Failure> {
+fn open_watchers(exporter: &Exporter, session: &Session) -> Result<Watched, Failure> {
     let Some(pipeline) = record::addresses(session, &exporter.addresses)? else {
         // Without addresses there is only the Kafka cluster, and it must answer at the start.
-        let connected = KafkaCluster::open(exporter, session)?;
-        let kafka = KafkaSource { session: session.clone(), connected: Some(connected) };
-        return Ok(Sources { kafka: Some(kafka), others: None });
+        let kafka = KafkaCluster::open(exporter, session, Start::MustAnswer)?;
+        return Ok(Watched { kafka: Some(kafka), others: None });
     };
 
     // The first address of a whole Kafka cluster is polled apart from the others, so that it keeps the metrics that dashboards
@@ -199,55 +190,62 @@ fn open_sources(exporter: &Exporter, session: &Session) -> Result<Sources, Failu
         pipeline.addresses.iter().find(|address| is_kafka(address) && address.path.is_empty()).cloned();
     pipeline.keep(|address| Some(address) != whole_cluster.as_ref());
     let kafka = whole_cluster
-        .map(|address| KafkaSource { session: pipeline.kafka_session(&address), connected: None });
-    Ok(Sources { kafka, others: Some(OtherSystems::open(exporter, &pipeline)?) })
+        .map(|address| KafkaCluster::open(exporter, &pipeline.kafka_session(&address), Start::MayBeAway))
+        .transpose()?;
+    Ok(Watched { kafka, others: Some(OtherSystems::open(exporter, &pipeline)?) })
 }
 
-/// A Kafka cluster that may not have answered yet.
-struct KafkaSource {
-    session: Session,
-    connected: Option<KafkaCluster>,
-}
-
-impl KafkaSource {
-    /// Polls the cluster. It connects first if necessary: beside other systems, the exporter also starts while Kafka is down.
-    fn collect(&mut self, exporter: &Exporter, statuses: &mut Statuses) -> Result<Exported, String> {
-        let kafka = match &mut self.connected {
-            Some(kafka) => kafka,
-            None => self
-                .connected
-                .insert(KafkaCluster::open(exporter, &self.session).map_err(Failure::into_message)?),
-        };
-
-        let filter = exporter.filter.with_names(&[]).filter;
-        let collected = kafka.exporter.collect(&mut kafka.cluster, &filter, &mut kafka.monitor, statuses);
-        match &collected {
-            Ok(_) => kafka.checks.step(kafka.monitor.memory_mut()),
-            Err(_) => kafka.monitor.fail_poll(),
+impl Exporter {
+    fn watcher_settings(&self) -> Settings {
+        Settings {
+            scope: Scope { selection: self.filter.with_names(&[]), topics: Vec::new() },
+            offsets_topic_interval: if self.expiry_interval.is_zero() {
+                None
+            } else {
+                Some(self.expiry_interval)
+            },
+            metrics: Some(MetricSettings { series_max: self.series_max, interval: Duration::ZERO }),
+            ..Settings::default()
         }
-        collected.map_err(|error| error.to_string())
     }
 }
 
-/// The Kafka cluster, once it has answered.
+/// What the exporter demands of the Kafka cluster when it starts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Start {
+    MustAnswer,
+    MayBeAway,
+}
+
+/// The whole Kafka cluster.
 struct KafkaCluster {
-    cluster: Cluster,
-    monitor: Monitor,
-    exporter: export::Exporter,
+    watcher: Arc<Watcher>,
+    last_poll: PollResult,
     checks: Checks,
     recorder: Option<Recorder>,
 }
 
 impl KafkaCluster {
-    fn open(exporter: &Exporter, session: &Session) -> Result<Self, Failure> {
-        let mut cluster = session.connect_with_default_timeout(TIMEOUT)?;
+    fn open(exporter: &Exporter, session: &Session, start: Start) -> Result<Self, Failure> {
+        let connect = |session: &Session| match start {
+            Start::MustAnswer => KeptConnection::open(session, TIMEOUT),
+            Start::MayBeAway => Ok(KeptConnection::new(session, TIMEOUT)),
+        };
+
         let mut session = session.clone();
+        let mut settings = exporter.watcher_settings();
         let mut recorder = None;
         if exporter.record {
-            let options = exporter.recording.options(&session, &mut cluster)?;
-            session.recorded = Some(options.location.clone());
-            recorder = Some(Recorder::start(&cluster, options)?);
+            let freshness = settings.recorder.insert(Freshness::new(&session.clock)).clone();
+            let mut recording =
+                ClusterRecorder::new(connect(&session)?, exporter.recording.settings(), freshness);
+            if start == Start::MustAnswer {
+                session.recorded = Some(recording.open()?);
+            }
+            recorder =
+                Some(Recorder::start_for_cluster("the recorder".to_owned(), session.clone(), recording)?);
         }
+
         let selection = exporter.filter.with_names(&[]);
         let mut owner = session.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
         if selection.has_filters() {
@@ -255,19 +253,25 @@ impl KafkaCluster {
             owner += &format!(" {:?}", selection.filter);
         }
         let memory = Memory::load_and_keep_saving(&session, Owner::Cluster(&owner), session.lag_limits()?);
-        let checks =
-            Checks::new(Checked::Cluster(Box::new(session.clone())), selection, exporter.expiry_interval);
-        let exporter = export::Exporter::new(session, exporter.series_max, exporter.expiry_interval);
-        Ok(Self { cluster, monitor: Monitor::without_lags().assessing(memory), exporter, checks, recorder })
+        let monitor = Monitor::new(&session.clock).only_for_lagging().assessing(memory);
+        let watcher = Arc::new(Watcher::for_cluster(connect(&session)?, monitor, settings));
+        let checks = Checks::start(&watcher, exporter.interval)?;
+        Ok(Self { watcher, last_poll: PollResult::default(), checks, recorder })
+    }
+
+    fn poll(&mut self) -> Polled {
+        self.last_poll = self.watcher.poll_with(|_| {}, |_, _| {});
+        self.checks.receive(Duration::ZERO);
+        self.last_poll.metrics.take().unwrap_or_default()
     }
 }
 
 /// All addresses except that of the whole Kafka cluster.
 struct OtherSystems {
-    pipeline: Pipeline,
-    poller: Poller,
-    monitor: Monitor,
-    checks: Checks,
+    watcher: Arc<Watcher>,
+    last_poll: PollResult,
+    /// Kafka's groups at addresses get no checks.
+    checks: Option<Checks>,
     recorder: Option<pipeline::Recorder>,
 }
 
@@ -279,12 +283,14 @@ impl OtherSystems {
             Owner::Addresses(&addresses.join(" ")),
             pipeline.session.lag_limits()?,
         );
-        let checked = Checked::Addresses(Box::new(pipeline.clone()));
-        let poller = Poller::new(pipeline)?;
-        let monitor = Monitor::default().assessing(memory);
-        let checks = Checks::new(checked, exporter.filter.with_names(&[]), exporter.expiry_interval);
+        let monitor = Monitor::new(&pipeline.session.clock).assessing(memory);
+        let watcher =
+            Arc::new(Watcher::for_addresses(Poller::new(pipeline)?, monitor, exporter.watcher_settings()));
+
         let recorder = if exporter.record { Some(Self::open_recorder(exporter, pipeline)?) } else { None };
-        Ok(Self { pipeline: pipeline.clone(), poller, monitor, checks, recorder })
+        let is_only_kafka = pipeline.addresses.iter().all(is_kafka);
+        let checks = if is_only_kafka { None } else { Some(Checks::start(&watcher, exporter.interval)?) };
+        Ok(Self { watcher, last_poll: PollResult::default(), checks, recorder })
     }
 
     /// Opens the histories of the addresses outside Kafka. The exporter's own polls feed them.
@@ -296,28 +302,26 @@ impl OtherSystems {
         Ok(pipeline::Recorder::open(&pipeline.session, &addresses, &options)?)
     }
 
-    /// Polls the addresses, and adds the status of each reader that passes the filters to `statuses`.
-    fn poll(&mut self, exporter: &Exporter, statuses: &mut Statuses) -> Result<Arc<Poll>, Failure> {
-        let mut poll = self.poller.poll(Effort::Routine)?;
-
-        // The recorder gets all readers, because a reader that a filter hides would seem removed.
-        if let Some(recorder) = &mut self.recorder {
-            recorder.observe(&poll)?;
-        }
+    /// Polls the addresses, and returns the metrics of the readers that pass the filters.
+    fn poll(&mut self, exporter: &Exporter) -> Result<Polled, Failure> {
         let filter = exporter.filter.with_names(&[]).filter;
-        for listing in &mut poll.listings {
-            listing.readers.retain(|reader| filter.takes_reader(reader));
-        }
+        let mut recorded = Ok(Vec::new());
+        let on_readers = |poll: &mut Poll| {
+            // The recorder gets all readers, because a reader that a filter hides would seem removed.
+            if let Some(recorder) = &mut self.recorder {
+                recorded = recorder.observe(poll);
+            }
+            for listing in &mut poll.listings {
+                listing.readers.retain(|reader| filter.takes_reader(reader));
+            }
+        };
+        self.last_poll = self.watcher.poll_with(on_readers, |_, _| {});
+        recorded?;
 
-        let poll = Arc::new(poll);
-        let observed = self.monitor.observe_addresses(&self.pipeline, &poll, &[]);
-        for ((system, reader), status) in poll.readers().zip(observed) {
-            statuses.add(system, &reader.address, &status);
+        if let Some(checks) = &mut self.checks {
+            checks.receive(Duration::ZERO);
         }
-        if !self.pipeline.addresses.iter().all(is_kafka) {
-            self.checks.step(self.monitor.memory_mut());
-        }
-        Ok(poll)
+        Ok(self.last_poll.metrics.take().unwrap_or_default())
     }
 }
 
@@ -328,24 +332,30 @@ fn finding_series(
     others: Option<&OtherSystems>,
 ) -> FindingSeries {
     let mut series = FindingSeries::default();
+    let mut unguarded = kafka.map(|kafka| kafka.last_poll.unguarded.clone()).unwrap_or_default();
+    if let Some(others) = others {
+        unguarded.merge(&others.last_poll.unguarded);
+    }
+
     let mut obstacles = Obstacles {
         poll_failure: polled
             .collected
             .as_ref()
             .and_then(|collected| collected.as_ref().err())
             .map(String::as_str),
-        poll_gaps: &polled.statuses.gaps,
-        unguarded: Some(&polled.statuses.unguarded),
+        unguarded: Some(&unguarded),
         is_recorder_behind: polled.is_recorder_current == Some(false),
         ..Obstacles::default()
     };
     if let Some(kafka) = kafka {
-        obstacles.check_failure = kafka.checks.failure.as_deref();
-        obstacles.check_refusal = kafka.checks.refusal.as_deref();
-        series.add_cluster_findings(kafka.monitor.findings().chain(&kafka.checks.found));
+        obstacles.poll_gaps = &kafka.last_poll.ended.gaps;
+        obstacles.check_failure = kafka.checks.last.failure.as_deref();
+        obstacles.check_refusal = kafka.checks.last.refusal.as_deref();
+        series.add_cluster_findings(kafka.last_poll.findings.iter().chain(&kafka.checks.last.found));
     }
-    if let Some(others) = others {
-        obstacles.check_failure = obstacles.check_failure.or(others.checks.failure.as_deref());
+    if let Some(checks) = others.and_then(|others| others.checks.as_ref()) {
+        obstacles.check_failure = obstacles.check_failure.or(checks.last.failure.as_deref());
+        series.add_address_findings(&checks.last.found);
     }
 
     // The findings about the exporter's own view count for Kafka if it is polled, and otherwise for the first other system.
@@ -359,7 +369,7 @@ fn finding_series(
     }
 
     if let (Some(others), Some(poll)) = (others, &polled.poll) {
-        series.add_address_findings(others.monitor.findings().chain(&others.checks.found));
+        series.add_address_findings(&others.last_poll.findings);
         series.add_address_findings(&visibility::address_findings(poll));
     }
     series

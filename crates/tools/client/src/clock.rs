@@ -1,0 +1,108 @@
+//! The time by which the tools judge and wait. The deadlines of requests always keep real time.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use milepost_model::{Now, Timestamp};
+
+use crate::stop::Stop;
+
+/// The interval at which a real pause checks whether it must end.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// What a [`Clock`] reads. A simulation has its own, whose sleep advances the simulated world.
+pub trait TimeSource: Send + Sync {
+    /// Returns the time of day.
+    fn now(&self) -> Timestamp;
+
+    /// Returns a time that never goes back.
+    fn instant(&self) -> Instant;
+
+    /// Lets time pass. It may return early, and the clock then calls it again.
+    fn sleep(&self, pause: Duration);
+}
+
+struct RealTime;
+
+impl TimeSource for RealTime {
+    /// A clock before 1970 is taken for 1970.
+    fn now(&self) -> Timestamp {
+        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Timestamp(i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX))
+    }
+
+    fn instant(&self) -> Instant {
+        Instant::now()
+    }
+
+    fn sleep(&self, pause: Duration) {
+        std::thread::sleep(pause.min(STOP_CHECK_INTERVAL));
+    }
+}
+
+/// Tells the time, and waits. The default is the clock of the system.
+#[derive(Clone)]
+pub struct Clock(Arc<dyn TimeSource>);
+
+impl Default for Clock {
+    fn default() -> Self {
+        Self(Arc::new(RealTime))
+    }
+}
+
+impl fmt::Debug for Clock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Clock")
+    }
+}
+
+impl Clock {
+    /// Makes a clock that reads this source.
+    #[must_use]
+    pub fn new(source: Arc<dyn TimeSource>) -> Self {
+        Self(source)
+    }
+
+    /// Returns the time of day.
+    #[must_use]
+    pub fn now(&self) -> Timestamp {
+        self.0.now()
+    }
+
+    /// Returns a time that never goes back. Measure from it with [`Clock::since`], and not with `elapsed`.
+    #[must_use]
+    pub fn instant(&self) -> Instant {
+        self.0.instant()
+    }
+
+    /// Returns the time that has passed since an instant of this clock.
+    #[must_use]
+    pub fn since(&self, earlier: Instant) -> Duration {
+        self.instant().saturating_duration_since(earlier)
+    }
+
+    /// Returns both times as a value for code without a clock. The monotonic one counts from `origin`.
+    #[must_use]
+    pub fn now_from(&self, origin: Instant) -> Now {
+        let elapsed_us = u64::try_from(self.since(origin).as_micros()).unwrap_or(u64::MAX);
+        Now { monotonic: milepost_model::Instant(elapsed_us), wall: self.now() }
+    }
+
+    /// Sleeps for this long. Returns false if the stop comes first.
+    pub fn pause(&self, pause: Duration, stop: &Stop) -> bool {
+        self.pause_until(self.instant() + pause, stop)
+    }
+
+    /// Sleeps until an instant. Returns false if the stop comes first.
+    pub fn pause_until(&self, until: Instant, stop: &Stop) -> bool {
+        while !stop.is_set() {
+            let left = until.saturating_duration_since(self.instant());
+            if left.is_zero() {
+                return true;
+            }
+            self.0.sleep(left);
+        }
+        false
+    }
+}

@@ -1,0 +1,57 @@
+//! Bounds the memory of a monitor whose caller shows only the groups with lag.
+
+use milepost_client::Cluster;
+use milepost_kafka_admin::{GroupFacts, Position};
+
+use super::Monitor;
+
+/// The most partitions whose rates are kept, which take about 40 MiB.
+const PARTITIONS_MAX: usize = 100_000;
+/// A group itself takes as much memory as this many partitions.
+const PARTITIONS_PER_GROUP: usize = 12;
+
+/// How much of [`PARTITIONS_MAX`] one poll has used.
+#[derive(Default)]
+pub(super) struct Room {
+    used_partitions: usize,
+    /// The groups that may have lag, and got no status.
+    pub(super) groups_left_out: usize,
+}
+
+impl Monitor {
+    /// Returns the groups that may have lag, as far as there is room for their rates, and assesses the others.
+    pub(super) fn keep_lagging(
+        &mut self,
+        cluster: &mut Cluster,
+        mut groups: Vec<GroupFacts>,
+        room: &mut Room,
+    ) -> Vec<GroupFacts> {
+        self.place_protected(cluster, &mut groups);
+
+        let mut needing_status = Vec::new();
+        for group in groups {
+            let with_position = || group.partitions.iter().filter(|facts| facts.position != Position::Never);
+            let may_lag = group.unknown.is_some()
+                || self.hold_of(&group.group).is_some()
+                || with_position().any(|facts| facts.lag().behind() != Some(0));
+            // A running group that has caught up stays, so that it has its rates when it falls behind again.
+            let keeps_rates = || {
+                with_position().any(|facts| facts.member.is_some())
+                    && self.watched.groups().contains_key(&group.group)
+            };
+
+            let used_with_group = room.used_partitions + PARTITIONS_PER_GROUP + with_position().count();
+            if used_with_group <= PARTITIONS_MAX && (may_lag || keeps_rates()) {
+                room.used_partitions = used_with_group;
+                needing_status.push(GroupFacts { partitions: with_position().cloned().collect(), ..group });
+                continue;
+            }
+
+            self.assess_without_status(&group);
+            if may_lag {
+                room.groups_left_out += 1;
+            }
+        }
+        needing_status
+    }
+}

@@ -1,0 +1,133 @@
+//! The one watcher behind `doctor`, the exporter, the page and `group watch`.
+//!
+//! A *poll* reads the positions, and returns the statuses and the findings about how the readers behave.
+//! A *check* applies the other rules of `doctor`. It takes a pass over the history, so it comes less often.
+//!
+//! The watcher has no thread and never sleeps. Its caller advances it step by step, when a [`Schedule`] says
+//! so. One thread may poll while another checks.
+
+mod checks;
+mod polls;
+mod schedule;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use milepost_kafka_admin::watch::Watched;
+use milepost_positions::Effort;
+
+use crate::monitor::{Monitor, ReaderStatus, Scope};
+use crate::pipeline::{Pipeline, Poll, Poller};
+use crate::recorded::Freshness;
+use crate::{Error, KeptConnection, Session};
+pub use checks::Checked;
+use checks::Checks;
+pub use polls::PollResult;
+use polls::{Polls, Target};
+pub use schedule::{Pace, Schedule};
+
+/// What a watcher reads.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The groups or readers.
+    pub scope: Scope,
+    /// How much a poll asks of systems other than Kafka.
+    pub effort: Effort,
+    /// Whether a poll reads the groups at `kafka://` addresses again, for the statuses that their names give.
+    pub measures_kafka_addresses: bool,
+    /// Rates start anew after this long without a poll, because they would not be the present rates.
+    pub rate_gap: Duration,
+    /// The shortest time between two checks that read `__consumer_offsets`. With `None`, no check does.
+    pub offsets_topic_interval: Option<Duration>,
+    /// How the polls collect metrics, if they do.
+    pub metrics: Option<MetricSettings>,
+    /// Whether the recorder of this process keeps up, if there is one.
+    pub recorder: Option<Freshness>,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            scope: Scope::default(),
+            effort: Effort::Routine,
+            measures_kafka_addresses: true,
+            rate_gap: Duration::MAX,
+            offsets_topic_interval: Some(Duration::ZERO),
+            metrics: None,
+            recorder: None,
+        }
+    }
+}
+
+/// How polls collect metrics.
+#[derive(Clone, Copy, Debug)]
+pub struct MetricSettings {
+    /// The most series about groups and topics.
+    pub series_max: usize,
+    /// The shortest time between two collections from a Kafka cluster.
+    pub interval: Duration,
+}
+
+/// Watches the groups of one Kafka cluster, or the readers at some addresses.
+pub struct Watcher {
+    session: Session,
+    /// The addresses, or `None` for the session's Kafka cluster.
+    pipeline: Option<Pipeline>,
+    settings: Settings,
+    polls: Mutex<Polls>,
+    checks: Mutex<Checks>,
+}
+
+impl Watcher {
+    /// Watches the groups of a Kafka cluster.
+    pub fn for_cluster(connection: KeptConnection, monitor: Monitor, settings: Settings) -> Self {
+        let session = connection.session().clone();
+        let polls = Polls::new(Target::Cluster(Box::new(connection)), monitor, &session.clock);
+        Self { session, pipeline: None, settings, polls: Mutex::new(polls), checks: Mutex::default() }
+    }
+
+    /// Watches the readers at the addresses of a poller.
+    pub fn for_addresses(poller: Poller, monitor: Monitor, settings: Settings) -> Self {
+        let session = poller.pipeline().session.clone();
+        let pipeline = Some(poller.pipeline().clone());
+        let polls = Polls::new(Target::Addresses(Box::new(poller)), monitor, &session.clock);
+        Self { session, pipeline, settings, polls: Mutex::new(polls), checks: Mutex::default() }
+    }
+
+    /// Returns the session, with the clock and the stop.
+    pub const fn session(&self) -> &Session {
+        &self.session
+    }
+
+    /// Polls once, and returns the statuses too.
+    pub fn poll(&self) -> (Vec<ReaderStatus>, PollResult) {
+        let mut statuses = Vec::new();
+        let result = self.poll_with(|_| {}, |part, _| statuses.extend(part));
+        (statuses, result)
+    }
+
+    /// Polls once. `on_readers` gets what the addresses have shown, and may remove readers from it.
+    /// `on_statuses` gets the statuses in parts of some hundred, and all that is known of groups so far.
+    pub fn poll_with(
+        &self,
+        on_readers: impl FnOnce(&mut Poll),
+        mut on_statuses: impl FnMut(Vec<ReaderStatus>, &Watched),
+    ) -> PollResult {
+        lock(&self.polls).poll(&self.settings, on_readers, &mut on_statuses)
+    }
+
+    /// Reads only these groups of a Kafka cluster again. The findings of the others stay.
+    pub(crate) fn look_at(&self, groups: &[&str]) -> Result<(), Error> {
+        lock(&self.polls).look_at(groups)
+    }
+
+    /// Lends the monitor, with what the polls have shown so far.
+    pub fn with_monitor<T>(&self, work: impl FnOnce(&mut Monitor) -> T) -> T {
+        work(&mut lock(&self.polls).measuring.monitor)
+    }
+}
+
+/// Locks a mutex. A panic ends the program, so a poisoned one is never used for long.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
