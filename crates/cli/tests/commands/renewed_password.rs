@@ -25,6 +25,8 @@ fn the_exporter_the_page_the_recorders_and_a_watch_outlast_a_new_password() {
     let folder = server.folder.path().display().to_string();
     let properties = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=alice\n\
+         config.providers=directory\n\
+         config.providers.directory.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider\n\
          sasl.password=${{directory:{folder}:password}}\n"
     );
     fs::write(format!("{folder}/client"), properties).unwrap();
