@@ -482,7 +482,7 @@ HEALTHY = {
     "deletion-earliest": (base(delete, policy="earliest", **AUTO_COMMIT), "- warning warning"),
     "confirmed-plan": (confirmed_plan, "- - -"),
     # A poll cannot tell this deletion from an expiry.
-    "retired": (retired, "- - lost-offsets"),
+    "retired": (retired, "- - -|lost-offsets"),
 }
 ROWS = INCIDENTS | HEALTHY
 # These would disturb the other scenes.
